@@ -55,6 +55,7 @@ func (g *graph) geometry(x, y *value) geometry {
 }
 
 func (g *graph) convolution(name string, w, bias model.Ref, fold *model.BatchNorm, base geometry, x, y *value) error {
+	base.pointwise = int64(count(g.net.lib.suitsPointwise(base)))
 	c, err := g.net.convolution(name, w, bias, fold, base)
 	if err != nil {
 		return err
@@ -97,8 +98,8 @@ func (o *convOp) backwardData(b *builder, g *buffer) {
 	b.give(o.x, dx)
 }
 
-// weightRows is the number of rows of a piece of a weight gradient. Each piece has a gradient of its
-// own, and they are added in order: eight pieces for many rows, but none of a single row if there are
+// weightRows is the number of rows of a piece of a weight gradient. Each piece is summed by
+// itself, and they are added in order: eight pieces for many rows, but none of a single row if there are
 // two, since every piece costs a pass over the weights.
 func weightRows(n int) int { return max((n+7)/8, 2) }
 
@@ -107,15 +108,25 @@ func weightRows(n int) int { return max((n+7)/8, 2) }
 func (o *convOp) backwardWeights(b *builder, g *buffer) {
 	c, x, at := o.c, b.again(o.x), b.now()+1
 	x.Use(at)
-	list := spans(b.n, weightRows(b.n))
+	g.Use(at)
+	g.pinned = at
+	if list := spans(b.n, weightRows(b.n)); c.byOutputs() {
+		o.weightsByOutputs(b, at, x, g, len(list))
+	} else {
+		o.weightsByPieces(b, at, x, g, list)
+	}
+	b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
+}
+
+// weightsByPieces emits a gradient for each piece of rows in a section, and their sum in the next.
+func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) {
+	c := o.c
 	for _, s := range list {
 		if err := b.prepare(c, backwardWeights, s); err != nil {
 			b.err = err
 			return
 		}
 	}
-	g.Use(at)
-	g.pinned = at
 	apart := aligned(c.lib.convWeights(c.like[backwardWeights]))
 	parts := &buffer{Span: lower.Span{Bytes: apart * int64(len(list)), First: at, Last: at + 1}}
 	biasApart := aligned(c.base.out * 4)
@@ -138,7 +149,6 @@ func (o *convOp) backwardWeights(b *builder, g *buffer) {
 			w.run(fold, [10]uintptr{r.at(w, biases, span{}), floats(r.net.grad(c.b))}, [8]int64{c.base.out, int64(len(list)), biasApart / 4})
 		})
 	}
-	b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
 }
 
 // addUp emits the sum of the parts of a weight gradient, in a section, into the caller's gradient.

@@ -5,6 +5,8 @@
 // twice the rounding error, in single precision for activations of either precision. The shim chooses
 // them by the shape of a layer alone (suits_winograd).
 //
+// With AVX2, linear layers and convolutions of one pixel are kernels of ours, too (shim/pointwise.h), with the bits of oneDNN's.
+//
 // A stage becomes a graph of values and ops (graph.go), and the graph becomes sections of work
 // (builder.go). Within a section the rows of a call go in spans through several layers at a time, each
 // span on one thread, so that a layer finds in the cache what the one before has written. Sections end

@@ -14,6 +14,8 @@ type library struct {
 	block   int    // channels side by side in a vector: 16 with AVX-512, otherwise 8
 	bf16    int    // 2 in hardware, 1 emulated, 0 not worth having
 
+	pointwise bool // the kernels of shim/pointwise.h are there
+
 	alloc func(bytes int64) uintptr
 	free  func(p uintptr, bytes int64)
 	find  func(kernel string, bf16 int64) uintptr
@@ -28,7 +30,7 @@ type library struct {
 }
 
 // abi is METRIX_ABI of shim.h.
-const abi = 4
+const abi = 5
 
 // load opens the shim at path and starts oneDNN.
 func load(path string) (*library, error) {
@@ -70,5 +72,6 @@ func load(path string) (*library, error) {
 	l.version = fmt.Sprintf("%d.%d.%d", v/10000, v/100%100, v%100)
 	l.isa = isaName(isa())
 	l.block, l.bf16 = int(block()), int(bf16())
+	l.pointwise = l.find("pointwise", 0) != 0
 	return l, nil
 }

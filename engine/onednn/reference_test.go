@@ -74,7 +74,7 @@ func TestNothingIsLeftToTheReference(t *testing.T) {
 func plan(t *testing.T, lib *library, m *model.Network, bf16 bool) {
 	net := &network{
 		lib: lib, model: m, mem: &host.Memory{}, bf16: bf16, memory: lower.NewPool(hugePage, lib.take, lib.give),
-		programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
+		programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{}, workers: []*worker{{}},
 	}
 	for _, stage := range []model.Stage{model.Trunk, model.Head} {
 		_, err := net.newProgram(key{stage, engine.Eval, 20, false})

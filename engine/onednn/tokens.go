@@ -2,7 +2,6 @@ package onednn
 
 import (
 	"math"
-	"unsafe"
 
 	"github.com/metrixml/metrix/model"
 )
@@ -30,15 +29,9 @@ func (g *graph) attention(l *model.Attention, x *value) *value {
 		kernel:  "attention",
 		numbers: func(_ *builder, rows int64) [8]int64 { return numbers(rows) },
 	}
-	o.scratch = g.attentionScratch(numbers(1))
+	o.scratch = g.net.lib.scratchOf("attention", numbers(1))
 	x.keep = true
 	return g.noting(o)
-}
-
-// attentionScratch is the number of bytes that a worker needs for an attention.
-func (g *graph) attentionScratch(numbers [8]int64) (bytes int64) {
-	new(worker).run(g.net.lib.find("attention_scratch", 0), [10]uintptr{uintptr(unsafe.Pointer(&bytes))}, numbers)
-	return bytes
 }
 
 // rotary turns queries and keys, by a table of cosines and sines.

@@ -30,6 +30,14 @@ func (w *worker) run(kernel uintptr, p [10]uintptr, n [8]int64) {
 	w.call(kernel)
 }
 
+// scratchOf is the number of bytes that a worker needs for a kernel.
+func (l *library) scratchOf(kernel string, numbers [8]int64) int64 {
+	w := &worker{n: numbers}
+	w.p[0] = uintptr(unsafe.Pointer(&w.scratch.Bytes)) // on the heap, as w is: a stack may move
+	w.call(l.find(kernel+"_scratch", 0))
+	return w.scratch.Bytes
+}
+
 // floats is the address of a slice that the network or a tape owns, hence on the heap.
 func floats[T float32 | float64 | int32](x []T) uintptr {
 	if len(x) == 0 {

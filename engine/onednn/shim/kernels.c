@@ -77,6 +77,10 @@ static inline void turn(V v[BLOCK]) {
 
 #include "winograd.h"
 #include "tokens.h"
+#if defined __AVX2__ && BLOCK == 8
+#define POINTWISE
+#include "pointwise.h"
+#endif
 
 /* Pixels whose sums a direct convolution holds in registers, and those after which it adds a sum up. */
 enum { AT_ONCE = BLOCK == 16 ? 8 : 6, SEGMENT = 128 };
@@ -209,7 +213,11 @@ static const entry entries[] = {
     BOTH(l2), BOTH(l2_back), ANY(unpack), ANY(fold), ANY(scale), BOTH(layernorm), BOTH(layernorm_back), BOTH(gelu),
     BOTH(gelu_back), BOTH(patches), BOTH(tokens), BOTH(tokens_back), BOTH(tokens_sum), BOTH(pool_tokens), BOTH(pool_tokens_back),
     BOTH(attention), BOTH(attention_back), ANY(attention_scratch), BOTH(gem), BOTH(gem_back), BOTH(rotary),
-    BOTH(rotary_back), BOTH(attention_pool), BOTH(attention_pool_back), BOTH(depthwise), BOTH(depthwise_weights), {0, 0, 0},
+    BOTH(rotary_back), BOTH(attention_pool), BOTH(attention_pool_back), BOTH(depthwise), BOTH(depthwise_weights),
+#ifdef POINTWISE
+    ANY(pointwise), ANY(pointwise_pack), ANY(pointwise_weights), ANY(pointwise_scratch),
+#endif
+    {0, 0, 0},
 };
 
 const kernels KERNELS = {BLOCK, entries, {winograd_f32, winograd_bf16},

@@ -1,7 +1,7 @@
 /*
  * Convolutions in three directions, on the calling thread alone, and the reorders of their weights:
- * oneDNN's, Winograd's where that is faster, or our own where oneDNN has only its reference. Linear layers are convolutions whose kernel covers the
- * image.
+ * oneDNN's, Winograd's or products of matrices where those are faster, or direct ones where oneDNN has only its
+ * reference. Linear layers are convolutions whose kernel covers the image.
  */
 #include "compat.h"
 #include "shim.h"
@@ -22,6 +22,7 @@ typedef struct {
     int64_t weights_bytes, scratch_bytes, blocked;
     int64_t winograd[8]; /* if it is one of those: the numbers of its kernels, rows > 0 first, and bf16 last */
     geometry direct;     /* if it is a direct one of ours, rows > 0 */
+    kernel *own, *own_pack; /* and its kernels */
     char error[160];
 } convolution;
 
@@ -177,6 +178,16 @@ static void by_ourselves(convolution *c, const geometry *g) {
     c->direct = *g;
     c->weights_bytes = in * ((g->out + block - 1) / block * block) * g->kernel_height * g->kernel_width * 4;
     c->blocked = g->direction == BACKWARD_WEIGHTS;
+    c->own = (c->blocked ? best()->direct_weights : best()->direct)[g->bf16];
+    c->own_pack = best()->direct_pack;
+}
+
+/* by_pointwise sets c up as a product of matrices. */
+static void by_pointwise(convolution *c, const geometry *g) {
+    by_ourselves(c, g);
+    c->own = mx_kernel("pointwise", 0);
+    c->own_pack = mx_kernel("pointwise_pack", 0);
+    ((kernel *)mx_kernel("pointwise_scratch", 0))((void *[]){&c->scratch_bytes}, (const int64_t[]){0, 0});
 }
 
 /* mx_conv makes a convolution. If like is given, weights have its layout. The result has an error
@@ -190,6 +201,10 @@ void *mx_conv(const geometry *g, const convolution *like) {
     c->direction = g->direction;
     if (suits_winograd(g)) {
         by_winograd(c, g);
+        return c;
+    }
+    if (g->pointwise && g->direction != BACKWARD_WEIGHTS) {
+        by_pointwise(c, g);
         return c;
     }
     if (like && like->direct.rows) {
@@ -267,10 +282,9 @@ static int64_t execute(dnnl_primitive_t primitive, const int *ids, const layout 
 }
 
 /* run_own runs a convolution without oneDNN, by one of its kernels. */
-static void run_own(const convolution *c, void *const *p, kernel *const *whole, kernel *const *weights, const int64_t *n, int64_t bf16) {
+static void run_own(const convolution *c, void *const *p, kernel *own, const int64_t *n) {
     void *const there[] = {p[1], p[2], p[3], p[4], p[5]}, *const back[] = {p[4], p[2], NULL, p[1], p[5]};
-    if (c->direction == BACKWARD_WEIGHTS) weights[bf16](there, n);
-    else whole[bf16](c->direction == FORWARD ? there : back, n);
+    own(c->direction == BACKWARD_DATA ? back : there, n);
 }
 
 /* mx_conv_run: p = convolution, src, weights, bias or 0, dst, scratch. Backward passes write src or
@@ -278,11 +292,11 @@ static void run_own(const convolution *c, void *const *p, kernel *const *whole, 
 int64_t mx_conv_run(void *const *p, const int64_t *n) {
     const convolution *c = p[0];
     if (c->winograd[0]) {
-        run_own(c, p, best()->winograd, best()->winograd_weights, c->winograd, c->winograd[7]);
+        run_own(c, p, (c->direction == BACKWARD_WEIGHTS ? best()->winograd_weights : best()->winograd)[c->winograd[7]], c->winograd);
         return 0;
     }
     if (c->direct.rows) {
-        run_own(c, p, best()->direct, best()->direct_weights, &c->direct.direction, c->direct.bf16);
+        run_own(c, p, c->own, &c->direct.direction);
         return 0;
     }
     const layout layouts[] = {c->src, c->weights, c->bias, c->dst};
@@ -304,7 +318,7 @@ int64_t mx_conv_pack(void *const *p, const int64_t *n) {
         return 0;
     }
     if (c->direct.rows) {
-        best()->direct_pack(p + 1, &c->direct.direction);
+        c->own_pack(p + 1, &c->direct.direction);
         return 0;
     }
     static const int ids[] = {DNNL_ARG_FROM, DNNL_ARG_TO};

@@ -10,14 +10,14 @@
 #include <stdint.h>
 
 /* The number of this interface: raise it, here and in library.go, when a function changes its meaning. */
-#define METRIX_ABI 4
+#define METRIX_ABI 5
 
 enum direction { FORWARD, BACKWARD_DATA, BACKWARD_WEIGHTS };
 
 /* The geometry of a convolution, in the order of Go's struct. */
 typedef struct {
     int64_t direction, bf16, rows, in, height, width, out, out_height, out_width, kernel_height, kernel_width,
-            stride, pad, plain_input, bias, relu;
+            stride, pad, plain_input, bias, relu, pointwise;
 } geometry;
 
 typedef void kernel(void *const *p, const int64_t *n);

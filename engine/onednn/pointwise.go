@@ -1,0 +1,36 @@
+package onednn
+
+import "github.com/metrixml/metrix/model"
+
+// Output channels whose gradient by the weights is one task of the kernel pointwise_weights: at most as many as stay in the
+// cache, and at least so many that reading all of the input again is worth it.
+const mostOutputs, fewestOutputs = 192, 32
+
+// suitsPointwise says whether the kernels of shim/pointwise.h compute a convolution. It does not depend on the number of rows.
+func (l *library) suitsPointwise(g geometry) bool {
+	return l.pointwise && g.bf16 == 0 && g.plainInput == 0 && g.in%16 == 0 && g.out%16 == 0 &&
+		g.kernelHeight == 1 && g.kernelWidth == 1 && g.stride == 1 && g.pad == 0
+}
+
+// byOutputs says whether the workers share the gradient by the weights by its output channels instead of by pieces of rows.
+// Pieces then need no gradients of their own. There must be channels for as many workers as there would be pieces.
+func (c *convolution) byOutputs() bool {
+	return c.base.pointwise != 0 && c.base.out >= pieces*fewestOutputs
+}
+
+// weightsByOutputs emits the gradient by the weights in a section. The number of workers says who computes a channel, not how.
+func (o *convOp) weightsByOutputs(b *builder, section int, x, g *buffer, rowPieces int) {
+	c, block, kernel := o.c, b.lib.block, b.kernel("pointwise_weights")
+	outputs := min(max(int(c.base.out)/len(b.g.net.workers), fewestOutputs), mostOutputs)
+	b.scratch = max(b.scratch, b.lib.scratchOf("pointwise", [8]int64{c.base.in, int64(outputs)}))
+	for _, s := range spans(int(c.base.out)/block, outputs/block) {
+		numbers := [8]int64{int64(b.n), int64(rowPieces), pixels(o.x), c.base.in, c.base.out, int64(s.lo * block), int64(s.hi * block)}
+		b.later(section, func(r *execution, w *worker) {
+			var db uintptr
+			if c.b != model.None {
+				db = floats(r.net.grad(c.b))
+			}
+			w.run(kernel, [10]uintptr{r.at(w, x, span{}), r.at(w, g, span{}), floats(r.net.grad(c.w)), db, w.scratch.Address}, numbers)
+		})
+	}
+}
