@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/audit"
 	"github.com/metrixml/metrix/internal/cli"
 )
 
@@ -53,7 +54,7 @@ func TestAudit(t *testing.T) {
 	args := []string{"audit", data, "--checkpoint", network, "--worst", "2", "--out"}
 	out, _, _, err := execute(NewMetrix(), append(args, folder, "--json")...)
 	require.NoError(t, err)
-	var r auditReport
+	var r audit.Report
 	require.NoError(t, json.Unmarshal([]byte(out), &r), out)
 	require.Len(t, r.Suspects, 2)
 	require.NotEmpty(t, r.Copies, "they look like those of the class that they come from")

@@ -1,17 +1,10 @@
 package app
 
 import (
-	"bytes"
-	"context"
-	_ "embed"
-	"encoding/csv"
 	"errors"
 	"fmt"
-	"html/template"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/internal/audit"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/disk"
-	"github.com/metrixml/metrix/internal/launch"
 	"github.com/metrixml/metrix/internal/rundir"
 	"github.com/metrixml/metrix/internal/serve"
 	"github.com/metrixml/metrix/internal/vectors"
@@ -111,12 +103,13 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return cli.Usage(err)
 	}
 	warn(cmd, set.LeftOut())
-	if err := launch.MakeOut(o.out); err != nil {
+	if err := rundir.Make(o.out); err != nil {
 		return err
 	}
 	say, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
-	if err := writeVectors(ctx, say, e, set, data, file, nil); err != nil {
-		return interrupted(say, err)
+	progress := &counter{say: say, what: "images"}
+	if err := e.WriteIndex(ctx, progress, set, data, file, nil); err != nil {
+		return progress.interrupted(err)
 	}
 	index, err := vectors.Read(file)
 	if err != nil {
@@ -127,16 +120,16 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	defer pics.Close()
-	r, err := o.look(ctx, index, pics)
+	r, err := audit.Examine(ctx, index, pics, o.worst, o.threads)
 	if err != nil {
-		return interrupted(say, err)
+		return progress.interrupted(err)
 	}
-	table, err := o.table(r, index)
+	table, err := r.Table(index, o.relabel)
 	if err == nil {
 		err = disk.WriteFile(filepath.Join(o.out, auditTable), table)
 	}
 	if err == nil {
-		err = o.writePage(filepath.Join(o.out, auditPage), r, index, pics)
+		err = r.WritePage(filepath.Join(o.out, auditPage), index, pics, o.relabel)
 	}
 	if err != nil {
 		return err
@@ -145,95 +138,8 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
 	say.line("%d images that look like another class, %d pairs of classes that look like one, %d near-duplicates", len(r.Suspects), len(r.Pairs), len(r.Copies))
-	say.line("%d labels are wrong beyond doubt; say on the page which others are", r.sure())
+	say.line("%d labels are wrong beyond doubt; say on the page which others are", r.Sure())
 	say.line("page        %s\ntable       %s, for metrix train --data", out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable)))
 	say.next("train", out.Address(filepath.Join(o.out, auditTable)))
 	return nil
-}
-
-// auditReport is what metrix audit finds. Images are numbers of rows in the file of vectors.
-type auditReport struct {
-	Data     string          `json:"data"`
-	Images   int             `json:"images"`
-	Suspects []audit.Suspect `json:"suspects"`
-	Pairs    []audit.Pair    `json:"pairs"`
-	Copies   []audit.Copy    `json:"copies"`
-}
-
-// evidence is how many similar images of each class are shown.
-const evidence = 3
-
-func (o *auditOptions) look(ctx context.Context, index *vectors.Set, pics *serve.Pictures) (*auditReport, error) {
-	a, err := audit.New(index, o.threads)
-	if err != nil {
-		return nil, cli.Usage(err)
-	}
-	r := &auditReport{Data: index.Data, Images: index.Len()}
-	if r.Suspects, err = a.Suspects(ctx, o.worst, evidence); err != nil {
-		return nil, err
-	}
-	if r.Pairs, err = a.Pairs(ctx, o.worst, evidence); err != nil {
-		return nil, err
-	}
-	r.Copies, err = a.Copies(ctx, o.worst, pics.Image)
-	return r, err
-}
-
-// sure counts the labels that are wrong beyond doubt.
-func (r *auditReport) sure() (n int) {
-	for _, s := range r.Suspects {
-		if s.Sure {
-			n++
-		}
-	}
-	return n
-}
-
-// table is the data set as a table. Where a label is wrong beyond doubt, there is none, or that of the class which the image
-// looks like. For all suspects, the column was has the old label.
-func (o *auditOptions) table(r *auditReport, index *vectors.Set) ([]byte, error) {
-	suspects := map[int]audit.Suspect{}
-	for _, s := range r.Suspects {
-		suspects[s.Image] = s
-	}
-	rows := [][]string{{"path", "label", "split", "was", "looks_like", "score"}}
-	for i, label := range index.Labels {
-		row := []string{disk.Text(index.File(i)), label, index.Splits[i], "", "", ""}
-		if s, ok := suspects[i]; ok {
-			row[3], row[4], row[5] = label, s.Like, strconv.FormatFloat(s.Score, 'f', 3, 64)
-			if s.Sure {
-				row[1] = ""
-			}
-			if s.Sure && o.relabel {
-				row[1] = s.Like
-			}
-		}
-		rows = append(rows, row)
-	}
-	var b bytes.Buffer
-	err := csv.NewWriter(&b).WriteAll(rows)
-	return b.Bytes(), err
-}
-
-//go:embed audit.tmpl.html
-var auditTemplate string
-
-// writePage writes the page, which is one file and works without a server.
-func (o *auditOptions) writePage(path string, r *auditReport, index *vectors.Set, pics *serve.Pictures) error {
-	files := make([]string, index.Len())
-	for i := range files {
-		files[i] = disk.Text(index.File(i))
-	}
-	page := template.Must(template.New("audit").Funcs(template.FuncMap{
-		"picture": func(i int) template.URL { return serve.DataURL(pics.Image(i)) },
-		"path":    func(i int) string { return index.Paths[i] },
-		"class":   func(i int) string { return index.Labels[i] },
-		"split":   func(i int) string { return index.Splits[i] },
-	}).Parse(auditTemplate))
-	return serve.WritePage(path, page, struct {
-		*auditReport
-		All     map[string][]string // for the script, which writes the table anew: a column each
-		Classes []string
-		Relabel bool
-	}{r, map[string][]string{"files": files, "labels": index.Labels, "splits": index.Splits}, slices.Compact(slices.Sorted(slices.Values(index.Labels))), o.relabel})
 }

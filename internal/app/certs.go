@@ -1,21 +1,15 @@
 package app
 
 import (
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"maps"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/credentials"
+	"github.com/metrixml/metrix/internal/kube"
 )
 
 func newCerts() *cobra.Command {
@@ -62,14 +56,11 @@ key for the small object store of deploy/k8s.`,
 				return cli.Usage(err)
 			}
 			if secrets {
-				names := map[string]string{"nats": "nats-tls", "coordinator": "coordinator-tls", "worker": "worker-tls"}
-				if renew == 0 {
-					names["s3"] = "s3"
-					if err := storeKey(args[0]); err != nil {
-						return err
-					}
+				list, err := kube.Secrets(args[0], namespace, renew == 0)
+				if err != nil {
+					return err
 				}
-				return printSecrets(cmd.OutOrStdout(), args[0], namespace, names)
+				return printJSON(cmd.OutOrStdout(), list)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "The certificates of NATS, coordinators, workers and watchers are in %s. Whoever can read a folder has its role.\n", args[0])
 			return err
@@ -77,48 +68,6 @@ key for the small object store of deploy/k8s.`,
 	}
 	cmd.Flags().BoolVar(&secrets, "kubernetes", false, "also print the Secrets that the pods of deploy/k8s mount, for kubectl apply")
 	cmd.Flags().DurationVar(&renew, "renew", 0, "replace the certificates in DIR by others that are valid for this `time`")
-	cmd.Flags().StringVar(&namespace, "namespace", defaultNamespace, "Kubernetes namespace of these Secrets")
+	cmd.Flags().StringVar(&namespace, "namespace", kube.DefaultNamespace, "Kubernetes namespace of these Secrets")
 	return cmd
-}
-
-// storeKey makes the folder s3 with a key of the object store in the cluster, for it and for workers, if the folder is not there.
-func storeKey(dir string) error {
-	dir = filepath.Join(dir, "s3")
-	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
-		return nil // the key stays
-	}
-	key := rand.Text()
-	config := "[default]\nregion = us-east-1\nendpoint_url = http://s3:7070\naws_access_key_id = metrix\naws_secret_access_key = " + key + "\n"
-	var errs []error
-	for name, text := range map[string]string{"AWS_ACCESS_KEY_ID": "metrix", "AWS_SECRET_ACCESS_KEY": key, "config": config} {
-		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
-	}
-	return errors.Join(errs...)
-}
-
-// printSecrets prints Secrets with the files of some folders, in the order of their names.
-func printSecrets(out io.Writer, dir, namespace string, names map[string]string) error {
-	type object map[string]any
-	var secrets []object
-	for _, folder := range slices.Sorted(maps.Keys(names)) {
-		files, err := filepath.Glob(filepath.Join(dir, folder, "*"))
-		if err != nil {
-			return err
-		}
-		data := map[string][]byte{}
-		for _, file := range files {
-			if data[filepath.Base(file)], err = os.ReadFile(file); err != nil {
-				return err
-			}
-		}
-		kind := "Opaque"
-		if data["tls.crt"] != nil {
-			kind = "kubernetes.io/tls"
-		}
-		secrets = append(secrets, object{
-			"apiVersion": "v1", "kind": "Secret", "type": kind, "data": data,
-			"metadata": object{"name": names[folder], "namespace": namespace},
-		})
-	}
-	return printJSON(out, object{"apiVersion": "v1", "kind": "List", "items": secrets})
 }

@@ -34,7 +34,7 @@ type trainReport struct {
 // conclude prints the table of a run and writes its report.
 func (o *runner) conclude(cmd *cobra.Command, trials []trial, data string, say *printer) error {
 	own := trials[len(trials)-1]
-	page, table, err := writeReport(cmd.Context(), o.out, trials)
+	page, table, err := report.WriteOwn(cmd.Context(), o.out, folders(trials))
 	if err != nil {
 		return fmt.Errorf("the run is finished, but its report could not be written: %w", err)
 	}
@@ -119,20 +119,6 @@ func relative(path string) string {
 	return path
 }
 
-// writeReport writes the page of runs, finished or not, to their output folder, and returns its path and their table.
-func writeReport(ctx context.Context, out string, trials []trial) (page string, table [][]string, err error) {
-	var runs []report.Ran
-	for _, t := range trials {
-		r, err := report.Read(ctx, t.title, t.Out)
-		if err != nil {
-			return "", nil, err
-		}
-		runs = append(runs, r)
-	}
-	page, table = rundir.ReportFile(out), report.ResultTable(runs)
-	return page, table, report.WritePage(page, string(trials[len(trials)-1].ID), "", table, runs)
-}
-
 // testTable scores the best network of each run on the test classes, which had no part in choosing it. It is nil where
 // they had one.
 func testTable(ctx context.Context, trials []trial, data string) (rows [][]string, err error) {
@@ -159,7 +145,7 @@ func testTable(ctx context.Context, trials []trial, data string) (rows [][]strin
 		if err != nil {
 			return nil, err
 		}
-		embeddings, err := embedSplit(ctx, eng, n, set.Test, threads)
+		embeddings, err := n.EmbedSplit(ctx, eng, set.Test, threads)
 		if err != nil {
 			return nil, err
 		}

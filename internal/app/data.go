@@ -1,23 +1,15 @@
 package app
 
 import (
-	"cmp"
-	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/disk"
-	"github.com/metrixml/metrix/recipe"
 )
 
 func newData() *cobra.Command {
@@ -164,9 +156,6 @@ func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, fi
 	return nil
 }
 
-// layoutUsage describes a flag that names a layout.
-func layoutUsage(of string) string { return of + ": " + strings.Join(dataset.Layouts(), ", ") }
-
 func newDataInfo() *cobra.Command {
 	var layout string
 	var asJSON bool
@@ -190,70 +179,4 @@ func newDataInfo() *cobra.Command {
 		return show(cmd, asJSON, info)
 	})
 	return cmd
-}
-
-// show prints a report as one JSON object or as its own text.
-func show(cmd *cobra.Command, asJSON bool, report fmt.Stringer) error {
-	if asJSON {
-		return printJSON(cmd.OutOrStdout(), report)
-	}
-	_, err := fmt.Fprint(cmd.OutOrStdout(), report)
-	return err
-}
-
-// openTraining opens the data set that a recipe is to be trained on.
-func openTraining(path string, r *recipe.Recipe) (*dataset.Set, error) {
-	set, err := dataset.Open(path, r.Data.Layout)
-	if err != nil {
-		return nil, err
-	}
-	if err := separate(path, set); err != nil {
-		return nil, err
-	}
-	if set, err = set.With(r.Data.Delivery(r.Seed)); err != nil || r.Data.Validation == 0 && !set.Validates() {
-		return set, err
-	}
-	if set, err = set.HoldOut(r.Data.Validation); err != nil {
-		return nil, err
-	}
-	return set, separate(path, set)
-}
-
-// separate refuses a set that is tested on classes of which it has training images.
-func separate(path string, set *dataset.Set) error {
-	both := set.ClassesInBoth()
-	if len(both) == 0 {
-		return nil
-	}
-	advice := ""
-	if set.Layout == dataset.LayoutFolder {
-		advice = "; if it was divided for classification, give only its folder for training: half of those classes then test"
-	}
-	return fmt.Errorf("%s has classes in both splits (%d, such as %s): classes for testing must not be used in training, so move "+
-		"the images of each class to one split%s; `metrix data verify` lists these classes", path, len(both), both[0], advice)
-}
-
-// synthesize returns the folder of the generated images that a recipe asks for, making them if they
-// are not in the user's cache yet.
-func synthesize(ctx context.Context, s recipe.Synth, say func(string, ...any)) (string, error) {
-	dir, cfg, err := synthFolder(s)
-	if err != nil {
-		return "", err
-	}
-	say("Images: %d classes for training and %d for testing, generated in %s", cfg.Classes, cmp.Or(cfg.TestClasses, cfg.Classes), dir)
-	return dir, dataset.Synth(ctx, dir, cfg)
-}
-
-// synthFolder is where generated images lie once they are made.
-func synthFolder(s recipe.Synth) (string, dataset.SynthConfig, error) {
-	cfg := dataset.SynthConfig{Classes: s.Classes, TestClasses: s.TestClasses, Images: s.Images, Side: s.Side, Seed: s.Seed}
-	if s.Kind != dataset.SynthProducts { // whose folders keep their names
-		cfg.Kind = s.Kind
-	}
-	key, err := json.Marshal(cfg)
-	if err != nil {
-		return "", cfg, err
-	}
-	sum := sha256.Sum256(key)
-	return filepath.Join(bucket.Cache(), "synth-"+hex.EncodeToString(sum[:6])), cfg, nil
 }

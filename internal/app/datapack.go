@@ -2,9 +2,7 @@ package app
 
 import (
 	"fmt"
-	"time"
 
-	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
@@ -46,23 +44,13 @@ func runDataPack(cmd *cobra.Command, from, to, layout string, opt dataset.PackOp
 	if text := set.LeftOut(); text != "" {
 		say.line("%s", text)
 	}
-	bar := newBar(say, -1, "packing", progressbar.OptionShowCount())
-	last := time.Now()
-	opt.Progress = func(done, total int) {
-		bar.ChangeMax(total)
-		_ = bar.Set(done)
-		if !say.terminal && time.Since(last) >= lineInterval {
-			last = time.Now()
-			say.line("  %d of %d images packed", done, total)
-		}
-	}
+	opt.Progress = (&counter{say: say, what: "images packed"}).Count
 	if err := dataset.Pack(cmd.Context(), to, set, opt); err != nil {
 		if dataset.Unusable(err) {
 			err = fmt.Errorf("%w; mend the data set: `metrix data verify` lists all such files", err)
 		}
 		return cli.Usage(err)
 	}
-	_ = bar.Finish()
 	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; train on it with --data %s and, in the recipe, data.store: %d and data.decoder: %s\n",
 		to, to, opt.Store, opt.Decoder)
 	return nil

@@ -5,57 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine/cuda"
 	"github.com/metrixml/metrix/engine/cuda/probe"
-	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/dryrun"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/recipe"
 )
-
-// doctorReport is what metrix doctor prints.
-type doctorReport struct {
-	Program programInfo     `json:"program"`
-	Machine engines.Machine `json:"machine"`
-	CUDA    *probe.Machine  `json:"cuda"`
-	Engines []engineState   `json:"engines"`
-	// OpenBLAS says which library multiplies for the gorgonia engine.
-	OpenBLAS string `json:"openblas"`
-	// JPEGTurbo reports whether libjpeg-turbo is there, for data.decoder: turbo.
-	JPEGTurbo bool   `json:"jpeg_turbo"`
-	Precision string `json:"precision"`
-	// Asked is the engine that --engine names, Used the one that it comes to; empty if there is none.
-	Asked string `json:"asked"`
-	Used  string `json:"used,omitempty"`
-}
-
-// programInfo is this binary.
-type programInfo struct {
-	Revision string `json:"revision,omitempty"`
-	Go       string `json:"go"`
-	Platform string `json:"platform"`
-	// GPU reports whether it was built with the CUDA engine.
-	GPU bool `json:"gpu"`
-}
-
-// engineState is one engine, what it would compute with or why it cannot.
-type engineState struct {
-	Name        string `json:"name"`
-	Usable      bool   `json:"usable"`
-	Description string `json:"description,omitempty"`
-	Reason      string `json:"reason,omitempty"`
-}
 
 func newDoctor() *cobra.Command {
 	e := recipe.Engine{Name: "auto", Precision: "f32"}
@@ -75,10 +36,11 @@ for wrong usage.`,
 			if err := checkEngineFlags(e); err != nil {
 				return cli.Usage(err)
 			}
-			r, err := examine(e, device)
+			r, err := engines.Examine(e, device)
+			r.Program.Revision = cli.Revision()
 			print := printDoctor
 			if asJSON {
-				print = func(w io.Writer, r *doctorReport) error { return printJSON(w, r) }
+				print = func(w io.Writer, r *engines.Report) error { return printJSON(w, r) }
 			}
 			return errors.Join(print(cmd.OutOrStdout(), r), err)
 		},
@@ -102,38 +64,7 @@ func checkEngineFlags(e recipe.Engine) error {
 	return nil
 }
 
-// examine fills the report; the error says why the engine asked for cannot be used.
-func examine(e recipe.Engine, device int) (*doctorReport, error) {
-	silent := slog.New(slog.DiscardHandler)
-	r := &doctorReport{
-		Program: programInfo{Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Revision: cli.Revision()},
-		Machine: engines.ReadMachine(os.DirFS("/")), CUDA: probe.Look(), OpenBLAS: gorgonia.FindBLAS().String(),
-		JPEGTurbo: dataset.HasTurbo(), Asked: e.Name, Precision: e.Precision,
-	}
-	for _, name := range engines.Names {
-		s := engineState{Name: name}
-		eng, err := engines.OpenNamed(name, e.Precision, device, silent)
-		if err == nil {
-			s.Description = eng.Description()
-			err = engines.Close(eng)
-		}
-		if s.Usable = err == nil; err != nil {
-			s.Reason = cli.Sentence(err)
-		}
-		if name == "cuda" {
-			r.Program.GPU = !errors.Is(err, cuda.ErrNotBuilt)
-		}
-		r.Engines = append(r.Engines, s)
-	}
-	eng, _, err := engines.Find(e, device, silent)
-	if err != nil {
-		return r, err
-	}
-	r.Used = eng.Name()
-	return r, engines.Close(eng)
-}
-
-func printDoctor(out io.Writer, r *doctorReport) error {
+func printDoctor(out io.Writer, r *engines.Report) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
 	build := "without the CUDA engine"
@@ -193,7 +124,7 @@ func cudaLines(line func(name, format string, args ...any), m *probe.Machine) {
 }
 
 // verdict says what a recipe gets here.
-func verdict(r *doctorReport) string {
+func verdict(r *engines.Report) string {
 	asked := fmt.Sprintf("engine.name: %s with engine.precision: %s", r.Asked, r.Precision)
 	if r.Used == "" {
 		return asked + " cannot be used here."

@@ -24,7 +24,7 @@ func TestDoctorSaysWhatAutoTakes(t *testing.T) {
 
 	text, _, _, err = execute(NewMetrix(), "doctor", "--json")
 	require.NoError(t, err)
-	var r doctorReport
+	var r engines.Report
 	require.NoError(t, json.Unmarshal([]byte(text), &r))
 	require.Len(t, r.Engines, len(engines.Names))
 	for _, e := range r.Engines { // the first that can be used
@@ -80,24 +80,24 @@ func TestMachineIsReadFromLinux(t *testing.T) {
 // What the report concludes, on machines that this one is not.
 func TestVerdict(t *testing.T) {
 	card := &probe.Machine{Devices: []probe.Device{{Name: "NVIDIA H100 80GB HBM3", Capability: "9.0", MemoryBytes: 80 << 30}}, CUDA: "12.8"}
-	state := func(cuda, onednn bool) []engineState {
-		return []engineState{{Name: "xla", Reason: "why not"}, {Name: "cuda", Usable: cuda, Reason: "why not"}, {Name: "onednn", Usable: onednn, Reason: "why not"}, {Name: "gorgonia", Usable: true}}
+	state := func(cuda, onednn bool) []engines.State {
+		return []engines.State{{Name: "xla", Reason: "why not"}, {Name: "cuda", Usable: cuda, Reason: "why not"}, {Name: "onednn", Usable: onednn, Reason: "why not"}, {Name: "gorgonia", Usable: true}}
 	}
 	for _, c := range []struct {
-		report doctorReport
+		report engines.Report
 		want   string
 	}{
-		{doctorReport{Program: programInfo{GPU: true}, CUDA: card, Engines: state(true, true), Asked: "auto", Precision: "bf16", Used: "cuda"},
+		{engines.Report{Program: engines.Program{GPU: true}, CUDA: card, Engines: state(true, true), Asked: "auto", Precision: "bf16", Used: "cuda"},
 			"engine.name: auto with engine.precision: bf16 computes on cuda."},
-		{doctorReport{Program: programInfo{GPU: true}, CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
+		{engines.Report{Program: engines.Program{GPU: true}, CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
 			"engine.name: auto with engine.precision: f32 computes on onednn. The GPU is not used; the line of xla above says why. The faster engine cuda cannot be used; its line above says why."},
-		{doctorReport{CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
+		{engines.Report{CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
 			"engine.name: auto with engine.precision: f32 computes on onednn. The GPU is not used; the line of xla above says why."},
-		{doctorReport{CUDA: &probe.Machine{}, Engines: state(false, false), Asked: "auto", Precision: "f32", Used: "gorgonia"},
+		{engines.Report{CUDA: &probe.Machine{}, Engines: state(false, false), Asked: "auto", Precision: "f32", Used: "gorgonia"},
 			"engine.name: auto with engine.precision: f32 computes on gorgonia. The faster engine onednn cannot be used; its line above says why."},
-		{doctorReport{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "gorgonia", Precision: "f32", Used: "gorgonia"},
+		{engines.Report{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "gorgonia", Precision: "f32", Used: "gorgonia"},
 			"engine.name: gorgonia with engine.precision: f32 computes on gorgonia. onednn is faster and can be used here; engine.name: auto takes it."},
-		{doctorReport{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "cuda", Precision: "f32"},
+		{engines.Report{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "cuda", Precision: "f32"},
 			"engine.name: cuda with engine.precision: f32 cannot be used here."},
 	} {
 		require.Equal(t, c.want, verdict(&c.report))
@@ -106,7 +106,7 @@ func TestVerdict(t *testing.T) {
 	var out bytes.Buffer
 	card.CuDNN, card.CuBLAS = probe.Library{Path: "/lib/libcudnn.so.9", Version: "9.10.2"}, probe.Library{Problem: "cuBLAS 12 or 13: install it"}
 	m := engines.Machine{Processor: "p", Cores: 64, Usable: 8, MemoryBytes: 64 << 30, LimitBytes: 8 << 30, FreeBytes: 4 << 30}
-	require.NoError(t, printDoctor(&out, &doctorReport{CUDA: card, Machine: m, Engines: state(false, true), Asked: "auto", Used: "onednn"}))
+	require.NoError(t, printDoctor(&out, &engines.Report{CUDA: card, Machine: m, Engines: state(false, true), Asked: "auto", Used: "onednn"}))
 	for _, part := range []string{"GPU 0          NVIDIA H100 80GB HBM3, 80 GiB, compute capability 9.0", "CUDA 12.8",
 		"cuDNN          9.10.2, /lib/libcudnn.so.9", "cuBLAS         not found: cuBLAS 12 or 13: install it", "64, of which 8 are used", "the container may use 8 GiB, free 4 GiB"} {
 		require.Contains(t, out.String(), part)

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/dryrun"
 	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/trainset"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -73,7 +74,7 @@ func TestDryRunWithoutData(t *testing.T) {
 	require.Equal(t, dataset.Count{Images: 48, Classes: 12}, assumed.Data.Train)
 	r, err := recipe.Load(w.recipe, synth[1])
 	require.NoError(t, err)
-	dir, cfg, err := synthFolder(r.Data.Synth)
+	dir, cfg, err := trainset.SynthFolder(r.Data.Synth)
 	require.NoError(t, err)
 	require.NoError(t, dataset.Synth(t.Context(), dir, cfg))
 	made := w.dryRun(t, synth...)

@@ -126,19 +126,16 @@ func TestEmbedGoesOn(t *testing.T) {
 	defer e.Close()
 	set, err := dataset.OpenImages(w.data, "auto")
 	require.NoError(t, err)
-	images, table, err := listImages(e, set, w.data)
-	require.NoError(t, err)
-	require.Equal(t, "test", table.Splits[table.Len()-1])
 	whole, rest := filepath.Join(w.dir, "whole.npy"), filepath.Join(w.dir, "rest.npy")
 	p, err := vectors.Begin(rest, e.Maker, e.Dim)
 	require.NoError(t, err)
 	mark := make([]float32, 2*e.Dim)
 	mark[0], mark[e.Dim] = 1, 1
 	var keys []vectors.Key
-	for _, im := range images[:2] {
-		key, err := im.key(t.Context())
+	for i := range 2 {
+		data, err := os.ReadFile(set.Train.File(i))
 		require.NoError(t, err)
-		keys = append(keys, key)
+		keys = append(keys, vectors.KeyOf(data))
 	}
 	require.NoError(t, p.Add(keys, mark))
 	require.NoError(t, p.Close())

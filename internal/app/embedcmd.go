@@ -1,8 +1,6 @@
 package app
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 
@@ -78,8 +76,9 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	if text := set.LeftOut(); text != "" {
 		say.line("%s", text)
 	}
-	if err := writeVectors(ctx, say, e, set, images, o.out, known); err != nil {
-		return interrupted(say, err)
+	progress := &counter{say: say, what: "images"}
+	if err := e.WriteIndex(ctx, progress, set, images, o.out, known); err != nil {
+		return progress.interrupted(err)
 	}
 	say.next("serve", folder, "--index", o.out)
 	return nil
@@ -94,13 +93,4 @@ func (o *embedOptions) known() (*vectors.Set, error) {
 		return nil, fmt.Errorf("%s exists; --update adds new images to it and --force replaces it", o.out)
 	}
 	return vectors.Read(o.out)
-}
-
-// interrupted says how to go on if err is that of a command that a signal ended.
-func interrupted(say *printer, err error) error {
-	if errors.Is(err, context.Canceled) {
-		say.line("Interrupted; what was embedded is kept. Repeat the command to continue.")
-		return cli.ErrInterrupted
-	}
-	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // writeEmbeddings stores tensors as one file and returns its path.
@@ -26,11 +27,11 @@ func writeEmbeddings(t *testing.T, tensors ...checkpoint.Tensor) string {
 }
 
 func embeddingsOf(dim int, x ...float32) checkpoint.Tensor {
-	return checkpoint.Tensor{Name: embeddingsTensor, Shape: []int{len(x) / dim, dim}, Data: x}
+	return checkpoint.Tensor{Name: "embeddings", Shape: []int{len(x) / dim, dim}, Data: x}
 }
 
 func labelsOf(labels ...float32) checkpoint.Tensor {
-	return checkpoint.Tensor{Name: labelsTensor, Shape: []int{len(labels)}, Data: labels}
+	return checkpoint.Tensor{Name: "labels", Shape: []int{len(labels)}, Data: labels}
 }
 
 func evaluateEmbeddings(t *testing.T, args ...string) embeddingsReport {
@@ -159,11 +160,11 @@ func TestEvalEmbeddingsRefusesWithASentence(t *testing.T) {
 		{[]string{"--embeddings", writeEmbeddings(t, embeddingsOf(1, 1, 0), labelsOf(1, 1))}, "row 1 of \"embeddings\" is all zeros"},
 		{[]string{"--embeddings", writeEmbeddings(t, embeddingsOf(1, nan, 1), labelsOf(1, 1))}, "row 0 of \"embeddings\" holds a value that is not finite"},
 		{[]string{"--embeddings", writeEmbeddings(t, embeddingsOf(1), labelsOf())}, "has shape [0 1]; it must be N x d"},
-		{[]string{"--embeddings", writeEmbeddings(t, checkpoint.Tensor{Name: embeddingsTensor, Shape: []int{2}, Data: x.Data}, labelsOf(1, 1))}, "it must be N x d"},
+		{[]string{"--embeddings", writeEmbeddings(t, checkpoint.Tensor{Name: "embeddings", Shape: []int{2}, Data: x.Data}, labelsOf(1, 1))}, "it must be N x d"},
 	} {
 		_, _, code, err := execute(NewMetrix(), append([]string{"eval"}, c.args...)...)
 		require.ErrorContains(t, err, c.want)
 		require.Equal(t, cli.ExitUsage, code, "%v", err)
-		require.Less(t, len(cli.Sentence(err)), 400)
+		require.Less(t, len(usererror.Sentence(err)), 400)
 	}
 }

@@ -11,13 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/evaluate"
 	"github.com/metrixml/metrix/internal/report"
-	"github.com/metrixml/metrix/internal/trained"
+	"github.com/metrixml/metrix/internal/scoring"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -66,9 +64,6 @@ func (s scores) print(out io.Writer) error {
 	fmt.Fprintf(out, "the search took %.1f s\n", s.SearchSeconds)
 	return nil
 }
-
-// checkpointUsage says what --checkpoint takes.
-const checkpointUsage = "folder of a run (its best checkpoint is used), folder of checkpoints (the newest is used), one checkpoint, or a published network such as facebook/dinov2-small"
 
 // evalOptions are the flags of metrix eval.
 type evalOptions struct {
@@ -155,7 +150,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		return err
 	}
 	r := n.Recipe
-	set, choice, err := o.choose(n)
+	set, choice, err := scoring.Choose(n, o.data, o.layout, o.split, o.geometry)
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -168,18 +163,18 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if len(o.recall) == 0 {
 		o.recall = r.Eval.Recall
 	}
-	rows, queries, gallery, err := choice.embed(ctx, eng, n, o.threads)
+	rows, queries, gallery, err := choice.Embed(ctx, eng, n, o.threads)
 	if err != nil {
 		return err
 	}
 	report := evalReport{
-		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.root, Split: choice.name, Images: rows.Len(), Classes: countClasses(rows), Note: choice.note,
+		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: rows.Len(), Classes: countClasses(rows), Note: choice.Note,
 	}
 	if report.scores, err = o.measure(ctx, queries, gallery, rows, r.Seed); err != nil {
 		return err
 	}
 	if o.geometry {
-		train, err := embedSplit(ctx, eng, n, set.Train, o.threads)
+		train, err := n.EmbedSplit(ctx, eng, set.Train, o.threads)
 		if err != nil {
 			return err
 		}
@@ -204,7 +199,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 func printEval(cmd *cobra.Command, e evalReport) error {
 	out := cmd.OutOrStdout()
 	part := "all"
-	if e.Split != splitAll {
+	if e.Split != scoring.SplitAll {
 		part = e.Split + " split"
 	}
 	fmt.Fprintf(out, "%s (step %d)\n%d images of %d classes, %s of %s\n", e.Checkpoint, e.Step, e.Images, e.Classes, part, e.Data)
@@ -221,13 +216,64 @@ func printEval(cmd *cobra.Command, e evalReport) error {
 	return nil
 }
 
-// embedSplit embeds a whole split with a network.
-func embedSplit(ctx context.Context, eng engine.Engine, n *trained.Network, split *dataset.Split, threads int) (retrieval.Rows, error) {
-	e, err := n.Embedder(eng, threads)
+func countClasses(rows retrieval.Rows) int {
+	return len(slices.Compact(slices.Sorted(slices.Values(rows.Labels))))
+}
+
+// clusterSeed draws the first centroids of NMI where no recipe gives a seed.
+const clusterSeed = 1
+
+// embeddingsReport is what metrix eval --embeddings prints.
+type embeddingsReport struct {
+	Embeddings string   `json:"embeddings"`
+	Gallery    string   `json:"gallery,omitempty"`
+	Rows       int      `json:"rows"`
+	Classes    int      `json:"classes"`
+	Dim        int      `json:"dim"`
+	Normalised []string `json:"normalised,omitempty"` // files whose rows were not unit
+	scores
+}
+
+// measureEmbeddings evaluates embeddings that were stored, by whatever made them.
+func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command) error {
+	queries, gallery, normalised, err := scoring.Read(o.embeddings, o.gallery, o.split)
 	if err != nil {
-		return retrieval.Rows{}, err
+		return cli.Usage(err)
 	}
-	defer e.Replica.Close()
-	rows := evaluate.RowsOf(split, e.Network.Dim)
-	return rows, e.Embed(ctx, rows.X, split, 0, len(split.Images))
+	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: normalised}
+	if report.scores, err = o.measure(ctx, queries, gallery, queries, clusterSeed); err != nil {
+		return err
+	}
+	if o.json {
+		return printJSON(cmd.OutOrStdout(), report)
+	}
+	return printEmbeddings(cmd.OutOrStdout(), report)
+}
+
+// checkEmbeddings refuses flags that say nothing about stored embeddings, and fills in the K's.
+func (o *evalOptions) checkEmbeddings(cmd *cobra.Command) error {
+	for _, name := range []string{"checkpoint", "data", "layout", "engine", "geometry"} {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("--%s has no effect with --embeddings, which measures stored embeddings: give only one of them", name)
+		}
+	}
+	if o.nmi && o.gallery != "" {
+		return errors.New("--nmi clusters a single set of embeddings: leave out --gallery or --nmi")
+	}
+	if len(o.recall) == 0 {
+		o.recall = []int{1, 10, 100, 1000}
+	}
+	return nil
+}
+
+func printEmbeddings(out io.Writer, e embeddingsReport) error {
+	fmt.Fprintf(out, "%s\n%d rows of %d values, %d classes", e.Embeddings, e.Rows, e.Dim, e.Classes)
+	if e.Gallery != "" {
+		fmt.Fprintf(out, ", searched in %s", e.Gallery)
+	}
+	fmt.Fprintln(out)
+	for _, path := range e.Normalised {
+		fmt.Fprintf(out, "the rows of %s were not of unit length and have been normalised\n", path)
+	}
+	return e.print(out)
 }

@@ -1,63 +1,23 @@
 package app
 
 import (
-	"cmp"
-	"crypto/sha256"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
-	"text/template"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/pretrained"
+	"github.com/metrixml/metrix/internal/kube"
 )
-
-//go:embed job.yaml.tmpl
-var jobManifest string
-
-// maxJobName is how long the name of a Job may be, so that its pods can have -INDEX behind it as host names.
-const maxJobName = 57
-
-// defaultNamespace is that of deploy/k8s.
-const defaultNamespace = "metrix"
 
 // jobOptions are the flags of metrix job.
 type jobOptions struct {
 	gridOptions
+	kube.Pods
 	url string
-
-	CPU, Memory, Image string
-	GPU                bool
-	Pool               map[string]string // labels of nodes
-	Queue              string
-	More               string // name of a Job with more workers for runs that there are
-
-	trains    map[string]string // the run of each Job
-	Namespace string
-	Place     string // spread or pack
-	AnyUser   bool
-}
-
-// kubeJob is what the manifest of one run is filled with.
-type kubeJob struct {
-	*jobOptions
-	Title, Name, Recipe string
-	Run                 string // which may have several Jobs
-	Workers             int
-	Data, Out           string // URLs
-}
-
-// Small reports whether the run needs the object store of deploy/k8s/s3, whose only bucket is metrix.
-func (j *kubeJob) Small() bool {
-	return strings.HasPrefix(j.Data, "s3://metrix/") || strings.HasPrefix(j.Out, "s3://metrix/")
 }
 
 func newJob() *cobra.Command {
@@ -85,7 +45,11 @@ which step they have reached, or why they do not start. Ctrl-C ends only this co
 			if err := cli.FromEnvironment(cmd); err != nil {
 				return err
 			}
-			manifests, jobs, err := o.manifests(args)
+			jobs, err := o.jobs(args)
+			if err != nil {
+				return cli.Usage(err)
+			}
+			manifests, err := kube.Manifests(jobs)
 			switch {
 			case err != nil:
 				return cli.Usage(err)
@@ -93,8 +57,8 @@ which step they have reached, or why they do not start. Ctrl-C ends only this co
 				_, err = io.WriteString(cmd.OutOrStdout(), manifests)
 				return err
 			}
-			f := follower{namespace: o.Namespace, every: 3 * time.Second, out: cmd.OutOrStdout(), trains: o.trains}
-			return f.follow(cmd.Context(), manifests, jobs)
+			f := kube.Follower{Namespace: o.Namespace, Every: 3 * time.Second, Out: cmd.OutOrStdout()}
+			return f.Follow(cmd.Context(), manifests, jobs)
 		}),
 	}
 	f := cmd.Flags()
@@ -111,61 +75,30 @@ which step they have reached, or why they do not start. Ctrl-C ends only this co
 	f.StringToStringVar(&o.Pool, "node-selector", nil, "train only on nodes with this label, `key=value`")
 	f.StringVar(&o.Queue, "queue", "", "`name` of the Kueue queue that admits the Jobs")
 	f.StringVar(&o.More, "more", "", "make Jobs with another `name` behind that of their run, whose workers join those who train it already")
-	f.StringVar(&o.Namespace, "namespace", defaultNamespace, "namespace of the control plane, in which the Jobs run")
+	f.StringVar(&o.Namespace, "namespace", kube.DefaultNamespace, "namespace of the control plane, in which the Jobs run")
 	f.StringVar(&o.Place, "place", "spread", "spread the workers of a run over many nodes, or pack them on few")
 	f.BoolVar(&wait, "wait", false, "make the Jobs with kubectl, and follow them until they are over")
 	f.BoolVar(&o.AnyUser, "any-user", false, "leave the user id to the cluster, as OpenShift wants it")
 	return cmd
 }
 
-// quantity is an amount as Kubernetes writes it.
-var quantity = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?(m|k|M|G|T|Ki|Mi|Gi|Ti)?$`)
-
-// manifests returns those of all runs and the names of their Jobs, or nothing if one of them cannot be made.
-func (o *jobOptions) manifests(paths []string) (text string, jobs []string, err error) {
+// jobs are those of all runs.
+func (o *jobOptions) jobs(paths []string) (jobs []*kube.Job, err error) {
 	if !strings.Contains(o.url, "://") {
-		return "", nil, errors.New("--out must be a URL of object storage, such as s3://BUCKET/runs; pods have no disk that stays")
+		return nil, errors.New("--out must be a URL of object storage, such as s3://BUCKET/runs; pods have no disk that stays")
 	}
-	if o.Place != "spread" && o.Place != "pack" {
-		return "", nil, fmt.Errorf("--place is %q; it must be spread or pack", o.Place)
-	}
-	for flag, amount := range map[string]string{"cpu": o.CPU, "memory": o.Memory} {
-		if !quantity.MatchString(amount) {
-			return "", nil, fmt.Errorf("--%s is %q, which Kubernetes does not understand; write it like 4, 500m or 8Gi", flag, amount)
-		}
-	}
-	if o.Image == "" {
-		o.Image = "metrix-worker:dev"
-		if o.GPU {
-			o.Image = "metrix-worker-gpu:dev"
-		}
-	}
-	manifest, err := template.New("job").Funcs(template.FuncMap{"indent": indent, "quote": strconv.Quote}).Parse(jobManifest)
-	if err != nil {
-		return "", nil, err
+	if err := o.Validate(); err != nil {
+		return nil, err
 	}
 	runs, err := o.runs(paths)
-	if err != nil {
-		return "", nil, err
-	}
-	var all strings.Builder
-	o.trains = map[string]string{}
-	for i := range runs {
-		job, err := o.job(&runs[i])
+	for _, t := range runs {
+		job, err := o.Job(string(t.ID), t.title, t.Recipe, o.data, strings.TrimSuffix(o.url, "/")+"/"+t.Out)
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
-		if slices.Contains(jobs, job.Name) {
-			return "", nil, fmt.Errorf("two runs would be the Job %s; give the recipes different names with --set name=NAME", job.Name)
-		}
-		jobs = append(jobs, job.Name)
-		o.trains[job.Name] = job.Run
-		all.WriteString("---\n")
-		if err := manifest.Execute(&all, job); err != nil {
-			return "", nil, err
-		}
+		jobs = append(jobs, job)
 	}
-	return all.String(), jobs, nil
+	return jobs, err
 }
 
 // runs lists what is to be trained, with the folders that metrix train and metrix sweep would write.
@@ -192,51 +125,4 @@ func (o *jobOptions) runs(paths []string) (runs []trial, err error) {
 		runs = append(runs, trials...)
 	}
 	return runs, nil
-}
-
-// job is the Job of one run.
-func (o *jobOptions) job(t *trial) (*kubeJob, error) {
-	r := t.Recipe
-	text := *r
-	text.Workers = 1 // their number can change during training, the text in the pods cannot
-	j := &kubeJob{
-		jobOptions: o, Title: t.title, Name: jobName(string(t.ID)), Run: jobName(string(t.ID)), Workers: r.Workers, Recipe: string(text.Canonical()),
-		Data: cmp.Or(o.data, r.Data.Path), Out: strings.TrimSuffix(o.url, "/") + "/" + t.Out,
-	}
-	if o.More != "" {
-		j.Name = jobName(string(t.ID) + "-" + o.More)
-	}
-	switch {
-	case j.Run == "":
-		return nil, fmt.Errorf("%q has no letter or digit to name a Job by; give the recipe another name with --set name=NAME", t.ID)
-	case j.Data == "" && r.Data.Synth.Classes == 0:
-		return nil, fmt.Errorf("recipe %s names no data set; give its URL with --data", r.Name)
-	case !pretrained.Shared(r.Model.Pretrained):
-		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy it to object storage and set model.pretrained to its URL, or to its name on huggingface.co", r.Model.Pretrained)
-	case j.Data != "" && !strings.Contains(j.Data, "://"):
-		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy the data set to object storage and give its URL with --data", j.Data)
-	}
-	return j, nil
-}
-
-// jobName writes a name as Kubernetes wants it. Of a long one, such as that of a sweep of several keys, only the beginning and a
-// hash are left.
-func jobName(name string) string {
-	job := strings.Trim(strings.Map(func(c rune) rune {
-		if c >= 'a' && c <= 'z' || c >= '0' && c <= '9' {
-			return c
-		}
-		return '-'
-	}, strings.ToLower(name)), "-")
-	if len(job) <= maxJobName {
-		return job
-	}
-	hash := sha256.Sum256([]byte(name))
-	return fmt.Sprintf("%s-%x", strings.TrimRight(job[:maxJobName-11], "-"), hash[:5])
-}
-
-// indent puts n spaces before each line.
-func indent(n int, text string) string {
-	space := strings.Repeat(" ", n)
-	return space + strings.ReplaceAll(strings.TrimSuffix(text, "\n"), "\n", "\n"+space)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/kube"
 )
 
 // printJobs runs metrix job with the demo's recipe.
@@ -81,7 +82,7 @@ func TestSweepsOfSeveralKeys(t *testing.T) {
 	for _, document := range strings.Split(text, "---\n")[1:] {
 		_, name, _ := strings.Cut(document, "\n  name: ")
 		name, _, _ = strings.Cut(name, "\n")
-		require.LessOrEqual(t, len(name), maxJobName+2)
+		require.LessOrEqual(t, len(name), kube.MaxJobName+2)
 		names[name] = true
 	}
 	require.Len(t, names, 8)
@@ -99,4 +100,11 @@ func TestSecretsArePrintedAgain(t *testing.T) {
 	_, _, code, err := execute(NewMetrix(), args[:2]...)
 	require.ErrorContains(t, err, "is not an empty folder")
 	require.Equal(t, cli.ExitUsage, code)
+}
+
+func TestWaitingNeedsKubectl(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	_, err := printJobs("--out=s3://b/runs", "--wait")
+	require.ErrorContains(t, err, "--wait needs kubectl")
+	require.Equal(t, cli.ExitUsage, cli.ExitCode(err))
 }

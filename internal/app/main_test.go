@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/coordinatorcmd"
+	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // asProgram makes the test binary be one of the programs: tests start real processes that way.
@@ -160,7 +161,7 @@ func TestErrorsAreOneSentenceWithARemedy(t *testing.T) {
 			_, _, code, err := execute(NewMetrix(), c.args...)
 			require.Error(t, err)
 			require.Equal(t, cli.ExitUsage, code, "%v", err)
-			text := cli.Sentence(err)
+			text := usererror.Sentence(err)
 			require.NotContains(t, text, "goroutine")
 			for _, part := range c.want {
 				require.Contains(t, text, part)

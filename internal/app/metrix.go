@@ -1,9 +1,7 @@
 package app
 
 import (
-	"encoding/json"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -37,11 +35,4 @@ Start with a folder of images:
 	addRecipeHelp(root)
 	suggestFlags(root)
 	return root
-}
-
-// printJSON writes v as one indented JSON object.
-func printJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
 }

@@ -3,20 +3,15 @@ package app
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"runtime"
-	"time"
 
-	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/hub"
 	"github.com/metrixml/metrix/internal/serve"
 	"github.com/metrixml/metrix/internal/trained"
+	"github.com/metrixml/metrix/internal/vectors"
 )
 
 // openNetwork opens what a user has named as the network to use: see trained.Open.
@@ -49,27 +44,23 @@ func (o *encoding) open(ctx context.Context, name string) (*serve.Encoder, error
 	return serve.NewEncoder(n, o.engine, o.threads)
 }
 
-// fetching shows on standard error how much of a network has arrived: in place on a terminal, otherwise in a line now
-// and then.
-func fetching() hub.Progress {
-	var bar *progressbar.ProgressBar
-	name, terminal, last := "", term.IsTerminal(int(os.Stderr.Fd())), time.Now()
-	return func(file string, done, total int64) {
-		if total < 1<<20 { // over before anybody has read it
-			return
-		}
-		if file != name {
-			if name = file; terminal {
-				bar = newBar(&printer{out: os.Stderr, terminal: true}, total, "fetching "+file, progressbar.OptionShowBytes(true))
-			} else {
-				fmt.Fprintf(os.Stderr, "fetching %s, %d MB\n", file, total/1e6)
-			}
-		}
-		if terminal {
-			_ = bar.Set64(done)
-		} else if time.Since(last) > lineInterval {
-			last = time.Now()
-			fmt.Fprintf(os.Stderr, "  %d of %d MB\n", done/1e6, total/1e6)
+// openIndex opens a network and, if a file is given, vectors that it has made.
+func (o *encoding) openIndex(ctx context.Context, folder, file string) (*serve.Encoder, *vectors.Set, error) {
+	var index *vectors.Set
+	if file != "" {
+		var err error
+		if index, err = vectors.Read(file); err != nil {
+			return nil, nil, cli.Usage(err)
 		}
 	}
+	e, err := o.open(ctx, folder)
+	if err == nil && index != nil {
+		if err = cli.Usage(e.Maker.Check(file, index.Maker)); err != nil {
+			_ = e.Close()
+		}
+	}
+	return e, index, err
 }
+
+// checkpointUsage says what --checkpoint takes.
+const checkpointUsage = "folder of a run (its best checkpoint is used), folder of checkpoints (the newest is used), one checkpoint, or a published network such as facebook/dinov2-small"

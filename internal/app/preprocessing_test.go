@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/trained"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -162,7 +163,7 @@ func TestPreprocessingInWordsIsWhatHappens(t *testing.T) {
 		require.NoError(t, err)
 		got := make([]float32, 3*32*32)
 		r.Data.Transform().Eval(got, img)
-		text := preprocessing(&r.Data)
+		text := trained.Preprocessing(&r.Data)
 		want, worst := follow(t, text, file), 0.0
 		for i, v := range got {
 			worst = max(worst, math.Abs(255*float64(v)-want[i%(32*32)/32][i%32][i/(32*32)]))

@@ -4,88 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
-	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/hub"
 )
-
-// printer writes messages and progress: to standard output, or to standard error where that is kept for
-// one JSON object.
-type printer struct {
-	out      io.Writer
-	terminal bool   // progress is drawn in place
-	again    string // what a user does to go on with what was stopped
-}
-
-func newPrinter(cmd *cobra.Command, jsonOnly bool) *printer {
-	p := &printer{out: cmd.OutOrStdout(), again: "repeat the command with --resume"}
-	if jsonOnly {
-		p.out = cmd.ErrOrStderr()
-	}
-	if f, ok := p.out.(*os.File); ok {
-		p.terminal = term.IsTerminal(int(f.Fd()))
-	}
-	return p
-}
-
-func (p *printer) line(format string, args ...any) { fmt.Fprintf(p.out, format+"\n", args...) }
-
-// heading says what begins.
-func (p *printer) heading(t *trial, workers int, data string) {
-	r := t.Recipe
-	p.line("\n%s: %s", t.ID, t.title)
-	p.line("  %s, %d px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
-		r.Model.Arch, r.Data.Size, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, data)
-	if r.KeepsFeatures() {
-		p.line("  the features of the images are computed first, once for this and later runs")
-	}
-}
-
-// repeated says so where no class has as many images as a batch takes of one.
-func repeated(images int, train *dataset.Split) string {
-	largest := 0
-	for _, class := range train.ByClass() {
-		largest = max(largest, len(class))
-	}
-	if images <= largest {
-		return ""
-	}
-	return fmt.Sprintf("batch.images is %d, but no class has more than %d training images, so every batch contains some images more than once.", images, largest)
-}
-
-// resumed says from which checkpoint a run goes on: the newest that can be used. An older one leads to the same result.
-func (p *printer) resumed(ctx context.Context, t *trial) error {
-	out := t.Out
-	path, skipped, err := checkpoint.Find(rundir.Checkpoints(out))
-	if t.Stored != nil {
-		path, err = t.Stored.After(ctx, out, -1)
-	}
-	switch {
-	case errors.Is(err, checkpoint.ErrNone), err == nil && path == "":
-		p.line("  there is no checkpoint yet, so the run starts from the beginning")
-		return nil
-	case errors.Is(err, checkpoint.ErrNewer):
-		return cli.Usage(fmt.Errorf("%w to continue this run; this version can start it anew in another folder, with --out", err))
-	case err != nil:
-		return cli.Usage(fmt.Errorf("%w; start from the beginning in another folder, with --out", err))
-	}
-	for _, s := range skipped {
-		p.line("  %v", s.Reason)
-	}
-	p.line("  continuing from %s", path)
-	return nil
-}
 
 // lineInterval is how often progress is written where it cannot be drawn in place.
 const lineInterval = 5 * time.Second
@@ -103,15 +32,15 @@ type bar struct {
 }
 
 func (p *printer) progress() *bar {
-	return &bar{say: p, begin: time.Now(), first: -1, bar: newBar(p, -1, "starting workers", progressbar.OptionShowCount())}
+	return &bar{say: p, begin: time.Now(), first: -1, bar: newBar(p, -1, "starting workers")}
 }
 
-func newBar(p *printer, total int64, text string, count progressbar.Option) *progressbar.ProgressBar {
+func newBar(p *printer, total int64, text string) *progressbar.ProgressBar {
 	if !p.terminal {
 		return progressbar.NewOptions64(total, progressbar.OptionSetVisibility(false)) // the package's silent bar draws all the same, in a goroutine
 	}
 	return progressbar.NewOptions64(total, progressbar.OptionSetWriter(p.out), progressbar.OptionSetDescription(text),
-		progressbar.OptionFullWidth(), count, progressbar.OptionSetPredictTime(true),
+		progressbar.OptionFullWidth(), progressbar.OptionShowCount(), progressbar.OptionSetPredictTime(true),
 		progressbar.OptionThrottle(100*time.Millisecond), progressbar.OptionClearOnFinish())
 }
 
@@ -178,5 +107,57 @@ func (b *bar) Note(text string) {
 func (b *bar) close() {
 	if b.say.terminal {
 		_ = b.bar.Clear()
+	}
+}
+
+// counter shows how much of some work is done: in place on a terminal, otherwise in a line now and then.
+type counter struct {
+	say  *printer
+	what string // is counted, such as "images"
+	bar  *progressbar.ProgressBar
+	last time.Time
+}
+
+// Count implements serve.Progress.
+func (c *counter) Count(done, total int) {
+	if c.bar == nil {
+		c.bar, c.last = newBar(c.say, int64(total), c.what), time.Now()
+	}
+	if _ = c.bar.Set(done); !c.say.terminal && time.Since(c.last) >= lineInterval {
+		c.last = time.Now()
+		c.say.line("  %d of %d %s", done, total, c.what)
+	}
+}
+
+// Line implements serve.Progress.
+func (c *counter) Line(format string, args ...any) {
+	if c.bar != nil && c.say.terminal {
+		_ = c.bar.Clear()
+	}
+	c.say.line(format, args...)
+}
+
+// interrupted says how to go on if err is that of a command that a signal ended while it embedded images.
+func (c *counter) interrupted(err error) error {
+	if errors.Is(err, context.Canceled) {
+		c.Line("Interrupted; what was embedded is kept. Repeat the command to continue.")
+		return cli.ErrInterrupted
+	}
+	return err
+}
+
+// fetching shows on standard error how much of a network has arrived.
+func fetching() hub.Progress {
+	say := &printer{out: os.Stderr, terminal: term.IsTerminal(int(os.Stderr.Fd()))}
+	name, c := "", counter{}
+	return func(file string, done, total int64) {
+		if total < 1<<20 { // over before anybody has read it
+			return
+		}
+		if file != name {
+			name, c = file, counter{say: say, what: "MB"}
+			say.line("fetching %s, %d MB", file, total/1e6)
+		}
+		c.Count(int(done/1e6), int(total/1e6))
 	}
 }

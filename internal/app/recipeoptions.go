@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
+	"io/fs"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/trained"
+	"github.com/metrixml/metrix/internal/trainset"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/recipes"
 )
 
 // recipeOptions say which recipes are trained on what: the flags that train, sweep and job have alike.
@@ -40,25 +43,34 @@ func (o *recipeOptions) load(path, from string, more ...string) (*recipe.Recipe,
 	return trained.Load(context.Background(), path, o.settings(more...), from, fetching(), o.fit)
 }
 
+// scales reports whether a recipe is one of the program and its batches are as large as the recipe says, not the user. Those of
+// published results have the batches of large data sets; taken by name, they fit smaller ones, too.
+func (o *recipeOptions) scales(path string) bool {
+	_, _, found := recipes.Find(path)
+	info, err := os.Stat(path)
+	ofTheProgram := found && (err != nil || info.Mode()&fs.ModeType != 0)
+	return ofTheProgram && !slices.ContainsFunc(o.set, func(s string) bool { return strings.HasPrefix(s, "batch") })
+}
+
 // fit completes a recipe with what suits its images. If they cannot be read, others say so.
 func (o *recipeOptions) fit(r *recipe.Recipe, given func(key string) bool) (c recipe.Completion, err error) {
 	path := cmp.Or(o.data, r.Data.Path)
 	if path == "" || given("batch.classes") && !o.scale {
 		return c, nil
 	}
-	set, err := openTraining(path, r)
+	set, err := trainset.Open(path, r)
 	if err != nil {
 		return c, nil
 	}
 	defer set.Close()
 	if given("batch.classes") {
-		settings := smaller(r, set.Train)
+		settings := trainset.Smaller(r, set.Train)
 		if len(settings) > 0 {
 			o.fewer = fmt.Sprintf("There are %d classes to train on, so batches are smaller than those of the recipe (%d classes).", len(set.Train.Classes), r.Batch.Classes)
 		}
 		return recipe.Completion{From: path, Always: settings}, nil
 	}
-	return recipe.Completion{From: path, Unset: fitting(r, set.Train)}, nil
+	return recipe.Completion{From: path, Unset: trainset.Fitting(r, set.Train)}, nil
 }
 
 // job is a recipe whose data is there and fits.
@@ -70,11 +82,11 @@ type job struct {
 
 // prepare makes sure that recipe and data go together before anything is started.
 func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, resume bool, say *printer) (job, error) {
-	data, err := o.prepareData(ctx, r, say)
+	data, err := trainset.Find(ctx, o.data, r, say.line)
 	if err != nil {
 		return job{}, err
 	}
-	set, err := openTraining(data, r)
+	set, err := trainset.Open(data, r)
 	if err != nil {
 		return job{}, cli.Usage(err)
 	}
@@ -86,7 +98,7 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, resume bo
 	if err != nil {
 		return job{}, cli.Usage(err)
 	}
-	if text := repeated(r.Batch.Images, set.Train); text != "" {
+	if text := trainset.Repeated(r.Batch.Images, set.Train); text != "" {
 		say.line("Note: %s", text)
 	}
 	for _, advice := range r.Advice() {
@@ -112,17 +124,4 @@ func checkPretrained(r *recipe.Recipe, say *printer) error {
 		say.line("Starting from %s: %s", r.Model.Pretrained, report)
 	}
 	return err
-}
-
-// prepareData returns the folder of the recipe's images, generating them if the recipe says so.
-func (o *recipeOptions) prepareData(ctx context.Context, r *recipe.Recipe, say *printer) (string, error) {
-	if path := cmp.Or(o.data, r.Data.Path); bucket.Is(path) {
-		return path, nil
-	} else if path != "" {
-		return filepath.Abs(path)
-	}
-	if r.Data.Synth.Classes == 0 {
-		return "", cli.Usage(fmt.Errorf("recipe %s names no data set; give its folder with --data", r.Name))
-	}
-	return synthesize(ctx, r.Data.Synth, say.line)
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/cli"
 )
 
@@ -45,8 +44,4 @@ func TestWrongBucketsAndKeys(t *testing.T) {
 	waitForStep(t, filepath.Join(w.dir, "run"), 1)
 	require.Equal(t, cli.ExitFailure, ends("later", "s3://bucket/run"))
 	require.Equal(t, cli.ExitUsage, ends("other", filepath.Join(w.dir, "run"), "--set", "optimizer.lr=0.5"), "it is taken now")
-
-	var o workerOptions
-	away := o.unreadable(t.Context(), nil, fmt.Errorf("images: %w", bucket.ErrAway))
-	require.Equal(t, cli.ExitFailure, cli.ExitCode(away), "a store that is away may come back")
 }

@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
+	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/features"
 	"github.com/metrixml/metrix/internal/launch"
+	"github.com/metrixml/metrix/internal/report"
 	"github.com/metrixml/metrix/internal/rundir"
 	"github.com/metrixml/metrix/internal/telemetry"
 	"github.com/metrixml/metrix/internal/watch"
@@ -48,12 +49,14 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 	if err := engines.Check(j.recipe); err != nil {
 		return err
 	}
-	if err := o.claim(); err != nil {
-		return err
+	if o.unnamed != "" {
+		if o.out, err = rundir.Claim(o.out, o.unnamed); err != nil {
+			return err
+		}
+		defer rundir.GiveBack(o.out)
 	}
 	cluster, err := launch.Start(ctx, o.nats, o.out)
 	if err != nil {
-		o.giveBack()
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
@@ -94,7 +97,7 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 			err = cli.ErrInterrupted
 		}
 		if errors.Is(err, cli.ErrInterrupted) {
-			if page, _, err := writeReport(cmd.Context(), o.out, trials[:i+1]); err == nil { // otherwise it has not done a step
+			if page, _, err := report.WriteOwn(cmd.Context(), o.out, folders(trials[:i+1])); err == nil { // otherwise it has not done a step
 				say.line("report      %s", o.stored.Address(page))
 			}
 		}
@@ -116,7 +119,7 @@ func newTrial(title, id string, r *recipe.Recipe, out string) trial {
 
 // trialsOf returns the runs that a recipe asks for: with compare, first its twin without mixing.
 func trialsOf(r *recipe.Recipe, out string) ([]trial, error) {
-	own := newTrial(titleOf(r), r.Name, r, out)
+	own := newTrial(report.Title(r), r.Name, r, out)
 	if r.Compare == "none" || r.Mix.Level == "none" {
 		return []trial{own}, nil
 	}
@@ -125,24 +128,24 @@ func trialsOf(r *recipe.Recipe, out string) ([]trial, error) {
 		return nil, fmt.Errorf("the recipe without mixing: %w", err)
 	}
 	return []trial{
-		newTrial(titleOf(plain), r.Name+"-plain", plain, filepath.Join(out, "plain")),
+		newTrial(report.Title(plain), r.Name+"-plain", plain, rundir.Twin(out)),
 		own,
 	}, nil
+}
+
+func folders(trials []trial) (outs []string) {
+	for _, t := range trials {
+		outs = append(outs, t.Out)
+	}
+	return outs
 }
 
 // titles are those of the runs that a recipe asks for.
 func titles(r *recipe.Recipe) []string {
 	if r.Compare == "none" || r.Mix.Level == "none" {
-		return []string{titleOf(r)}
+		return []string{report.Title(r)}
 	}
-	return []string{r.Loss.Form + ", without mixing", titleOf(r)}
-}
-
-func titleOf(r *recipe.Recipe) string {
-	if r.Mix.Level == "none" {
-		return r.Loss.Form + ", without mixing"
-	}
-	return r.Loss.Form + ", with Metrix (" + r.Mix.Level + ")"
+	return []string{r.Loss.Form + ", without mixing", report.Title(r)}
 }
 
 // pageAddress is where the live page of the first metrix train of a machine is; others take a free port.
@@ -162,4 +165,38 @@ func (o *runner) openPage(say *printer) (close func()) {
 	}
 	say.line("live page   http://%s", server.Addr)
 	return func() { _ = server.Close() } // it ends with the process anyway
+}
+
+// heading says what begins.
+func (p *printer) heading(t *trial, workers int, data string) {
+	r := t.Recipe
+	p.line("\n%s: %s", t.ID, t.title)
+	p.line("  %s, %d px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
+		r.Model.Arch, r.Data.Size, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, data)
+	if r.KeepsFeatures() {
+		p.line("  the features of the images are computed first, once for this and later runs")
+	}
+}
+
+// resumed says from which checkpoint a run goes on: the newest that can be used. An older one leads to the same result.
+func (p *printer) resumed(ctx context.Context, t *trial) error {
+	out := t.Out
+	path, skipped, err := checkpoint.Find(rundir.Checkpoints(out))
+	if t.Stored != nil {
+		path, err = t.Stored.After(ctx, out, -1)
+	}
+	switch {
+	case errors.Is(err, checkpoint.ErrNone), err == nil && path == "":
+		p.line("  there is no checkpoint yet, so the run starts from the beginning")
+		return nil
+	case errors.Is(err, checkpoint.ErrNewer):
+		return cli.Usage(fmt.Errorf("%w to continue this run; this version can start it anew in another folder, with --out", err))
+	case err != nil:
+		return cli.Usage(fmt.Errorf("%w; start from the beginning in another folder, with --out", err))
+	}
+	for _, s := range skipped {
+		p.line("  %v", s.Reason)
+	}
+	p.line("  continuing from %s", path)
+	return nil
 }

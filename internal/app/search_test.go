@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/serve"
 )
 
 func TestSearch(t *testing.T) {
@@ -18,7 +19,7 @@ func TestSearch(t *testing.T) {
 	cat, beach := filepath.Join(photos, "cats/2.jpg"), filepath.Join(photos, "beach.jpg")
 	out, _, _, err := execute(NewMetrix(), "search", network, "--index", index, "--top", "3", "--json", "--page", page, cat, beach)
 	require.NoError(t, err)
-	var r searchReport
+	var r serve.Results
 	require.NoError(t, json.Unmarshal([]byte(out), &r), out)
 	require.Equal(t, 6, r.Images)
 	require.Len(t, r.Results, 2)

@@ -2,9 +2,7 @@ package app
 
 import (
 	"context"
-	_ "embed"
 	"fmt"
-	"html/template"
 	"io"
 	"os"
 	"strconv"
@@ -14,11 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/report"
 	"github.com/metrixml/metrix/internal/serve"
-	"github.com/metrixml/metrix/internal/vectors"
 )
-
-//go:embed search.tmpl.html
-var searchTemplate string
 
 // searchOptions are the flags of metrix search.
 type searchOptions struct {
@@ -52,14 +46,6 @@ written with the same network. The search is exact. The similarity is the cosine
 // indexUsage describes --index.
 const indexUsage = "file of vectors to search in, written by metrix embed (required)"
 
-// searchReport is what metrix search prints.
-type searchReport struct {
-	Index   string        `json:"index"`
-	Images  int           `json:"images"`
-	Root    string        `json:"root"`
-	Results []serve.Found `json:"results"`
-}
-
 func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string) error {
 	ctx := cmd.Context()
 	e, index, err := o.openIndex(ctx, folder, o.index)
@@ -82,7 +68,7 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 	if err != nil {
 		return err
 	}
-	r := searchReport{Index: o.index, Images: index.Len(), Root: index.Root}
+	r := serve.Results{Index: o.index, Images: index.Len(), Root: index.Root}
 	hits, err := serve.Nearest(ctx, index, x, o.top, o.threads)
 	if err != nil {
 		return err
@@ -91,39 +77,21 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 		r.Results = append(r.Results, serve.Found{Picture: file, Hits: hits[i]})
 	}
 	if o.page != "" {
-		if err := r.writePage(o.page, index); err != nil {
+		if err := r.WritePage(o.page, index); err != nil {
 			return err
 		}
 	}
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	if err := r.print(cmd.OutOrStdout()); err != nil {
+	if err := printResults(cmd.OutOrStdout(), r); err != nil {
 		return err
 	}
 	newPrinter(cmd, false).next("serve", folder, "--index", o.index)
 	return nil
 }
 
-// openIndex opens a network and, if a file is given, vectors that it has made.
-func (o *encoding) openIndex(ctx context.Context, folder, file string) (*serve.Encoder, *vectors.Set, error) {
-	var index *vectors.Set
-	if file != "" {
-		var err error
-		if index, err = vectors.Read(file); err != nil {
-			return nil, nil, cli.Usage(err)
-		}
-	}
-	e, err := o.open(ctx, folder)
-	if err == nil && index != nil {
-		if err = cli.Usage(e.Maker.Check(file, index.Maker)); err != nil {
-			_ = e.Close()
-		}
-	}
-	return e, index, err
-}
-
-func (r searchReport) print(out io.Writer) error {
+func printResults(out io.Writer, r serve.Results) error {
 	fmt.Fprintf(out, "%d images in %s\n", r.Images, r.Root)
 	for _, f := range r.Results {
 		rows := [][]string{{f.Picture, "similarity", "class"}}
@@ -135,24 +103,4 @@ func (r searchReport) print(out io.Writer) error {
 		}
 	}
 	return nil
-}
-
-// writePage writes the results with their pictures. Nothing on the page is fetched from elsewhere.
-func (r searchReport) writePage(path string, index *vectors.Set) error {
-	pics, err := serve.OpenPictures(&index.Table)
-	if err != nil {
-		return err
-	}
-	defer pics.Close()
-	page := template.Must(template.New("search").Funcs(template.FuncMap{
-		"query": func(file string) template.URL {
-			data, err := os.ReadFile(file)
-			if err != nil {
-				return ""
-			}
-			return serve.DataURL(pics.Decode(data))
-		},
-		"picture": func(i int) template.URL { return serve.DataURL(pics.Image(i)) },
-	}).Parse(searchTemplate))
-	return serve.WritePage(path, page, r)
 }

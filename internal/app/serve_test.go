@@ -110,7 +110,7 @@ func TestServe(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 24 {
 		all.Go(func() {
-			var r searchReport
+			var r serve.Results
 			s.call(t, "POST", "/v1/search?top=1", read(i%3), &r)
 			if len(r.Results) != 1 || len(r.Results[0].Hits) != 1 || r.Results[0].Hits[0].Path != stored.Paths[i%3] {
 				t.Errorf("picture %d finds %+v", i%3, r.Results)
@@ -137,7 +137,7 @@ func TestServe(t *testing.T) {
 	require.Contains(t, e.Error.Message, "have 8 values")
 	require.Equal(t, http.StatusOK, s.call(t, "POST", "/v1/embeddings?dimensions=8", read(0), &e))
 
-	var r searchReport
+	var r serve.Results
 	require.Equal(t, http.StatusOK, s.call(t, "GET", "/v1/search?top=2&class=dogs&path=cats/1.jpg", nil, &r))
 	require.Equal(t, "cats/1.jpg", r.Results[0].Picture)
 	require.Len(t, r.Results[0].Hits, 2)
@@ -170,7 +170,7 @@ func TestServeReadsForms(t *testing.T) {
 	answer, err := http.Post(s.url+"/v1/search", form.FormDataContentType(), &b)
 	require.NoError(t, err)
 	defer answer.Body.Close()
-	var r searchReport
+	var r serve.Results
 	require.NoError(t, json.NewDecoder(answer.Body).Decode(&r))
 	require.Len(t, r.Results, 2)
 	require.Equal(t, "beach.jpg", r.Results[0].Hits[0].Path)
@@ -185,7 +185,7 @@ func TestServeTakesUpNewVectors(t *testing.T) {
 	require.NoError(t, os.Rename(filepath.Join(photos, "beach.jpg"), filepath.Join(photos, "<b>&sun.jpg")))
 	_, _, _, err := execute(NewMetrix(), "embed", network, photos, "--out", index, "--update")
 	require.NoError(t, err)
-	var r searchReport
+	var r serve.Results
 	require.Equal(t, http.StatusOK, s.call(t, "GET", "/v1/search?top=1&path=%3Cb%3E%26sun.jpg", nil, &r))
 	answer, err := http.Get(s.url + "/images/0?path=%3Cb%3E%26sun.jpg&large=1")
 	require.NoError(t, err)

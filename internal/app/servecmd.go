@@ -118,8 +118,8 @@ func (o *serveOptions) listener() (net.Listener, error) {
 	return listener, nil
 }
 
-// goodbye is how long requests in progress may take when the server is stopped.
-const goodbye = 10 * time.Second
+// shutdownTime is how long requests in progress may take when the server is stopped.
+const shutdownTime = 10 * time.Second
 
 func (o *serveOptions) answer(cmd *cobra.Command, listener net.Listener, handler http.Handler, name string, stop <-chan struct{}) error {
 	web := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
@@ -136,7 +136,7 @@ func (o *serveOptions) answer(cmd *cobra.Command, listener net.Listener, handler
 	case <-stop:
 	case <-cmd.Context().Done():
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), goodbye)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 	defer cancel()
 	return web.Shutdown(ctx)
 }

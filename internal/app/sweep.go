@@ -8,9 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/launch"
 	"github.com/metrixml/metrix/internal/report"
 	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // sweepOptions are the flags of metrix sweep.
@@ -66,7 +67,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 			return fmt.Errorf("%s: %w", row.Name, err)
 		}
 	}
-	if err := launch.MakeOut(o.out); err != nil {
+	if err := rundir.Make(o.out); err != nil {
 		return err
 	}
 	ctx, stop, release := cli.Interrupts(cmd.Context())
@@ -100,9 +101,20 @@ func (o *sweepOptions) prepareRow(ctx context.Context, row *report.Row, say *pri
 	}
 	row.Data, row.Steps = j.data, j.steps
 	for _, r := range row.Runs {
-		if err := look(r); err != nil {
+		if err := noteFinished(r); err != nil {
 			return cli.Usage(err)
 		}
+	}
+	return nil
+}
+
+// noteFinished finds out whether the run is finished. A folder with a run of another recipe is an error.
+func noteFinished(r *report.Run) error {
+	if err := rundir.CheckRecipe(r.Out, r.Recipe, (*recipe.Recipe).Changes, ""); err != nil {
+		return err
+	}
+	if result, err := rundir.ReadResult(r.Out); err == nil && result.Finished {
+		r.State, r.Result = report.Finished, result
 	}
 	return nil
 }
@@ -129,7 +141,7 @@ func (o *sweepOptions) runAll(ctx context.Context, stop <-chan struct{}, cmd *co
 				return cli.ErrInterrupted
 			}
 			if err != nil {
-				r.State, r.Failure = report.Failed, cli.Sentence(err)
+				r.State, r.Failure = report.Failed, usererror.Sentence(err)
 				say.line("  failed: %s", r.Failure)
 			}
 			if err := report.Tabulate(rows).Save(o.out); err != nil {
@@ -143,7 +155,7 @@ func (o *sweepOptions) runAll(ctx context.Context, stop <-chan struct{}, cmd *co
 // runOne makes or continues one run through the code of metrix train.
 func (o *sweepOptions) runOne(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, row *report.Row, r *report.Run, say *printer) error {
 	t := o.runner
-	t.out, t.resume, t.json = r.Out, !launch.Vacant(r.Out), false
+	t.out, t.resume, t.json = r.Out, !rundir.Vacant(r.Out), false
 	if err := t.do(ctx, stop, cmd, job{r.Recipe, row.Data, row.Steps}, say); err != nil {
 		return err
 	}

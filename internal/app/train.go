@@ -1,14 +1,20 @@
 package app
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/dryrun"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/launch"
 	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/trainset"
+	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -81,7 +87,7 @@ func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
 		return cli.Usage(err)
 	}
 	if o.out == "" {
-		o.out = defaultOut(r.Name, o.resume)
+		o.out = rundir.Default(r.Name, o.resume)
 		if !o.resume {
 			o.unnamed = r.Name
 		}
@@ -90,7 +96,7 @@ func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
 		return cli.Usage(err)
 	}
 	defer func() { err = errors.Join(err, o.stored.Close(cmd.Context())) }()
-	if old, _ := rundir.Begun(o.out); o.resume && old != nil { // prepareOut says what is wrong
+	if old, _ := rundir.Begun(o.out); o.resume && old != nil { // rundir.Check says what is wrong
 		launch.AsBegun(r, old, path, o.set)
 		if o.scales(path) { // its batches may be smaller than the recipe says
 			r.Batch = old.Batch
@@ -99,7 +105,7 @@ func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
 	if o.dryRun {
 		return o.plan(cmd, r)
 	}
-	if err := prepareOut(o.out, r, o.resume); err != nil {
+	if err := rundir.Check(o.out, r, o.resume); err != nil {
 		return cli.Usage(err)
 	}
 	if o.fewer != "" {
@@ -139,4 +145,51 @@ func (o *trainOptions) read(path string) (*recipe.Recipe, error) {
 	}
 	o.missing = err // the plan is the same without it
 	return plain, nil
+}
+
+// plan prints what a run would do.
+func (o *trainOptions) plan(cmd *cobra.Command, r *recipe.Recipe) error {
+	data, train, err := dryrun.Count(o.data, r)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	d, err := dryrun.Of(r, titles(r), data, train)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	fault := o.fault(r)
+	if data.Assumed != "" { // it could not begin anyway
+		if fault != nil {
+			d.Advice, fault = append(d.Advice, usererror.Sentence(fault)), nil
+		}
+	} else if text := trainset.Repeated(r.Batch.Images, train); text != "" {
+		d.Advice = append(d.Advice, text)
+	}
+	if o.json {
+		err = printJSON(cmd.OutOrStdout(), d)
+	} else {
+		err = d.Print(cmd.OutOrStdout())
+	}
+	return errors.Join(err, cli.Usage(fault))
+}
+
+// fault is why a run would not begin here: its network or its engine.
+func (o *trainOptions) fault(r *recipe.Recipe) error {
+	if o.missing != nil {
+		return o.missing
+	}
+	if err := checkPretrained(r, &printer{out: io.Discard}); err != nil {
+		return err
+	}
+	return engines.Check(r)
+}
+
+// checkLength refuses to resume a run that has done more steps than it is to have now.
+func (o *trainOptions) checkLength(ctx context.Context, steps int64) error {
+	path, err := o.stored.After(ctx, o.out, steps)
+	if err == nil && path != "" {
+		err = fmt.Errorf("the recipe has %d steps, but the run in %s has done more: its newest checkpoint is %s; set train.steps to at least as many",
+			steps, o.stored.Address(o.out), path)
+	}
+	return cli.Usage(err)
 }

@@ -104,14 +104,14 @@ func requireSameLosses(t *testing.T, a, b string) {
 func TestDefaultOutputFolder(t *testing.T) {
 	t.Chdir(t.TempDir())
 	fill := func(dir string) { require.NoError(t, os.MkdirAll(filepath.Join(dir, "checkpoints"), 0o755)) }
-	require.Equal(t, "runs/demo", defaultOut("demo", false))
-	require.Equal(t, "runs/demo", defaultOut("demo", true))
+	require.Equal(t, "runs/demo", rundir.Default("demo", false))
+	require.Equal(t, "runs/demo", rundir.Default("demo", true))
 	fill("runs/demo")
-	require.Equal(t, "runs/demo-2", defaultOut("demo", false))
-	require.Equal(t, "runs/demo", defaultOut("demo", true))
+	require.Equal(t, "runs/demo-2", rundir.Default("demo", false))
+	require.Equal(t, "runs/demo", rundir.Default("demo", true))
 	fill("runs/demo-2")
-	require.Equal(t, "runs/demo-3", defaultOut("demo", false))
-	require.Equal(t, "runs/demo-2", defaultOut("demo", true))
+	require.Equal(t, "runs/demo-3", rundir.Default("demo", false))
+	require.Equal(t, "runs/demo-2", rundir.Default("demo", true))
 }
 
 // Weights that are not there, or are none, stop a run before anything is written.

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -40,10 +39,9 @@ func TestAWorkerTakesTheDefaultsOfItsRun(t *testing.T) {
 	require.NoError(t, launch.CreateRun(ctx, client, begun, api.Spec{Run: "tiny"}))
 	require.NoError(t, client.Join(ctx, "tiny", api.Member{Worker: "w0"})) // otherwise another recipe could have its name
 	for _, set := range [][]string{nil, {"optimizer.eps=1e-7"}} {
-		o := workerOptions{recipe: space.recipe, set: set, run: "tiny", waitForGroup: time.Minute}
-		o.own, err = recipe.Load(o.recipe, set...)
+		r, err := recipe.Load(space.recipe, set...)
 		require.NoError(t, err)
-		r, _, err := o.findRecipe(ctx, client)
+		err = launch.Join(ctx, client, r, api.Spec{Run: "tiny", MinWorkers: r.Workers}, space.recipe, set)
 		if set != nil {
 			require.ErrorIs(t, err, api.ErrConflict)
 			continue

@@ -35,7 +35,7 @@ func Main(cmd *cobra.Command) int {
 	err := cmd.ExecuteContext(context.Background())
 	code := ExitCode(err)
 	if code == ExitFailure || code == ExitUsage {
-		fmt.Fprintf(os.Stderr, "%s: %s\n", cmd.Name(), Sentence(err))
+		fmt.Fprintf(os.Stderr, "%s: %s\n", cmd.Name(), usererror.Sentence(err))
 	}
 	return code
 }
@@ -75,17 +75,6 @@ func ExitCode(err error) int {
 		return ExitUsage
 	}
 	return ExitFailure
-}
-
-// Sentence is an error on one line.
-func Sentence(err error) string {
-	var lines []string
-	for line := range strings.Lines(err.Error()) {
-		if line = strings.Trim(strings.Join(strings.Fields(line), " "), "; "); line != "" {
-			lines = append(lines, line)
-		}
-	}
-	return strings.ReplaceAll(strings.Join(lines, "; "), "?; ", "? ")
 }
 
 // ErrInterrupted is returned by commands that a signal ended.

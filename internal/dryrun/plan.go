@@ -116,12 +116,3 @@ func (d Data) text() string {
 	}
 	return text + ", from " + d.Folder
 }
-
-// Assume makes a training split of the given size, its images spread evenly over the classes.
-func Assume(why string, train, test dataset.Count) (Data, *dataset.Split, error) {
-	s := &dataset.Split{Classes: make([]string, train.Classes), Images: make([]dataset.Image, train.Images)}
-	for i := range s.Images {
-		s.Images[i].Class = i % train.Classes
-	}
-	return Data{Assumed: why, Train: train, Test: test}, s, nil
-}

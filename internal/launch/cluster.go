@@ -58,7 +58,7 @@ func leftIn(out string) string {
 		return "; its results are in " + rundir.ResultFile(out)
 	case rundir.Holds(out):
 		return "; metrix train with --resume continues the one that was stopped there"
-	case Vacant(out):
+	case rundir.Vacant(out):
 		return ", which is empty or does not exist"
 	}
 	return ", nor was one"
@@ -95,7 +95,7 @@ func Start(ctx context.Context, url, out string) (_ *Cluster, err error) {
 	if c.nc, err = cli.ConnectNATS(c.url, "metrix train"); err != nil {
 		return nil, err
 	}
-	if err := MakeOut(out); err != nil {
+	if err := rundir.Make(out); err != nil {
 		return nil, err
 	}
 	c.node, err = coordinator.Start(ctx, coordinator.Config{ID: "local", Group: c.group, DataDir: rundir.Coordinator(out), NATS: c.nc})
@@ -121,18 +121,4 @@ func (c *Cluster) Close() error {
 		errs = append(errs, c.server.Close())
 	}
 	return errors.Join(errs...)
-}
-
-// Vacant reports whether a folder is missing or empty.
-func Vacant(dir string) bool {
-	entries, err := os.ReadDir(dir)
-	return err != nil || len(entries) == 0
-}
-
-// MakeOut makes an output folder.
-func MakeOut(out string) error {
-	if err := os.MkdirAll(out, 0o755); err != nil {
-		return cli.Usage(fmt.Errorf("the output folder cannot be created (%w); choose another with --out", err))
-	}
-	return nil
 }

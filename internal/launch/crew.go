@@ -71,7 +71,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	if err := CreateRun(ctx, c.Client, r, spec); err != nil {
 		return nil, err
 	}
-	if err := MakeOut(t.Out); err != nil {
+	if err := rundir.Make(t.Out); err != nil {
 		return nil, err
 	}
 	if err := rundir.WriteRecipe(t.Out, r); err != nil {

@@ -41,9 +41,21 @@ func TestEmbeddingDoesNotLinkCommandsOrNATS(t *testing.T) {
 
 // Who reads results or uses a network needs no trainer.
 func TestReadersDoNotLinkTheTrainer(t *testing.T) {
-	for _, name := range []string{"internal/rundir", "embed"} {
+	for _, name := range []string{"internal/rundir", "internal/report", "internal/serve", "internal/audit", "internal/scoring", "embed"} {
 		assert.NotContains(t, packages(t)[name].deps, "worker", "%s links it", name)
 		assert.NotEmpty(t, packages(t)[name].deps)
+	}
+}
+
+// Commands are flags and sentences: what computes or trains lies below them.
+func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
+	for name, p := range packages(t) {
+		if name != "internal/workerprocess" && !below(name, "bench") {
+			assert.NotContains(t, p.imports, "worker", "%s imports it", name)
+		}
+	}
+	for _, imported := range packages(t)["internal/app"].imports {
+		assert.False(t, below(imported, "step", "allreduce", "engine") && imported != "engine/cuda/probe", "internal/app imports %s", imported)
 	}
 }
 

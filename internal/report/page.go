@@ -93,3 +93,24 @@ func (r *Ran) show() (*watch.Run, error) {
 	)
 	return out, nil
 }
+
+// Title says how a run trains.
+func Title(r *recipe.Recipe) string {
+	if r.Mix.Level == "none" {
+		return r.Loss.Form + ", without mixing"
+	}
+	return r.Loss.Form + ", with Metrix (" + r.Mix.Level + ")"
+}
+
+// WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.
+func WriteOwn(ctx context.Context, out string, folders []string) (page string, table [][]string, err error) {
+	runs := make([]Ran, len(folders))
+	for i, folder := range folders {
+		if runs[i], err = Read(ctx, "", folder); err != nil {
+			return "", nil, err
+		}
+		runs[i].Name = Title(runs[i].Recipe)
+	}
+	page, table = rundir.ReportFile(out), ResultTable(runs)
+	return page, table, WritePage(page, runs[0].Recipe.Name, "", table, runs)
+}

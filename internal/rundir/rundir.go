@@ -28,7 +28,8 @@ const (
 // Its folders.
 const (
 	checkpointsName = "checkpoints"
-	bestName        = "best" // the checkpoint with the best Recall@1
+	twinName        = "plain" // the folder of the run without mixing that a recipe with compare asks for
+	bestName        = "best"  // the checkpoint with the best Recall@1
 	coordinatorName = "coordinator"
 	logsName        = "logs" // of the workers of this machine
 )
@@ -41,6 +42,7 @@ func ClusterFile(out string) string { return filepath.Join(out, clusterName) }
 func Checkpoints(out string) string { return filepath.Join(out, checkpointsName) }
 func Best(out string) string        { return filepath.Join(out, bestName) }
 func Coordinator(out string) string { return filepath.Join(out, coordinatorName) }
+func Twin(out string) string        { return filepath.Join(out, twinName) }
 func Logs(out string) string        { return filepath.Join(out, logsName) }
 
 // Holds reports whether a run was begun in a folder.

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/rundir"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
 )
 
 // Network is a network with the recipe that says what it is and which pixels it wants. That of a published network
@@ -84,4 +85,15 @@ func (n *Network) Embedder(eng engine.Engine, threads int) (*evaluate.Embedder, 
 		return nil, err
 	}
 	return &evaluate.Embedder{Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads}, nil
+}
+
+// EmbedSplit embeds a whole split.
+func (n *Network) EmbedSplit(ctx context.Context, eng engine.Engine, split *dataset.Split, threads int) (retrieval.Rows, error) {
+	e, err := n.Embedder(eng, threads)
+	if err != nil {
+		return retrieval.Rows{}, err
+	}
+	defer e.Replica.Close()
+	rows := evaluate.RowsOf(split, e.Network.Dim)
+	return rows, e.Embed(ctx, rows.X, split, 0, len(split.Images))
 }

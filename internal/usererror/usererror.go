@@ -1,7 +1,10 @@
-// Package usererror marks errors that trying again cannot mend.
+// Package usererror marks errors that trying again cannot mend, and words errors for people.
 package usererror
 
-import "errors"
+import (
+	"errors"
+	"strings"
+)
 
 type mistake struct{ error }
 
@@ -17,3 +20,14 @@ func Mark(err error) error {
 
 // Is reports whether an error, or one that it wraps, is marked.
 func Is(err error) bool { return errors.As(err, new(mistake)) }
+
+// Sentence is an error on one line.
+func Sentence(err error) string {
+	var lines []string
+	for line := range strings.Lines(err.Error()) {
+		if line = strings.Trim(strings.Join(strings.Fields(line), " "), "; "); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return strings.ReplaceAll(strings.Join(lines, "; "), "?; ", "? ")
+}

@@ -1,20 +1,14 @@
 package app
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/rundir"
-	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
 )
 
@@ -23,13 +17,6 @@ const (
 	onFeatures = "features" // trains on kept features
 	allLayers  = "finetune" // goes on from a network of metrix with all of its layers
 )
-
-// isImages reports whether an argument of train stands for images.
-func isImages(path string) bool {
-	info, err := os.Stat(path)
-	table := slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(path)))
-	return bucket.Is(path) && !strings.HasSuffix(path, ".yaml") || err == nil && (info.IsDir() || table)
-}
 
 // takeImages makes the argument of train the data set, if it stands for images, and returns the recipe for them.
 func (o *trainOptions) takeImages(path string) (string, error) {
@@ -84,37 +71,4 @@ func taken(path, name string) string {
 		return fmt.Sprintf("Taking %s from the program.", file)
 	}
 	return ""
-}
-
-var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
-
-// runName makes the name of a run of that of its images.
-func runName(path string) string {
-	if absolute, err := filepath.Abs(path); err == nil && !bucket.Is(path) {
-		path = absolute
-	}
-	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
-	name = strings.Trim(notInNames.ReplaceAllString(name, "-"), "-")
-	return cmp.Or(name[:min(len(name), 60)], "images")
-}
-
-// mostShards is into how many shards a batch of features is cut: each has its own forward pass, which takes longer than its
-// rows do, and no worker can have less.
-const mostShards = 4
-
-// fitting are the settings that suit a training split.
-func fitting(r *recipe.Recipe, train *dataset.Split) (settings []string) {
-	classes := min(len(train.Classes), r.Batch.Classes)
-	if classes < 2 {
-		return nil
-	}
-	if r.KeepsFeatures() {
-		shards := min(classes, mostShards)
-		classes -= classes % shards
-		settings = append(settings, "batch.shards="+strconv.Itoa(shards))
-	}
-	if classes < r.Batch.Classes {
-		settings = append(settings, "batch.classes="+strconv.Itoa(classes))
-	}
-	return settings
 }

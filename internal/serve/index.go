@@ -1,4 +1,4 @@
-package app
+package serve
 
 import (
 	"context"
@@ -8,42 +8,43 @@ import (
 	"sync"
 	"time"
 
-	"github.com/schollz/progressbar/v3"
-
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/disk"
 	"github.com/metrixml/metrix/internal/evaluate"
 	"github.com/metrixml/metrix/internal/parallel"
-	"github.com/metrixml/metrix/internal/serve"
+	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/internal/vectors"
 )
 
+// Progress is told how far the work is, and what a user should know, by one goroutine at a time.
+type Progress interface {
+	Count(done, total int)
+	Line(format string, args ...any)
+}
+
 // indexing is a file of vectors in the making.
 type indexing struct {
-	say     *printer
-	encoder *serve.Encoder
+	show    Progress
+	encoder *Encoder
 	images  []setImage
 	keys    []vectors.Key // of the images, once they were read
 	partial *vectors.Partial
 	threads int
 
-	mu   sync.Mutex // guards the following
-	done int
-	bar  *progressbar.ProgressBar
-	last time.Time // of a line, where no bar is drawn
+	mu        sync.Mutex // guards show and the following
+	done, all int
 }
 
-// writeVectors embeds all images of a set and writes the file. Vectors that an interrupted command or a known file has
+// WriteIndex embeds all images of a set and writes the file. Vectors that an interrupted command or a known file has
 // are not computed again; they are the same, as the vector of an image depends on nothing but its contents.
-func writeVectors(ctx context.Context, say *printer, e *serve.Encoder, set *dataset.Set, data, out string, known *vectors.Set) error {
+func (e *Encoder) WriteIndex(ctx context.Context, show Progress, set *dataset.Set, data, out string, known *vectors.Set) error {
 	images, table, err := listImages(e, set, data)
 	if err != nil {
 		return err
 	}
-	w := &indexing{say: say, encoder: e, images: images, keys: table.Contents, threads: e.Embedders[0].Threads}
+	w := &indexing{show: show, encoder: e, images: images, keys: table.Contents, threads: e.Embedders[0].Threads}
 	if w.partial, err = vectors.Begin(out, e.Maker, e.Dim); err != nil {
-		return cli.Usage(err)
+		return usererror.Mark(err)
 	}
 	if known != nil && len(known.Contents) > 0 {
 		if err := w.partial.Add(known.Contents, known.X); err != nil {
@@ -52,8 +53,10 @@ func writeVectors(ctx context.Context, say *printer, e *serve.Encoder, set *data
 	}
 	start := time.Now()
 	todo, err := w.unknown(ctx)
-	if err == nil {
-		err = w.embed(ctx, todo)
+	if w.all = len(todo); err == nil {
+		err = e.Blocks(ctx, len(todo), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
+			return w.embedBlock(ctx, e, todo[lo:hi])
+		})
 	}
 	if err != nil {
 		return errors.Join(err, w.partial.Close())
@@ -62,9 +65,9 @@ func writeVectors(ctx context.Context, say *printer, e *serve.Encoder, set *data
 	if err != nil {
 		return err
 	}
-	say.line("%s: %d vectors of %d values, %.0f images/s", out, len(images)-len(missing), e.Dim, float64(len(todo))/time.Since(start).Seconds())
+	show.Line("%s: %d vectors of %d values, %.0f images/s", out, len(images)-len(missing), e.Dim, float64(len(todo))/time.Since(start).Seconds())
 	if len(missing) > 0 {
-		say.line("%d images cannot be read and are left out, such as %s", len(missing), missing[0])
+		show.Line("%d images cannot be read and are left out, such as %s", len(missing), missing[0])
 	}
 	return nil
 }
@@ -86,20 +89,12 @@ func (w *indexing) unknown(ctx context.Context) (todo []int, err error) {
 		}
 	}
 	if known := len(w.images) - len(todo); known > 0 {
-		w.say.line("%d of %d images are embedded already.", known, len(w.images))
+		w.show.Line("%d of %d images are embedded already.", known, len(w.images))
 	}
 	return todo, err
 }
 
-// embed embeds some images, a block at a time on each replica, and keeps every block at once.
-func (w *indexing) embed(ctx context.Context, todo []int) error {
-	w.bar, w.last = newBar(w.say, int64(len(todo)), "images", progressbar.OptionShowCount()), time.Now()
-	defer func() { _ = w.bar.Clear() }()
-	return w.encoder.Blocks(ctx, len(todo), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
-		return w.embedBlock(ctx, e, todo[lo:hi])
-	})
-}
-
+// embedBlock embeds some images and keeps their vectors at once.
 func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []int) error {
 	x, reasons := make([]float32, len(part)*w.encoder.Dim), make([]error, len(part))
 	err := e.EmbedEach(ctx, x, len(part), func(ctx context.Context, pixels []float32, k int) error {
@@ -123,17 +118,14 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []
 	defer w.mu.Unlock()
 	for k, i := range part {
 		if reasons[k] != nil {
-			w.say.line("  left out: %v", reasons[k])
+			w.show.Line("  left out: %v", reasons[k])
 			w.keys[i] = vectors.Key{}
 			continue
 		}
 		keys, rows = append(keys, w.keys[i]), append(rows, x[k*w.encoder.Dim:(k+1)*w.encoder.Dim]...)
 	}
 	w.done += len(part)
-	if _ = w.bar.Set(w.done); !w.say.terminal && time.Since(w.last) > lineInterval {
-		w.last = time.Now()
-		w.say.line("  %d of %d images", w.done, w.bar.GetMax())
-	}
+	w.show.Count(w.done, w.all)
 	return w.partial.Add(keys, rows)
 }
 
@@ -166,7 +158,7 @@ func (im setImage) key(ctx context.Context) (key vectors.Key, err error) {
 }
 
 // listImages lists the images of a set, and describes them.
-func listImages(e *serve.Encoder, set *dataset.Set, data string) ([]setImage, vectors.Table, error) {
+func listImages(e *Encoder, set *dataset.Set, data string) ([]setImage, vectors.Table, error) {
 	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path}
 	var err error
 	for _, p := range []struct{ dst, path *string }{{&t.Data, &data}, {&t.Root, &set.Root}} {

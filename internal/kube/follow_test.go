@@ -1,4 +1,4 @@
-package app
+package kube
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/coordinator/api"
 )
 
 // fakeCluster puts a kubectl on the path that answers each look at Jobs and pods with the next of some lists, and everything else
@@ -32,6 +32,7 @@ case "$1 $2" in
 "apply -f") cat >applied; echo job.batch/demo created ;;
 "get jobs,pods") n=$(cat next 2>/dev/null || echo 0); cat "look$n"; echo $((n + 1)) >next ;;
 "get events") cat events ;;
+"exec "*) mv exec asked && cat asked ;; # answers once
 *) cat "$1" ;;
 esac
 `
@@ -67,8 +68,8 @@ func TestJobsAreFollowed(t *testing.T) {
 			"exec": `{"runs": [{"run": "demo", "phase": "running", "step": 12, "loss": 0.5, "images_per_second": 100, "members": [{}]}]}`,
 		})
 		var out strings.Builder
-		f := follower{namespace: "team", every: time.Millisecond, out: &out}
-		err := f.follow(t.Context(), "manifest", []string{"demo"})
+		f := Follower{Namespace: "team", Every: time.Millisecond, Out: &out}
+		err := f.Follow(t.Context(), "manifest", []*Job{{Name: "demo", Run: "demo"}})
 		require.Equal(t, []string{
 			"job.batch/demo created", "demo: waits in its queue: insufficient quota", "demo: exceeded quota", "demo: no node has room: Insufficient cpu",
 			"demo: ErrImagePull: no such image",
@@ -88,15 +89,24 @@ func TestJobsAreFollowed(t *testing.T) {
 		`"phase": "finished", "since": "2026-01-02T03:09:00Z"`: "training is over",
 	} {
 		fakeCluster(t, nil, map[string]string{"exec": `{"runs": [{"run": "demo", ` + run + `}]}`})
-		require.Equal(t, jobState{text: want}, (&follower{}).progress(t.Context(), "demo", started))
+		var f Follower
+		f.runs = func() ([]api.RunStatus, error) { return f.ask(t.Context()) }
+		require.Equal(t, jobState{text: want}, f.progress("demo", started))
 	}
 	dir := t.TempDir()
 	script := "#!/bin/sh\necho 'The Job \"demo\" is invalid: spec.template: Invalid value: {}: field is immutable' >&2\nexit 1\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "kubectl"), []byte(script), 0o755))
 	t.Setenv("PATH", dir)
-	require.ErrorContains(t, (&follower{namespace: "team"}).follow(t.Context(), "", []string{"demo"}), "'kubectl -n team delete job demo'")
-	t.Setenv("PATH", t.TempDir())
-	_, err := printJobs("--out=s3://b/runs", "--wait")
-	require.ErrorContains(t, err, "--wait needs kubectl")
-	require.Equal(t, cli.ExitUsage, cli.ExitCode(err))
+	require.ErrorContains(t, (&Follower{Namespace: "team"}).Follow(t.Context(), "", []*Job{{Name: "demo", Run: "demo"}}), "'kubectl -n team delete job demo'")
+}
+
+// However many Jobs train, a look asks the coordinators once. A Job with more workers tells of the run that they join.
+func TestOneQuestionServesAllJobs(t *testing.T) {
+	both := func(items string) string { return items + "," + strings.ReplaceAll(items, "demo", "demo-night") }
+	fakeCluster(t, []string{both(pod(`{"phase": "Running", "startTime": "2026-01-02T03:04:05Z"}`)), both(jobThat("Complete"))},
+		map[string]string{"exec": `{"runs": [{"run": "demo", "phase": "running", "step": 12, "members": [{}, {}]}]}`})
+	var out strings.Builder
+	f := Follower{Every: time.Millisecond, Out: &out}
+	require.NoError(t, f.Follow(t.Context(), "", []*Job{{Name: "demo", Run: "demo"}, {Name: "demo-night", Run: "demo"}}))
+	require.Equal(t, 2, strings.Count(out.String(), "training on 2 worker(s), step 12"), out.String())
 }

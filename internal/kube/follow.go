@@ -1,8 +1,7 @@
-package app
+package kube
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,61 +9,66 @@ import (
 	"io"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 )
 
-// follower makes Jobs with kubectl and tells what becomes of them.
-type follower struct {
-	namespace string
-	every     time.Duration // between two looks
-	out       io.Writer
-	trains    map[string]string // the run of each Job, if that has another name
-	last      map[string]string // what was told of a Job
-	told      map[string]time.Time
+// Follower makes Jobs with kubectl and tells what becomes of them.
+type Follower struct {
+	Namespace string
+	Every     time.Duration // between two looks
+	Out       io.Writer
+
+	last   map[string]string // what was said of a Job
+	saidAt map[string]time.Time
+	runs   func() ([]api.RunStatus, error) // asks the coordinators, once in a look
 }
 
 // otherJob finds the name of a Job in what kubectl says of one that exists and cannot become what was asked for.
 var otherJob = regexp.MustCompile(`(?s)The Job "([^"]*)" is invalid: .*field is immutable`)
 
-// follow returns when all Jobs are over, with an error if one has failed.
-func (f *follower) follow(ctx context.Context, manifests string, jobs []string) error {
+// Follow returns when all Jobs are over, with an error if one has failed.
+func (f *Follower) Follow(ctx context.Context, manifests string, jobs []*Job) error {
 	made, err := f.kubectl(ctx, manifests, "apply", "-f", "-")
 	if err != nil {
 		if other := otherJob.FindStringSubmatch(err.Error()); other != nil {
-			return fmt.Errorf("there is a Job %s with other settings, which cannot be changed: 'kubectl -n %s delete job %[1]s' stops it, and this command then makes it again", other[1], f.namespace)
+			return fmt.Errorf("there is a Job %s with other settings, which cannot be changed: 'kubectl -n %s delete job %[1]s' stops it, and this command then makes it again", other[1], f.Namespace)
 		}
 		return fmt.Errorf("the Jobs could not be made: %w", err)
 	}
-	fmt.Fprint(f.out, made)
-	f.last, f.told = map[string]string{}, map[string]time.Time{}
-	ended := map[string]bool{} // and whether it has failed
-	tick := time.NewTicker(f.every)
+	fmt.Fprint(f.Out, made)
+	f.last, f.saidAt = map[string]string{}, map[string]time.Time{}
+	ended, failed := map[*Job]bool{}, []string(nil)
+	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
 	for {
 		objects, err := f.objects(ctx)
-		for _, name := range jobs {
-			if _, over := ended[name]; over {
+		f.runs = sync.OnceValues(func() ([]api.RunStatus, error) { return f.ask(ctx) })
+		for _, job := range jobs {
+			if ended[job] {
 				continue
 			}
 			s := jobState{text: fmt.Sprint("not known: ", err)}
 			if err == nil {
-				s = f.state(ctx, name, objects)
+				s = f.state(ctx, job.Name, job.Run, objects)
 			}
 			if ctx.Err() != nil { // it ended kubectl, too
 				break
 			}
-			f.tell(name, s)
+			f.tell(job.Name, s)
 			if s.over {
-				ended[name] = s.failed
+				ended[job] = true
+			}
+			if s.failed {
+				failed = append(failed, job.Name)
 			}
 		}
 		if len(ended) == len(jobs) {
-			if failed := slices.DeleteFunc(slices.Clone(jobs), func(name string) bool { return !ended[name] }); len(failed) > 0 {
+			if len(failed) > 0 {
 				return fmt.Errorf("failed: %s", strings.Join(failed, ", "))
 			}
 			return nil
@@ -72,7 +76,7 @@ func (f *follower) follow(ctx context.Context, manifests string, jobs []string) 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			fmt.Fprintln(f.out, "The Jobs go on without this command.")
+			fmt.Fprintln(f.Out, "The Jobs go on without this command.")
 			return cli.ErrInterrupted
 		}
 	}
@@ -85,16 +89,16 @@ type jobState struct {
 }
 
 // tell writes a line when something is new, and otherwise now and then.
-func (f *follower) tell(name string, s jobState) {
-	if s.text == f.last[name] && (s.figures == "" || time.Since(f.told[name]) < lineInterval) {
+func (f *Follower) tell(name string, s jobState) {
+	if s.text == f.last[name] && (s.figures == "" || time.Since(f.saidAt[name]) < 3*f.Every/2) {
 		return
 	}
-	f.last[name], f.told[name] = s.text, time.Now()
-	fmt.Fprintf(f.out, "%s: %s%s\n", name, s.text, s.figures)
+	f.last[name], f.saidAt[name] = s.text, time.Now()
+	fmt.Fprintf(f.Out, "%s: %s%s\n", name, s.text, s.figures)
 }
 
-// kubeObject is what counts here of a Job or a pod.
-type kubeObject struct {
+// object is what counts here of a Job or a pod.
+type object struct {
 	Kind     string
 	Metadata struct {
 		Name, UID string
@@ -113,7 +117,7 @@ type kubeObject struct {
 }
 
 // condition returns what a condition that holds says.
-func (o *kubeObject) condition(kind, status string) (message string, holds bool) {
+func (o *object) condition(kind, status string) (message string, holds bool) {
 	for _, c := range o.Status.Conditions {
 		if c.Type == kind && c.Status == status {
 			return c.Message, true
@@ -123,9 +127,9 @@ func (o *kubeObject) condition(kind, status string) (message string, holds bool)
 }
 
 // objects are the Jobs and pods of all runs.
-func (f *follower) objects(ctx context.Context) ([]kubeObject, error) {
+func (f *Follower) objects(ctx context.Context) ([]object, error) {
 	text, err := f.kubectl(ctx, "", "get", "jobs,pods", "-l", "app.kubernetes.io/component=worker", "-o", "json")
-	var list struct{ Items []kubeObject }
+	var list struct{ Items []object }
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &list)
 	}
@@ -133,7 +137,7 @@ func (f *follower) objects(ctx context.Context) ([]kubeObject, error) {
 }
 
 // state finds out how a Job stands and, if it does not train, why.
-func (f *follower) state(ctx context.Context, name string, objects []kubeObject) jobState {
+func (f *Follower) state(ctx context.Context, name, run string, objects []object) jobState {
 	waits, failed, done, there := "", false, false, false
 	var running time.Time // since when the first worker runs
 	for _, o := range objects {
@@ -170,7 +174,7 @@ func (f *follower) state(ctx context.Context, name string, objects []kubeObject)
 	case !there:
 		return jobState{text: "the Job was deleted", over: true, failed: true}
 	case !running.IsZero():
-		return f.progress(ctx, name, running)
+		return f.progress(run, running)
 	case done:
 		return jobState{text: trainingOver}
 	case waits != "":
@@ -189,7 +193,7 @@ func (f *follower) state(ctx context.Context, name string, objects []kubeObject)
 }
 
 // queued is what Kueue says of a Job that it has not admitted.
-func (f *follower) queued(ctx context.Context, uid string) string {
+func (f *Follower) queued(ctx context.Context, uid string) string {
 	why, err := f.kubectl(ctx, "", "get", "workloads.kueue.x-k8s.io", "-l", "kueue.x-k8s.io/job-uid="+uid, "-o", `jsonpath={.items[0].status.conditions[?(@.type=="QuotaReserved")]['status','message']}`)
 	why, waits := strings.CutPrefix(why, "False ")
 	if err != nil || !waits { // it starts just now, or somebody else has suspended it
@@ -199,7 +203,7 @@ func (f *follower) queued(ctx context.Context, uid string) string {
 }
 
 // lastWords is the last line of a worker that has failed, or what Kubernetes says.
-func (f *follower) lastWords(ctx context.Context, name string, objects []kubeObject, why string) string {
+func (f *Follower) lastWords(ctx context.Context, name string, objects []object, why string) string {
 	for _, o := range objects {
 		if o.Kind == "Pod" && o.Status.Phase == "Failed" && o.Metadata.Labels["batch.kubernetes.io/job-name"] == name {
 			if line, err := f.kubectl(ctx, "", "logs", o.Metadata.Name, "--tail=1"); err == nil && line != "" {
@@ -213,23 +217,33 @@ func (f *follower) lastWords(ctx context.Context, name string, objects []kubeObj
 // trainingOver is said until Kubernetes notices that the workers have ended.
 const trainingOver = "training is over"
 
-// progress asks the coordinators about a run whose workers were started at some time.
-func (f *follower) progress(ctx context.Context, name string, started time.Time) jobState {
-	text, err := f.kubectl(ctx, "", "exec", "coordinator-0", "--", "metrix", "status", "--json")
+// ask returns the runs that the coordinators know. Kubernetes chooses one that is ready.
+func (f *Follower) ask(ctx context.Context) ([]api.RunStatus, error) {
+	text, err := f.kubectl(ctx, "", "exec", "statefulset/coordinator", "--pod-running-timeout=5s", "--", "metrix", "status", "--json")
 	var s api.Status
-	if err != nil || json.Unmarshal([]byte(text), &s) != nil {
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &s)
+	}
+	return s.Runs, err
+}
+
+// progress says how a run stands whose workers were started at some time.
+func (f *Follower) progress(run string, started time.Time) jobState {
+	runs, err := f.runs()
+	if err != nil {
 		return jobState{text: "workers run, but no coordinator answers"}
 	}
-	for i := range s.Runs {
-		r := &s.Runs[i]
-		if string(r.Run) != cmp.Or(f.trains[name], name) {
+	for _, r := range runs {
+		if string(r.Run) != run {
 			continue
 		}
 		if r.Phase == api.Finished && r.Since.After(started) { // by these workers
 			return jobState{text: trainingOver}
 		}
-		if all := faults(r); len(all) > 0 {
-			return jobState{text: "FAULT: " + all[0]}
+		for _, m := range r.Members {
+			if m.Progress.Fault != "" {
+				return jobState{text: "FAULT: " + m.Worker + ": " + m.Progress.Fault}
+			}
 		}
 		if r.Phase != api.Running || r.Step == 0 { // there are no figures yet
 			break
@@ -240,8 +254,8 @@ func (f *follower) progress(ctx context.Context, name string, started time.Time)
 }
 
 // kubectl runs it in the namespace.
-func (f *follower) kubectl(ctx context.Context, in string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "kubectl", append([]string{"--namespace", f.namespace}, args...)...)
+func (f *Follower) kubectl(ctx context.Context, in string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, "kubectl", append([]string{"--namespace", f.Namespace}, args...)...)
 	cmd.Stdin = strings.NewReader(in)
 	var said bytes.Buffer
 	cmd.Stderr = &said

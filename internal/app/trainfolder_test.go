@@ -3,7 +3,6 @@ package app
 import (
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -75,23 +74,4 @@ func TestWhatTrainTakes(t *testing.T) {
 	for path, want := range map[string]string{"Fotos für Shop 2024": "Fotos-f-r-Shop-2024", "写真": "images", "a/b.csv": "b"} {
 		require.Equal(t, want, runName(path))
 	}
-}
-
-// Runs that begin at the same time each have a folder.
-func TestRunsBegunAtOnce(t *testing.T) {
-	t.Chdir(t.TempDir())
-	var all sync.WaitGroup
-	var mu sync.Mutex
-	taken := map[string]bool{}
-	for range 5 {
-		o := trainOptions{runner: runner{out: defaultOut("run", false), unnamed: "run"}}
-		all.Go(func() {
-			err := o.claim()
-			mu.Lock()
-			defer mu.Unlock()
-			taken[o.out] = err == nil
-		})
-	}
-	all.Wait()
-	require.Equal(t, map[string]bool{"runs/run": true, "runs/run-2": true, "runs/run-3": true, "runs/run-4": true, "runs/run-5": true}, taken)
 }

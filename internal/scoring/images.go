@@ -1,4 +1,6 @@
-package app
+// Package scoring finds the queries and the gallery that are scored outside of a run: among the images of a data set, or in files
+// of embeddings.
+package scoring
 
 import (
 	"context"
@@ -18,43 +20,43 @@ import (
 const (
 	splitTest  = "test"
 	splitTrain = "train"
-	splitAll   = "all"
+	SplitAll   = "all"
 )
 
-// choice is what eval measures: a split, or all images of a set together.
-type choice struct {
-	name, root, note string
+// Images are what eval measures: a split, or all images of a set together.
+type Images struct {
+	Name, Root, Note string
 	splits           []*dataset.Split
 }
 
-// choose opens the data set and chooses the images to evaluate.
-func (o *evalOptions) choose(n *trained.Network) (*dataset.Set, choice, error) {
-	if !slices.Contains([]string{"", splitTest, splitTrain, splitAll}, o.split) {
-		return nil, choice{}, fmt.Errorf("--split is %q; it must be test, train or all", o.split)
+// Choose opens a data set and chooses the images to evaluate. With geometry, its training split will be embedded, too.
+func Choose(n *trained.Network, data, layout, split string, geometry bool) (*dataset.Set, Images, error) {
+	if !slices.Contains([]string{"", splitTest, splitTrain, SplitAll}, split) {
+		return nil, Images{}, fmt.Errorf("--split is %q; it must be test, train or all", split)
 	}
-	set, err := dataset.Open(o.data, o.layout)
+	set, err := dataset.Open(data, layout)
 	if err != nil { // perhaps for nothing but a missing split
-		all, other := dataset.OpenImages(o.data, o.layout)
-		if other != nil || len(all.Train.Classes)+len(all.Test.Classes) < 2 || o.split != "" && o.split != splitAll || o.geometry {
-			return nil, choice{}, err
+		all, other := dataset.OpenImages(data, layout)
+		if other != nil || len(all.Train.Classes)+len(all.Test.Classes) < 2 || split != "" && split != SplitAll || geometry {
+			return nil, Images{}, err
 		}
-		set, o.split = all, splitAll
+		set, split = all, SplitAll
 	}
 	if set, err = set.With(n.Recipe.Data.Delivery(n.Recipe.Seed)); err != nil {
-		return nil, choice{}, err
+		return nil, Images{}, err
 	}
-	c := choice{name: o.split, root: set.Root}
-	if c.name == "" {
-		c.name, c.note = o.unseen(set, n)
+	c := Images{Name: split, Root: set.Root}
+	if c.Name == "" {
+		c.Name, c.Note = unseen(set, n, geometry)
 	}
-	switch c.name {
+	switch c.Name {
 	case splitTest:
-		c.splits, c.root = []*dataset.Split{set.Test}, set.Test.Root
+		c.splits, c.Root = []*dataset.Split{set.Test}, set.Test.Root
 	case splitTrain:
-		c.splits, c.root = []*dataset.Split{set.Train}, set.Train.Root
-	case splitAll:
-		if o.geometry {
-			return nil, choice{}, errors.New("--geometry compares the test split with the training split: leave out --split all")
+		c.splits, c.Root = []*dataset.Split{set.Train}, set.Train.Root
+	case SplitAll:
+		if geometry {
+			return nil, Images{}, errors.New("--geometry compares the test split with the training split: leave out --split all")
 		}
 		c.splits = []*dataset.Split{set.Train, set.Test}
 		if set.Rest != nil {
@@ -65,8 +67,8 @@ func (o *evalOptions) choose(n *trained.Network) (*dataset.Set, choice, error) {
 }
 
 // unseen chooses what the network was not trained on. Where the set does not say, the classes of the checkpoint do.
-func (o *evalOptions) unseen(set *dataset.Set, n *trained.Network) (split, note string) {
-	if !set.Halved || o.geometry {
+func unseen(set *dataset.Set, n *trained.Network, geometry bool) (split, note string) {
+	if !set.Halved || geometry {
 		return splitTest, ""
 	}
 	m, r, train := n.Manifest, n.Recipe, set.Train
@@ -83,20 +85,20 @@ func (o *evalOptions) unseen(set *dataset.Set, n *trained.Network) (split, note 
 	case m.Step > 0 && trainedOn == "" || r.Model.Parent != "": // of an earlier version, or begun from another run
 		return splitTest, "Only half of the classes, which training on this folder leaves out, are scored; --split all scores all."
 	}
-	return splitAll, "The network was not trained on these classes, so all are scored; --split test takes the half that training on this folder leaves out."
+	return SplitAll, "The network was not trained on these classes, so all are scored; --split test takes the half that training on this folder leaves out."
 }
 
-// embed embeds the images, and returns their rows, those that are queries, and those that they are compared with.
-func (c choice) embed(ctx context.Context, eng engine.Engine, n *trained.Network, threads int) (rows, queries, gallery retrieval.Rows, err error) {
+// Embed embeds the images, and returns their rows, those that are queries, and those that they are compared with.
+func (c Images) Embed(ctx context.Context, eng engine.Engine, n *trained.Network, threads int) (rows, queries, gallery retrieval.Rows, err error) {
 	if len(c.splits) == 1 {
-		if rows, err = embedSplit(ctx, eng, n, c.splits[0], threads); err == nil {
+		if rows, err = n.EmbedSplit(ctx, eng, c.splits[0], threads); err == nil {
 			queries, gallery = evaluate.Queries(c.splits[0], rows)
 		}
 		return rows, queries, gallery, err
 	}
 	classes := classNumbers{}
 	for _, split := range c.splits {
-		part, err := embedSplit(ctx, eng, n, split, threads)
+		part, err := n.EmbedSplit(ctx, eng, split, threads)
 		if err != nil {
 			return rows, queries, gallery, err
 		}
@@ -121,8 +123,4 @@ func (c classNumbers) of(name string) int32 {
 		c[name] = n
 	}
 	return n
-}
-
-func countClasses(rows retrieval.Rows) int {
-	return len(slices.Compact(slices.Sorted(slices.Values(rows.Labels))))
 }

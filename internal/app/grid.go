@@ -9,7 +9,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/report"
 	"github.com/metrixml/metrix/internal/rundir"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // gridOptions multiply recipes: the flags that sweep and job have alike.
@@ -77,17 +76,6 @@ func folderName(name string, settings []string, seed uint64) string {
 		}
 		return '_'
 	}, strings.Join(parts, "-"))
-}
-
-// look finds out whether the run is finished. A folder with a run of another recipe is an error.
-func look(r *report.Run) error {
-	if err := checkRecipe(r.Out, r.Recipe, (*recipe.Recipe).Changes, ""); err != nil {
-		return err
-	}
-	if result, err := rundir.ReadResult(r.Out); err == nil && result.Finished {
-		r.State, r.Result = report.Finished, result
-	}
-	return nil
 }
 
 // gridPoints returns all combinations of the values of "key=a,b,c" arguments, the last key varying

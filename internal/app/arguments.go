@@ -1,14 +1,19 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/rundir"
@@ -105,4 +110,39 @@ func ordered(check cobra.PositionalArgs) cobra.PositionalArgs {
 		}
 		return check(c, args)
 	}
+}
+
+// takeArgs lets the arguments of a command stand for flags, in this order.
+func takeArgs(cmd *cobra.Command, args []string, flags ...string) error {
+	for i, arg := range args {
+		if cmd.Flags().Changed(flags[i]) {
+			return fmt.Errorf("%q and --%s say the same thing twice: leave out one of them", arg, flags[i])
+		}
+		if err := cmd.Flags().Set(flags[i], arg); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// layoutUsage describes a flag that names a layout.
+func layoutUsage(of string) string { return of + ": " + strings.Join(dataset.Layouts(), ", ") }
+
+// isImages reports whether an argument of train stands for images.
+func isImages(path string) bool {
+	info, err := os.Stat(path)
+	table := slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(path)))
+	return bucket.Is(path) && !strings.HasSuffix(path, ".yaml") || err == nil && (info.IsDir() || table)
+}
+
+var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
+
+// runName makes the name of a run of that of its images.
+func runName(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil && !bucket.Is(path) {
+		path = absolute
+	}
+	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+	name = strings.Trim(notInNames.ReplaceAllString(name, "-"), "-")
+	return cmp.Or(name[:min(len(name), 60)], "images")
 }

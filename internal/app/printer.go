@@ -1,0 +1,88 @@
+package app
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/metrixml/metrix/coordinator/api"
+)
+
+// printer writes messages and progress: to standard output, or to standard error where that is kept for
+// one JSON object.
+type printer struct {
+	out      io.Writer
+	terminal bool   // progress is drawn in place
+	again    string // what a user does to go on with what was stopped
+}
+
+func newPrinter(cmd *cobra.Command, jsonOnly bool) *printer {
+	p := &printer{out: cmd.OutOrStdout(), again: "repeat the command with --resume"}
+	if jsonOnly {
+		p.out = cmd.ErrOrStderr()
+	}
+	if f, ok := p.out.(*os.File); ok {
+		p.terminal = term.IsTerminal(int(f.Fd()))
+	}
+	return p
+}
+
+func (p *printer) line(format string, args ...any) { fmt.Fprintf(p.out, format+"\n", args...) }
+
+// next names the command that most people want after this one.
+func (p *printer) next(args ...string) {
+	for i, arg := range args {
+		args[i] = quote(arg)
+	}
+	p.line("next        metrix %s", strings.Join(args, " "))
+}
+
+// plainWord needs no quotes in a shell.
+var plainWord = regexp.MustCompile(`^[\pL\pN_@%+=:,./-]+$`)
+
+// quote writes an argument as a shell takes it.
+func quote(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// warn writes what one should know, if there is anything, and keeps it from what a command prints for other programs.
+func warn(cmd *cobra.Command, text string) {
+	if text != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), text)
+	}
+}
+
+// printJSON writes v as one indented JSON object.
+func printJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
+}
+
+// show prints a report as one JSON object or as its own text.
+func show(cmd *cobra.Command, asJSON bool, report fmt.Stringer) error {
+	if asJSON {
+		return printJSON(cmd.OutOrStdout(), report)
+	}
+	_, err := fmt.Fprint(cmd.OutOrStdout(), report)
+	return err
+}
+
+// faults are the problems that the workers of a run report.
+func faults(r *api.RunStatus) (all []string) {
+	for _, m := range r.Members {
+		if m.Progress.Fault != "" {
+			all = append(all, m.Worker+": "+m.Progress.Fault)
+		}
+	}
+	return all
+}

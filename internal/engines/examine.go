@@ -1,0 +1,79 @@
+package engines
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"runtime"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine/cuda"
+	"github.com/metrixml/metrix/engine/cuda/probe"
+	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Report says what this machine has, and which engines can use it.
+type Report struct {
+	Program Program        `json:"program"`
+	Machine Machine        `json:"machine"`
+	CUDA    *probe.Machine `json:"cuda"`
+	Engines []State        `json:"engines"`
+	// OpenBLAS says which library multiplies for the gorgonia engine.
+	OpenBLAS string `json:"openblas"`
+	// JPEGTurbo reports whether libjpeg-turbo is there, for data.decoder: turbo.
+	JPEGTurbo bool   `json:"jpeg_turbo"`
+	Precision string `json:"precision"`
+	// Asked is the engine that --engine names, Used the one that it comes to; empty if there is none.
+	Asked string `json:"asked"`
+	Used  string `json:"used,omitempty"`
+}
+
+// Program is this binary.
+type Program struct {
+	Revision string `json:"revision,omitempty"`
+	Go       string `json:"go"`
+	Platform string `json:"platform"`
+	// GPU reports whether it was built with the CUDA engine.
+	GPU bool `json:"gpu"`
+}
+
+// State is one engine, what it would compute with or why it cannot.
+type State struct {
+	Name        string `json:"name"`
+	Usable      bool   `json:"usable"`
+	Description string `json:"description,omitempty"`
+	Reason      string `json:"reason,omitempty"`
+}
+
+// Examine fills the report; the error says why the engine asked for cannot be used.
+func Examine(e recipe.Engine, device int) (*Report, error) {
+	silent := slog.New(slog.DiscardHandler)
+	r := &Report{
+		Program: Program{Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH},
+		Machine: ReadMachine(os.DirFS("/")), CUDA: probe.Look(), OpenBLAS: gorgonia.FindBLAS().String(),
+		JPEGTurbo: dataset.HasTurbo(), Asked: e.Name, Precision: e.Precision,
+	}
+	for _, name := range Names {
+		s := State{Name: name}
+		eng, err := OpenNamed(name, e.Precision, device, silent)
+		if err == nil {
+			s.Description = eng.Description()
+			err = Close(eng)
+		}
+		if s.Usable = err == nil; err != nil {
+			s.Reason = usererror.Sentence(err)
+		}
+		if name == "cuda" {
+			r.Program.GPU = !errors.Is(err, cuda.ErrNotBuilt)
+		}
+		r.Engines = append(r.Engines, s)
+	}
+	eng, _, err := Find(e, device, silent)
+	if err != nil {
+		return r, err
+	}
+	r.Used = eng.Name()
+	return r, Close(eng)
+}

@@ -1,0 +1,60 @@
+package kube
+
+import (
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// Secrets is the list of those that pods mount, to be written as JSON: the certificates in dir and, if key, one of the object store.
+func Secrets(dir, namespace string, key bool) (any, error) {
+	names := map[string]string{"nats": "nats-tls", "coordinator": "coordinator-tls", "worker": "worker-tls"} // by folder
+	if key {
+		names["s3"] = "s3"
+		if err := storeKey(dir); err != nil {
+			return nil, err
+		}
+	}
+	type object map[string]any
+	var secrets []object
+	for _, folder := range slices.Sorted(maps.Keys(names)) {
+		files, err := filepath.Glob(filepath.Join(dir, folder, "*"))
+		if err != nil {
+			return nil, err
+		}
+		data := map[string][]byte{}
+		for _, file := range files {
+			if data[filepath.Base(file)], err = os.ReadFile(file); err != nil {
+				return nil, err
+			}
+		}
+		kind := "Opaque"
+		if data["tls.crt"] != nil {
+			kind = "kubernetes.io/tls"
+		}
+		secrets = append(secrets, object{
+			"apiVersion": "v1", "kind": "Secret", "type": kind, "data": data,
+			"metadata": object{"name": names[folder], "namespace": namespace},
+		})
+	}
+	return object{"apiVersion": "v1", "kind": "List", "items": secrets}, nil
+}
+
+// storeKey makes the folder s3 with a key of the object store in the cluster, for it and for workers, if the folder is not there.
+func storeKey(dir string) error {
+	dir = filepath.Join(dir, "s3")
+	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
+		return nil // the key stays
+	}
+	key := rand.Text()
+	config := "[default]\nregion = us-east-1\nendpoint_url = http://s3:7070\naws_access_key_id = metrix\naws_secret_access_key = " + key + "\n"
+	var errs []error
+	for name, text := range map[string]string{"AWS_ACCESS_KEY_ID": "metrix", "AWS_SECRET_ACCESS_KEY": key, "config": config} {
+		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,80 @@
+package trained
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/weights"
+)
+
+// Exported is the network as other programs take it: without LoRA, and with what they must know to use it.
+func (n *Network) Exported() (m weights.Model, err error) {
+	r := *n.Recipe
+	network, err := r.NewNetwork()
+	if err != nil {
+		return m, err
+	}
+	m = weights.Model{
+		Network: network, Params: make([]float32, network.NumParams()), Buffers: make([]float32, network.NumBuffers()),
+		Metadata: exportMetadata(n.Manifest, &r),
+	}
+	if err := n.Fill(network, m.Params, m.Buffers); err != nil {
+		return m, err
+	}
+	if r.Model.LoRA > 0 {
+		r.Model.LoRA = 0
+		if network, err = r.NewNetwork(); err != nil {
+			return m, err
+		}
+		m = weights.Merge(m, network)
+	}
+	return m, nil
+}
+
+// exportMetadata says where the network comes from and how to prepare images for it.
+func exportMetadata(m checkpoint.Manifest, r *recipe.Recipe) map[string]string {
+	return map[string]string{
+		"run": m.Run, "step": strconv.FormatInt(m.Step, 10), "recipe": m.Recipe, "recipe_hash": m.RecipeHash,
+		"mean": joinFloats(r.Data.Mean), "std": joinFloats(r.Data.Std),
+		"resize": strconv.Itoa(r.Data.Resize), "size": strconv.Itoa(r.Data.Size), "channels": "RGB", "layout": "NCHW",
+		"filter": r.Data.Filter, "fit": r.Data.Fit, "exif_rotation": r.Data.ExifRotation, "preprocessing": Preprocessing(&r.Data),
+		"similarity": "dot product of unit embeddings",
+	}
+}
+
+// Preprocessing says in words how pictures become the network's input, so that a program in another language can do it.
+func Preprocessing(d *recipe.Data) string {
+	steps := []string{"decode the picture to RGB of 8 bits, with transparency over white"}
+	if d.Store > 0 {
+		steps = append(steps, fmt.Sprintf("if its shorter side has more than %d pixels, resize that to %[1]d (antialiased bilinear, the longer side rounded down)", d.Store))
+	}
+	if d.ExifRotation != dataset.RotationOff {
+		steps = append(steps, "rotate and mirror it as the orientation in its EXIF data says")
+	}
+	filter := d.Filter
+	if filter == dataset.FilterBilinear || filter == dataset.FilterExact {
+		filter = "bilinear"
+	}
+	if d.Fit == dataset.FitSqueeze {
+		steps = append(steps, fmt.Sprintf("resize it to %d x %[1]d pixels, whatever its proportions", d.Resize))
+	} else {
+		steps = append(steps, fmt.Sprintf("resize its shorter side to %d pixels and its longer side in proportion, rounded down to whole pixels", d.Resize))
+	}
+	steps[len(steps)-1] += fmt.Sprintf(" (%s, antialiased as in Pillow, rounded to 8 bits)", filter)
+	if d.Fit != dataset.FitSqueeze || d.Resize != d.Size {
+		round := "half a pixel is rounded to the even number"
+		if d.Fit == dataset.FitCropDown {
+			round = "half a pixel is rounded down"
+		}
+		steps = append(steps, fmt.Sprintf("crop the middle %d x %[1]d (%s at the left and the top)", d.Size, round))
+	}
+	return strings.Join(append(steps, "divide by 255, subtract mean, divide by std"), "; ")
+}
+
+func joinFloats(x []float64) string {
+	return strings.Trim(strings.ReplaceAll(fmt.Sprint(x), " ", ","), "[]")
+}
