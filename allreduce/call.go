@@ -140,8 +140,8 @@ func (c *call) nth(segment, k int) (x span, ok bool) {
 	return span{lo, min(s.hi, lo+c.chunk)}, k < c.chunks(segment)
 }
 
-// room is the most bytes that a payload of n elements needs.
-func (c *call) room(n int) int {
+// payloadBytes is the most bytes that a payload of n elements needs.
+func (c *call) payloadBytes(n int) int {
 	if c.sum != nil {
 		return 8*n + blockHead*((n+blockInts-1)/blockInts)
 	}

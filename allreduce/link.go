@@ -141,7 +141,7 @@ func (l *link) read(p *pool) error {
 		if n > p.size {
 			return fmt.Errorf("a frame of %d bytes came, more than the %d that were agreed", n, p.size)
 		}
-		frame := p.room(n)
+		frame := p.take(n)
 		copy(frame, header[:])
 		if _, err := io.ReadFull(in, frame[headerBytes:]); err != nil {
 			return err

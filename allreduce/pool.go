@@ -10,8 +10,8 @@ type pool struct {
 	size  int // of each in bytes
 }
 
-// room returns n bytes with anything in them.
-func (p *pool) room(n int) []byte {
+// take returns n bytes with anything in them.
+func (p *pool) take(n int) []byte {
 	if n < p.size/8 || n > p.size { // no chunk, or one that is no longer full
 		return make([]byte, n)
 	}

@@ -157,7 +157,7 @@ func (r *Ring) add(c *call, x span, m message) ([]byte, error) {
 	out, n := r.shared.lend(r.next.rank, headerBytes+8*x.len()), headerBytes
 	packed := out == nil
 	if packed {
-		out = r.pool.room(headerBytes + c.room(x.len()))
+		out = r.pool.take(headerBytes + c.payloadBytes(x.len()))
 	}
 	err := c.each(x, func(part []int64, lo int) error {
 		err := c.sum.Add(part, lo)
@@ -245,7 +245,7 @@ func (r *Ring) sendOwn(ctx context.Context, p *peer, c *call, x span) error {
 	frame := r.shared.lend(p.rank, headerBytes+c.size*x.len())
 	bare := frame != nil
 	if !bare {
-		frame = r.pool.room(headerBytes + c.room(x.len()))
+		frame = r.pool.take(headerBytes + c.payloadBytes(x.len()))
 	}
 	n, form, err := c.load(frame[headerBytes:], x, bare)
 	if err != nil {

@@ -165,8 +165,8 @@ func (r *Ring) abort(ctx context.Context, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 	defer cancel()
-	told := &abortError{origin: r.cfg.Rank, via: r.cfg.Rank, reason: err.Error()}
-	errors.As(err, &told)
+	cause := &abortError{origin: r.cfg.Rank, via: r.cfg.Rank, reason: err.Error()}
+	errors.As(err, &cause)
 	for o := 1; o < min(r.cfg.World, smallWorld); o++ {
 		r.at(o)
 	}
@@ -174,12 +174,12 @@ func (r *Ring) abort(ctx context.Context, err error) {
 	peers := slices.Collect(maps.Values(r.peers))
 	r.mu.Unlock()
 	for _, p := range peers {
-		if p.rank == told.via || p.rank == told.origin {
+		if p.rank == cause.via || p.rank == cause.origin {
 			continue
 		}
-		frame := append(make([]byte, headerBytes), told.reason[:min(len(told.reason), maxReason)]...)
-		// The ring is dead already; a peer that cannot be told finds out by itself.
-		_ = r.send(ctx, p, frame, nil, header{Kind: kindAbort, Sequence: uint64(told.origin), Sum: checksum(frame[headerBytes:])})
+		frame := append(make([]byte, headerBytes), cause.reason[:min(len(cause.reason), maxReason)]...)
+		// The ring is dead already; a peer that cannot be cause finds out by itself.
+		_ = r.send(ctx, p, frame, nil, header{Kind: kindAbort, Sequence: uint64(cause.origin), Sum: checksum(frame[headerBytes:])})
 	}
 }
 

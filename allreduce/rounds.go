@@ -42,7 +42,7 @@ func roundsOf(world int) []round {
 const wholeInts = 1 << 15
 
 // brief reports whether all n elements of a collective fit into a frame, in two pieces if need be. Then it takes this way.
-func (r *Ring) brief(c *call, n int) bool { return c.room(n)+blockHead <= 4*r.chunk }
+func (r *Ring) brief(c *call, n int) bool { return c.payloadBytes(n)+blockHead <= 4*r.chunk }
 
 // inRounds runs work once this rank has met all with which it has rounds.
 func (r *Ring) inRounds(work func(context.Context, *call) error) func(context.Context, *call) error {
@@ -71,10 +71,10 @@ func (r *Ring) know(ctx context.Context) error {
 
 // tell sends a payload of n elements, which write writes, to the rank at an offset.
 func (r *Ring) tell(ctx context.Context, c *call, offset, n int, write func(payload []byte) int) error {
-	p, size := r.at(offset), headerBytes+c.room(n)+blockHead
+	p, size := r.at(offset), headerBytes+c.payloadBytes(n)+blockHead
 	frame := r.shared.lend(p.rank, size)
 	if frame == nil {
-		frame = r.pool.room(size)
+		frame = r.pool.take(size)
 	}
 	return r.sendChunk(ctx, p, c, frame[:headerBytes+write(frame[headerBytes:])], nil, 0)
 }
@@ -182,8 +182,8 @@ func (r *Ring) scatterRounds(ctx context.Context, c *call) error {
 // sumRounds gives every rank all sums.
 func (r *Ring) sumRounds(ctx context.Context, c *call) error {
 	all := span{0, c.segments[r.cfg.World-1].hi}
-	room := r.integers(c)
-	own, sums, others := room[0], room[1], room[2]
+	vectors := r.integers(c)
+	own, sums, others := vectors[0], vectors[1], vectors[2]
 	if err := c.sum.Load(own, 0); err != nil {
 		return err
 	}
@@ -208,13 +208,13 @@ func (r *Ring) sumRounds(ctx context.Context, c *call) error {
 }
 
 // integers returns three vectors as long as what c sums, with anything in them. The next call returns the same memory.
-func (r *Ring) integers(c *call) (room [3][]int64) {
+func (r *Ring) integers(c *call) (vectors [3][]int64) {
 	n := c.segments[r.cfg.World-1].hi
 	r.spare = slices.Grow(r.spare[:0], 3*n)
-	for i := range room {
-		room[i] = r.spare[i*n : (i+1)*n]
+	for i := range vectors {
+		vectors[i] = r.spare[i*n : (i+1)*n]
 	}
-	return room
+	return vectors
 }
 
 // subtract sets dst to a - b.

@@ -13,11 +13,11 @@ import (
 // notes are what the coordinators are to hear of a run: for people, and for who continues it. They are told in the background, one
 // after the other, however long no coordinator answers: training does not wait for them.
 type notes struct {
-	log    *slog.Logger
-	queue  chan note
-	told   sync.WaitGroup // waits for those that are not
-	cancel context.CancelFunc
-	done   chan struct{}
+	log     *slog.Logger
+	queue   chan note
+	pending sync.WaitGroup // counts those that no coordinator has yet
+	cancel  context.CancelFunc
+	done    chan struct{}
 }
 
 type note struct {
@@ -41,7 +41,7 @@ func openNotes(ctx context.Context, log *slog.Logger) *notes {
 			if err != nil && ctx.Err() == nil && !errors.Is(err, api.ErrConflict) { // then others have told more
 				log.Warn("the coordinator could not be informed", "what", next.what, "error", err)
 			}
-			n.told.Done()
+			n.pending.Done()
 		}
 	}()
 	return n
@@ -49,7 +49,7 @@ func openNotes(ctx context.Context, log *slog.Logger) *notes {
 
 // add tells something as soon as it can be told.
 func (n *notes) add(what string, tell func(context.Context) error) {
-	n.told.Add(1)
+	n.pending.Add(1)
 	for {
 		select {
 		case n.queue <- note{what, tell}:
@@ -58,7 +58,7 @@ func (n *notes) add(what string, tell func(context.Context) error) {
 		}
 		select {
 		case <-n.queue:
-			n.told.Done()
+			n.pending.Done()
 		default:
 		}
 	}
@@ -67,7 +67,7 @@ func (n *notes) add(what string, tell func(context.Context) error) {
 // settle waits until everything is told, but no longer than limit.
 func (n *notes) settle(limit time.Duration) {
 	timer := time.AfterFunc(limit, n.cancel) // then what is left fails at once
-	n.told.Wait()
+	n.pending.Wait()
 	timer.Stop()
 }
 

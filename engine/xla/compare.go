@@ -29,7 +29,7 @@ func newLoss(t *engine.Training) *loss {
 		return nil
 	}
 	f := formOf(l.Form())
-	if f.judge == nil {
+	if f.formula == nil {
 		return nil
 	}
 	return &loss{l.Form(), f, l.Loss}

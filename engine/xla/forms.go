@@ -4,7 +4,7 @@ import "github.com/metrixml/metrix/metrix"
 
 // form is a loss in programs.
 type form struct {
-	judge judge
+	formula formula
 	// above tells which terms are above zero, of the positive and of the negative part, for a mean over those.
 	above   func(t terms) (positive, negative tensor)
 	mine    bool // clean pairs are chosen by the multi-similarity miner
@@ -13,7 +13,7 @@ type form struct {
 	self    bool // the anchor is one of its positives, with similarity 1
 }
 
-// formOf returns a form without a judge for losses of which there is no program.
+// formOf returns a form without a formula for losses of which there is no program.
 func formOf(f metrix.Form) form {
 	c := f.Constants
 	if c == nil { // it may be any formula
@@ -31,18 +31,18 @@ func formOf(f metrix.Form) form {
 	case "subcenter_arcface":
 		return nearestOf(f.Centers, softmaxOfPositives(1/c["scale"], widerAngle(marginOfClass)))
 	case "supcon":
-		return form{judge: supervisedContrast(c["temperature"])}
+		return form{formula: supervisedContrast(c["temperature"])}
 	case "smooth_ap":
-		return form{judge: smoothPrecision(c["temperature"]), lists: true, self: true}
+		return form{formula: smoothPrecision(c["temperature"]), lists: true, self: true}
 	case "recall_at_k":
-		return form{judge: smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"]), lists: true}
+		return form{formula: smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"]), lists: true}
 	case "triplet":
 		if c["swap"] == 0 {
 			return triplets(c)
 		}
 	}
 	if pairs, ok := pairSumOf(f.Name, c); ok {
-		return form{judge: sums(pairs), above: pairs.above, mine: c["miner"] != 0, epsilon: c["epsilon"]}
+		return form{formula: sums(pairs), above: pairs.above, mine: c["miner"] != 0, epsilon: c["epsilon"]}
 	}
 	return form{}
 }

@@ -28,10 +28,10 @@ func nearness(c, r float64) adjust {
 // through gives a form a function of the similarities in their place.
 func through(f adjust, inner form) form {
 	return form{
-		judge: func(t terms, factors [2]tensor) (tensor, back) {
+		formula: func(t terms, factors [2]tensor) (tensor, back) {
 			s, toTerms := f(t)
 			t.s = s
-			y, toS := inner.judge(t, factors)
+			y, toS := inner.formula(t, factors)
 			return y, func(d tensor) tensor { return toTerms(toS(d)) }
 		},
 		above: func(t terms) (positive, negative tensor) {

@@ -43,7 +43,7 @@ func (t terms) positives() (count, listed tensor) {
 }
 
 // smoothPrecision is 1 - (1/|P|) SUM_p r+_p / r_p, with the ranks r+ among positives and r among all candidates.
-func smoothPrecision(temperature float64) judge {
+func smoothPrecision(temperature float64) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		count, listed := t.positives()
 		ranks, toTerms := t.ranks(temperature, t.label, t.member)
@@ -59,7 +59,7 @@ func smoothPrecision(temperature float64) judge {
 }
 
 // smoothRecall is one minus the mean of the recall at 1, 2, 4, 8 and 16, see package metrix.
-func smoothRecall(rank float64, byK bool, near float64) judge {
+func smoothRecall(rank float64, byK bool, near float64) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		count, listed := t.positives()
 		ranks, toTerms := t.ranks(near, t.member)

@@ -10,12 +10,12 @@ type terms struct {
 	margin           tensor // of each class, where a form has one
 }
 
-// judge writes the loss of each anchor, and the way back to the similarities. The two factors are those of
+// formula writes the loss of each anchor, and the way back to the similarities. The two factors are those of
 // metrix.Loss.Factors.
-type judge func(t terms, factors [2]tensor) (tensor, back)
+type formula func(t terms, factors [2]tensor) (tensor, back)
 
 // sums is tau(sig+(SUM y rho+(s)) + sig-(SUM (1-y) rho-(s))), see package metrix.
-func sums(f pairSum) judge {
+func sums(f pairSum) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		others := t.member
 		if !f.all {
@@ -134,7 +134,7 @@ func softmaxOfPositives(t float64, own adjust) form {
 		}
 	}
 	return form{
-		judge: func(of terms, factors [2]tensor) (tensor, back) {
+		formula: func(of terms, factors [2]tensor) (tensor, back) {
 			x, y, toTerms := exponents(of)
 			value := of.do("multiply", of.total(of.do("multiply", y, of.softplus(x))), factors[0])
 			return value, func(d tensor) tensor {
@@ -164,7 +164,7 @@ func exponentials(t float64) pairSide {
 }
 
 // supervisedContrast is the mean over positives of log SUM_x e^{s_x/t} - s_p/t.
-func supervisedContrast(t float64) judge {
+func supervisedContrast(t float64) formula {
 	return func(of terms, factors [2]tensor) (tensor, back) {
 		level, byLevel := of.fold(exponentials(t), of.member)
 		weight := of.total(of.label)

@@ -42,8 +42,8 @@ func widerAngle(of sines) adjust {
 
 // nearestOf gives a form the most similar proxy of each class, of so many that lie side by side.
 func nearestOf(centers int, f form) form {
-	inner := f.judge
-	f.judge = func(t terms, factors [2]tensor) (tensor, back) {
+	inner := f.formula
+	f.formula = func(t terms, factors [2]tensor) (tensor, back) {
 		all := tensor{dims: []int{t.s.dims[0], t.s.dims[1] / centers, centers}}
 		s := t.reshape(t.s, all.dims...)
 		nearest, zero := t.first(s), t.number(s, 0)

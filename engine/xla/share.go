@@ -173,8 +173,8 @@ func (s *share) withMemory(x side) side {
 	return side{s.join(0, x.rows, s.reshape(rows, n, b.Dim)), s.join(0, x.labels, labels)}
 }
 
-// judge evaluates terms. It returns their part of the loss and the gradient with respect to their similarities.
-func (s *share) judge(t terms, mixed bool) (value, ds tensor) {
+// evaluate returns the part of the loss that some terms make, and the gradient with respect to their similarities.
+func (s *share) evaluate(t terms, mixed bool) (value, ds tensor) {
 	if s.of.counting {
 		positive, negative := s.of.loss.above(t)
 		s.counts = append(s.counts, s.tally(positive), s.tally(negative))
@@ -185,7 +185,7 @@ func (s *share) judge(t terms, mixed bool) (value, ds tensor) {
 	if mixed {
 		factors, d = [2]tensor{each(4), each(5)}, s.do("multiply", d, each(1))
 	}
-	y, toTerms := s.of.loss.judge(t, factors)
+	y, toTerms := s.of.loss.formula(t, factors)
 	return s.sum(s.do("multiply", y, d), 0), toTerms(d)
 }
 
@@ -227,7 +227,7 @@ func (s *share) compareClean() {
 	if s.of.loss.Margin != nil {
 		t.margin = kept(s, "margins", s.of.margins)
 	}
-	s.clean, s.dh = s.judge(t, false)
+	s.clean, s.dh = s.evaluate(t, false)
 	if s.of.loss.self {
 		s.dh = s.do("select", itself, s.number(s.dh, 0), s.dh)
 	}
@@ -269,7 +269,7 @@ func (s *share) comparePairs() {
 	similar := s.do("add", s.do("multiply", first, toFirst), s.do("multiply", second, toSecond))
 	member := s.as("f32", s.do("and", s.spread(s.mixable(m), g, 0, 2), s.compare("GE", at, s.fill(at, "0"))))
 	var c tensor
-	s.mixed, c = s.judge(terms{builder: &s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
+	s.mixed, c = s.evaluate(terms{builder: &s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
 
 	byFirst, bySecond := s.do("multiply", c, first), s.do("multiply", c, second)
 	dh := s.sum(bySecond, 1)
@@ -365,6 +365,6 @@ func (s *share) compareMixed() {
 	member := s.as("f32", used)
 	lambda := s.spread(kept(s, "lambdas", func() []float32 { return m.Lambda }), similar, 1)
 	var c tensor
-	s.mixed, c = s.judge(terms{builder: &s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
+	s.mixed, c = s.evaluate(terms{builder: &s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
 	s.dAnchors, s.dMixed = s.product(c, rows, 1, 0), s.product(c, s.anchors.rows, 0, 0)
 }

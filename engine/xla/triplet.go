@@ -30,7 +30,7 @@ func triplets(c map[string]float64) form {
 	}
 	return form{
 		lists: true,
-		judge: func(t terms, factors [2]tensor) (tensor, back) {
+		formula: func(t terms, factors [2]tensor) (tensor, back) {
 			x, kept, toTerms := margins(t)
 			zero := t.number(x, 0)
 			y, slope := t.do("maximum", x, zero), t.as("f32", t.compare("GT", x, zero))

@@ -45,7 +45,7 @@ func (n Count) String() string {
 
 // OpenDevices opens the engine of a worker that owns several devices; device is the first.
 func OpenDevices(r *recipe.Recipe, name string, device int, count Count, log *slog.Logger) (engine.Engine, error) {
-	visible := Cards()
+	visible := Visible()
 	if count == allDevices {
 		count = Count(visible)
 	}

@@ -21,7 +21,7 @@ import (
 // Usage lists the engines for the help of a flag.
 const Usage = "auto, xla, cuda, onednn or gorgonia"
 
-// Names are the engines in the order in which auto tries them: those for cards first.
+// Names are the engines in the order in which auto tries them: those for GPUs first.
 var Names = [...]string{"xla", "cuda", "onednn", "gorgonia"}
 
 // Skipped is an engine that cannot be used, and why.
@@ -31,7 +31,7 @@ type Skipped struct {
 }
 
 // Find returns the engine of a recipe; for auto the fastest that can be used, and the faster ones
-// that cannot. device counts the visible cards from 0, or is RankDevice.
+// that cannot. device counts the visible GPUs from 0, or is RankDevice.
 func Find(e recipe.Engine, device int, log *slog.Logger) (engine.Engine, []Skipped, error) {
 	if e.Name != "auto" {
 		if !slices.Contains(Names[:], e.Name) {
@@ -78,18 +78,18 @@ func OpenNamed(name, precision string, device int, log *slog.Logger) (engine.Eng
 }
 
 func openCUDA(precision string, device int, log *slog.Logger) (engine.Engine, error) {
-	card, err := cardOf(device)
+	device, err := deviceOf(device)
 	if err != nil {
 		return nil, err
 	}
-	eng, err := cuda.Find(engine.Precision(precision), card)
+	eng, err := cuda.Find(engine.Precision(precision), device)
 	if err == nil {
-		log.Info(fmt.Sprintf("computing on GPU %d", card))
+		log.Info(fmt.Sprintf("computing on GPU %d", device))
 	}
 	return eng, err
 }
 
-// Accelerated reports whether XLA's plugin for a card is installed. One for the CPU is slower than onednn and
+// Accelerated reports whether XLA's plugin for a GPU is installed. One for the CPU is slower than onednn and
 // only used when it is asked for.
 func Accelerated() bool {
 	p, err := xla.Look()
@@ -101,11 +101,11 @@ func openXLA(precision string, device int) (engine.Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	card, err := cardOf(device)
+	device, err = deviceOf(device)
 	if err != nil {
 		return nil, err
 	}
-	return p.Open(engine.Precision(precision), card)
+	return p.Open(engine.Precision(precision), device)
 }
 
 // Of is the engine that a recipe asks for, or name instead if it is not empty. A network with layers of
@@ -147,14 +147,14 @@ func Open(r *recipe.Recipe, name string, device int, log *slog.Logger) (engine.E
 		return nil, Blame(err)
 	}
 	for _, s := range faster {
-		if !errors.Is(s.Reason, cuda.ErrNotBuilt) && !errors.Is(s.Reason, xla.ErrNoPlugin) { // as on machines without a card
+		if !errors.Is(s.Reason, cuda.ErrNotBuilt) && !errors.Is(s.Reason, xla.ErrNoPlugin) { // as on machines without a GPU
 			log.Warn("using the slower engine "+eng.Name(), "instead of", s.Name, "reason", s.Reason)
 		}
 	}
 	return eng, nil
 }
 
-// Check refuses, before a run is begun, an engine that none of its workers could open. Cards are left
+// Check refuses, before a run is begun, an engine that none of its workers could open. Visible are left
 // to them.
 func Check(r *recipe.Recipe) error {
 	e, err := Of(r, "")
@@ -172,7 +172,7 @@ func Check(r *recipe.Recipe) error {
 }
 
 // Blame marks an engine that cannot be opened as the user's to mend. Not so if it is the machine
-// or its card that fails: then another try, here or elsewhere, may do, and a Job must make it.
+// or its GPU that fails: then another try, here or elsewhere, may do, and a Job must make it.
 func Blame(err error) error {
 	switch cuda.FailureOf(err) {
 	case cuda.Lost, cuda.Unavailable:
@@ -201,7 +201,7 @@ func CloseAll(all []engine.Engine) error {
 	return errors.Join(errs...)
 }
 
-// OpenAll opens an engine for each replica: one for each card. On the host two replicas take turns: while one
+// OpenAll opens an engine for each replica: one for each GPU. On the host two replicas take turns: while one
 // computes, the other's images are decoded.
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, error) {
 	first, err := Open(r, name, RankDevice, slog.Default())
@@ -212,7 +212,7 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, error
 	if first.Name() != "xla" && first.Name() != "cuda" {
 		return slices.Repeat(all, min(2, threads)), nil
 	}
-	for device := 1; device < Cards(); device++ {
+	for device := 1; device < Visible(); device++ {
 		next, err := Open(r, first.Name(), device, slog.Default())
 		if err != nil {
 			return nil, errors.Join(err, CloseAll(all))

@@ -99,13 +99,13 @@ func (c *Client) look(ctx context.Context, file string) (a about, err error) {
 	if to, err := answer.Location(); err == nil {
 		a.url = to.String()
 	}
-	return a, c.judge(answer, file, a)
+	return a, c.refusal(answer, file, a)
 }
 
 var hashForm = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
-// judge says in a sentence why an answer is of no use.
-func (c *Client) judge(answer *http.Response, file string, a about) error {
+// refusal says in a sentence why an answer is of no use.
+func (c *Client) refusal(answer *http.Response, file string, a about) error {
 	code := answer.Header.Get("X-Error-Code")
 	switch status := answer.StatusCode; {
 	case status == http.StatusNotFound && (code == "EntryNotFound" || code == ""):

@@ -73,7 +73,7 @@ func TestTooFewWorkersToBegin(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, c.Close()) }()
 	require.NoError(t, c.Client.Create(ctx, api.Spec{Run: "tiny", Recipe: r.Canonical(), Hash: r.Hash(), Shards: r.Batch.Shards, MinWorkers: 2}))
-	w := newCrew(&Run{ID: "tiny", Recipe: r, Out: dir}, c)
+	w := newWorkers(&Run{ID: "tiny", Recipe: r, Out: dir}, c)
 	defer w.killAll()
 	require.NoError(t, w.start(0))
 	require.NoError(t, w.start(1))

@@ -16,12 +16,12 @@ import (
 
 // line is a record as it stands in the log.
 type line struct {
-	place int64
-	text  []byte
+	position int64
+	text     []byte
 }
 
-// place orders the lines of a log: that of a step, then that of the evaluation of its state.
-func place(step run.Step, evaluated bool) int64 {
+// position orders the lines of a log: that of a step, then that of the evaluation of its state.
+func position(step run.Step, evaluated bool) int64 {
 	if evaluated {
 		return 2*int64(step) + 1
 	}
@@ -35,14 +35,14 @@ const maxLines = 1 << 16
 // those that the log lacks: its writer died, or the folder could not be written.
 type Lines []line
 
-// Add appends a record. Those of its place and behind, of a state that was lost, are forgotten.
+// Add appends a record. Those of its position and behind, of a state that was lost, are forgotten.
 func (l *Lines) Add(rec StepRecord) error {
 	rec.Format = logFormat
 	text, err := json.Marshal(rec)
 	if err != nil {
 		return fmt.Errorf("worker: record of step %d: %w", rec.Step, err)
 	}
-	at := place(rec.Step, rec.Evaluation != nil)
+	at := position(rec.Step, rec.Evaluation != nil)
 	*l = append((*l)[:l.from(at)], line{at, append(text, '\n')})
 	if len(*l) > maxLines {
 		*l = (*l)[1:]
@@ -51,11 +51,11 @@ func (l *Lines) Add(rec StepRecord) error {
 }
 
 // Has reports whether the line of a step is among them, or one behind it.
-func (l Lines) Has(step run.Step) bool { return l.from(place(step, false)) < len(l) }
+func (l Lines) Has(step run.Step) bool { return l.from(position(step, false)) < len(l) }
 
-// from returns the index of the first line at a place or behind.
+// from returns the index of the first line at a position or behind.
 func (l Lines) from(at int64) int {
-	i, _ := slices.BinarySearchFunc(l, at, func(x line, at int64) int { return cmp.Compare(x.place, at) })
+	i, _ := slices.BinarySearchFunc(l, at, func(x line, at int64) int { return cmp.Compare(x.position, at) })
 	return i
 }
 
@@ -65,7 +65,7 @@ type Journal struct {
 	kept *kept
 	file *os.File // a rename gave it its path; nil as long as that was not possible
 	size int64    // of the lines that are written whole
-	last int64    // place of the last of them; -1 before the file was looked through
+	last int64    // position of the last of them; -1 before the file was looked through
 
 	Damaged int // lines among them that cannot be read
 }
@@ -105,12 +105,12 @@ func (j *Journal) Open() error {
 }
 
 // Write brings the log up to a step, or to the evaluation of its state, with the lines that it lacks of those remembered, at once: a
-// log is there to be followed. At first, lines behind that place, left by a rank that died after writing them,
+// log is there to be followed. At first, lines behind that position, left by a rank that died after writing them,
 // are cut off, so that each step stands there once. What failed half-way is made up for by the next call.
 // A rank 0 writes checkpoints and results after the log, so that one which was replaced comes to none of
 // them.
 func (j *Journal) Write(step run.Step, evaluated bool, remembered Lines) (err error) {
-	done := place(step, evaluated)
+	done := position(step, evaluated)
 	if j.file == nil {
 		err = j.Open()
 	} else {
@@ -125,7 +125,7 @@ func (j *Journal) Write(step run.Step, evaluated bool, remembered Lines) (err er
 	var text []byte
 	last := j.last
 	for _, l := range remembered[remembered.from(j.last+1):remembered.from(done+1)] {
-		text, last = append(text, l.text...), l.place
+		text, last = append(text, l.text...), l.position
 	}
 	if err := j.file.Truncate(j.size); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (j *Journal) look(done int64) error {
 			damaged++
 			return
 		}
-		if at := place(rec.Step, rec.Evaluation != nil); at <= done && text[len(text)-1] == '\n' {
+		if at := position(rec.Step, rec.Evaluation != nil); at <= done && text[len(text)-1] == '\n' {
 			j.size, j.last, j.Damaged = read, max(j.last, at), damaged
 		}
 	})

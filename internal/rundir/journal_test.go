@@ -139,12 +139,12 @@ func TestResultsOfOtherVersions(t *testing.T) {
 func TestLinesOfALostStateAreForgotten(t *testing.T) {
 	l := logged(t, 1, 1, 2, 3, 4, 2)
 	require.Len(t, l, 2)
-	require.EqualValues(t, place(2, false), l[1].place)
+	require.EqualValues(t, position(2, false), l[1].position)
 	for s := run.Step(3); s < maxLines+10; s++ {
-		l = append(l, line{place: place(s, false)})
+		l = append(l, line{position: position(s, false)})
 	}
 	require.NoError(t, l.Add(StepRecord{Step: maxLines + 10}))
-	require.EqualValues(t, place(2, false), l[0].place, "the oldest goes")
+	require.EqualValues(t, position(2, false), l[0].position, "the oldest goes")
 }
 
 // A rank 0 that is no longer a member writes no more once another has taken its place.

@@ -45,8 +45,8 @@ type Screen interface {
 // ErrStopped says that the workers were asked to stop, and have.
 var ErrStopped = errors.New("the run was stopped")
 
-// crew is the worker processes of a run.
-type crew struct {
+// workers are the worker processes of a run.
+type workers struct {
 	run      *Run
 	cluster  *Cluster
 	args     []string
@@ -80,7 +80,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	if err := t.Stored.Push(ctx); err != nil {
 		return nil, err
 	}
-	w := newCrew(t, c)
+	w := newWorkers(t, c)
 	defer w.killAll()
 	for slot := range r.Workers {
 		if err := w.start(slot); err != nil {
@@ -93,9 +93,9 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	return rundir.ReadResult(t.Out)
 }
 
-func newCrew(t *Run, c *Cluster) *crew {
+func newWorkers(t *Run, c *Cluster) *workers {
 	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, max(1, runtime.GOMAXPROCS(0)/t.Recipe.Workers)))
-	w := &crew{
+	w := &workers{
 		run: t, cluster: c, restarts: t.Restarts, exits: make(chan *process),
 		args: []string{
 			"worker", "--group", c.group, "--run", string(t.ID), "--data", t.Data, "--out", t.Stored.Address(t.Out),
@@ -114,7 +114,7 @@ func newCrew(t *Run, c *Cluster) *crew {
 
 // start starts one more worker. Its slot decides which of the machine's cards it takes; a worker without others
 // takes one that is free.
-func (w *crew) start(slot int) error {
+func (w *workers) start(slot int) error {
 	name := fmt.Sprintf("worker-%d", w.started)
 	env := slices.Clone(w.env)
 	if w.run.Recipe.Workers > 1 {
@@ -148,10 +148,10 @@ func nextAddress(addr string, n int) string {
 }
 
 // instance is the unique name under which a process joins the run.
-func (w *crew) instance(name string) string { return fmt.Sprintf("%s.%s", w.cluster.group, name) }
+func (w *workers) instance(name string) string { return fmt.Sprintf("%s.%s", w.cluster.group, name) }
 
 // wait follows the run until no worker is left.
-func (w *crew) wait(ctx context.Context, stop <-chan struct{}, show Screen) error {
+func (w *workers) wait(ctx context.Context, stop <-chan struct{}, show Screen) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	stopping := false
@@ -187,7 +187,7 @@ func (w *crew) wait(ctx context.Context, stop <-chan struct{}, show Screen) erro
 
 // gone handles a worker process that ended: it is replaced unless it ended well, the run has failed, the
 // user must mend something, or replacements are used up.
-func (w *crew) gone(ctx context.Context, p *process, stopping bool, show Screen) {
+func (w *workers) gone(ctx context.Context, p *process, stopping bool, show Screen) {
 	w.live = slices.DeleteFunc(w.live, func(q *process) bool { return q == p })
 	code := p.code()
 	if w.err != nil || code == cli.ExitOK || stopping && code == cli.ExitInterrupted {
@@ -228,7 +228,7 @@ func (w *crew) gone(ctx context.Context, p *process, stopping bool, show Screen)
 }
 
 // stranded ends a run whose workers wait for more than will ever come.
-func (w *crew) stranded(ctx context.Context, s *api.RunStatus) {
+func (w *workers) stranded(ctx context.Context, s *api.RunStatus) {
 	if w.lost == nil || w.err != nil || s == nil || s.Phase != api.Waiting || len(w.live) >= s.MinWorkers {
 		return
 	}
@@ -237,7 +237,7 @@ func (w *crew) stranded(ctx context.Context, s *api.RunStatus) {
 }
 
 // end asks the workers that are left to stop, since the run cannot go on.
-func (w *crew) end(why error) {
+func (w *workers) end(why error) {
 	w.err = why
 	for _, p := range w.live {
 		p.stop()
@@ -245,7 +245,7 @@ func (w *crew) end(why error) {
 }
 
 // status asks the coordinator about this trial; nil if it cannot say now.
-func (w *crew) status(ctx context.Context) *api.RunStatus {
+func (w *workers) status(ctx context.Context) *api.RunStatus {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	s, err := w.cluster.Client.Status(ctx)
@@ -261,7 +261,7 @@ func (w *crew) status(ctx context.Context) *api.RunStatus {
 }
 
 // killAll ends what is still alive and waits for it.
-func (w *crew) killAll() {
+func (w *workers) killAll() {
 	for _, p := range w.live {
 		p.kill()
 	}

@@ -12,14 +12,14 @@ import (
 // DeviceUsage explains --device.
 const DeviceUsage = "number of the GPU, from 0 among the visible ones; -1 takes the number in LOCAL_RANK (set by torchrun and metrix train) or the first free GPU"
 
-// RankDevice asks for the card of this process's local rank, or the first that is free, instead of one by its number.
+// RankDevice asks for the GPU of this process's local rank, or the first that is free, instead of one by its number.
 const RankDevice = -1
 
 // LocalRank is how torchrun and metrix train tell the processes of one host apart.
 const LocalRank = "LOCAL_RANK"
 
-// cardOf is the card for --device.
-func cardOf(device int) (int, error) {
+// deviceOf is the GPU for --device.
+func deviceOf(device int) (int, error) {
 	if device != RankDevice {
 		return device, nil
 	}
@@ -27,11 +27,11 @@ func cardOf(device int) (int, error) {
 	if rank == "" {
 		return probe.FreeCard(), nil
 	}
-	return DeviceOfRank(rank, Cards())
+	return DeviceOfRank(rank, Visible())
 }
 
-// Cards counts the cards that this process sees: NVIDIA's, or else those of others.
-func Cards() int {
+// Visible counts the GPUs that this process sees: NVIDIA's, or else those of others.
+func Visible() int {
 	if n := len(probe.Look().Devices); n > 0 {
 		return n
 	}
@@ -39,8 +39,8 @@ func Cards() int {
 	return len(nodes)
 }
 
-// DeviceOfRank deals the visible cards to the processes of a host: process i takes card i, and where
-// there are more processes than cards they share them.
+// DeviceOfRank deals the visible GPUs to the processes of a host: process i takes GPU i, and where
+// there are more processes than GPUs they share them.
 func DeviceOfRank(rank string, devices int) (int, error) {
 	i, err := strconv.Atoi(rank)
 	if err != nil || i < 0 {
