@@ -161,7 +161,7 @@ func (f *Follower) state(ctx context.Context, name, run string, objects []object
 		}
 		done = done || o.Status.Phase == "Succeeded"
 		failed = failed || o.Status.Phase == "Failed"
-		if why, unscheduled := o.condition("PodScheduled", "False"); unscheduled {
+		if why, unscheduled := o.condition("PodScheduled", "False"); unscheduled && waits == "" { // a pod that has room knows more
 			waits = "no node has room: " + why
 		}
 		for _, c := range o.Status.ContainerStatuses {

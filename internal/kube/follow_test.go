@@ -50,6 +50,7 @@ func jobThat(condition string) string {
 
 // A Job is followed from what keeps it from starting to its end.
 func TestJobsAreFollowed(t *testing.T) {
+	roomless := pod(`{"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "Insufficient cpu"}]}`)
 	for end, want := range map[string]string{"Complete": "demo: complete", "Failed": "demo: failed: worker: the bucket does not exist", "": "demo: the Job was deleted"} {
 		last := jobThat(end) + "," + pod(`{"phase": "Failed"}`)
 		if end == "" {
@@ -57,8 +58,8 @@ func TestJobsAreFollowed(t *testing.T) {
 		}
 		fakeCluster(t, []string{
 			jobThat("Suspended"), jobThat(""),
-			pod(`{"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "Insufficient cpu"}]}`),
-			pod(`{"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull", "message": "no such image"}}}]}`),
+			roomless,
+			pod(`{"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull", "message": "no such image"}}}]}`) + "," + roomless,
 			pod(`{"phase": "Failed"}`),
 			pod(`{"phase": "Running", "startTime": "2026-01-02T03:04:05Z"}`),
 			pod(`{"phase": "Succeeded"}`),
