@@ -8,23 +8,26 @@ spec:
     - name: metrix
       rules:
         - alert: MetrixWithoutLeader
-          expr: sum by (namespace) (metrix_coordinator_leads) == 0
+          # Also if no coordinator answers at all. The job is NAMESPACE/NAME of the PodMonitor.
+          expr: count by (namespace) (up{job=~".+/metrix"}) unless sum by (namespace) (metrix_coordinator_leads) > 0
           for: 2m
           labels: {severity: critical}
           annotations:
-            summary: The coordinators in {{ $labels.namespace }} have no leader, so that workers cannot join or leave.
+            summary: No coordinator in {{ $labels.namespace }} answers as the leader. Without one, workers cannot join or leave.
         - alert: MetrixOutputNotWritten
-          expr: max by (namespace, run) (metrix_output_fault) > 0
+          # Workers take turns at trying, and each begins without a fault.
+          expr: max by (namespace, run) (max_over_time(metrix_output_fault[2m])) > 0
           for: 5m
           labels: {severity: warning}
           annotations:
             summary: Run {{ $labels.run }} cannot write its output. `metrix status` says why.
         - alert: MetrixRunStandsStill
-          expr: sum by (namespace, run) (rate(metrix_steps_total[30m])) == 0
+          # A worker has no count of steps before its first one.
+          expr: max by (namespace, run) (metrix_coordinator_members) > 0 unless sum by (namespace, run) (rate(metrix_steps_total[30m])) > 0
           for: 30m
           labels: {severity: warning}
           annotations:
-            summary: Run {{ $labels.run }} has workers, but has not done a step for an hour.
+            summary: Run {{ $labels.run }} has workers, but has not done a step for half an hour or more.
         - alert: MetrixLosesWorkers
           expr: sum by (namespace) (increase(metrix_coordinator_expiries_total[1h])) > 10
           labels: {severity: warning}

@@ -14,7 +14,10 @@ spec:
     - port: http
       path: /metrics
       relabelings:
-        # Workers are called after their Job, which has the name of the run.
+        # Workers are called after their run, or after their Job if that does not name one.
         - sourceLabels: [__meta_kubernetes_pod_label_batch_kubernetes_io_job_name]
+          regex: (.+)
+          targetLabel: run
+        - sourceLabels: [__meta_kubernetes_pod_label_metrix_dev_run]
           regex: (.+)
           targetLabel: run
