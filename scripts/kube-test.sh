@@ -119,7 +119,6 @@ for ((i = 2; ; i++)); do sleep 60; renew $i; done >"$tmp/keys" 2>&1 & keys=$!
 say "a long run"
 steps=100000
 job faults $steps | k apply -f - >&2
-(here faults $steps) & reference=$!
 
 # watch writes a line with the time, the step, the number of workers and the leading coordinator whenever one of the
 # coordinators answers.
@@ -174,6 +173,17 @@ restart() {
 during 2 "coordinators and NATS servers replaced" restart
 again() { k delete job faults && job faults $steps | k apply -f -; }
 during 2 "the Job deleted and made again" again
+# A key ends with the second replacement after it. However quick the faults were, these workers outlive the one that they began with.
+replaced() { grep -c secret/storage "$tmp/keys" || true; }
+outlive() {
+    local enough=$(($(replaced) + 2))
+    until [ "$(replaced)" -ge $enough ]; do
+        kill -0 $keys || fail "$(tail -n 3 "$tmp/keys")"
+        sleep 1
+    done
+    sleep 10 # in which the store refuses it
+}
+during 2 "the key of the object store ended" outlive
 lose() { $LOSE; k taint node "$node" node.kubernetes.io/out-of-service=nodeshutdown:NoExecute; }
 [ -z "${LOSE:-}" ] || during 2 "the node lost" lose
 
@@ -182,6 +192,8 @@ k delete job faults >&2
 kill $watcher $keys
 fetch faults
 last=$(jq -s 'map(.step) | max' "$tmp/cluster-faults/steps.jsonl")
+[ "$last" -ge "$step" ] || fail "the log ends with step $last, but the run has done $step"
+(here faults $steps) & reference=$!
 until [ "$(jq -R 'fromjson? | .step' "$tmp/faults/steps.jsonl" 2>/dev/null | tail -n 1)" -gt "$last" ] 2>/dev/null; do
     kill -0 $reference || fail "$(tail -n 3 "$tmp/log")"
     sleep 1
@@ -190,5 +202,5 @@ kill $reference
 same faults "$last"
 k exec coordinator-0 -- metrix runs remove faults | tee "$tmp/runs" >&2
 if grep -q faults "$tmp/runs"; then fail "the run was not removed"; fi
-printf '\nTimes that keys and certificates were replaced: %s\n\n| failure | longest time without a step |\n|---|---|\n' "$(grep -c secret/storage "$tmp/keys")"
+printf '\nTimes that keys and certificates were replaced: %s\n\n| failure | longest time without a step |\n|---|---|\n' "$(replaced)"
 cat "$tmp/table"
