@@ -36,7 +36,7 @@ func build(t *testing.T) program {
 	sum, err := os.ReadFile("../go.sum")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(p.dir, "go.sum"), sum, 0o644))
-	cmd := exec.Command("go", "build", "-o", "extend", ".")
+	cmd := exec.Command("go", "build", "-ldflags=-s", "-o", "extend", ".")
 	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), "GOPROXY=off")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -81,7 +81,8 @@ func (p program) run(t *testing.T, args ...string) string {
 
 // training is the command that trains a few steps into a folder.
 func training(arch, out string, args ...string) []string {
-	return append([]string{"train", "recipe.yaml", "--data", "data", "--set", "model.arch=" + arch, "--set", "train.steps=100", "--json", "--out", out}, args...)
+	return append([]string{"train", "recipe.yaml", "--data", "data", "--set", "model.arch=" + arch, "--set", "train.steps=100",
+		"--set", "data.size=16", "--json", "--out", out}, args...)
 }
 
 // hash trains and returns the hash of all parameters.

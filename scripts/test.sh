@@ -34,7 +34,10 @@ starting() {
     done
 }
 
-go list "$@" | run || code=1
+# The packages that take longest begin, so that none of them is left alone at the end.
+longest='/(engine/enginetest|internal/app|worker)$'
+listed=$(go list "$@") || code=1
+{ sed -nE "\#$longest#p" <<<"$listed" && sed -E "\#$longest#d" <<<"$listed"; } | run || code=1
 if [ -n "$all" ]; then
     # Loops of arithmetic take ten times as long under the race detector. So it watches the packages that compute in their own tests
     # alone. It does not see their atomics elsewhere: where others read what these hand over, it would report races that are none.

@@ -30,7 +30,7 @@ var flagName = regexp.MustCompile(`--([a-z][a-z-]*)`)
 func build(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	out, err := exec.Command("go", "build", "-o", dir+"/", "github.com/metrixml/metrix/cmd/...").CombinedOutput()
+	out, err := exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "github.com/metrixml/metrix/cmd/...").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return dir
 }
