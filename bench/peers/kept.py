@@ -113,6 +113,11 @@ def mixes(similar: torch.Tensor, gram: torch.Tensor, length: torch.Tensor, own: 
     return (s / squared.clamp(min=1e-6).sqrt()).flatten(2)
 
 
+def mixed_images(pixels: torch.Tensor, gram: torch.Tensor, same: torch.Tensor, lam: torch.Tensor) -> torch.Tensor:
+    """Each image of a batch mixed with its hardest negative."""
+    return lam * pixels + (1 - lam) * pixels[gram.detach().masked_fill(same, -9).argmax(-1)]
+
+
 def train_all_layers(paths: np.ndarray, labels: np.ndarray, test: np.ndarray, cfg: argparse.Namespace) -> np.ndarray:
     """Recall@1 and MAP@R of each seed on the test classes, one seed after the other, each with a network of its own."""
     one = argparse.Namespace(**{**vars(cfg), "seeds": 1})
@@ -147,7 +152,8 @@ def train(x: torch.Tensor | None, labels: np.ndarray, test: np.ndarray, cfg: arg
         batch = np.stack([np.concatenate([draw(members[c], images, batches) for c in row]) for row in chosen])
         if network:
             views = [twin.train_view(Image.open(path).convert("RGB"), cfg, batches) for path in paths[batch[0]]]
-            features = network(torch.from_numpy(np.stack(views)))[None]
+            pixels = torch.from_numpy(np.stack(views))
+            features = network(pixels)[None]
         else:
             features = x[torch.from_numpy(batch)]
         raw = heads(features)
@@ -169,7 +175,12 @@ def train(x: torch.Tensor | None, labels: np.ndarray, test: np.ndarray, cfg: arg
                 own = itself
             lam = torch.from_numpy(draws.beta(2, 2, (seeds, 1, 1, 1))).float()
             length = raw.norm(dim=-1) if cfg.mix == "feature" else torch.ones(raw.shape[:2])
-            s = mixes(similar, gram, length, own, other, lam, 1 if cfg.mix == "feature" else 0).flatten(0, 1)
+            if cfg.mix == "input":
+                mixed = F.normalize(heads(network(mixed_images(pixels, gram[0], same[0], lam))[None]), dim=-1)[0]
+                asking = F.normalize(proxies, dim=-1)[0, np.sort(chosen[0])] if cfg.loss == "proxy_anchor" else embedded[0]
+                s = (asking @ mixed.T)[own[0]].view(len(asking), -1)
+            else:
+                s = mixes(similar, gram, length, own, other, lam, 1 if cfg.mix == "feature" else 0).flatten(0, 1)
             share = lam.flatten().repeat_interleave(similar.shape[1])[:, None].expand_as(s)
             loss = loss + cfg.weight * measure(s, share, 1 - share, anchors, cfg)
         optimizer.zero_grad()
@@ -201,7 +212,7 @@ def main() -> None:
     parser.add_argument("--size", type=int, default=112, help="side of the images, by default %(default)s")
     parser.add_argument("--resize", type=int, default=112)
     parser.add_argument("--loss", nargs="+", default=["multi_similarity"], choices=twin.LOSSES)
-    parser.add_argument("--mix", nargs="*", default=["embed"], choices=["embed", "feature"])
+    parser.add_argument("--mix", nargs="*", default=["embed"], choices=["embed", "feature", "input"])
     parser.add_argument("--weight", type=float, default=0.4, help="weight of the mixed loss, by default %(default)s")
     parser.add_argument("--dim", type=int, default=0, help="of the embedding; 0 adds a correction to the features")
     parser.add_argument("--train", type=int, default=0, help="how many training classes to use; 0 for all")
@@ -211,6 +222,8 @@ def main() -> None:
     parser.add_argument("--lr", type=float, default=1e-3)
     parser.add_argument("--seeds", type=int, default=5)
     cfg = parser.parse_args()
+    if "input" in cfg.mix and not cfg.trunk:
+        parser.error("kept features have no images to mix; --mix input needs --trunk")
     cfg.mean, cfg.std = (twin.SETTINGS[key][0] for key in ("mean", "std"))
     cfg.scale, cfg.ratio, cfg.flip, cfg.color = [0.8, 1.0], [0.9, 1.11], 0.0, 0.0  # of --trunk
     cfg.beta, cfg.gamma, cfg.alpha, cfg.delta, cfg.margin, cfg.reduction = 2.0, 50.0, 32.0, 0.1, 0.5, "paper"
