@@ -7,6 +7,7 @@
 #
 # SEEDS (6), NETS (resnet50 dinov2), LOSSES and LEVELS choose more or less; OUT (bench/out/mixing) is where results are kept. NETS=paper
 # trains a ResNet-50 with the commands of the paper's authors instead, in a fifth of their epochs, and with one thing changed at a time.
+# NETS="resnet50_head dinov2_head" trains heads on kept features, and NETS="resnet50_torch dinov2_torch" all layers with the PyTorch of PYTHON.
 set -eu
 
 [ $# -ge 1 ] || { sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2; }
@@ -14,12 +15,12 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 out=${OUT:-$root/bench/out/mixing} folders=("$@") tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 mkdir -p "$out"
+losses=${LOSSES:-multi_similarity contrastive proxy_anchor}
 resnet=(model.pretrained=timm/resnet50.a1_in1k data.size=64 data.resize=64)
 
 # train ROW COLUMN RECIPE SETTING... trains a cell of the table, unless its result is there.
 train() {
-    local data=${folders[(seed - 1) % ${#folders[@]}]} settings=("${@:4}" "seed=$seed") file
-    file=$out/$net-$(basename "$data")-$1-$2-$seed.json
+    local settings=("${@:4}" "seed=$seed") file=$prefix-$1-$2-$seed.json
     [ ! -s "$file" ] || return 0
     "${METRIX:-$root/bin/metrix}" train "$root/$3" --data "$data" --out "$tmp/run" --json "${settings[@]/#/--set=}" >"$tmp/result"
     mv "$tmp/result" "$file"
@@ -27,10 +28,22 @@ train() {
 }
 
 levels() {
-    for loss in ${LOSSES:-multi_similarity contrastive proxy_anchor}; do
+    for loss in $losses; do
         for level in ${LEVELS:-none embed feature input}; do
-            train "$loss" "$level" bench/mixing.yaml "$@" "loss.form=$loss" "mix.level=$level"
+            train "$loss" "$level" "$@" "loss.form=$loss" "mix.level=$level"
         done
+    done
+}
+
+heads() {
+    LEVELS=${LEVELS:-none embed feature} levels recipes/features.yaml "$@" data.size=112 data.resize=112 engine.threads=1 train.eval_every_steps=0
+}
+
+# torch NETWORK SIDE RATE trains the cells of all levels; RATE is the trunk's share of the learning rate.
+torch() {
+    for loss in $losses; do
+        [ -s "$prefix-$loss-input-$seed.json" ] || "${PYTHON:-python3}" "$root/bench/peers/kept.py" "$1" "$data" --size "$2" --resize "$2" \
+            --trunk "$3" --classes 8 --steps 40 --seed "$seed" --seeds 1 --loss "$loss" --mix embed feature input --out "$prefix"
     done
 }
 
@@ -50,11 +63,17 @@ paper() {
 
 for seed in $(seq "${SEEDS:-6}"); do
     for net in ${NETS:-resnet50 dinov2}; do
+        data=${folders[(seed - 1) % ${#folders[@]}]}
+        prefix=$out/$net-$(basename "$data")
         case $net in
-        resnet50) levels "${resnet[@]}" optimizer.trunk_lr_scale=0.1 ;;
-        dinov2) levels data.size=56 data.resize=56 ;;
+        resnet50) levels bench/mixing.yaml "${resnet[@]}" optimizer.trunk_lr_scale=0.1 ;;
+        dinov2) levels bench/mixing.yaml data.size=56 data.resize=56 ;;
+        resnet50_head) heads "${resnet[0]}" model.head=linear model.dim=128 optimizer.weight_decay=1e-4 ;;
+        dinov2_head) heads ;;
+        resnet50_torch) torch timm/resnet50.a1_in1k 64 0.1 ;;
+        dinov2_torch) torch facebook/dinov2-small 56 0.01 ;;
         paper) paper ;;
-        *) echo "mixing: NETS has $net; it takes resnet50, dinov2 and paper" >&2 && exit 2 ;;
+        *) echo "mixing: NETS has $net; it takes paper, and resnet50 and dinov2, alone or with _head or _torch" >&2 && exit 2 ;;
         esac
     done
 done

@@ -18,6 +18,7 @@ With --trunk, all layers are trained, as by recipes/finetune.yaml, and one seed 
 
 import argparse
 import functools
+import json
 import os
 
 import icons_train as twin
@@ -121,7 +122,7 @@ def mixed_images(pixels: torch.Tensor, gram: torch.Tensor, same: torch.Tensor, l
 def train_all_layers(paths: np.ndarray, labels: np.ndarray, test: np.ndarray, cfg: argparse.Namespace) -> np.ndarray:
     """Recall@1 and MAP@R of each seed on the test classes, one seed after the other, each with a network of its own."""
     one = argparse.Namespace(**{**vars(cfg), "seeds": 1})
-    return np.concatenate([train(None, labels, test, one, paths, seed) for seed in range(1, cfg.seeds + 1)])
+    return np.concatenate([train(None, labels, test, one, paths, seed) for seed in range(cfg.seed, cfg.seed + cfg.seeds)])
 
 
 def train(x: torch.Tensor | None, labels: np.ndarray, test: np.ndarray, cfg: argparse.Namespace,
@@ -142,8 +143,8 @@ def train(x: torch.Tensor | None, labels: np.ndarray, test: np.ndarray, cfg: arg
     if cfg.loss == "proxy_anchor":
         proxies = torch.randn(seeds, len(members), heads.weight.shape[2]) * (2 / len(members)) ** 0.5
         proxies.requires_grad_()
-        groups.append({"params": [proxies], "weight_decay": 1e-4, "lr": (100 if network else 10) * cfg.lr})
-    optimizer = torch.optim.AdamW(groups, lr=cfg.lr)
+        groups.append({"params": [proxies], "weight_decay": 1e-4, "lr": cfg.proxies * cfg.lr})
+    optimizer = torch.optim.AdamW(groups, lr=cfg.lr, fused=True)
     schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, cfg.steps) if network else None
     rows = torch.arange(cfg.classes).repeat_interleave(images)
     same, itself = (rows[:, None] == rows).expand(seeds, -1, -1), torch.eye(len(rows), dtype=torch.bool).expand(seeds, -1, -1)
@@ -205,6 +206,17 @@ def score(heads: Heads, x: torch.Tensor, labels: np.ndarray) -> np.ndarray:
     return np.array(found)
 
 
+def record(scores: np.ndarray, untouched: np.ndarray, cfg: argparse.Namespace) -> np.ndarray:
+    """Writes the scores of each seed as `metrix train --json` does, if --out asks for it, and returns them."""
+    def evaluation(recall: float, precision: float) -> dict:
+        return {"metrics": {"recall": [{"value": recall / 100}], "map_at_r": precision / 100}}
+
+    for seed, final in enumerate(scores if cfg.out else [], cfg.seed):
+        with open(f"{cfg.out}-{cfg.loss}-{cfg.mix}-{seed}.json", "w") as file:
+            json.dump({"untrained": evaluation(*untouched), "final": evaluation(*final)}, file)
+    return scores
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("network")
@@ -221,6 +233,9 @@ def main() -> None:
     parser.add_argument("--steps", type=int, default=300)
     parser.add_argument("--lr", type=float, default=1e-3)
     parser.add_argument("--seeds", type=int, default=5)
+    parser.add_argument("--seed", type=int, default=1, help="the first one, with --trunk")
+    parser.add_argument("--proxies", type=float, default=10, help="factor of their learning rate, by default %(default)s")
+    parser.add_argument("--out", help="write each result to OUT-LOSS-LEVEL-SEED.json, for mixing_table.py")
     cfg = parser.parse_args()
     if "input" in cfg.mix and not cfg.trunk:
         parser.error("kept features have no images to mix; --mix input needs --trunk")
@@ -230,18 +245,19 @@ def main() -> None:
     torch.set_num_threads(1)
     paths, names, test = zip(*images_of(cfg.folder))
     paths, labels, test = np.array(paths), np.unique(names, return_inverse=True)[1], np.array(test)
-    x = features_of(Trunk(cfg.network), paths, cfg)
-    untouched = score(Heads(1, x.shape[1], 0), x[torch.from_numpy(test)], labels[test])[0]
+    needed = test | (not cfg.trunk)
+    x = features_of(Trunk(cfg.network), paths[needed], cfg)
+    untouched = score(Heads(1, x.shape[1], 0), x[torch.from_numpy(test[needed])], labels[test])[0]
     run = functools.partial(train_all_layers, paths) if cfg.trunk else functools.partial(train, x)
     print("untouched: R@1 %.1f, MAP@R %.1f" % tuple(untouched))
     levels = cfg.mix
     for cfg.loss in list(cfg.loss):
         cfg.mix = "none"
-        plain = run(labels, test, cfg)
+        plain = record(run(labels, test, cfg), untouched, cfg)
         print("%s: R@1 %.1f, MAP@R %.1f" % (cfg.loss, *plain.mean(0)), flush=True)
         for cfg.mix in levels:
-            change = run(labels, test, cfg) - plain
-            mean, deviation = change.mean(0), change.std(0, ddof=1)
+            change = record(run(labels, test, cfg), untouched, cfg) - plain
+            mean, deviation = change.mean(0), change.std(0, ddof=min(cfg.seeds - 1, 1))
             print("  %s: R@1 %+.1f ± %.1f, MAP@R %+.1f ± %.1f" % (cfg.mix, mean[0], deviation[0], mean[1], deviation[1]), flush=True)
 
 
