@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/dtype"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/natsd"
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"
 )
 

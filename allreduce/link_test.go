@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/credentials"
-	"github.com/metrixml/metrix/internal/natsd"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
 )
 
 // linked puts links over connections to srv, between ranks that are as on different machines.

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/natsd"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // nearestBFloat16 is the plain reference: of the two neighbours of a finite v the nearer one, or

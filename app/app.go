@@ -18,9 +18,9 @@ package app
 
 import (
 	"github.com/metrixml/metrix/internal/app"
-	"github.com/metrixml/metrix/internal/bucket"
-	"github.com/metrixml/metrix/internal/bucket/gocloud"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/bucket/gocloud"
 )
 
 // Main runs the command that the arguments of this process name and returns the exit code: 0 for success, 64

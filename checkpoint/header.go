@@ -8,7 +8,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/dtype"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
 // metadataKey is the header's entry that is not a tensor; its contents are not read.

@@ -8,8 +8,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/disk"
-	"github.com/metrixml/metrix/internal/dtype"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // ReadIntegers reads a tensor of a safetensors file as the whole numbers that it holds, which float32 could not tell

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/bucket"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // An object store has neither folders that can be renamed nor a disk to sync: there, a checkpoint exists once its

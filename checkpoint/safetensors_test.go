@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/dtype"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
 // raw builds a safetensors file from a header and data.

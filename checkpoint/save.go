@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/metrixml/metrix/internal/disk"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 const (

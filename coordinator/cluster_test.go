@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/natsd"
-	"github.com/metrixml/metrix/internal/proxytest"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/cluster/proxytest"
 	"github.com/metrixml/metrix/run"
 )
 

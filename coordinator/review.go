@@ -94,7 +94,7 @@ func (n *Node) reviewRegroup(cmd Command) {
 				continue
 			}
 			ring = append(ring, m.Member)
-			if m.Worker == cmd.Worker && m.Rank != 0 { // rank 0 also asks on behalf of all (worker/watch.go)
+			if m.Worker == cmd.Worker && m.Rank != 0 { // rank 0 also asks on behalf of all (worker/watchdog.go)
 				waits[m.Worker] = m.Worker
 			}
 			if progress, _ := n.leases.pulse(r.lease(i), now); progress.Awaits != "" && waits[m.Worker] == "" {

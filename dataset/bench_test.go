@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // picture is a smooth colourful image with some texture, like a photograph to a codec.

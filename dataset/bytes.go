@@ -3,7 +3,7 @@ package dataset
 import (
 	"image"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Train in two parts, for images that wait as bytes: Cache.TrainBytes cuts and resizes, to 8 bits as Train does in

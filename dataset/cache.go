@@ -4,7 +4,7 @@ import (
 	"image"
 	"sync/atomic"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Cache keeps decoded images of a split within a budget of bytes. It keeps what came first and never

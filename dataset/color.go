@@ -1,6 +1,6 @@
 package dataset
 
-import "github.com/metrixml/metrix/internal/random"
+import "github.com/metrixml/metrix/internal/numeric/random"
 
 // tint is a change of brightness, contrast and saturation, in this order, each by its own factor: a
 // blend with black, with the mean gray, with each pixel's gray. Values are clamped to 0..1 after

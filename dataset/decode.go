@@ -15,7 +15,7 @@ import (
 	"golang.org/x/image/bmp"
 	"golang.org/x/image/tiff"
 
-	"github.com/metrixml/metrix/internal/disk"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // What one image may cost.

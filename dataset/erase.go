@@ -3,7 +3,7 @@ package dataset
 import (
 	"math"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // erase puts noise of deviation 1 in place of a random rectangle (Zhong et al. 2020), as torchvision's RandomErasing does with value

@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
-	"github.com/metrixml/metrix/internal/bucket"
-	"github.com/metrixml/metrix/internal/disk"
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // Files tell whether machines have the same pictures under the names of an index. There are two answers:

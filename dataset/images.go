@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/bucket"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // OpenImages opens the images at path for uses that need no classes: whatever Open opens, images of a table

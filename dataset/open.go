@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/registry"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // Layout is a way to lay out a set, which its files give away.

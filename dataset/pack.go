@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/metrixml/metrix/internal/bucket"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // A pack is a folder with two files: packPixels has the pixels of all images, those for training first, height rows of

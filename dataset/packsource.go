@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/metrixml/metrix/internal/bucket"
-	"github.com/metrixml/metrix/internal/disk"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // packFile has the bytes of a file of a pack: the file, or an object of which this machine keeps parts.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/bucket"
-	"github.com/metrixml/metrix/internal/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 )
 
 // A pack in an object store delivers the bits of the files, also if what this machine has kept of it was damaged.

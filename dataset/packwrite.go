@@ -14,9 +14,9 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/bucket"
-	"github.com/metrixml/metrix/internal/disk"
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // PackOptions say how Pack makes a pack.

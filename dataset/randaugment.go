@@ -4,7 +4,7 @@ import (
 	"math"
 	"sync"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // RandAugment (Cubuk et al. 2020) changes an image by a number of operations, each drawn from those of torchvision. They see the

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Every operation has the strength and the pixels of torchvision 0.28 with Pillow 12.3 (bench/peers/randaugment_golden.py).

@@ -7,7 +7,7 @@ import (
 	"image/draw"
 	"sync"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // standIns records which images were replaced by others.

@@ -13,10 +13,10 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/metrixml/metrix/dataset/internal/product"
-	"github.com/metrixml/metrix/dataset/internal/script"
-	"github.com/metrixml/metrix/internal/parallel"
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/dataset/internal/synth/product"
+	"github.com/metrixml/metrix/dataset/internal/synth/script"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // SynthConfig says what Synth makes. The same config gives the same set.

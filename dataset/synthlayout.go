@@ -6,7 +6,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/metrixml/metrix/dataset/internal/product"
+	"github.com/metrixml/metrix/dataset/internal/synth/product"
 )
 
 // synthLayout lays out a synthetic set as a published one is.

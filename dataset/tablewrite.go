@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/metrixml/metrix/internal/disk"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // Table returns the set as a table (LayoutTable) with absolute paths, without the images that a report calls missing or

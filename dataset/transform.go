@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/pixel"
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/pixel"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Transform turns a decoded image into the network's input: 3 x Size x Size float32, channel by

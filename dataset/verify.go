@@ -11,7 +11,7 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
 // Report is what Verify found. Its zero lists mean that nothing was.

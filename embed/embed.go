@@ -17,7 +17,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/trained"
+	"github.com/metrixml/metrix/internal/networks/trained"
 )
 
 // Embedder is an open network. It is safe for concurrent use; calls wait for each other.

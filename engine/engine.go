@@ -13,7 +13,7 @@
 //   - The result of a call depends neither on the number of threads nor on other calls, to the last bit.
 //   - The result for a row does not depend on the other rows of a forward pass. Live batch norm is the exception:
 //     it normalises over exactly the rows of one forward pass.
-//   - Sums over shards are exact (package internal/exact), so they do not depend on which worker owns which shard.
+//   - Sums over shards are exact (package internal/numeric/exact), so they do not depend on which worker owns which shard.
 package engine
 
 import (

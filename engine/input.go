@@ -3,7 +3,7 @@ package engine
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/pixel"
+	"github.com/metrixml/metrix/internal/numeric/pixel"
 	"github.com/metrixml/metrix/model"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
 // PairChoice says which pairs of the batch are mixed before or inside the network.

@@ -1,6 +1,6 @@
 package metrix
 
-import "github.com/metrixml/metrix/internal/parallel"
+import "github.com/metrixml/metrix/internal/numeric/parallel"
 
 // matrix is a row-major view: row i is data[i*stride : i*stride+cols].
 type matrix struct {

@@ -3,7 +3,7 @@ package metrix
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
 // Loss evaluates one form. It keeps its workspace, O(B^2) floats (or O(C B) with C proxies),

@@ -3,7 +3,7 @@ package metrix
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -18,7 +18,7 @@ func TestDrawMixIsAFunctionOfSeedAndStep(t *testing.T) {
 	cfg := defaultMix()
 	a, b := metrix.DrawMix(cfg, 7, 12), metrix.DrawMix(cfg, 7, 12)
 	require.Equal(t, a, b)
-	require.InDelta(t, 0.27894051975602968, a.Lambda, 1e-15) // Beta(2, 2), recorded in internal/random
+	require.InDelta(t, 0.27894051975602968, a.Lambda, 1e-15) // Beta(2, 2), recorded in internal/numeric/random
 	require.NotEqual(t, a.Lambda, metrix.DrawMix(cfg, 7, 13).Lambda)
 	require.NotEqual(t, a.Lambda, metrix.DrawMix(cfg, 8, 12).Lambda)
 

@@ -1,6 +1,6 @@
 package metrix
 
-import "github.com/metrixml/metrix/internal/parallel"
+import "github.com/metrixml/metrix/internal/numeric/parallel"
 
 // Factors returns what the sums over positives and over negatives are multiplied with before the outermost function, of
 // the clean and of the mixed part, for whoever computes the same elsewhere. They follow from the labels, so a

@@ -3,7 +3,7 @@ package model
 import (
 	"math"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Start says what a parameter or a statistic is before training.

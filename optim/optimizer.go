@@ -1,7 +1,7 @@
 package optim
 
 import (
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
 // Optimizer applies gradients to parameters by a rule. Its state is one value of each kind for every

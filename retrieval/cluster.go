@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Lloyd iterations stop when no row changes its cluster, or after this many.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"
 )
 

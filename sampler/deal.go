@@ -3,7 +3,7 @@ package sampler
 import (
 	"slices"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // deal gives every class to one shard; sizes[c] is the number of images of class c. It returns the

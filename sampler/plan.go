@@ -3,7 +3,7 @@ package sampler
 import (
 	"slices"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // pick is a labelled row of a plan: the index-th image of a class.

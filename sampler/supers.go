@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Batches that are balanced over super classes have c = P/G classes of each of G super classes, so that most classes of a

@@ -27,5 +27,5 @@ if [ "${1:-}" = -- ]; then
     exit
 fi
 export METRIX_TEST_BUCKET=s3://tests
-${GO:-go} test -count=1 -v ./internal/bucket
+${GO:-go} test -count=1 -v ./internal/storage/bucket
 ${GO:-go} test -count=1 -v -run ObjectStore ./dataset ./worker ./internal/app

@@ -46,7 +46,7 @@ if [ -n "$all" ]; then
     race=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},image/jpeg}=-race=false)
     starting "$@" | sed -nE "${computes}p" | run "${race[@]}" || code=1
     starting "$@" | sed -E "${computes}d" | run "${race[@]}" \
-        -gcflags="$module"/{metrix,model,optim,dataset/internal/product,engine/gorgonia,internal/{random,exact}}=-race=false || code=1
+        -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact}}=-race=false || code=1
 fi
 echo "Together:"
 awk '/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/ { passed += $1; failed += $3; skipped += $5 }

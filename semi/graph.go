@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
 // graph is the symmetric graph of the k nearest neighbours of N rows.

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
 // truncation is the relative error at which propagate stops.

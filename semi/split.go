@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Split says which images keep their label.

@@ -1,7 +1,7 @@
 package step
 
 import (
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/rowstore"
+	"github.com/metrixml/metrix/internal/training/rowstore"
 	"github.com/metrixml/metrix/metrix"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/internal/exact"
+	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/exact"
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/metrix"
 )
 

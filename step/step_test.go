@@ -12,8 +12,8 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/several"
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
@@ -122,8 +122,8 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 		apart := c
 		apart.Engine = newApart(c.Engine)
 		two, three, cachedTwo := c, c, cached
-		two.Engine = several.Of(c.Engine, c.Engine)
-		three.Engine = several.Of(c.Engine, c.Engine, c.Engine)
+		two.Engine = multidevice.Of(c.Engine, c.Engine)
+		three.Engine = multidevice.Of(c.Engine, c.Engine, c.Engine)
 		cachedTwo.Engine = two.Engine
 		for i, other := range []struct {
 			Config

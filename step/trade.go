@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/internal/rowstore"
+	"github.com/metrixml/metrix/internal/training/rowstore"
 )
 
 // trade is rows on their way from rank to rank.

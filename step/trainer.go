@@ -6,8 +6,8 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/random"
-	"github.com/metrixml/metrix/internal/rowstore"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/training/rowstore"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/several"
+	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/metrix"
 )
 
@@ -52,7 +52,7 @@ func TestDevicesComputeAtTheSameTime(t *testing.T) {
 		for _, cached := range []bool{false, true} {
 			c := testConfig(t, level, func(c *Config) { c.GradientCache, c.Scratch = cached, t.TempDir() })
 			e := pairwise{c.Engine, make(chan struct{})}
-			c.Engine = several.Of(e, e)
+			c.Engine = multidevice.Of(e, e)
 			place := places(t, testShards)[0]
 			b := batch(place, 0)
 			images, loading := b.Images, sync.Mutex{}

@@ -9,7 +9,7 @@ import (
 	"os"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/internal/disk"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/model"
 )
 

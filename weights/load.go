@@ -8,7 +8,7 @@ import (
 	"io/fs"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/internal/disk"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // Load reads the tensors of a state dict from a safetensors file or from one of torch.save's

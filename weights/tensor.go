@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/internal/dtype"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
 const maxRank = 16

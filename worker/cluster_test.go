@@ -23,7 +23,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/natsd"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/evaluate"
-	"github.com/metrixml/metrix/internal/history"
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
 

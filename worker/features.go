@@ -10,9 +10,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/dtype"
-	"github.com/metrixml/metrix/internal/evaluate"
-	"github.com/metrixml/metrix/internal/features"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/step"
 	"github.com/metrixml/metrix/weights"
@@ -172,7 +172,7 @@ func (t *trunk) open(frozen bool) (engine.Replica, error) {
 }
 
 // save keeps features on the disk, but for those of images that are not what their sums say.
-func save(store *features.Store, rows []float32, split *dataset.Split, lo int, sums []string) error {
+func save(store *featurecache.Store, rows []float32, split *dataset.Split, lo int, sums []string) error {
 	for i := range sums {
 		if split.Replaced(lo+i) != nil {
 			return nil
@@ -198,7 +198,7 @@ func sumsOf(ctx context.Context, split *dataset.Split, lo, hi, threads int) ([]s
 }
 
 // store is the one of this network; nil if nothing is to be kept.
-func (t *trunk) store(frozen bool) *features.Store {
+func (t *trunk) store(frozen bool) *featurecache.Store {
 	if t.cfg.Features == "" {
 		return nil
 	}
@@ -213,7 +213,7 @@ func (t *trunk) store(frozen bool) *features.Store {
 	m, images := t.cfg.Recipe.Model, *t.cfg.Recipe.Data.Transform()
 	images.Scale, images.Ratio, images.Flip, images.Color = [2]float64{}, [2]float64{}, 0, 0
 	images.Operations, images.Magnitude, images.Erase = 0, 0, 0
-	return features.Open(t.cfg.Features, sum.Sum(nil), m.Arch, m.Pool, m.Registers, fmt.Sprintf("%+v", images), t.cfg.Engine.Description(), arithmetic(), numerics)
+	return featurecache.Open(t.cfg.Features, sum.Sum(nil), m.Arch, m.Pool, m.Registers, fmt.Sprintf("%+v", images), t.cfg.Engine.Description(), arithmetic(), numerics)
 }
 
 // embed writes the embeddings of images [lo, hi) of a split to dst, from their features if they are kept.

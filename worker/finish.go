@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // finish ends a run that has done its last step. Rank 0 writes the result and tells the coordinator;

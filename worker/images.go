@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/dtype"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/run"
 )
 

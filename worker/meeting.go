@@ -8,7 +8,7 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/dtype"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/history"
-	"github.com/metrixml/metrix/internal/rundir"
-	"github.com/metrixml/metrix/internal/tfevents"
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/tfevents"
 )
 
 // output is what is due in the output folder, and how it gets there. A full disk, or one that is gone, does not end a run: rank 0

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
 )
 

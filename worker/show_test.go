@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/history"
+	"github.com/metrixml/metrix/internal/results/history"
 )
 
 // Whoever watches a run sees each step once, also if its state was lost and it was done again; and so does TensorBoard.

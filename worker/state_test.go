@@ -12,8 +12,8 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/hub"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"

@@ -15,8 +15,8 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/natsd"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/loader"
-	"github.com/metrixml/metrix/internal/tfevents"
+	"github.com/metrixml/metrix/internal/results/tfevents"
+	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"

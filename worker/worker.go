@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
 )

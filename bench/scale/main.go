@@ -24,7 +24,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/natsd"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/worker"

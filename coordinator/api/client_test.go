@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/metrixml/metrix/internal/natsd"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/metrixml/metrix/internal/credentials"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/credentials"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
 )
 
 // natsOptions reads the configuration of the NATS servers of a kustomization, in a folder with the certificates of

@@ -1,7 +1,7 @@
 package gorgonia
 
 import (
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/model"
 	"gonum.org/v1/gonum/blas"
 	gg "gorgonia.org/gorgonia"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/model"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/metrixml/metrix/internal/random"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/model"
 	"github.com/stretchr/testify/require"
 )

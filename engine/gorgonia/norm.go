@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/model"
 	gg "gorgonia.org/gorgonia"
 )

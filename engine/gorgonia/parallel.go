@@ -1,6 +1,6 @@
 package gorgonia
 
-import "github.com/metrixml/metrix/internal/parallel"
+import "github.com/metrixml/metrix/internal/numeric/parallel"
 
 // spans splits [0, n) into parts of equal length, give or take one, and calls do for each on the
 // network's threads. The parts depend on n alone.

@@ -3,7 +3,7 @@ package gorgonia
 import (
 	"math"
 
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/model"
 	gg "gorgonia.org/gorgonia"
 )

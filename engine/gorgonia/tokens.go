@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/parallel"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/model"
 	gg "gorgonia.org/gorgonia"
 )

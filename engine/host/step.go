@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/exact"
+	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"

@@ -1,7 +1,7 @@
 package host
 
 import (
-	"github.com/metrixml/metrix/internal/exact"
+	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/optim"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/ebitengine/purego"
 
 	"github.com/metrixml/metrix/engine/lower"
-	pool "github.com/metrixml/metrix/internal/parallel"
+	pool "github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
 // worker calls the shim from one goroutine at a time. The arrays are those of the kernels' ABI.

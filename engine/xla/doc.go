@@ -4,8 +4,8 @@
 //
 // For each mode and number of rows, a stage of the network becomes programs in StableHLO: one for the forward pass
 // (stage.go), and one or several for the way back with our own gradients (legs.go, layers.go, norm.go), so that gradients
-// leave the device while it computes the next ones (home.go). Values that the backward pass needs stay on the device, except
-// those that are cheap to compute again (text.go). Weights, gradients and the optimizer's state stay there, too. More programs
+// leave the device while it computes the next ones (tohost.go). Values that the backward pass needs stay on the device, except
+// those that are cheap to compute again (mlir.go). Weights, gradients and the optimizer's state stay there, too. More programs
 // sum gradients exactly (sums.go), also among several devices (joint.go), and update the weights (update.go), both with the
 // bits of the host. Images are sent to the device as bytes.
 //

@@ -14,7 +14,7 @@ import (
 	"github.com/ebitengine/purego"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/several"
+	"github.com/metrixml/metrix/internal/multidevice"
 )
 
 // EnvPlugin names the environment variable with the path of a plugin, or of the folder into which its
@@ -162,5 +162,5 @@ func (p *Plugin) OpenSeveral(precision engine.Precision, ordinals ...int) (engin
 	for _, c := range clients {
 		devices = append(devices, &device{c, precision})
 	}
-	return several.Of(devices...), nil
+	return multidevice.Of(devices...), nil
 }

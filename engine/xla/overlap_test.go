@@ -12,7 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
-	"github.com/metrixml/metrix/engine/several"
+	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
@@ -36,7 +36,7 @@ func TestGradientsLeaveDuringTheWayBack(t *testing.T) {
 		}
 		t.Run(fmt.Sprint(devices), func(t *testing.T) {
 			const rows = 2
-			tr := enginetest.NewTrainer(t, several.Of(engines...), m, rows, 1, metrix.Mix{})
+			tr := enginetest.NewTrainer(t, multidevice.Of(engines...), m, rows, 1, metrix.Mix{})
 			require.NoError(t, tr.Begin(devices))
 			var home []engine.Part
 			var before []int64 // programs

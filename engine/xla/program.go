@@ -11,7 +11,7 @@ import (
 
 	"github.com/ebitengine/purego"
 
-	"github.com/metrixml/metrix/internal/disk"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // compile translates a program once in the life of the client. Compiled programs are kept in the user's cache

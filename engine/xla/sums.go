@@ -6,11 +6,11 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/exact"
+	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/model"
 )
 
-// gradients are those of a step: their exact sums on the device (here), on their way home (home.go), and among the devices of a
+// gradients are those of a step: their exact sums on the device (here), on their way home (tohost.go), and among the devices of a
 // worker (joint.go).
 type gradients struct {
 	*client

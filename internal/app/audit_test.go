@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/audit"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/audit"
 )
 
 // misplaced are folders with five JPEG files of one picture each, in which two files of the training split have

@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/audit"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/disk"
-	"github.com/metrixml/metrix/internal/rundir"
-	"github.com/metrixml/metrix/internal/serve"
-	"github.com/metrixml/metrix/internal/vectors"
+	"github.com/metrixml/metrix/internal/embeddings/audit"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // auditOptions are the flags of metrix audit.

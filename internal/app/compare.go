@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/report"
+	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/recipe"
 )
 

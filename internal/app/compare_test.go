@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/report"
+	"github.com/metrixml/metrix/internal/results/report"
 )
 
 // stopped makes the output folder of a finished run that of one which was stopped after some of its steps.

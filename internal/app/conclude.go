@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/evaluate"
-	"github.com/metrixml/metrix/internal/report"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/dryrun"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/dryrun"
-	"github.com/metrixml/metrix/internal/rundir"
-	"github.com/metrixml/metrix/internal/trainset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/dryrun"
+	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/vectors"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
 // album is a folder of photographs in two folders and one beside them, with a copy and a broken file.

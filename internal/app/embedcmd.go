@@ -8,7 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/vectors"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
 // embedOptions are the flags of metrix embed.

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/evaluate"
-	"github.com/metrixml/metrix/internal/report"
-	"github.com/metrixml/metrix/internal/scoring"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -150,7 +150,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		return err
 	}
 	r := n.Recipe
-	set, choice, err := scoring.Choose(n, o.data, o.layout, o.split, o.geometry)
+	set, choice, err := evalset.Choose(n, o.data, o.layout, o.split, o.geometry)
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -199,7 +199,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 func printEval(cmd *cobra.Command, e evalReport) error {
 	out := cmd.OutOrStdout()
 	part := "all"
-	if e.Split != scoring.SplitAll {
+	if e.Split != evalset.SplitAll {
 		part = e.Split + " split"
 	}
 	fmt.Fprintf(out, "%s (step %d)\n%d images of %d classes, %s of %s\n", e.Checkpoint, e.Step, e.Images, e.Classes, part, e.Data)
@@ -236,7 +236,7 @@ type embeddingsReport struct {
 
 // measureEmbeddings evaluates embeddings that were stored, by whatever made them.
 func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command) error {
-	queries, gallery, normalised, err := scoring.Read(o.embeddings, o.gallery, o.split)
+	queries, gallery, normalised, err := evalset.Read(o.embeddings, o.gallery, o.split)
 	if err != nil {
 		return cli.Usage(err)
 	}

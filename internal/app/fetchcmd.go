@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/report"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 func newFetch() *cobra.Command {

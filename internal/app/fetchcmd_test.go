@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/bucket"
-	"github.com/metrixml/metrix/internal/bucket/buckettest"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 )
 
 // storedRun puts the released run into a store as workers of a cluster leave it, with its twin, and returns its address.

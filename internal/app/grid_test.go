@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/report"
+	"github.com/metrixml/metrix/internal/results/report"
 )
 
 func TestGridPoints(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/credentials"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
 )
 
 // group is the coordinators that a command asks.

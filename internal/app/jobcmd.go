@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/kube"
+	"github.com/metrixml/metrix/internal/cluster/kube"
 )
 
 // jobOptions are the flags of metrix job.

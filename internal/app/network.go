@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/serve"
-	"github.com/metrixml/metrix/internal/trained"
-	"github.com/metrixml/metrix/internal/vectors"
+	"github.com/metrixml/metrix/internal/networks/trained"
 )
 
 // openNetwork opens what a user has named as the network to use: see trained.Open.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/hub"
+	"github.com/metrixml/metrix/internal/networks/hub"
 )
 
 // lineInterval is how often progress is written where it cannot be drawn in place.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/trained"
-	"github.com/metrixml/metrix/internal/trainset"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
 )

@@ -10,13 +10,13 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/features"
-	"github.com/metrixml/metrix/internal/launch"
-	"github.com/metrixml/metrix/internal/report"
-	"github.com/metrixml/metrix/internal/rundir"
-	"github.com/metrixml/metrix/internal/telemetry"
-	"github.com/metrixml/metrix/internal/watch"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/watch"
+	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -106,7 +106,7 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 		}
 	}
 	if j.recipe.KeepsFeatures() {
-		if err := features.Trim(features.Folder(), features.Most); err != nil {
+		if err := featurecache.Trim(featurecache.Folder(), featurecache.Most); err != nil {
 			say.line("Old features cannot be deleted: %v", err)
 		}
 	}

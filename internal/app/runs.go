@@ -12,7 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/credentials"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/run"
 )
 

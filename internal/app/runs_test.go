@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/coordinator"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/natsd"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
 )
 
 // coordinated starts a coordinator in this process. Workers that joined stay members, however slow the machine is.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/serve"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
 )
 
 func TestSearch(t *testing.T) {

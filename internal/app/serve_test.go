@@ -18,10 +18,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/disk"
-	"github.com/metrixml/metrix/internal/dtype"
-	"github.com/metrixml/metrix/internal/serve"
-	"github.com/metrixml/metrix/internal/vectors"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // site is a running metrix serve.
@@ -199,7 +199,7 @@ func TestServeTakesUpNewVectors(t *testing.T) {
 	require.Contains(t, string(page), "6 pictures of 2 classes")
 	require.NotContains(t, string(page), "<b>&sun", "names are text")
 
-	other, err := os.ReadFile("../vectors/testdata/format0.npy")
+	other, err := os.ReadFile("../embeddings/vectors/testdata/format0.npy")
 	require.NoError(t, err)
 	require.NoError(t, disk.WriteFile(index, other))
 	require.Equal(t, http.StatusOK, s.call(t, "GET", "/v1/search?top=1&path=cats/1.jpg", nil, &r))

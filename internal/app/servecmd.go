@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/serve"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
 )
 
 // serveOptions are the flags of metrix serve.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/credentials"
-	"github.com/metrixml/metrix/internal/launch"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/launch"
 )
 
 func newStatus() *cobra.Command {

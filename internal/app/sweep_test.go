@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/report"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // sweep runs metrix sweep --json of the tiny recipe, shortened, and returns its object.

@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/dryrun"
+	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/launch"
-	"github.com/metrixml/metrix/internal/rundir"
-	"github.com/metrixml/metrix/internal/trainset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/dryrun"
+	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )

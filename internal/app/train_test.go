@@ -12,8 +12,8 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/launch"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // The whole path of a user: train with worker processes, look at the result, evaluate it.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipes"
 )
 

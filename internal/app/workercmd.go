@@ -8,12 +8,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/bucket"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/credentials"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/workerprocess"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/trained"
-	"github.com/metrixml/metrix/internal/workerprocess"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // NewWorker is the command that trains.

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/launch"
+	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/recipe"
 )
 

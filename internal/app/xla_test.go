@@ -12,7 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/rundir"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // onXLA makes XLA's plugin for the CPU the one that is installed.

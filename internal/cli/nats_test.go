@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/metrixml/metrix/internal/natsd"
-	"github.com/metrixml/metrix/internal/proxytest"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/cluster/proxytest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

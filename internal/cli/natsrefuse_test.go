@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/credentials"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
 )
 
 // serve starts a NATS server with options that the test may change.

@@ -15,9 +15,9 @@ import (
 	"github.com/metrixml/metrix/coordinator"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/credentials"
-	"github.com/metrixml/metrix/internal/telemetry"
-	"github.com/metrixml/metrix/internal/watch"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/results/watch"
 )
 
 // New is the command of one node of the raft group.

@@ -64,7 +64,7 @@ func TestPublicNamesStay(t *testing.T) {
 func behind(all map[string][]string, name string) (members []string) {
 	alias, is, _ := strings.Cut(strings.TrimPrefix(name, "type "), " = ")
 	dir, ok := strings.CutSuffix(is, "."+alias)
-	for _, member := range all["internal/"+dir] {
+	for _, member := range all["internal/results/"+dir] {
 		for _, prefix := range []string{"type " + alias + " ", alias + ".", alias + " has ", "func " + alias + ".", "func *" + alias + "."} {
 			if ok && strings.HasPrefix(member, prefix) {
 				members = append(members, member)

@@ -8,7 +8,7 @@ import (
 )
 
 // pure packages compute; they know nothing of files, networks or engines of ours.
-var pure = []string{"run", "internal/random", "metrix", "sampler", "model", "retrieval", "semi", "optim"}
+var pure = []string{"run", "internal/numeric/random", "metrix", "sampler", "model", "retrieval", "semi", "optim"}
 
 // composers put a program together, or choose its engine: only they may name one.
 var composers = []string{"cmd", "app", "internal/app", "internal/engines", "bench"}
@@ -18,7 +18,7 @@ func TestPurePackagesImportOnlyTheVocabularyAndTheRandomness(t *testing.T) {
 	all := packages(t)
 	for _, name := range pure {
 		for _, imported := range all[name].imports {
-			assert.Contains(t, []string{"run", "internal/random", "internal/parallel", "internal/registry", "golang.org/x/sys/cpu", "gonum.org/v1/gonum/mat"}, imported, "%s imports it", name)
+			assert.Contains(t, []string{"run", "internal/numeric/random", "internal/numeric/parallel", "internal/registry", "golang.org/x/sys/cpu", "gonum.org/v1/gonum/mat"}, imported, "%s imports it", name)
 		}
 	}
 	require.Contains(t, all, "run", "the list of packages is empty")
@@ -41,7 +41,7 @@ func TestEmbeddingDoesNotLinkCommandsOrNATS(t *testing.T) {
 
 // Who reads results or uses a network needs no trainer.
 func TestReadersDoNotLinkTheTrainer(t *testing.T) {
-	for _, name := range []string{"internal/rundir", "internal/report", "internal/serve", "internal/audit", "internal/scoring", "embed"} {
+	for _, name := range []string{"internal/results/rundir", "internal/results/report", "internal/embeddings/serve", "internal/embeddings/audit", "internal/embeddings/evalset", "embed"} {
 		assert.NotContains(t, packages(t)[name].deps, "worker", "%s links it", name)
 		assert.NotEmpty(t, packages(t)[name].deps)
 	}
@@ -50,12 +50,26 @@ func TestReadersDoNotLinkTheTrainer(t *testing.T) {
 // Commands are flags and sentences: what computes or trains lies below them.
 func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
 	for name, p := range packages(t) {
-		if name != "internal/workerprocess" && !below(name, "bench") {
+		if name != "internal/cluster/workerprocess" && !below(name, "bench") {
 			assert.NotContains(t, p.imports, "worker", "%s imports it", name)
 		}
 	}
 	for _, imported := range packages(t)["internal/app"].imports {
 		assert.False(t, below(imported, "step", "allreduce", "engine") && imported != "engine/cuda/probe", "internal/app imports %s", imported)
+	}
+}
+
+func TestFoldersOfInternalImportDownwards(t *testing.T) {
+	var above []string
+	for _, folder := range []string{"app", "cluster", "embeddings", "networks", "training", "results", "engines", "storage", "numeric"} {
+		folder = "internal/" + folder
+		require.DirExists(t, root+"/"+folder)
+		for name, p := range packages(t) {
+			for _, dep := range p.deps {
+				assert.False(t, below(name, folder) && below(dep, above...), "%s links %s", name, dep)
+			}
+		}
+		above = append(above, folder)
 	}
 }
 
@@ -135,7 +149,7 @@ func TestPlainBuildsDoNotLinkCUDA(t *testing.T) {
 
 // isEngine reports whether the package is an implementation of the engine seam or part of one.
 func isEngine(name string) bool {
-	return below(name, "engine") && !below(name, "engine/enginetest", "engine/host", "engine/lower", "engine/several") && name != "engine"
+	return below(name, "engine") && !below(name, "engine/enginetest", "engine/host", "engine/lower") && name != "engine"
 }
 
 func isOurs(t *testing.T, name string) bool {

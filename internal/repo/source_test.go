@@ -16,7 +16,7 @@ const longestFile = 500
 // taught are the packages that carry an idea of their own and explain it in a package comment of
 // some length: terms, what always holds, what it costs.
 var taught = []string{"metrix", "allreduce", "coordinator", "worker", "engine", "sampler", "model", "recipe",
-	"checkpoint", "dataset", "retrieval", "internal/random"}
+	"checkpoint", "dataset", "retrieval", "internal/numeric/random"}
 
 // shortestLesson is the length of a package comment, in characters, that can teach something.
 const shortestLesson = 300
@@ -68,7 +68,7 @@ func TestTestsWaitForEvents(t *testing.T) {
 	}
 }
 
-// A stream of random numbers makes a run depend on who has been reading it: internal/random does not.
+// A stream of random numbers makes a run depend on who has been reading it: internal/numeric/random does not.
 func TestRandomnessComesFromDraw(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, spec := range s.tree.Imports {

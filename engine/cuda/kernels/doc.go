@@ -7,7 +7,7 @@
 // what build.sh makes of them with the pinned run-time compiler before a program is built (scripts/gpu-go.sh),
 // which needs no CUDA. The same sources are compiled for the CPU by package engine/cuda/emulator, whose libcuda runs
 // them thread by thread; the tests of this package hold every kernel to the engine gorgonia, to
-// package optim or to internal/exact.
+// package optim or to internal/numeric/exact.
 //
 // # Determinism
 //

@@ -1,4 +1,4 @@
-// Sums in units of 2^-44, which do not depend on their order: package internal/exact on the card.
+// Sums in units of 2^-44, which do not depend on their order: package internal/numeric/exact on the card.
 
 // A float32 times 2^44 is a float32 (or infinite, and then flagged), so nothing is rounded before the truncation.
 SINGLE(exact_add, (i64* acc, const float* x, int limit, int* flag, i64 n)) {

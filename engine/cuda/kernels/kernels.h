@@ -108,7 +108,7 @@ KERNEL(l2norm, (float* y, float* length, const float* x, int n, int d, float eps
 // dx = (dy - y (y . dy)) / length; 0 where length < eps. dx may be dy. warps(n)
 KERNEL(l2norm_backward, (float* dx, const float* dy, const float* y, const float* length, int n, int d, float eps))
 
-// ---- sums that do not depend on their order: the arithmetic of internal/exact ----
+// ---- sums that do not depend on their order: the arithmetic of internal/numeric/exact ----
 
 // acc += (int64)(x 2^44), truncated; *flag = 1 if a magnitude's bits exceed limit (float32 bits of exact.Max(count)).
 KERNEL(exact_add, (i64* acc, const float* x, int limit, int* flag, i64 n))

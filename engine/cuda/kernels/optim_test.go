@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine/cuda/kernels"
-	"github.com/metrixml/metrix/internal/exact"
+	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/optim"
 )
 
-// Sums on the card have the bits of internal/exact, and refuse what it refuses.
+// Sums on the card have the bits of internal/numeric/exact, and refuse what it refuses.
 func TestExactSumsHaveTheBitsOfPackageExact(t *testing.T) {
 	c := open(t)
 	const n, count = 5000, 7

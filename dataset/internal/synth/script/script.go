@@ -1,0 +1,137 @@
+// Package script writes characters that do not exist.
+//
+// A Character is what all images of a class share: a few strokes between the points of a grid. An image adds the hand that
+// wrote it, which must not identify the character: how thick and how contrasted its lines are, how far it bends, leans,
+// stretches and misses the grid, ink and paper. Everything is a function of the *draw.Rand given.
+package script
+
+import (
+	"image"
+	"image/color"
+	"math"
+
+	"github.com/metrixml/metrix/internal/numeric/random"
+)
+
+type point struct{ x, y float64 }
+
+// stroke runs from one point to another, past a line between them by bend times its length.
+type stroke struct {
+	from, to point
+	bend     float64
+}
+
+// Character is not changed after New and is safe for concurrent use.
+type Character struct{ strokes []stroke }
+
+const grid = 4 // points in each direction
+
+// New designs a character of 4 to 7 strokes, most of them upright or level.
+func New(r *random.Rand) *Character {
+	c := &Character{}
+	for range 4 + r.IntN(4) {
+		a := [2]int{r.IntN(grid), r.IntN(grid)}
+		b := a
+		axis := r.IntN(2)
+		b[axis] = (a[axis] + 1 + r.IntN(grid-1)) % grid
+		if r.Float64() < 0.3 { // a slanted one
+			b[1-axis] = r.IntN(grid)
+		}
+		s := stroke{from: place(a), to: place(b)}
+		if r.Float64() < 0.4 {
+			s.bend = r.Range(-0.5, 0.5)
+		}
+		c.strokes = append(c.strokes, s)
+	}
+	return c
+}
+
+// place is a point of the grid in a square from -1 to 1.
+func place(at [2]int) point {
+	const step = 2. / (grid - 1)
+	return point{float64(at[0])*step - 1, float64(at[1])*step - 1}
+}
+
+// hand is how somebody writes.
+type hand struct {
+	*random.Rand
+	level, upright float64 // half width of lines in each direction
+	bend, miss     float64 // factor of all bends, greatest distance from the grid
+	xx, xy, yx, yy float64 // the square's image
+	at             point   // of its centre
+	ink, paper     [3]float64
+}
+
+func newHand(r *random.Rand) *hand {
+	h := &hand{Rand: r, bend: r.Range(-0.3, 1.6), miss: r.Range(0.02, 0.16)}
+	h.upright = r.Range(0.05, 0.15)
+	h.level = h.upright * r.Range(0.35, 1.1)
+	angle, lean := r.Range(-0.12, 0.12), r.Range(-0.3, 0.3)
+	wide, high := r.Range(0.5, 0.72), r.Range(0.5, 0.72)
+	s, c := math.Sincos(angle)
+	h.xx, h.xy = wide*c, high*(lean*c-s)
+	h.yx, h.yy = wide*s, high*(lean*s+c)
+	h.at = point{r.Range(-0.1, 0.1), r.Range(-0.1, 0.1)}
+	for k := range h.ink {
+		h.ink[k], h.paper[k] = r.Range(0, 0.35), r.Range(0.75, 1)
+	}
+	return h
+}
+
+const pieces = 8 // of a stroke
+
+// write returns the lines that the hand makes of a stroke.
+func (h *hand) write(s stroke) (line [pieces + 1]point) {
+	missed := func(p point) point { return point{p.x + h.Range(-h.miss, h.miss), p.y + h.Range(-h.miss, h.miss)} }
+	a, b := missed(s.from), missed(s.to)
+	for i := range line {
+		t := float64(i) / pieces
+		off := 4 * t * (1 - t) * s.bend * h.bend
+		x, y := a.x+t*(b.x-a.x)-off*(b.y-a.y), a.y+t*(b.y-a.y)+off*(b.x-a.x)
+		line[i] = point{h.at.x + h.xx*x + h.xy*y, h.at.y + h.yx*x + h.yy*y}
+	}
+	return line
+}
+
+// Photograph writes the character in a hand of its own.
+func (c *Character) Photograph(side int, r *random.Rand) *image.RGBA {
+	h := newHand(r)
+	cover := make([]float64, side*side)
+	for _, s := range c.strokes {
+		line := h.write(s)
+		for i := range pieces {
+			h.draw(cover, side, line[i], line[i+1])
+		}
+	}
+	img := image.NewRGBA(image.Rect(0, 0, side, side))
+	for i, a := range cover {
+		var v [3]uint8
+		for k := range v {
+			v[k] = uint8(255*(a*h.ink[k]+(1-a)*h.paper[k]) + 0.5)
+		}
+		img.SetRGBA(i%side, i/side, color.RGBA{v[0], v[1], v[2], 255})
+	}
+	return img
+}
+
+// draw covers the pixels that are nearer to the piece of a line than half its width, at the edge in part.
+func (h *hand) draw(cover []float64, side int, a, b point) {
+	dx, dy := b.x-a.x, b.y-a.y
+	length := math.Hypot(dx, dy)
+	if length == 0 {
+		return
+	}
+	half := h.level + (h.upright-h.level)*math.Abs(dy)/length
+	scale := float64(side) / 2
+	pixel := func(v float64) int { return min(max(int(math.Floor((v+1)*scale)), 0), side-1) }
+	reach := half + 1/scale
+	for py := pixel(min(a.y, b.y) - reach); py <= pixel(max(a.y, b.y)+reach); py++ {
+		for px := pixel(min(a.x, b.x) - reach); px <= pixel(max(a.x, b.x)+reach); px++ {
+			x, y := (float64(px)+0.5)/scale-1, (float64(py)+0.5)/scale-1
+			t := min(max(((x-a.x)*dx+(y-a.y)*dy)/(length*length), 0), 1)
+			away := math.Hypot(x-a.x-t*dx, y-a.y-t*dy)
+			i := py*side + px
+			cover[i] = max(cover[i], min(max((half-away)*scale+0.5, 0), 1))
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package xla
+
+import (
+	"errors"
+	"math"
+	"unsafe"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+)
+
+// Gradients go home if the host asks for them: those that are complete at once, the others as soon as they are. The device
+// copies them while it computes the next ones.
+
+// Reduce implements engine.Replica.
+func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
+	b, t := g.blocks, g.training
+	if part.Lo < b.Proxies.Hi {
+		g.alone = sum == nil && host.Moves(t) && t.ClipNorm == 0
+	}
+	if g.alone { // the gradients stay where they are
+		part.Lo = max(part.Lo, b.Proxies.Lo)
+	}
+	if part.Lo >= part.Hi {
+		return nil
+	}
+	if part.Lo < b.Proxies.Lo {
+		if err := g.bring(part); err != nil {
+			return err
+		}
+	}
+	switch {
+	case part.Lo >= b.Trunk.Hi:
+		return host.Reduce(b, t, part, b.ExactOf(part), nil, sum)
+	case g.single():
+		return host.Reduce(b, t, part, nil, part.Of(b.Sums), sum)
+	}
+	return host.Reduce(b, t, part, g.trunk[part.Lo:part.Hi], nil, sum)
+}
+
+// bring waits until the sums of the network's gradients in a part are at home.
+func (g *gradients) bring(part engine.Part) (err error) {
+	if g.joined {
+		err = g.Total()
+	}
+	var needed []*sum
+	g.mu.Lock()
+	g.asked = true
+	keepLocked(g, "sums", g.blocks.Sums)
+	for i := range g.sums {
+		x := &g.sums[i]
+		if x.part.Lo < part.Hi && part.Lo < x.part.Hi {
+			needed = append(needed, x)
+		} else if x.left > 0 || g.joined && !x.total {
+			continue
+		}
+		err = errors.Join(err, g.leave(x))
+	}
+	g.mu.Unlock()
+	for _, x := range needed {
+		err = errors.Join(err, x.arrive(), g.check(x))
+	}
+	return err
+}
+
+// leave starts the copy of a complete sum, once. Each device brings its own share.
+func (g *gradients) leave(x *sum) (err error) {
+	if x.away {
+		return nil
+	}
+	x.away = true
+	if x.whole == nil {
+		if x.shard != nil {
+			err = travel(x, g.client, x.part.Of(g.blocks.Sums), x.shard)
+		}
+		return err
+	}
+	all := []*sum{x}
+	if x.total {
+		all = nil
+		for _, one := range g.all {
+			all = append(all, one.sumOf(x.part))
+		}
+	}
+	return g.carry(g.roomFor(x.part), all)
+}
+
+// carry starts the copy of what devices have of a sum. The first one waits for all.
+func (g *gradients) carry(to []int64, all []*sum) error {
+	x, n := all[0], len(to)/len(all)
+	x.top = make([]int32, 1)
+	err := travel(x, g.client, x.top, x.largest)
+	for d, one := range all {
+		err = errors.Join(err, travel(x, g.client, to[n*d:][:n], one.whole))
+	}
+	if x.rest != nil {
+		err = errors.Join(err, travel(x, g.client, to[n*len(all):], x.rest))
+	}
+	return err
+}
+
+// roomFor is where the sums of a part lie at home.
+func (g *gradients) roomFor(part engine.Part) []int64 {
+	if part.Lo >= g.blocks.Trunk.Hi {
+		return g.blocks.ExactOf(part)
+	}
+	if g.trunk == nil {
+		g.trunk = make([]int64, g.blocks.Trunk.Len())
+		keepLocked(g, "trunk", g.trunk)
+	}
+	return g.trunk[part.Lo:part.Hi]
+}
+
+// travel starts the copy of a buffer of a sum.
+func travel[E element](x *sum, c *client, to []E, from handle) error {
+	event, err := begin(c, to, from)
+	x.copies = append(x.copies, arrival{c, event})
+	return err
+}
+
+// arrival is the end of a copy from a device.
+type arrival struct {
+	*client
+	event handle
+}
+
+// arrive waits for all copies of a sum.
+func (x *sum) arrive() (err error) {
+	for _, a := range x.copies {
+		err = errors.Join(err, a.await(a.event))
+	}
+	x.copies = nil
+	return err
+}
+
+// check refuses a sum at home that had summands out of range.
+func (g *gradients) check(x *sum) error {
+	if x.top == nil || math.Float32frombits(uint32(x.top[0])) <= float32(exact.Max(g.training.Shards)) {
+		return nil
+	}
+	return exact.ErrRange
+}
+
+// stay makes the sums of a step that has not asked for them ready for the update.
+func (g *gradients) stay() (err error) {
+	if !g.alone || g.joined {
+		return nil
+	}
+	for i := range g.sums {
+		if x := &g.sums[i]; x.shard != nil {
+			err = errors.Join(err, g.settle(x, g.training.Short))
+		}
+	}
+	return errors.Join(err, g.checkAll())
+}
+
+// checkAll refuses a step with summands out of range.
+func (g *gradients) checkAll() (err error) {
+	for i := range g.sums {
+		x := &g.sums[i]
+		if err == nil && x.largest != nil {
+			x.top = make([]int32, 1)
+			err = travel(x, g.client, x.top, x.largest)
+		}
+	}
+	for i := range g.sums {
+		err = errors.Join(err, g.sums[i].arrive(), g.check(&g.sums[i]))
+	}
+	return err
+}
+
+// locked is a vector at home that lies still, so that devices copy it by themselves.
+type locked struct {
+	at     any
+	unlock func()
+}
+
+// keepLocked locks what callers use again in every step, in place of what had that name.
+func keepLocked[E element](g *gradients, name string, x []E) {
+	was, at := g.locked[name], unsafe.SliceData(x)
+	if was.at == at {
+		return
+	}
+	if was.unlock != nil {
+		was.unlock()
+	}
+	g.locked[name] = locked{at, lock(g.client, x)}
+}
+
+// lend sends gradients to a device, which copies them while the host goes on. They stay as they are until the next step.
+func (g *gradients) lend(to *client, gradients []float32) (handle, error) {
+	sent, done, err := lend(to, gradients)
+	g.lent = append(g.lent, arrival{to, done})
+	return sent, err
+}

@@ -1,0 +1,131 @@
+// Package kube makes what a run needs on Kubernetes beside the control plane of deploy/k8s, Jobs and Secrets, and follows Jobs
+// with kubectl.
+package kube
+
+import (
+	"cmp"
+	"crypto/sha256"
+	_ "embed"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/recipe"
+)
+
+//go:embed job.yaml.tmpl
+var jobManifest string
+
+// MaxJobName is how long the name of a Job may be, so that its pods can have -INDEX behind it as host names.
+const MaxJobName = 57
+
+// DefaultNamespace is that of deploy/k8s.
+const DefaultNamespace = "metrix"
+
+// quantity is an amount as Kubernetes writes it.
+var quantity = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?(m|k|M|G|T|Ki|Mi|Gi|Ti)?$`)
+
+// Pods says where and with what the workers of Jobs run.
+type Pods struct {
+	Namespace          string
+	CPU, Memory, Image string
+	GPU                bool
+	Pool               map[string]string // labels of nodes
+	Queue              string
+	More               string // name of a Job with more workers for runs that there are
+	Place              string // spread or pack
+	AnyUser            bool
+}
+
+// Validate refuses what the API server would, without saying which flag it was.
+func (p *Pods) Validate() error {
+	if p.Place != "spread" && p.Place != "pack" {
+		return fmt.Errorf("--place is %q; it must be spread or pack", p.Place)
+	}
+	for flag, amount := range map[string]string{"cpu": p.CPU, "memory": p.Memory} {
+		if !quantity.MatchString(amount) {
+			return fmt.Errorf("--%s is %q, which Kubernetes does not understand; write it like 4, 500m or 8Gi", flag, amount)
+		}
+	}
+	return nil
+}
+
+// Job is what the manifest of one run is filled with.
+type Job struct {
+	*Pods
+	Title, Name, Recipe string
+	Run                 string // which may have several Jobs
+	Workers             int
+	Data, Out           string // URLs
+}
+
+// Job returns that of a run with a name, if pods can read what it needs.
+func (p *Pods) Job(name, title string, r *recipe.Recipe, data, out string) (*Job, error) {
+	text := *r
+	text.Workers = 1 // their number can change during training, the text in the pods cannot
+	j := &Job{
+		Pods: p, Title: title, Name: jobName(name), Run: jobName(name), Workers: r.Workers, Recipe: string(text.Canonical()),
+		Data: cmp.Or(data, r.Data.Path), Out: out,
+	}
+	if p.More != "" {
+		j.Name = jobName(name + "-" + p.More)
+	}
+	switch {
+	case j.Run == "":
+		return nil, fmt.Errorf("%q has no letter or digit to name a Job by; give the recipe another name with --set name=NAME", name)
+	case j.Data == "" && r.Data.Synth.Classes == 0:
+		return nil, fmt.Errorf("recipe %s names no data set; give its URL with --data", r.Name)
+	case !pretrained.Shared(r.Model.Pretrained):
+		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy it to object storage and set model.pretrained to its URL, or to its name on huggingface.co", r.Model.Pretrained)
+	case j.Data != "" && !strings.Contains(j.Data, "://"):
+		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy the data set to object storage and give its URL with --data", j.Data)
+	}
+	return j, nil
+}
+
+// Small reports whether the run needs the object store of deploy/k8s/s3, whose only bucket is metrix.
+func (j *Job) Small() bool {
+	return strings.HasPrefix(j.Data, "s3://metrix/") || strings.HasPrefix(j.Out, "s3://metrix/")
+}
+
+// Manifests returns those of all Jobs, or nothing if two have one name.
+func Manifests(jobs []*Job) (string, error) {
+	manifest := template.Must(template.New("job").Funcs(template.FuncMap{"indent": indent, "quote": strconv.Quote}).Parse(jobManifest))
+	var all strings.Builder
+	for i, job := range jobs {
+		if slices.ContainsFunc(jobs[:i], func(j *Job) bool { return j.Name == job.Name }) {
+			return "", fmt.Errorf("two runs would be the Job %s; give the recipes different names with --set name=NAME", job.Name)
+		}
+		all.WriteString("---\n")
+		if err := manifest.Execute(&all, job); err != nil {
+			return "", err
+		}
+	}
+	return all.String(), nil
+}
+
+// jobName writes a name as Kubernetes wants it. Of a long one, such as that of a sweep of several keys, only the beginning and a
+// hash are left.
+func jobName(name string) string {
+	job := strings.Trim(strings.Map(func(c rune) rune {
+		if c >= 'a' && c <= 'z' || c >= '0' && c <= '9' {
+			return c
+		}
+		return '-'
+	}, strings.ToLower(name)), "-")
+	if len(job) <= MaxJobName {
+		return job
+	}
+	hash := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("%s-%x", strings.TrimRight(job[:MaxJobName-11], "-"), hash[:5])
+}
+
+// indent puts n spaces before each line.
+func indent(n int, text string) string {
+	space := strings.Repeat(" ", n)
+	return space + strings.ReplaceAll(strings.TrimSuffix(text, "\n"), "\n", "\n"+space)
+}

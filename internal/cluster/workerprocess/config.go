@@ -1,0 +1,84 @@
+package workerprocess
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/training/featurecache"
+	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/worker"
+)
+
+// config finds recipe, data and engine.
+func (p *Process) config(ctx context.Context, client *api.Client) (*worker.Config, error) {
+	r, id, err := p.findRecipe(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	if p.Data, err = trainset.Find(ctx, p.Data, r, func(text string, args ...any) { slog.Info(fmt.Sprintf(text, args...)) }); err != nil {
+		return nil, err
+	}
+	set, err := trainset.Open(p.Data, r)
+	if err != nil {
+		return nil, p.unreadable(ctx, client, err)
+	}
+	set.LimitCache(p.Cache << 30)
+	if text := set.LeftOut(); text != "" {
+		slog.Warn(text)
+	}
+	if err := engines.UseISA(r.Engine.ISA); err != nil {
+		return nil, err
+	}
+	eng, err := engines.OpenDevices(r, p.Engine, p.Device, p.Devices, slog.Default())
+	if err != nil {
+		return nil, err
+	}
+	if p.Threads <= 0 {
+		p.Threads = cmp.Or(r.Engine.Threads, runtime.GOMAXPROCS(0))
+	}
+	p.Out = cmp.Or(p.Out, filepath.Join("runs", string(id)))
+	return &worker.Config{
+		Run: id, Name: p.Name, Weight: p.Weight, Recipe: r, Data: set, Engine: eng, Threads: p.Threads,
+		Coordinator: client, Out: p.Out, Scratch: p.Scratch, Features: featurecache.Folder(),
+	}, nil
+}
+
+// findRecipe creates the run from --recipe, or asks the coordinator for the one of --run.
+func (p *Process) findRecipe(ctx context.Context, client *api.Client) (*recipe.Recipe, run.ID, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.WaitForGroup)
+	defer cancel()
+	r := p.Recipe
+	if r == nil {
+		return launch.Describe(ctx, client, run.ID(p.Run))
+	}
+	p.Run = cmp.Or(p.Run, r.Name)
+	id := run.ID(p.Run)
+	spec := api.Spec{Run: id, MinWorkers: cmp.Or(p.MinWorkers, r.Workers)}
+	return r, id, launch.Join(ctx, client, r, spec, p.File, p.Set)
+}
+
+// keepRemotely gives the worker a folder of its own if the output folder is in an object store, until release is called.
+func (p *Process) keepRemotely(ctx context.Context, cfg *worker.Config) (release func() error, err error) {
+	if !bucket.Is(p.Out) {
+		return func() error { return nil }, nil
+	}
+	if cfg.Kept, err = bucket.Open(ctx, p.Out); err != nil {
+		return nil, err
+	}
+	if cfg.Out, err = os.MkdirTemp(p.Scratch, "metrix-out-"); err != nil {
+		return nil, errors.Join(err, cfg.Kept.Close())
+	}
+	return func() error { return errors.Join(cfg.Kept.Close(), os.RemoveAll(cfg.Out)) }, nil
+}

@@ -1,0 +1,160 @@
+// Package workerprocess is the process around package worker: it connects to NATS, finds the recipe, the images and the engine
+// of a run, trains, and tells errors that another try can mend from those that it cannot.
+package workerprocess
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/worker"
+)
+
+// Process is a worker with the values of its flags, which `metrix help worker` explains.
+type Process struct {
+	NATS, TLS, Group, HTTP string
+	Insecure               bool
+	WaitForGroup           time.Duration
+
+	Run, File  string         // the name of the run, and the file of its recipe
+	Set        []string       // overrides keys of the file
+	Recipe     *recipe.Recipe // what both say; nil to join a run that there is
+	MinWorkers int
+
+	Data, Out, Scratch string
+	Cache              int64 // GiB
+
+	Name, Host, Engine string
+	Threads, Device    int
+	Devices            engines.Count
+	Weight             float64
+}
+
+// Work takes part in the run until that is over, or a signal comes.
+func (p *Process) Work(ctx context.Context) (err error) {
+	process, err := os.Hostname() // in a container that of the container
+	if err != nil {
+		process = "unknown"
+	}
+	p.Host = cmp.Or(p.Host, process)
+	certs, err := credentials.Load(p.TLS, credentials.Worker)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", process, os.Getpid(), time.Now().UnixNano()))
+	defer debug.SetGCPercent(debug.SetGCPercent(launch.GCPercent))
+	if limit := engines.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
+	}
+	ctx, stop, release := cli.Interrupts(ctx)
+	defer release()
+	ctx, cancel := cli.Until(ctx, launch.Leashed()) // the process that started this one
+	defer cancel()
+	waiting, cancel := cli.Until(ctx, stop)
+	defer cancel()
+	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+
+	tel, err := telemetry.Install(ctx, "worker", p.Name)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, tel.Shutdown()) }()
+	var connections atomic.Pointer[[2]*nats.Conn]
+	if p.HTTP != "" {
+		server, err := tel.Serve(p.HTTP, func() error { return connected(connections.Load()) }, nil)
+		if err != nil {
+			return cli.Usage(err)
+		}
+		defer server.Close()
+	}
+
+	var both [2]*nats.Conn // beats must not queue behind gradients
+	for i, what := range []string{" control", " ring"} {
+		if both[i], err = cli.AwaitNATS(waiting, log.Info, p.NATS, p.Name+what, certs.NATS()...); err != nil {
+			return err
+		}
+		defer both[i].Close()
+	}
+	connections.Store(&both)
+	control, data := both[0], both[1]
+	open, cancel := cli.WhileOpen(waiting, control, data)
+	defer cancel()
+	client := api.Dial(control, p.Group)
+	err = p.train(ctx, client, open.Done(), log, data, certs)
+	if lost := context.Cause(open); errors.Is(lost, cli.ErrClosed) {
+		return lost
+	}
+	if errors.Is(err, api.ErrRunOver) && p.finished(ctx, client) {
+		log.Info("the run has already finished; use another --run to train again", "run", p.Run)
+		return nil
+	}
+	return err
+}
+
+// connected says why a worker cannot take part in a run, or nil. Whether it does is what the coordinator says.
+func connected(connections *[2]*nats.Conn) error {
+	if connections == nil {
+		return errors.New("waiting for NATS")
+	}
+	for _, nc := range connections {
+		if !nc.IsConnected() {
+			return errors.New("NATS is not connected")
+		}
+	}
+	return nil
+}
+
+// train takes part in the run until it is over.
+func (p *Process) train(ctx context.Context, client *api.Client, stop <-chan struct{}, log *slog.Logger, data *nats.Conn, certs *credentials.Credentials) (err error) {
+	waiting, cancel := cli.Until(ctx, stop)
+	defer cancel()
+	cfg, err := p.config(waiting, client)
+	switch {
+	case waiting.Err() != nil:
+		return cli.ErrInterrupted
+	case err != nil:
+		return err
+	}
+	cfg.Host, cfg.Stop, cfg.Logger = p.Host, stop, log
+	links := &allreduce.Links{NATS: data, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Logger: log}
+	cfg.Connect = func(rc allreduce.Config) (allreduce.Transport, error) {
+		t, err := allreduce.NATS(data, rc)
+		if err != nil {
+			return nil, err
+		}
+		return allreduce.Direct(t, rc, links), nil
+	}
+	release, err := p.keepRemotely(ctx, cfg)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer func() { err = errors.Join(err, release()) }()
+	if err := launch.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
+		return err
+	}
+	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
+	_, err = worker.Run(ctx, *cfg)
+	switch {
+	case errors.Is(err, worker.ErrStopped):
+		return cli.ErrInterrupted
+	case errors.Is(err, worker.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):
+		return cli.Usage(err)
+	}
+	return p.refused(ctx, client, err)
+}

@@ -1,0 +1,230 @@
+// Package audit finds images and classes whose labels their embeddings contradict.
+//
+// It compares images with classes: the similarity of an image and a class is the cosine of its embedding and the sum
+// of the class's embeddings, itself left out. So a class is known by all its images, and a few wrong ones among them
+// change little.
+package audit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Audit is a labelled set, prepared for the questions below.
+type Audit struct {
+	set     *vectors.Set
+	threads int
+	classes []class
+	of      []int // class of each image
+	halves  [2]half
+}
+
+// half is the part of the set for training, or the other one, whose classes differ.
+type half struct {
+	images  [2]int // [lo, hi)
+	classes []int
+}
+
+type class struct {
+	name   string
+	images []int
+	sum    []float32 // of the embeddings
+}
+
+// New prepares a set whose images for training come first. Images without a label are an error.
+func New(set *vectors.Set, threads int) (*Audit, error) {
+	a := &Audit{set: set, threads: threads, of: make([]int, set.Len())}
+	first := slices.IndexFunc(set.Splits, func(split string) bool { return split != "train" })
+	if first < 0 {
+		first = set.Len()
+	}
+	for h, images := range [2][2]int{{0, first}, {first, set.Len()}} {
+		a.halves[h].images = images
+		numbers := map[string]int{}
+		for i := images[0]; i < images[1]; i++ {
+			name := set.Labels[i]
+			if name == "" {
+				return nil, fmt.Errorf("%s has no class, so nothing can contradict it", set.Paths[i])
+			}
+			c, ok := numbers[name]
+			if !ok {
+				c = len(a.classes)
+				numbers[name] = c
+				a.classes = append(a.classes, class{name: name, sum: make([]float32, set.Dim)})
+				a.halves[h].classes = append(a.halves[h].classes, c)
+			}
+			a.of[i] = c
+			a.classes[c].images = append(a.classes[c].images, i)
+			for k, v := range a.row(i) {
+				a.classes[c].sum[k] += v
+			}
+		}
+	}
+	return a, nil
+}
+
+func (a *Audit) row(i int) []float32 { return a.set.X[i*a.set.Dim : (i+1)*a.set.Dim] }
+
+// Suspect is an image that is more similar to another class of its half than to its own.
+type Suspect struct {
+	Image int     `json:"image"`
+	Class string  `json:"class"`
+	Like  string  `json:"like"`  // the other class
+	Score float64 `json:"score"` // the difference of the two cosines, above 0
+	Sure  bool    `json:"sure"`  // whether the label is wrong beyond doubt, see surer
+	// Own and Other are the most similar images of the two classes.
+	Own   []int `json:"own"`
+	Other []int `json:"other"`
+}
+
+// Suspects returns the worst suspects, the worst first, with as many similar images of both classes as evidence says.
+func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, error) {
+	var all []Suspect
+	var margins []float64
+	for _, h := range a.halves {
+		means := retrieval.Rows{Dim: a.set.Dim}
+		for _, c := range h.classes {
+			means.X = append(means.X, unit(a.classes[c].sum)...)
+		}
+		images := retrieval.Rows{Dim: a.set.Dim, X: a.set.X[h.images[0]*a.set.Dim : h.images[1]*a.set.Dim]}
+		near, err := retrieval.Search(ctx, images, means, 0, images.Len(), 2, retrieval.Options{Threads: a.threads})
+		if err != nil {
+			return nil, err
+		}
+		for q, list := range near {
+			i := h.images[0] + q
+			own := a.classes[a.of[i]]
+			for _, n := range list {
+				other := a.classes[h.classes[n.Index]]
+				if h.classes[n.Index] == a.of[i] || len(own.images) < 2 {
+					continue
+				}
+				score := float64(n.Score) - withoutItself(own.sum, a.row(i))
+				margins = append(margins, -score)
+				if score > 0 {
+					all = append(all, Suspect{Image: i, Class: own.name, Like: other.name, Score: score, Own: own.images, Other: other.images})
+				}
+				break
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(x, y Suspect) int { return cmp.Compare(y.Score, x.Score) })
+	all = all[:min(worst, len(all))]
+	beyond := surer(margins)
+	for k := range all {
+		s := &all[k]
+		s.Sure = s.Score > beyond
+		s.Own, s.Other = a.nearest(s.Image, s.Own, evidence), a.nearest(s.Image, s.Other, evidence)
+	}
+	return all, nil
+}
+
+// How sure a network must be of its classes before it may contradict a label.
+const (
+	leastRight = 0.7 // share of the images that are nearest to their own class
+	surerThan  = 0.9 // share of the images that are less clearly of their own class than a suspect of the other
+)
+
+// surer returns the score above which a label is wrong beyond doubt, given by how much images are more similar to their
+// own class than to any other: an image with a wrong label is as much more similar to the class that it belongs to, and
+// few with a right one are. A network that does not separate the classes is sure of nothing.
+func surer(margins []float64) float64 {
+	slices.Sort(margins)
+	wrong, _ := slices.BinarySearch(margins, 0)
+	if len(margins) == 0 || float64(wrong) > (1-leastRight)*float64(len(margins)) {
+		return math.Inf(1)
+	}
+	return margins[int(surerThan*float64(len(margins)))]
+}
+
+// nearest returns the n of some images that are most similar to image i, without itself.
+func (a *Audit) nearest(i int, images []int, n int) []int {
+	out := slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i })
+	slices.SortStableFunc(out, func(x, y int) int { return cmp.Compare(dot(a.row(i), a.row(y)), dot(a.row(i), a.row(x))) })
+	return out[:min(n, len(out))]
+}
+
+// Pair are two classes whose images are as similar to each other as those of one class.
+type Pair struct {
+	A     string  `json:"a"`
+	B     string  `json:"b"`
+	Score float64 `json:"score"` // mean cosine between the classes less that within them, 0 or more
+	// ImagesA and ImagesB are those most similar to the other class.
+	ImagesA []int `json:"images_a"`
+	ImagesB []int `json:"images_b"`
+}
+
+// candidates is how many classes each class is compared with.
+const candidates = 10
+
+// Pairs returns the worst pairs of classes, the worst first, with a few images of each.
+func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) {
+	sums := retrieval.Rows{Dim: a.set.Dim}
+	for i, c := range a.classes {
+		sums.X, sums.IDs = append(sums.X, unit(c.sum)...), append(sums.IDs, int64(i))
+	}
+	near, err := retrieval.Search(ctx, sums, sums, 0, len(a.classes), candidates, retrieval.Options{Threads: a.threads})
+	if err != nil {
+		return nil, err
+	}
+	seen := map[[2]int]bool{}
+	all := []Pair{}
+	for i, list := range near {
+		for _, n := range list {
+			key := [2]int{min(i, int(n.Index)), max(i, int(n.Index))}
+			x, y := a.classes[key[0]], a.classes[key[1]]
+			if seen[key] || len(x.images) < 2 || len(y.images) < 2 {
+				continue
+			}
+			seen[key] = true
+			between := dot(x.sum, y.sum) / float64(len(x.images)*len(y.images))
+			if score := between - (x.cohesion()+y.cohesion())/2; score >= 0 {
+				all = append(all, Pair{A: x.name, B: y.name, Score: score, ImagesA: a.towards(x, y, evidence), ImagesB: a.towards(y, x, evidence)})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(x, y Pair) int { return cmp.Compare(y.Score, x.Score) })
+	return all[:min(worst, len(all))], nil
+}
+
+// cohesion is the mean cosine between two images of a class.
+func (c class) cohesion() float64 {
+	n := float64(len(c.images))
+	return (dot(c.sum, c.sum) - n) / (n * (n - 1))
+}
+
+// towards returns the n images of a class that are most similar to another class.
+func (a *Audit) towards(c, other class, n int) []int {
+	out := slices.Clone(c.images)
+	slices.SortStableFunc(out, func(x, y int) int { return cmp.Compare(dot(a.row(y), other.sum), dot(a.row(x), other.sum)) })
+	return out[:min(n, len(out))]
+}
+
+func dot(x, y []float32) (sum float64) {
+	for k, v := range x {
+		sum += float64(v) * float64(y[k])
+	}
+	return sum
+}
+
+// unit returns x with length 1.
+func unit(x []float32) []float32 {
+	scale := float32(1 / max(math.Sqrt(dot(x, x)), 1e-12))
+	out := make([]float32, len(x))
+	for k, v := range x {
+		out[k] = v * scale
+	}
+	return out
+}
+
+// withoutItself is the cosine of x and a sum that x is part of, without x.
+func withoutItself(sum, x []float32) float64 {
+	xx, xs, ss := dot(x, x), dot(x, sum), dot(sum, sum)
+	return (xs - xx) / math.Sqrt(max(ss-2*xs+xx, 1e-12)*xx)
+}

@@ -1,0 +1,104 @@
+package audit
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"encoding/csv"
+	"html/template"
+	"slices"
+	"strconv"
+
+	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usererror"
+)
+
+// Report is what metrix audit finds. Images are numbers of rows in the file of vectors.
+type Report struct {
+	Data     string    `json:"data"`
+	Images   int       `json:"images"`
+	Suspects []Suspect `json:"suspects"`
+	Pairs    []Pair    `json:"pairs"`
+	Copies   []Copy    `json:"copies"`
+}
+
+// evidence is how many similar images of each class are shown.
+const evidence = 3
+
+// Examine lists the worst findings of each kind.
+func Examine(ctx context.Context, index *vectors.Set, pics *serve.Pictures, worst, threads int) (*Report, error) {
+	a, err := New(index, threads)
+	if err != nil {
+		return nil, usererror.Mark(err)
+	}
+	r := &Report{Data: index.Data, Images: index.Len()}
+	if r.Suspects, err = a.Suspects(ctx, worst, evidence); err != nil {
+		return nil, err
+	}
+	if r.Pairs, err = a.Pairs(ctx, worst, evidence); err != nil {
+		return nil, err
+	}
+	r.Copies, err = a.Copies(ctx, worst, pics.Image)
+	return r, err
+}
+
+// Sure counts the labels that are wrong beyond doubt.
+func (r *Report) Sure() (n int) {
+	for _, s := range r.Suspects {
+		if s.Sure {
+			n++
+		}
+	}
+	return n
+}
+
+// Table is the data set as a table. Where a label is wrong beyond doubt, there is none, or that of the class which the image
+// looks like. For all suspects, the column was has the old label.
+func (r *Report) Table(index *vectors.Set, relabel bool) ([]byte, error) {
+	suspects := map[int]Suspect{}
+	for _, s := range r.Suspects {
+		suspects[s.Image] = s
+	}
+	rows := [][]string{{"path", "label", "split", "was", "looks_like", "score"}}
+	for i, label := range index.Labels {
+		row := []string{disk.Text(index.File(i)), label, index.Splits[i], "", "", ""}
+		if s, ok := suspects[i]; ok {
+			row[3], row[4], row[5] = label, s.Like, strconv.FormatFloat(s.Score, 'f', 3, 64)
+			if s.Sure {
+				row[1] = ""
+			}
+			if s.Sure && relabel {
+				row[1] = s.Like
+			}
+		}
+		rows = append(rows, row)
+	}
+	var b bytes.Buffer
+	err := csv.NewWriter(&b).WriteAll(rows)
+	return b.Bytes(), err
+}
+
+//go:embed audit.tmpl.html
+var auditTemplate string
+
+// WritePage writes the page, which is one file and works without a server.
+func (r *Report) WritePage(path string, index *vectors.Set, pics *serve.Pictures, relabel bool) error {
+	files := make([]string, index.Len())
+	for i := range files {
+		files[i] = disk.Text(index.File(i))
+	}
+	page := template.Must(template.New("audit").Funcs(template.FuncMap{
+		"picture": func(i int) template.URL { return serve.DataURL(pics.Image(i)) },
+		"path":    func(i int) string { return index.Paths[i] },
+		"class":   func(i int) string { return index.Labels[i] },
+		"split":   func(i int) string { return index.Splits[i] },
+	}).Parse(auditTemplate))
+	return serve.WritePage(path, page, struct {
+		*Report
+		All     map[string][]string // for the script, which writes the table anew: a column each
+		Classes []string
+		Relabel bool
+	}{r, map[string][]string{"files": files, "labels": index.Labels, "splits": index.Splits}, slices.Compact(slices.Sorted(slices.Values(index.Labels))), relabel})
+}

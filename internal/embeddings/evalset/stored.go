@@ -1,0 +1,186 @@
+package evalset
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// unitTolerance is how far from 1 the length of a row may be, to pass as normalised in float32.
+const unitTolerance = 1e-5
+
+// Read reads queries and what they are searched in: the other file, if there is one, or each other. It names the files whose rows
+// had to be normalised.
+func Read(file, other, split string) (queries, gallery retrieval.Rows, normalised []string, err error) {
+	if file == other {
+		return queries, gallery, nil, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
+	}
+	classes := classNumbers{}
+	read := func(path string) (s savedRows, err error) {
+		scaled := false
+		if s, err = readStored(path, split, classes); err == nil {
+			scaled, err = normaliseRows(s.rows)
+		}
+		if scaled {
+			normalised = append(normalised, path)
+		}
+		if err != nil {
+			err = fmt.Errorf("%s: %w", path, err)
+		}
+		return s, err
+	}
+	s, err := read(file)
+	if err != nil {
+		return queries, gallery, nil, err
+	}
+	if other == "" {
+		queries, gallery = s.divide()
+		return queries, gallery, normalised, nil
+	}
+	g, err := read(other)
+	if err == nil && s.rows.Dim != g.rows.Dim {
+		err = fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same network",
+			file, s.rows.Dim, other, g.rows.Dim)
+	}
+	return s.rows, g.rows, normalised, err
+}
+
+// normaliseRows gives all rows unit length if one has not, and says so.
+func normaliseRows(rows retrieval.Rows) (scaled bool, err error) {
+	lengths := make([]float64, rows.Len())
+	for i := range lengths {
+		for _, v := range rows.X[i*rows.Dim : (i+1)*rows.Dim] {
+			lengths[i] += float64(float64(v) * float64(v))
+		}
+		lengths[i] = math.Sqrt(lengths[i])
+		switch {
+		case math.IsNaN(lengths[i]) || math.IsInf(lengths[i], 0):
+			return false, fmt.Errorf("row %d of %q holds a value that is not finite: the network that made it has diverged", i, embeddingsTensor)
+		case lengths[i] == 0:
+			return false, fmt.Errorf("row %d of %q is all zeros and cannot be normalised: leave it out", i, embeddingsTensor)
+		}
+		scaled = scaled || math.Abs(lengths[i]-1) > unitTolerance
+	}
+	for i := 0; scaled && i < len(rows.X); i++ {
+		rows.X[i] = float32(float64(rows.X[i]) / lengths[i/rows.Dim])
+	}
+	return scaled, nil
+}
+
+// The names of the tensors in a safetensors file of embeddings.
+const (
+	embeddingsTensor = "embeddings" // N x d
+	labelsTensor     = "labels"     // N whole numbers
+)
+
+// savedRows are embeddings from a file, by whatever made them.
+type savedRows struct {
+	rows  retrieval.Rows
+	parts []string // of each row, such as query or gallery; nil: the file says nothing
+}
+
+// readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
+func readStored(path, split string, classes classNumbers) (savedRows, error) {
+	switch strings.ToLower(filepath.Ext(path)) {
+	case ".npy", ".parquet":
+		set, err := vectors.Read(path)
+		if err != nil {
+			return savedRows{}, err
+		}
+		return chooseVectors(set, split, classes)
+	}
+	if split != "" {
+		return savedRows{}, errors.New("--split has no effect: this file does not say which split an image belongs to")
+	}
+	rows, err := readTensors(path, classes)
+	return savedRows{rows: rows}, err
+}
+
+// chooseVectors returns the vectors of one split, as --split says. Without it they are those for testing, or all where no
+// image has a split. Images without a class cannot be scored and are left out.
+func chooseVectors(set *vectors.Set, split string, classes classNumbers) (s savedRows, err error) {
+	tests := func(part string) bool { return part == "test" || part == "query" || part == "gallery" }
+	wanted := func(part string) bool { return true }
+	switch {
+	case split == splitTrain:
+		wanted = func(part string) bool { return part == "train" || part == "val" }
+	case split == splitTest, split == "" && slices.ContainsFunc(set.Splits, tests):
+		wanted = tests
+	case split != "" && split != SplitAll:
+		return s, fmt.Errorf("--split is %q; it must be test, train or all", split)
+	}
+	s.rows.Dim = set.Dim
+	for i, name := range set.Labels {
+		if name == "" || !wanted(set.Splits[i]) {
+			continue
+		}
+		s.rows.X = append(s.rows.X, set.X[i*set.Dim:(i+1)*set.Dim]...)
+		s.rows.Labels, s.parts = append(s.rows.Labels, classes.of(name)), append(s.parts, set.Splits[i])
+	}
+	if len(s.parts) == 0 {
+		err = errors.New("it has no such image with a class, so nothing can be scored; embed a folder with one folder per class")
+	}
+	return s, err
+}
+
+// divide returns the rows that are queries and those that they are compared with: each other, unless the file tells
+// queries from a gallery.
+func (s savedRows) divide() (queries, gallery retrieval.Rows) {
+	for i := range s.rows.Len() { // by which a query knows itself
+		s.rows.IDs = append(s.rows.IDs, int64(i))
+	}
+	first := slices.Index(s.parts, "gallery")
+	if first < 1 || s.parts[0] != "query" {
+		return s.rows, s.rows
+	}
+	return evaluate.Part(s.rows, 0, first), evaluate.Part(s.rows, first, s.rows.Len())
+}
+
+// readTensors reads the embeddings and labels of a safetensors file.
+func readTensors(path string, classes classNumbers) (rows retrieval.Rows, err error) {
+	tensors, err := checkpoint.ReadFile(path)
+	if err != nil {
+		return rows, err
+	}
+	x, err := pickTensor(tensors, embeddingsTensor)
+	if err != nil {
+		return rows, err
+	}
+	labels, err := pickTensor(tensors, labelsTensor)
+	if err != nil {
+		return rows, err
+	}
+	switch {
+	case len(x.Shape) != 2 || x.Shape[0] < 1 || x.Shape[1] < 1:
+		return rows, fmt.Errorf("tensor %q has shape %v; it must be N x d, one row per image", embeddingsTensor, x.Shape)
+	case !slices.Equal(labels.Shape, x.Shape[:1]):
+		return rows, fmt.Errorf("tensor %q has shape %v for %d rows of %q; it must be N, one whole number per row",
+			labelsTensor, labels.Shape, x.Shape[0], embeddingsTensor)
+	}
+	rows = retrieval.Rows{X: x.Data, Dim: x.Shape[1]}
+	numbers, err := checkpoint.ReadIntegers(path, labelsTensor)
+	for _, n := range numbers {
+		rows.Labels = append(rows.Labels, classes.of(strconv.FormatInt(n, 10)))
+	}
+	return rows, err
+}
+
+func pickTensor(tensors []checkpoint.Tensor, name string) (checkpoint.Tensor, error) {
+	var names []string
+	for _, t := range tensors {
+		if t.Name == name {
+			return t, nil
+		}
+		names = append(names, t.Name)
+	}
+	return checkpoint.Tensor{}, fmt.Errorf("there is no tensor %q; the file has %d tensors, such as %q", name, len(names), names[:min(len(names), 8)])
+}

@@ -1,0 +1,99 @@
+package serve
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"html/template"
+	"image"
+	"image/jpeg"
+	"os"
+
+	imagedraw "golang.org/x/image/draw"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Pictures shows the images of a file of vectors.
+type Pictures struct {
+	table  *vectors.Table
+	Decode func(data []byte) (*image.RGBA, error)
+	pack   *dataset.Set // holds the images; nil: files do
+}
+
+// OpenPictures finds the images of a table, which may have been moved away since: then image fails.
+func OpenPictures(t *vectors.Table) (*Pictures, error) {
+	decode, err := dataset.Delivery{ExifRotation: dataset.RotationOn}.DecodeFunc()
+	if err != nil {
+		return nil, err
+	}
+	p := &Pictures{table: t, Decode: decode}
+	if set, err := dataset.OpenPack(t.Data); err == nil {
+		p.pack = set
+	}
+	return p, nil
+}
+
+func (p *Pictures) Close() error {
+	if p.pack != nil {
+		return p.pack.Close()
+	}
+	return nil
+}
+
+// Image returns image i of the table. Packs hold no broken images, so their order is that of the table.
+func (p *Pictures) Image(i int) (*image.RGBA, error) {
+	if p.pack != nil {
+		split, at := p.pack.Train, i
+		if at >= len(split.Images) {
+			split, at = p.pack.Test, i-len(split.Images)
+		}
+		if at < len(split.Images) && split.Images[at].Path == p.table.Paths[i] {
+			return split.Decode(at)
+		}
+		return nil, fmt.Errorf("%s is another pack than the one whose images were embedded", p.table.Data)
+	}
+	data, err := os.ReadFile(p.table.File(i))
+	if err != nil {
+		return nil, err
+	}
+	return p.Decode(data)
+}
+
+// shrink returns img with its longer side brought to at most side.
+func shrink(img image.Image, side int) image.Image {
+	b := img.Bounds()
+	scale := float64(side) / float64(max(b.Dx(), b.Dy()))
+	if scale >= 1 {
+		return img
+	}
+	small := image.NewRGBA(image.Rect(0, 0, max(1, int(float64(b.Dx())*scale)), max(1, int(float64(b.Dy())*scale))))
+	imagedraw.ApproxBiLinear.Scale(small, small.Bounds(), img, b, imagedraw.Src, nil)
+	return small
+}
+
+// The longer sides of pictures on pages, in pixels.
+const (
+	pictureSide = 192
+	screenSide  = 1600 // of one that is looked at alone
+)
+
+// DataURL is a small copy of an image for a page that is one file; an image that cannot be shown has none.
+func DataURL(img image.Image, err error) template.URL {
+	var b bytes.Buffer
+	if err != nil || jpeg.Encode(&b, shrink(img, pictureSide), nil) != nil {
+		return ""
+	}
+	return template.URL("data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(b.Bytes()))
+}
+
+// WritePage writes a page to a file.
+func WritePage(path string, page *template.Template, data any) error {
+	var b bytes.Buffer
+	if err := page.Execute(&b, data); err != nil {
+		return err
+	}
+	return disk.WriteFile(path, b.Bytes())
+}

@@ -1,0 +1,270 @@
+package serve
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"image/jpeg"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+)
+
+// Server answers requests over HTTP with one network and, if it has one, the index of its vectors.
+type Server struct {
+	encoder *Encoder
+	shelf   *Shelf // nil: nothing is searched
+	token   string // "": none is asked for
+	threads int
+
+	decoding chan struct{}                // holds as many as decode at a time
+	embeds   *queue[[]float32, []float32] // pixels to vectors
+	searches *queue[search, []Hit]
+}
+
+// search is a vector whose nearest images are wanted, of one class or, if that is empty, of all.
+type search struct {
+	vector []float32
+	top    int
+	class  string
+}
+
+// NewServer returns a server, which answers once Compute runs.
+func NewServer(e *Encoder, shelf *Shelf, token string, threads int) *Server {
+	return &Server{
+		encoder: e, shelf: shelf, token: token, threads: threads, decoding: make(chan struct{}, threads),
+		embeds: newQueue[[]float32, []float32](evaluate.BlockRows), searches: newQueue[search, []Hit](evaluate.BlockRows),
+	}
+}
+
+// Compute answers what requests wait for until ctx ends.
+func (s *Server) Compute(ctx context.Context) {
+	var g errgroup.Group
+	for _, e := range s.encoder.Embedders {
+		g.Go(func() error {
+			s.embeds.run(ctx, func(pixels [][]float32) ([][]float32, error) {
+				x := make([]float32, len(pixels)*s.encoder.Dim)
+				err := e.EmbedEach(ctx, x, len(pixels), func(_ context.Context, dst []float32, i int) error {
+					copy(dst, pixels[i])
+					return nil
+				})
+				return slices.Collect(slices.Chunk(x, s.encoder.Dim)), err
+			})
+			return nil
+		})
+	}
+	g.Go(func() error {
+		s.searches.run(ctx, func(all []search) ([][]Hit, error) { return s.find(ctx, all) })
+		return nil
+	})
+	_ = g.Wait() // they return none
+}
+
+// find answers searches. Those in all images are one search.
+func (s *Server) find(ctx context.Context, all []search) ([][]Hit, error) {
+	index := s.shelf.current().Set
+	hits := make([][]Hit, len(all))
+	var x []float32
+	var together []int
+	top := 0
+	for i, q := range all {
+		if q.class == "" {
+			x, together, top = append(x, q.vector...), append(together, i), max(top, q.top)
+			continue
+		}
+		part, numbers := index.Of(q.class)
+		found, err := Nearest(ctx, part, q.vector, q.top, s.threads)
+		if err != nil {
+			return nil, err
+		}
+		hits[i] = found[0]
+		for k := range hits[i] {
+			hits[i][k].Image = numbers[hits[i][k].Image]
+		}
+	}
+	if len(together) == 0 {
+		return hits, nil
+	}
+	found, err := Nearest(ctx, index, x, top, s.threads)
+	for k, i := range together {
+		if err == nil {
+			hits[i] = found[k][:min(all[i].top, len(found[k]))]
+		}
+	}
+	return hits, err
+}
+
+// Handler has the addresses that the server answers.
+func (s *Server) Handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /v1/embeddings", answering(s.embeddings))
+	mux.HandleFunc("GET /v1/models", answering(func(*http.Request) (any, error) {
+		return map[string]any{"object": "list", "data": []any{map[string]any{"id": s.encoder.Name, "object": "model", "owned_by": "metrix"}}}, nil
+	}))
+	if s.shelf != nil {
+		mux.HandleFunc("POST /v1/search", answering(s.search))
+		mux.HandleFunc("GET /v1/search", answering(s.searchStored))
+		mux.HandleFunc("GET /images/{number}", s.image)
+		mux.HandleFunc("GET /{$}", s.page)
+	}
+	return s.guard(mux)
+}
+
+// answering writes what answer returns as JSON.
+func answering(answer func(r *http.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
+		v, err := answer(r)
+		switch {
+		case errors.As(err, new(badRequest)):
+			refuse(w, http.StatusBadRequest, err)
+		case err != nil:
+			refuse(w, http.StatusInternalServerError, err)
+		default:
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(v) // the client may have gone
+		}
+	}
+}
+
+// refuse answers with an error in the shape that clients of such servers read.
+func refuse(w http.ResponseWriter, status int, err error) {
+	kind := "invalid_request_error"
+	if status >= http.StatusInternalServerError {
+		kind = "server_error"
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]any{"error": map[string]any{"message": err.Error(), "type": kind}})
+}
+
+// embed calls use with the vector of each picture. It may be called by several goroutines.
+func (s *Server) embed(ctx context.Context, pictures inputs, use func(ctx context.Context, i int, x []float32) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for i, picture := range pictures {
+		g.Go(func() error {
+			pixels, err := s.pixels(ctx, picture)
+			if err != nil {
+				return badRequest{fmt.Errorf("%s cannot be used: %w", pictureName(i, len(pictures)), err)}
+			}
+			x, err := s.embeds.ask(ctx, pixels)
+			if err != nil {
+				return err
+			}
+			return use(ctx, i, x)
+		})
+	}
+	return g.Wait()
+}
+
+// pictureName says which picture of a request is meant.
+func pictureName(i, all int) string {
+	if all == 1 {
+		return "the picture"
+	}
+	return fmt.Sprintf("picture %d of %d", i+1, all)
+}
+
+// pixels decodes a picture when it is its turn.
+func (s *Server) pixels(ctx context.Context, picture []byte) ([]float32, error) {
+	select {
+	case s.decoding <- struct{}{}:
+		defer func() { <-s.decoding }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	pixels := make([]float32, s.encoder.Embedders[0].Network.Input.Size())
+	return pixels, s.encoder.Prepare(pixels, picture)
+}
+
+// embedding is one vector in the shape of OpenAI's answers.
+type embedding struct {
+	Object    string `json:"object"`
+	Index     int    `json:"index"`
+	Embedding any    `json:"embedding"` // numbers, or their bytes (float32, little endian) in base64
+}
+
+func (s *Server) embeddings(r *http.Request) (any, error) {
+	q, err := s.readQuestion(r)
+	if err != nil {
+		return nil, err
+	}
+	data := make([]embedding, len(q.Input))
+	err = s.embed(r.Context(), q.Input, func(_ context.Context, i int, x []float32) error {
+		data[i] = embedding{"embedding", i, x}
+		if q.Format == "base64" {
+			data[i].Embedding = dtype.Bytes(x) // JSON has bytes in base64
+		}
+		return nil
+	})
+	usage := map[string]int{"prompt_tokens": 0, "total_tokens": 0} // clients expect it
+	return map[string]any{"object": "list", "data": data, "model": s.encoder.Name, "usage": usage}, err
+}
+
+func (s *Server) search(r *http.Request) (any, error) {
+	q, err := s.readQuestion(r)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]Found, len(q.Input))
+	err = s.embed(r.Context(), q.Input, func(ctx context.Context, i int, x []float32) (err error) {
+		results[i].Hits, err = s.searches.ask(ctx, search{x, q.Top, q.Class})
+		return err
+	})
+	return map[string]any{"results": results, "model": s.encoder.Name}, err
+}
+
+// searchStored finds the images that are similar to one of the index, which is given by its path.
+func (s *Server) searchStored(r *http.Request) (any, error) {
+	q, path := question{}, r.URL.Query().Get("path")
+	for _, name := range []string{"top", "class"} {
+		if value := r.URL.Query().Get(name); value != "" {
+			if err := q.set(name, value); err != nil {
+				return nil, badRequest{err}
+			}
+		}
+	}
+	if err := q.check(s.encoder.Dim); err != nil {
+		return nil, badRequest{err}
+	}
+	index := s.shelf.current()
+	i := slices.Index(index.Paths, path)
+	if i < 0 {
+		return nil, badRequest{fmt.Errorf("there is no image %q; POST searches for a picture of your own", path)}
+	}
+	hits, err := s.searches.ask(r.Context(), search{index.X[i*index.Dim : (i+1)*index.Dim], q.Top, q.Class})
+	return map[string]any{"results": []Found{{path, hits}}, "model": s.encoder.Name}, err
+}
+
+// image answers with a copy of an image of the index: a small one, or with large=1 one that fills a screen. Numbers can
+// change when images are added; a path that is given, too, finds the image all the same.
+func (s *Server) image(w http.ResponseWriter, r *http.Request) {
+	index := s.shelf.current()
+	i, err := strconv.Atoi(r.PathValue("number"))
+	if path := r.URL.Query().Get("path"); path != "" && (err != nil || i < 0 || i >= index.Len() || index.Paths[i] != path) {
+		i = slices.Index(index.Paths, path)
+	}
+	if err != nil || i < 0 || i >= index.Len() {
+		refuse(w, http.StatusNotFound, fmt.Errorf("the images have the numbers 0 to %d", index.Len()-1))
+		return
+	}
+	side := 2 * pictureSide
+	if r.URL.Query().Has("large") {
+		side = screenSide
+	}
+	s.decoding <- struct{}{}
+	defer func() { <-s.decoding }()
+	img, err := index.pictures.Image(i)
+	if err != nil {
+		refuse(w, http.StatusNotFound, fmt.Errorf("image %d cannot be read any more: %w", i, err))
+		return
+	}
+	w.Header().Set("Content-Type", "image/jpeg")
+	_ = jpeg.Encode(w, shrink(img, side), &jpeg.Options{Quality: 85}) // the browser may have gone
+}

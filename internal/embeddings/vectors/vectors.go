@@ -1,0 +1,192 @@
+// Package vectors keeps the embeddings of images in a file, together with their paths and classes and the
+// identity of the network that made them.
+//
+// Only vectors of one network, of images prepared in one way, can be compared. Every file therefore has a Maker,
+// and whoever brings two sets of vectors together asks Maker.Check first.
+//
+// A file with the extension .npy holds two arrays of NumPy, one behind the other: the vectors, N x d float32, which
+// numpy.load reads or maps, and the bytes of a JSON object with the fields of Table. A file with the extension
+// .parquet holds a row for each image and the same object, without its columns, under the key "metrix".
+//
+// An image is known by its contents (Key). So the vectors of a file are worth keeping when images were added, renamed
+// or changed, and so are those of a Partial, which lies beside the file while it is made.
+package vectors
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Maker identifies what turns an image into a vector: two hashes, SHA-256 in hexadecimal.
+type Maker struct {
+	Network       string `json:"network"`       // of architecture and weights
+	Preprocessing string `json:"preprocessing"` // of all that decides the pixels that the network sees
+}
+
+// Check says why vectors of m cannot be compared with those in a file of another maker; nil if they can.
+func (m Maker) Check(file string, other Maker) error {
+	switch {
+	case m.Network != other.Network:
+		return fmt.Errorf("%s holds vectors of another network (%.12s) than this one (%.12s), and the two cannot be compared; use the "+
+			"checkpoint that made the file, or embed the images again", file, other.Network, m.Network)
+	case m.Preprocessing != other.Preprocessing:
+		return fmt.Errorf("the images of %s were prepared in another way (%.12s) than the recipe of this network says (%.12s), so its "+
+			"vectors cannot be compared; embed the images again", file, other.Preprocessing, m.Preprocessing)
+	}
+	return nil
+}
+
+// Format is the version of the files that this package writes, and the newest that it reads. Those of format 0 do not
+// have Contents.
+const Format = 1
+
+// Outdated says in a sentence which vectors of a file this version would make differently; it is empty if there are none.
+// The program that wrote format 0 read lossy WebP pictures with pale colours.
+func (t *Table) Outdated(file string) string {
+	pale := 0
+	for _, path := range t.Paths {
+		if t.Format == 0 && strings.EqualFold(filepath.Ext(path), ".webp") {
+			pale++
+		}
+	}
+	if pale == 0 {
+		return ""
+	}
+	return fmt.Sprintf("An earlier version made %s and may have read its WebP pictures (%d) with pale colours; `metrix embed --update` embeds them anew.", file, pale)
+}
+
+// Table says where vectors come from. Its columns have an entry for each image.
+type Table struct {
+	Format int `json:"format"`
+	Maker
+	Checkpoint string   `json:"checkpoint"`         // folder, as it was when the vectors were made
+	Data       string   `json:"data"`               // what the images were opened from
+	Root       string   `json:"root"`               // folder that paths start from
+	Paths      []string `json:"paths,omitempty"`    // as disk.Text writes them
+	Labels     []string `json:"labels,omitempty"`   // "" where the class is not known
+	Splits     []string `json:"splits,omitempty"`   // train, test, query or gallery
+	Contents   []Key    `json:"contents,omitempty"` // of format 1 on
+}
+
+// Key knows an image by its contents: the beginning of a SHA-256.
+type Key [16]byte
+
+// KeyOf is the key of an image with the given contents.
+func KeyOf(contents []byte) Key {
+	sum := sha256.Sum256(contents)
+	return Key(sum[:len(Key{})])
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (k Key) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, k[:]), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (k *Key) UnmarshalText(text []byte) error {
+	if len(text) != 2*len(k) {
+		return fmt.Errorf("%.40q is no key of an image", text)
+	}
+	_, err := hex.Decode(k[:], text)
+	return err
+}
+
+// Set is a table with its vectors.
+type Set struct {
+	Table
+	Dim int
+	X   []float32 // N x Dim, rows of unit length
+}
+
+// Of returns the images of one class, and their numbers in s.
+func (s *Set) Of(class string) (part *Set, numbers []int) {
+	part = &Set{Table: Table{Format: s.Format, Maker: s.Maker, Checkpoint: s.Checkpoint, Data: s.Data, Root: s.Root}, Dim: s.Dim}
+	for i, label := range s.Labels {
+		if label == class {
+			part.X = append(part.X, s.X[i*s.Dim:(i+1)*s.Dim]...)
+			part.Paths, part.Labels, part.Splits = append(part.Paths, s.Paths[i]), append(part.Labels, label), append(part.Splits, s.Splits[i])
+			numbers = append(numbers, i)
+		}
+	}
+	return part, numbers
+}
+
+// Len is the number of images.
+func (t *Table) Len() int { return len(t.Paths) }
+
+// File is the path of image i on this machine.
+func (t *Table) File(i int) string {
+	return disk.Find(filepath.Join(t.Root, filepath.FromSlash(t.Paths[i])))
+}
+
+// check refuses columns that do not belong to n rows.
+func (t *Table) check(n int) error {
+	if n < 1 || t.Format > 0 && len(t.Contents) != n || len(t.Paths) != n || len(t.Labels) != n || len(t.Splits) != n || t.Network == "" {
+		return fmt.Errorf("it has %d vectors with %d paths, %d labels and %d splits, of network %q", n, len(t.Paths), len(t.Labels), len(t.Splits), t.Network)
+	}
+	return nil
+}
+
+// format writes and reads one kind of file.
+type format struct {
+	create func(f *os.File, t *Table, dim int) (sink, error)
+	read   func(f readerAt, size int64) (*Set, error)
+}
+
+// readerAt is a file that is read from its beginning, or anywhere.
+type readerAt interface {
+	io.Reader
+	io.ReaderAt
+}
+
+// sink takes the rows of a file in order.
+type sink interface {
+	// write appends rows whose entries in the table begin at first.
+	write(x []float32, first int) error
+	// close ends the file, when the columns of the table are complete.
+	close() error
+}
+
+// formats are the kinds of files by extension.
+var formats = map[string]format{
+	".npy":     {createNumPy, readNumPy},
+	".parquet": {createParquet, readParquet},
+}
+
+func formatOf(path string) (format, error) {
+	f, ok := formats[filepath.Ext(path)]
+	if !ok {
+		return f, fmt.Errorf("%s: the name of a file of vectors must end in .npy or .parquet", path)
+	}
+	return f, nil
+}
+
+// Read reads a file that was made through a Partial. It needs the memory of the vectors.
+func Read(path string) (*Set, error) {
+	kind, err := formatOf(path)
+	if err != nil {
+		return nil, err
+	}
+	f, size, err := disk.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("%w; `metrix embed` makes such a file", err)
+	}
+	defer f.Close()
+	s, err := kind.read(f, size)
+	if s != nil && s.Format > Format {
+		return nil, fmt.Errorf("%s was written by a newer version of metrix (its format is %d, and this version reads up to %d); "+
+			"use that version: the file is whole", path, s.Format, Format)
+	}
+	if err == nil {
+		err = s.check(len(s.X) / max(s.Dim, 1))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s is no file of `metrix embed`, or damaged: %w", path, err)
+	}
+	return s, nil
+}

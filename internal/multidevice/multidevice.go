@@ -1,0 +1,303 @@
+// Package multidevice makes one replica of several devices, for a worker that owns more than one.
+//
+// Shards are dealt over the devices, which compute at the same time. Each device has the whole network and sums the
+// gradients of its own shards; since these sums are exact, it does not matter how many devices they come from. The devices
+// add them up among themselves, if they can, or the host does, while the way back through the first layers goes on. All
+// devices then make the same update.
+//
+// A call belongs to the device whose turn engine.Forward.Shard is. The loss and everything outside of steps is the first
+// device's, which may share the loss with those that it sums with.
+package multidevice
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/optim"
+)
+
+// Of returns an engine whose replicas compute on all the devices of engines of one kind.
+func Of(devices ...engine.Engine) engine.Engine { return several{devices[0], devices} }
+
+type several struct {
+	engine.Engine
+	devices []engine.Engine
+}
+
+// Close gives the devices back, if their engines are closed: the first one for all.
+func (e several) Close() error {
+	if c, ok := e.Engine.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
+
+// Open implements engine.Engine. A replica that does not train has only one device.
+func (e several) Open(c engine.Config) (engine.Replica, error) {
+	if c.Training == nil || len(e.devices) == 1 {
+		return e.Engine.Open(c)
+	}
+	r := &replica{blocks: c.Blocks, trunk: c.Blocks.Trunk, seen: c.Blocks.Version - 1}
+	for i, device := range e.devices {
+		if i > 0 {
+			o, err := optim.New(c.Training.Optimizer, len(r.blocks.Weights), c.Training.Groups)
+			if err != nil {
+				return nil, errors.Join(err, r.Close())
+			}
+			c.Blocks = engine.NewBlocks(c.Network, r.blocks.Proxies.Len())
+			c.Blocks.Train(o, r.blocks.Extra.Len())
+		}
+		one, err := device.Open(c)
+		if err != nil {
+			return nil, errors.Join(err, r.Close())
+		}
+		r.members = append(r.members, &member{Replica: one, blocks: c.Blocks})
+	}
+	r.join()
+	return r, nil
+}
+
+// join lets the devices sum among themselves, if they can.
+func (r *replica) join() {
+	first, ok := r.members[0].Replica.(Joint)
+	if !ok {
+		return
+	}
+	var all []engine.Replica
+	for _, m := range r.members {
+		all = append(all, m.Replica)
+	}
+	if err := first.Join(all); err != nil {
+		slog.Warn("the host adds up gradients, because devices cannot do it among themselves", "error", err)
+		return
+	}
+	r.joint = first
+}
+
+// member is a device with its copy of what is trained. The first one works on the caller's.
+type member struct {
+	engine.Replica
+	blocks *engine.Blocks
+	own    int // shards of the step
+	left   int // of them that have not gone backward
+}
+
+// replica implements engine.Several.
+type replica struct {
+	members []*member
+	blocks  *engine.Blocks
+	trunk   engine.Part
+
+	mu    sync.Mutex
+	seen  uint64              // Version of blocks that all members have
+	busy  int                 // devices that have shards of the step
+	ready map[engine.Part]int // how many of them have completed gradients of the trunk
+
+	joint   Joint // the first device, if they sum among themselves
+	counted bool  // the first one has the figures of all in this step
+}
+
+// tape remembers its device.
+type tape struct {
+	engine.Tape
+	of *member
+}
+
+// Devices implements engine.Several.
+func (r *replica) Devices() int { return len(r.members) }
+
+// each calls do for all members at the same time.
+func (r *replica) each(do func(m *member) error) error {
+	errs := make([]error, len(r.members))
+	var calls sync.WaitGroup
+	for i, m := range r.members {
+		calls.Go(func() { errs[i] = do(m) })
+	}
+	calls.Wait()
+	return errors.Join(errs...)
+}
+
+// take gives all members what the caller has written.
+func (r *replica) take() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.seen == r.blocks.Version {
+		return
+	}
+	for _, m := range r.members[1:] {
+		copy(m.blocks.Weights, r.blocks.Weights)
+		copy(m.blocks.Buffers, r.blocks.Buffers)
+		copy(m.blocks.Optimizer.Block(), r.blocks.Optimizer.Block())
+		m.blocks.Version++
+	}
+	r.seen = r.blocks.Version
+}
+
+// Begin implements engine.Replica.
+func (r *replica) Begin(own int) error {
+	r.ready, r.counted = map[engine.Part]int{}, false
+	r.busy = min(own, len(r.members))
+	for i, m := range r.members {
+		m.own = (own - i + len(r.members) - 1) / len(r.members)
+		m.left = m.own
+		if err := m.Begin(m.own); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Forward implements engine.Replica.
+func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
+	r.take()
+	m := r.members[opt.Shard%len(r.members)]
+	t, err := m.Forward(x, n, opt)
+	if err != nil {
+		return nil, err
+	}
+	return &tape{t, m}, nil
+}
+
+// Compare implements engine.Replica.
+func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
+	r.take()
+	return r.members[0].Compare(c)
+}
+
+// Backward implements engine.Replica.
+func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
+	own, ok := t.(*tape)
+	if !ok {
+		return nil, errors.New("several: the tape belongs to another replica")
+	}
+	var failed error
+	ready := opt.Ready
+	opt.Ready = nil
+	if opt.Whole && opt.Stages != engine.HeadOnly {
+		if own.of.left--; own.of.left == 0 {
+			opt.Ready = func(lo, hi int) { failed = errors.Join(failed, r.complete(engine.Part{Lo: lo, Hi: hi}, ready)) }
+		}
+	}
+	dMaps, err := own.of.Backward(own.Tape, dOut, opt)
+	return dMaps, errors.Join(err, failed)
+}
+
+// complete hears that a device has completed a part of the trunk's gradients. They are ready when all devices have.
+func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ready[part]++
+	if r.ready[part] < r.busy {
+		return nil
+	}
+	if r.joint != nil {
+		if err := r.joint.Total(); err != nil {
+			return err
+		}
+	}
+	if ready != nil {
+		ready(part.Lo, part.Hi)
+	}
+	return nil
+}
+
+// Joint is a replica of a device that sums gradients with others of its kind.
+type Joint interface {
+	// Join makes the receiver the first of all, or says why they cannot sum among themselves.
+	Join(all []engine.Replica) error
+	// Total adds up the gradients that are complete on all. Reduce of the first one then takes these sums.
+	Total() error
+	// Spread gives the gradients of the step to all, before they update.
+	Spread(headOnly bool) error
+}
+
+// Reduce implements engine.Replica: the sums of all devices become one worker's.
+func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
+	if r.joint != nil {
+		r.count()
+		return r.members[0].Reduce(part, sum)
+	}
+	if sum == nil {
+		sum = func(own engine.Summands) error { return own.Finish(make([]int64, part.Len()), 0) }
+	}
+	return gather(r.members, nil, part, sum)
+}
+
+// count gives the first device what others have on the host, once in a step.
+func (r *replica) count() {
+	if r.counted {
+		return
+	}
+	r.counted = true
+	figures := engine.Part{Lo: r.blocks.Statistics.Lo, Hi: r.blocks.Extra.Lo}
+	for _, m := range r.members[1:] {
+		for i, v := range m.blocks.ExactOf(figures) {
+			r.blocks.ExactOf(figures)[i] += v
+		}
+	}
+}
+
+// gather asks one member after the other for its summands, and sums them all when it has them.
+func gather(from []*member, have summands, part engine.Part, sum func(engine.Summands) error) error {
+	for len(from) > 0 && len(have) > 0 && from[0].own == 0 {
+		from = from[1:]
+	}
+	if len(from) == 0 {
+		return sum(have)
+	}
+	return from[0].Reduce(part, func(own engine.Summands) error {
+		return gather(from[1:], append(have, own), part, sum)
+	})
+}
+
+// summands are those of several devices. The first device's leave the result in the caller's block.
+type summands []engine.Summands
+
+// Load implements engine.Summands.
+func (s summands) Load(dst []int64, lo int) error {
+	return errors.Join(s[0].Load(dst, lo), s[1:].Add(dst, lo))
+}
+
+// Add implements engine.Summands.
+func (s summands) Add(dst []int64, lo int) (err error) {
+	for _, one := range s {
+		err = errors.Join(err, one.Add(dst, lo))
+	}
+	return err
+}
+
+// Finish implements engine.Summands.
+func (s summands) Finish(others []int64, lo int) error {
+	return errors.Join(s[1:].Add(others, lo), s[0].Finish(others, lo))
+}
+
+// Update implements engine.Replica: all members make the same.
+func (r *replica) Update(lr float64, headOnly bool) error {
+	r.take()
+	from := 0
+	if r.joint != nil {
+		if err := r.joint.Spread(headOnly); err != nil {
+			return err
+		}
+		from = r.blocks.Proxies.Lo
+	}
+	for _, m := range r.members[1:] { // before the first one clips its own
+		copy(m.blocks.Sums[from:], r.blocks.Sums[from:])
+	}
+	err := r.each(func(m *member) error { return m.Update(lr, headOnly) })
+	r.seen = r.blocks.Version
+	return err
+}
+
+// Fetch implements engine.Replica.
+func (r *replica) Fetch() error { return r.members[0].Fetch() }
+
+// Close implements engine.Replica.
+func (r *replica) Close() error {
+	return r.each(func(m *member) error { return m.Close() })
+}
+
+var _ engine.Several = (*replica)(nil)

@@ -1,0 +1,75 @@
+package trained
+
+import (
+	"context"
+	"errors"
+	"image"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+)
+
+// Encoder embeds pictures with several replicas of a network at once.
+type Encoder struct {
+	Dim       int
+	Embedders []*evaluate.Embedder
+	Decode    func(data []byte) (*image.RGBA, error) // pictures that belong to no data set
+}
+
+// Encoder opens a replica on each engine. It must be closed.
+func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error) {
+	decode, err := n.Recipe.Data.Delivery(n.Recipe.Seed).DecodeFunc()
+	if err != nil {
+		return nil, err
+	}
+	e := &Encoder{Decode: decode}
+	for _, eng := range engines {
+		embedder, err := n.Embedder(eng, max(1, threads/len(engines)))
+		if err != nil {
+			return nil, errors.Join(err, e.Close())
+		}
+		e.Embedders, e.Dim = append(e.Embedders, embedder), embedder.Network.Dim
+	}
+	return e, nil
+}
+
+// Close frees the replicas.
+func (e *Encoder) Close() error {
+	var errs []error
+	for _, embedder := range e.Embedders {
+		errs = append(errs, embedder.Replica.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// Blocks divides n images among the replicas, a block at a time.
+func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	parallel.For(len(e.Embedders), (n+evaluate.BlockRows-1)/evaluate.BlockRows, func(thread, block int) {
+		lo := block * evaluate.BlockRows
+		if err := embed(ctx, e.Embedders[thread], lo, min(lo+evaluate.BlockRows, n)); err != nil {
+			stop(err)
+		}
+	})
+	return context.Cause(ctx)
+}
+
+// Embed writes the embeddings of n images to dst. load writes the pixels of image i, see evaluate.Embedder.
+func (e *Encoder) Embed(ctx context.Context, dst []float32, n int, load func(ctx context.Context, pixels []float32, i int) error) error {
+	return e.Blocks(ctx, n, func(ctx context.Context, one *evaluate.Embedder, lo, hi int) error {
+		return one.EmbedEach(ctx, dst[lo*e.Dim:hi*e.Dim], hi-lo, func(ctx context.Context, pixels []float32, i int) error {
+			return load(ctx, pixels, lo+i)
+		})
+	})
+}
+
+// Prepare writes the pixels of a picture that belongs to no data set, given as the bytes of its file.
+func (e *Encoder) Prepare(pixels []float32, data []byte) error {
+	img, err := e.Decode(data)
+	if err == nil {
+		e.Embedders[0].Transform.Eval(pixels, img)
+	}
+	return err
+}

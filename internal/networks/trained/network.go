@@ -1,0 +1,99 @@
+// Package trained opens the networks that commands take, trained here or published by others, and embeds pictures with
+// them. Which engine computes is the caller's choice.
+package trained
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Network is a network with the recipe that says what it is and which pixels it wants. That of a published network
+// leaves it untouched: its features are the embedding.
+type Network struct {
+	Path     string // of the checkpoint on this machine, or the name of the published network with its commit
+	Manifest checkpoint.Manifest
+	Recipe   *recipe.Recipe
+
+	Published bool // by others
+}
+
+// Open opens what a user has named: a published network, as pretrained.Find takes it, or a folder of metrix, as
+// rundir.FindCheckpoint does. The files of either are checked. progress may be nil.
+func Open(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
+	found, err := pretrained.Find(ctx, name, progress)
+	if err != nil {
+		return nil, err
+	}
+	n := &Network{Published: found != nil}
+	if n.Published {
+		return n, n.describe(ctx, found)
+	}
+	if n.Path, n.Manifest, n.Recipe, err = rundir.Checkpoint(name); err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+// describe fills in what a checkpoint of the published network would say.
+func (n *Network) describe(ctx context.Context, found *pretrained.Network) (err error) {
+	if n.Recipe, err = found.Recipe(ctx); err != nil {
+		return fmt.Errorf("no checkpoint, and no published network that metrix can use: %w", err)
+	}
+	if dataset.HasTurbo() { // the pixels with which it was trained; no run depends on them
+		n.Recipe.Data.Decoder = dataset.DecoderTurbo
+	}
+	n.Path = found.Name
+	n.Manifest = checkpoint.Manifest{
+		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
+		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: found.SHA256}},
+	}
+	return nil
+}
+
+// Fill sets the parameters and statistics of a network that Recipe.NewNetwork has made.
+func (n *Network) Fill(network *model.Network, params, buffers []float32) error {
+	if !n.Published {
+		return LoadNetwork(n.Path, network, params, buffers)
+	}
+	_, err := LoadPretrained(n.Recipe.Model, network, params, buffers)
+	return err
+}
+
+// Embedder prepares the network for embedding. Its replica must be closed.
+func (n *Network) Embedder(eng engine.Engine, threads int) (*evaluate.Embedder, error) {
+	network, err := n.Recipe.NewNetwork()
+	if err != nil {
+		return nil, err
+	}
+	blocks := engine.NewBlocks(network, 0)
+	if err := n.Fill(network, blocks.Weights, blocks.Buffers); err != nil {
+		return nil, err
+	}
+	replica, err := eng.Open(engine.Config{Network: network, Blocks: blocks, Threads: threads})
+	if err != nil {
+		return nil, err
+	}
+	return &evaluate.Embedder{Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads}, nil
+}
+
+// EmbedSplit embeds a whole split.
+func (n *Network) EmbedSplit(ctx context.Context, eng engine.Engine, split *dataset.Split, threads int) (retrieval.Rows, error) {
+	e, err := n.Embedder(eng, threads)
+	if err != nil {
+		return retrieval.Rows{}, err
+	}
+	defer e.Replica.Close()
+	rows := evaluate.RowsOf(split, e.Network.Dim)
+	return rows, e.Embed(ctx, rows.X, split, 0, len(split.Images))
+}

@@ -1,0 +1,78 @@
+package report
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Fetch makes a folder of what is below an address, and returns the folders of the runs in it.
+func Fetch(ctx context.Context, address, to string) (runs []string, err error) {
+	from, err := bucket.Open(ctx, address)
+	if err != nil {
+		return nil, usererror.Mark(err)
+	}
+	defer func() { err = errors.Join(err, from.Close()) }()
+	to = filepath.Clean(to)
+	if err := rundir.Make(filepath.Dir(to)); err != nil {
+		return nil, err
+	}
+	temp, err := os.MkdirTemp(filepath.Dir(to), ".fetching-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+	copied := filepath.Join(temp, "copy")
+	if err := rundir.Copy(ctx, from, copied); err != nil {
+		return nil, err
+	}
+	if runs, err = completeRuns(ctx, copied); err != nil {
+		return nil, errors.New(strings.ReplaceAll(err.Error(), copied, address))
+	}
+	if len(runs) == 0 {
+		return nil, usererror.Mark(fmt.Errorf("%s holds no run, or one that has no checkpoint yet", address))
+	}
+	return runs, os.Rename(copied, to) // which takes the place of an empty folder
+}
+
+// completeRuns gives each run in a folder the recipe and the report that one of this machine has, and lists their folders. Of
+// the twin without mixing, the report of its run tells.
+func completeRuns(ctx context.Context, folder string) (runs []string, err error) {
+	err = filepath.WalkDir(folder, func(out string, d fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) && out == folder { // there was nothing to copy
+			return nil
+		}
+		if err != nil || !d.IsDir() || !rundir.Holds(out) {
+			return err
+		}
+		folders := slices.DeleteFunc([]string{rundir.Twin(out), out}, func(out string) bool { return !rundir.Holds(out) })
+		for _, out := range folders {
+			_, err := rundir.ReadRecipe(out)
+			if errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have it
+				var r *recipe.Recipe
+				if _, _, r, err = rundir.Checkpoint(out); err == nil {
+					err = rundir.WriteRecipe(out, r)
+				}
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if _, _, err := WriteOwn(ctx, out, folders); err != nil {
+			return err
+		}
+		runs = append(runs, strings.TrimPrefix(out, folder))
+		return fs.SkipDir
+	})
+	return runs, err
+}

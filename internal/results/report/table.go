@@ -1,0 +1,268 @@
+package report
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"gonum.org/v1/gonum/stat"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Table is what a sweep found out so far: the object that sweep --json prints.
+type Table struct {
+	Seeds int        `json:"seeds"`
+	Rows  []tableRow `json:"rows"`
+}
+
+// tableRow is a recipe at a point of the grid. Figures are over its finished runs, absent if there
+// are none; recalls and MAP@R are those of the last evaluation.
+type tableRow struct {
+	Name            string            `json:"name"`
+	Recipe          string            `json:"recipe"`
+	Settings        map[string]string `json:"settings,omitempty"`
+	Steps           int64             `json:"steps"`
+	Finished        int               `json:"finished"`
+	Failed          int               `json:"failed"`
+	Recall          []recallFigure    `json:"recall,omitempty"`
+	MAPAtR          *figure           `json:"map_at_r,omitempty"`
+	BestRecallAt1   *figure           `json:"best_recall_at_1,omitempty"`
+	ImagesPerSecond *figure           `json:"images_per_second,omitempty"`
+	Runs            []tableRun        `json:"runs"`
+}
+
+// figure is a mean over seeds. Deviation is the standard deviation with divisor n-1, absent for
+// one seed.
+type figure struct {
+	Mean      float64  `json:"mean"`
+	Deviation *float64 `json:"deviation,omitempty"`
+}
+
+type recallFigure struct {
+	K int `json:"k"`
+	figure
+}
+
+// tableRun is one run.
+type tableRun struct {
+	Seed            uint64             `json:"seed"`
+	Folder          string             `json:"folder"`
+	State           string             `json:"state"`
+	Error           string             `json:"error,omitempty"`
+	RecipeHash      string             `json:"recipe_hash"`
+	ParameterHash   string             `json:"parameter_hash,omitempty"`
+	Final           *retrieval.Metrics `json:"final,omitempty"`
+	BestRecallAt1   *float64           `json:"best_recall_at_1,omitempty"`
+	ImagesPerSecond float64            `json:"images_per_second,omitempty"`
+}
+
+func Tabulate(rows []*Row) *Table {
+	t := &Table{}
+	for _, row := range rows {
+		t.Seeds = len(row.Runs)
+		t.Rows = append(t.Rows, tabulateRow(row))
+	}
+	return t
+}
+
+func tabulateRow(row *Row) tableRow {
+	out := tableRow{Name: row.Name, Recipe: row.File, Steps: row.Steps}
+	for _, s := range row.Point {
+		if out.Settings == nil {
+			out.Settings = map[string]string{}
+		}
+		out.Settings[s.Key] = s.Value
+	}
+	var finals, bests []retrieval.Metrics // of finished runs
+	var speeds []float64
+	for _, r := range row.Runs {
+		run := tableRun{Seed: r.Seed, Folder: cmp.Or(r.Place, r.Out), State: r.State, Error: r.Failure, RecipeHash: r.Recipe.Hash()}
+		switch r.State {
+		case Failed:
+			out.Failed++
+		case Finished:
+			out.Finished++
+			run.ParameterHash, run.ImagesPerSecond = r.Result.ParameterHash, r.Result.ImagesPerSecond
+			speeds = append(speeds, run.ImagesPerSecond)
+			if e := r.Result.Final; e != nil {
+				run.Final = &e.Metrics
+				finals = append(finals, e.Metrics)
+			}
+			if e := r.Result.Best; e != nil {
+				if x, ok := e.Metrics.RecallAt(1); ok {
+					run.BestRecallAt1 = &x
+				}
+				bests = append(bests, e.Metrics)
+			}
+		}
+		out.Runs = append(out.Runs, run)
+	}
+	for _, k := range row.Runs[0].Recipe.Eval.Recall {
+		if f := figureOf(recalls(finals, k)); f != nil {
+			out.Recall = append(out.Recall, recallFigure{k, *f})
+		}
+	}
+	var maps []float64
+	for _, m := range finals {
+		maps = append(maps, m.MAPAtR)
+	}
+	out.MAPAtR, out.BestRecallAt1, out.ImagesPerSecond = figureOf(maps), figureOf(recalls(bests, 1)), figureOf(speeds)
+	return out
+}
+
+// recalls are the values of Recall@k, where they were measured.
+func recalls(metrics []retrieval.Metrics, k int) (values []float64) {
+	for _, m := range metrics {
+		if x, ok := m.RecallAt(k); ok {
+			values = append(values, x)
+		}
+	}
+	return values
+}
+
+// figureOf is nil for no values.
+func figureOf(values []float64) *figure {
+	switch len(values) {
+	case 0:
+		return nil
+	case 1:
+		return &figure{Mean: values[0]}
+	}
+	mean, deviation := stat.MeanStdDev(values, nil)
+	return &figure{Mean: mean, Deviation: &deviation}
+}
+
+func (t *Table) Failed() (n int) {
+	for _, r := range t.Rows {
+		n += r.Failed
+	}
+	return n
+}
+
+// recall returns a row's Recall@k; nil if it has none.
+func (r *tableRow) recall(k int) *figure {
+	for i := range r.Recall {
+		if r.Recall[i].K == k {
+			return &r.Recall[i].figure
+		}
+	}
+	return nil
+}
+
+// Cells is the table as text, its header first.
+func (t *Table) Cells() [][]string {
+	var ks []int
+	for _, r := range t.Rows {
+		for _, f := range r.Recall {
+			ks = append(ks, f.K)
+		}
+	}
+	slices.Sort(ks)
+	ks = slices.Compact(ks)
+	header := []string{"", "runs"}
+	for _, k := range ks {
+		header = append(header, fmt.Sprintf("R@%d", k))
+	}
+	rows := [][]string{append(header, "MAP@R", "best R@1", "images/s")}
+	for _, r := range t.Rows {
+		row := []string{r.Name, fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))}
+		for _, k := range ks {
+			row = append(row, r.recall(k).text(100, 1))
+		}
+		rows = append(rows, append(row, r.MAPAtR.text(100, 1), r.BestRecallAt1.text(100, 1), r.ImagesPerSecond.text(1, 0)))
+	}
+	return rows
+}
+
+// text writes mean ± deviation, both times scale; – where there is no figure.
+func (f *figure) text(scale float64, digits int) string {
+	switch {
+	case f == nil:
+		return "–"
+	case f.Deviation == nil:
+		return fmt.Sprintf("%.*f", digits, scale*f.Mean)
+	}
+	return fmt.Sprintf("%.*f ± %.*f", digits, scale*f.Mean, digits, scale**f.Deviation)
+}
+
+// Notes are sentences about the runs that are not in the figures.
+func (t *Table) Notes() []string {
+	var notes []string
+	for _, row := range t.Rows {
+		for _, r := range row.Runs {
+			switch r.State {
+			case Failed:
+				notes = append(notes, fmt.Sprintf("%s, seed %d, failed: %s", row.Name, r.Seed, r.Error))
+			case Waiting:
+				notes = append(notes, fmt.Sprintf("%s, seed %d, has not been trained yet", row.Name, r.Seed))
+			}
+		}
+	}
+	return notes
+}
+
+// Caption explains the columns.
+const Caption = "Mean ± standard deviation over seeds. Recall and MAP@R are in percent, after the last step; best R@1 is from the best evaluation of each run."
+
+func (t *Table) markdown() []byte {
+	escape := strings.NewReplacer("|", `\|`, "<", "&lt;")
+	var b bytes.Buffer
+	for i, row := range t.Cells() {
+		b.WriteString("|")
+		for _, cell := range row {
+			b.WriteString(" " + escape.Replace(cell) + " |")
+		}
+		b.WriteString("\n")
+		if i == 0 {
+			b.WriteString("|:---|" + strings.Repeat("---:|", len(row)-1) + "\n")
+		}
+	}
+	b.WriteString("\n" + Caption + "\n")
+	if t.comparable() {
+		b.WriteString("\n![Recall@1 of every row](table.svg)\n")
+	}
+	for i, note := range t.Notes() {
+		if i == 0 {
+			b.WriteString("\n")
+		}
+		b.WriteString("- " + escape.Replace(note) + "\n")
+	}
+	return b.Bytes()
+}
+
+// comparable reports whether any row has a Recall@1 to be drawn.
+func (t *Table) comparable() bool {
+	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return r.recall(1) != nil })
+}
+
+func TableFile(out, ext string) string { return filepath.Join(out, "table."+ext) }
+
+// Save writes the table in all its forms to a folder.
+func (t *Table) Save(out string) error {
+	object, err := json.MarshalIndent(t, "", "  ")
+	if err != nil {
+		return err
+	}
+	files := map[string][]byte{"md": t.markdown(), "json": append(object, '\n')}
+	if t.comparable() {
+		if files["svg"], files["png"], err = t.draw(); err != nil {
+			return fmt.Errorf("plot of the sweep: %w", err)
+		}
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return fmt.Errorf("output folder: %w", err)
+	}
+	for ext, b := range files {
+		if err := disk.WriteFile(TableFile(out, ext), b); err != nil {
+			return fmt.Errorf("table of the sweep: %w", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package report
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// madeUp is a row whose runs ended with the given Recall@1, in [0, 1]; a negative one failed.
+func madeUp(name string, recalls ...float64) *Row {
+	row := &Row{Name: name, File: name + ".yaml", Steps: 10}
+	r := recipe.Default()
+	for i, x := range recalls {
+		run := &Run{Seed: uint64(i + 1), Recipe: r, Out: name, State: Failed, Failure: "out of a|b"}
+		if x >= 0 {
+			m := retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: x}, {K: 10, Value: 1}}, MAPAtR: x / 2}
+			e := &rundir.Evaluation{Metrics: m}
+			run.State, run.Result = Finished, &rundir.Result{Finished: true, Final: e, Best: e, ImagesPerSecond: 100}
+		}
+		row.Runs = append(row.Runs, run)
+	}
+	return row
+}
+
+func TestSweepMarkdown(t *testing.T) {
+	waiting := madeUp("c", -1)
+	waiting.Runs[0].State = Waiting
+	table := Tabulate([]*Row{madeUp("a", 0.5, 0.6, 0.7), madeUp("b|x", 0.25, -1), waiting})
+	require.Equal(t, `|  | runs | R@1 | R@10 | MAP@R | best R@1 | images/s |
+|:---|---:|---:|---:|---:|---:|---:|
+| a | 3 of 3 | 60.0 ± 10.0 | 100.0 ± 0.0 | 30.0 ± 5.0 | 60.0 ± 10.0 | 100 ± 0 |
+| b\|x | 1 of 2 | 25.0 | 100.0 | 12.5 | 25.0 | 100 |
+| c | 0 of 1 | – | – | – | – | – |
+
+`+Caption+`
+
+![Recall@1 of every row](table.svg)
+
+- b\|x, seed 2, failed: out of a\|b
+- c, seed 1, has not been trained yet
+`, string(table.markdown()))
+	require.Equal(t, 1, table.Failed())
+}
+
+// A table without any figure has no plot, and one of a single figure has an axis.
+func TestSweepPlotOfLittle(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, Tabulate([]*Row{madeUp("a", -1)}).Save(dir))
+	require.NoFileExists(t, TableFile(dir, "svg"))
+	require.NoError(t, Tabulate([]*Row{madeUp("a", 0.5)}).Save(dir))
+	svg, err := os.ReadFile(TableFile(dir, "svg"))
+	require.NoError(t, err)
+	require.NotContains(t, string(svg), "NaN")
+}

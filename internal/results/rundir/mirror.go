@@ -1,0 +1,174 @@
+package rundir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// Mirror is an output folder in an object store, or a folder of several, of which a process has a part in a folder of this machine. It
+// is nil, and has nothing to do, if the output folder is on this machine.
+type Mirror struct {
+	*bucket.Folder
+	local string
+}
+
+// telling are the files that tell how a run went; workers write all but the first.
+var telling = []string{recipeName, logName, neighboursName, resultName}
+
+// OpenMirror makes a folder of this machine stand for the output folder if that is in an object store.
+func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
+	if !bucket.Is(*out) {
+		return nil, nil
+	}
+	folder, err := bucket.Open(ctx, *out)
+	if err != nil {
+		return nil, err
+	}
+	temp, err := os.MkdirTemp("", "metrix-")
+	if err != nil {
+		return nil, errors.Join(err, folder.Close())
+	}
+	m := &Mirror{folder, filepath.Join(temp, "out")}
+	*out = m.local
+	if err := m.Pull(ctx); err != nil {
+		return nil, errors.Join(err, folder.Close(), os.RemoveAll(temp))
+	}
+	return m, nil
+}
+
+// Scratch is a folder for the workers of this machine.
+func (m *Mirror) Scratch() string { return filepath.Dir(m.local) }
+
+// Close copies what is left to the store, and deletes the folder of this machine if that was possible.
+func (m *Mirror) Close(ctx context.Context) error {
+	if m == nil {
+		return nil
+	}
+	if err := errors.Join(m.Push(context.WithoutCancel(ctx)), m.Folder.Close()); err != nil {
+		return fmt.Errorf("%w; what could not be copied is in %s", err, m.local)
+	}
+	return os.RemoveAll(m.Scratch())
+}
+
+// Pull brings here what the files in the store tell of runs.
+func (m *Mirror) Pull(ctx context.Context) error {
+	if m == nil {
+		return nil
+	}
+	files, err := m.List(ctx, "")
+	for _, file := range files {
+		local := filepath.Join(m.local, filepath.FromSlash(file))
+		switch name := path.Base(file); {
+		case slices.Contains(telling, name):
+			err = errors.Join(err, m.Get(ctx, file, local))
+		case name == "manifest.json": // only their names tell that there is a run
+			err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Dir(local)), 0o755))
+		}
+	}
+	return err
+}
+
+// Push copies to the store what this process has written: recipes, reports, tables and the logs of workers.
+func (m *Mirror) Push(ctx context.Context) error {
+	if m == nil {
+		return nil
+	}
+	others := append([]string{coordinatorName, clusterName}, telling[1:]...)
+	return filepath.WalkDir(m.local, func(file string, d fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err != nil:
+			return err
+		case slices.Contains(others, d.Name()) && d.IsDir():
+			return fs.SkipDir
+		case slices.Contains(others, d.Name()) || d.IsDir():
+			return nil
+		}
+		return m.Put(ctx, bucket.Name(file, m.local), file, "")
+	})
+}
+
+// After returns where the newest checkpoint of a run is, if it is of a later step than the one given, or "".
+func (m *Mirror) After(ctx context.Context, out string, step int64) (address string, err error) {
+	if m == nil {
+		return checkpoint.After(Checkpoints(out), step)
+	}
+	return checkpoint.Newest(ctx, m.Folder, bucket.Name(Checkpoints(out), m.local), step)
+}
+
+// RemoveResult deletes the result of a run that goes on.
+func (m *Mirror) RemoveResult(ctx context.Context, out string) error {
+	err := os.Remove(ResultFile(out))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if err != nil || m == nil {
+		return err
+	}
+	return m.Delete(ctx, bucket.Name(ResultFile(out), m.local))
+}
+
+// Address is where others find a file or folder of the output.
+func (m *Mirror) Address(file string) string {
+	if m == nil {
+		return file
+	}
+	return m.Of(file, m.local)
+}
+
+// Fetch brings here what an object store tells of a run, and returns the folder.
+func Fetch(ctx context.Context, address string) (local string, err error) {
+	f, err := bucket.Open(ctx, address)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	m := &Mirror{f, f.Copies()}
+	for _, name := range telling { // which may be gone
+		if err := os.RemoveAll(filepath.Join(m.local, name)); err != nil {
+			return "", err
+		}
+	}
+	return m.local, m.Pull(ctx)
+}
+
+// A run that goes on deletes old checkpoints, so that a file can be gone before its turn comes.
+const fetchTries = 5
+
+// Copy copies all that is in a folder of an object store, as it was when it was listed.
+func Copy(ctx context.Context, from *bucket.Folder, to string) error {
+	var err error
+	for range fetchTries {
+		var names []string
+		if names, err = from.List(ctx, ""); err != nil {
+			return err
+		}
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(4)
+		for _, name := range names {
+			if !filepath.IsLocal(filepath.FromSlash(name)) {
+				return errors.Join(fmt.Errorf("%s cannot be a file below a folder; delete or rename it", from.Address(name)), g.Wait())
+			}
+			g.Go(func() error { return from.Get(ctx, name, filepath.Join(to, filepath.FromSlash(name))) })
+		}
+		if err = g.Wait(); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := os.RemoveAll(to); err != nil {
+			return err
+		}
+	}
+	return err
+}

@@ -1,0 +1,72 @@
+package rundir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// ModelFile is the file of a checkpoint that has the network.
+const ModelFile = "model"
+
+// FindCheckpoint returns the checkpoint that a folder stands for: itself, the newest in it, or, of a run's
+// output folder, the best, or else the newest. It never takes an older one for one that is damaged. Of an address in an
+// object store it returns the path of a copy.
+func FindCheckpoint(folder string) (local string, err error) {
+	if bucket.Is(folder) {
+		return fetchCheckpoint(folder)
+	}
+	if _, err := checkpoint.Hash(folder); err == nil {
+		return folder, nil
+	}
+	return firstOf(folder, []string{folder, Best(folder), Checkpoints(folder)}, checkpoint.Find)
+}
+
+func fetchCheckpoint(address string) (local string, err error) {
+	ctx, folder := context.Background(), address
+	first, last := int64(0), int64(math.MaxInt64)
+	parent, name := path.Split(address)
+	if step, ok := checkpoint.StepOf(name); ok {
+		folder, first, last = parent, step, step
+	}
+	store, err := bucket.Open(ctx, folder)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	return firstOf(address, []string{"", bestName, checkpointsName}, func(dir string) (string, []checkpoint.Skipped, error) {
+		return checkpoint.Fetch(ctx, store, dir, store.Copies(), first, last)
+	})
+}
+
+// firstOf returns the newest checkpoint of the first folder that has one.
+func firstOf(asked string, dirs []string, newest func(dir string) (string, []checkpoint.Skipped, error)) (string, error) {
+	for _, dir := range dirs {
+		path, skipped, err := newest(dir)
+		if len(skipped) > 0 {
+			return "", fmt.Errorf("%w; give another checkpoint", skipped[0].Reason)
+		}
+		if !errors.Is(err, checkpoint.ErrNone) && (path != "" || err != nil) {
+			return path, err
+		}
+	}
+	return "", fmt.Errorf("%s holds no checkpoint; give the folder of a run, of its checkpoints or of one checkpoint", asked)
+}
+
+// Checkpoint opens the checkpoint that a folder stands for, see FindCheckpoint, and verifies it.
+func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Recipe, err error) {
+	if path, err = FindCheckpoint(folder); err != nil {
+		return "", m, nil, err
+	}
+	if m, err = checkpoint.Verify(path); err != nil {
+		return "", m, nil, err
+	}
+	r, err = recipe.Parse("recipe in checkpoint "+path, []byte(m.Recipe), nil)
+	return path, m, r, err
+}

@@ -1,0 +1,190 @@
+package rundir
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// The newest versions of the files of a run that this version reads. Those of the first release have none, which counts as 1. More keys
+// need no new version: who does not know them ignores them.
+const (
+	logFormat        = 1
+	resultFormat     = 1
+	neighboursFormat = 1
+)
+
+// readable says what to do with a file that a newer version has written. Nothing is lost as long as nobody writes there.
+func readable(path string, format, newest int) error {
+	if format <= newest {
+		return nil
+	}
+	return fmt.Errorf("%s was written by a newer metrix: it has format %d, and this version reads up to %d; use the newer one, or choose another output folder", path, format, newest)
+}
+
+// eachLine reads a step log to its end. A line that is damaged has no record; one that a crash has cut off is no line.
+func eachLine(log io.Reader, path string, do func(text []byte, rec *StepRecord)) error {
+	r := bufio.NewReader(log)
+	for {
+		text, end := r.ReadBytes('\n')
+		if end != nil && !errors.Is(end, io.EOF) {
+			return end
+		}
+		rec := new(StepRecord)
+		invalid := json.Unmarshal(text, rec)
+		if err := readable(path, rec.Format, logFormat); err != nil { // first, as a newer one may have keys of other types
+			return err
+		}
+		if invalid != nil {
+			rec = nil
+		}
+		if rec != nil || end == nil {
+			do(text, rec)
+		}
+		if end != nil {
+			return nil
+		}
+	}
+}
+
+// ReadJournal reads the step log of an output folder, without lines that are damaged.
+func ReadJournal(out string) ([]StepRecord, error) {
+	f, err := os.Open(JournalFile(out))
+	if err != nil {
+		return nil, fmt.Errorf("worker: step log: %w", err)
+	}
+	defer f.Close() //nolint:errcheck // nothing was written
+	var records []StepRecord
+	damaged := 0
+	err = eachLine(f, f.Name(), func(_ []byte, rec *StepRecord) {
+		if rec == nil {
+			damaged++
+		} else {
+			records = append(records, *rec)
+		}
+	})
+	if err == nil && damaged > 0 && len(records) == 0 {
+		err = fmt.Errorf("%s is no step log", f.Name())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("worker: %w", err)
+	}
+	return records, nil
+}
+
+// checkLog refuses to continue the log of a newer version, by its last lines.
+func checkLog(out string) error {
+	f, err := os.Open(JournalFile(out))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // nothing was written
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	const tail = 1 << 20
+	from := max(0, info.Size()-tail)
+	return eachLine(io.NewSectionReader(f, from, tail), f.Name(), func([]byte, *StepRecord) {})
+}
+
+// ReadHistory is the history of the run in an output folder, by its step log.
+func ReadHistory(out string) (*history.Run, error) {
+	records, err := ReadJournal(out)
+	c := &history.Run{Folder: out}
+	for i := range records {
+		AddTo(c, &records[i])
+	}
+	return c, err
+}
+
+// readObject reads a file that holds one JSON object, of which what names it to people.
+func readObject(path, what string, newest int, into any) error {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	var version struct {
+		Format int `json:"format"`
+	}
+	_ = json.Unmarshal(b, &version) // the next line says what is wrong
+	err = json.Unmarshal(b, into)
+	if err := readable(path, version.Format, newest); err != nil {
+		return err
+	}
+	if err != nil {
+		return fmt.Errorf("%s, %s: %w", what, path, err)
+	}
+	return nil
+}
+
+// writeObject writes one.
+func writeObject(path, what string, text []byte) error {
+	if err := disk.WriteFile(path, text); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// ReadResult reads the result of the run in an output folder.
+func ReadResult(out string) (*Result, error) {
+	r := new(Result)
+	if err := readObject(ResultFile(out), "result of the run", resultFormat, r); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// Finished reports whether the run in an output folder has reached its end.
+func Finished(out string) bool {
+	r, err := ReadResult(out)
+	return err == nil && r.Finished
+}
+
+// ResultSoFar reads the result of the run in an output folder, or, if it is not finished, what its step log tells.
+func ResultSoFar(out string) (*Result, error) {
+	if r, err := ReadResult(out); !errors.Is(err, fs.ErrNotExist) {
+		return r, err
+	}
+	records, err := ReadJournal(out)
+	if err != nil {
+		return nil, err
+	}
+	r := new(Result)
+	TakeEvaluations(r, Best(out), records)
+	if n := len(records); n > 0 {
+		last := records[n-1]
+		r.Steps, r.Epochs, r.World = last.Step, last.Epoch+1, last.Workers
+	}
+	for _, rec := range records {
+		r.ImagesPerSecond = cmp.Or(rec.ImagesPerSecond, r.ImagesPerSecond) // the last one; evaluations have none
+	}
+	return r, nil
+}
+
+// neighboursJSON is what stands in neighbours.json.
+type neighboursJSON struct {
+	*history.Neighbours
+	Format int `json:"format,omitempty"` // 0 in that of the first release
+}
+
+// ReadNeighbours reads the sample neighbours of the last evaluation of the run in an output folder.
+func ReadNeighbours(out string) (*history.Neighbours, error) {
+	n := neighboursJSON{Neighbours: new(history.Neighbours)}
+	if err := readObject(filepath.Join(out, neighboursName), "sample neighbours", neighboursFormat, &n); err != nil {
+		return nil, err
+	}
+	return n.Neighbours, nil
+}

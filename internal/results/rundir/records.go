@@ -1,0 +1,106 @@
+package rundir
+
+import (
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/run"
+)
+
+// Loss is the value of one step over the global batch.
+type Loss struct {
+	Clean float64 `json:"clean"`
+	Mixed float64 `json:"mixed"`           // already multiplied by the mixing weight
+	Mined float64 `json:"mined,omitempty"` // of triplets with unlabelled images, times its weight
+	Total float64 `json:"total"`
+}
+
+// Evaluation is the retrieval quality of the test split after Step updates.
+type Evaluation struct {
+	Step     run.Step            `json:"step"`
+	Metrics  retrieval.Metrics   `json:"metrics"`
+	Geometry *retrieval.Geometry `json:"geometry,omitempty"`
+	Seconds  float64             `json:"seconds"`
+}
+
+// RecallAt1 is the figure by which evaluations are compared, in [0, 1].
+func (e *Evaluation) RecallAt1() float64 {
+	r, _ := e.Metrics.RecallAt(1)
+	return r
+}
+
+// StepRecord is one line of steps.jsonl.
+type StepRecord struct {
+	Step            run.Step    `json:"step"` // updates done, including this one
+	Epoch           int         `json:"epoch"`
+	Loss            *Loss       `json:"loss,omitempty"`
+	LearningRate    float64     `json:"learning_rate,omitempty"`
+	MixLevel        string      `json:"mix_level,omitempty"` // where this step mixed, and which pairs
+	MixPairs        string      `json:"mix_pairs,omitempty"`
+	Lambda          float64     `json:"lambda,omitempty"`
+	ImagesPerSecond float64     `json:"images_per_second,omitempty"`
+	Replaced        int         `json:"replaced,omitempty"` // images that took the place of broken ones
+	Generation      uint64      `json:"generation"`
+	Workers         int         `json:"workers"`
+	SentBytes       int64       `json:"sent_bytes,omitempty"`  // by rank 0 since the record before,
+	SentFrames      int64       `json:"sent_frames,omitempty"` // in frames, whose headers are in the bytes
+	Reason          string      `json:"reason,omitempty"`      // why its generation began, in the first record of one
+	Evaluation      *Evaluation `json:"evaluation,omitempty"`
+	Format          int         `json:"format,omitempty"` // of the line, 0 in those of the first release. Scripts expect the step first
+}
+
+// AddTo adds a record to a history.
+func AddTo(c *history.Run, rec *StepRecord) {
+	if rec.Reason != "" {
+		c.Change(history.Change{Step: int64(rec.Step), Generation: rec.Generation, Workers: rec.Workers, Reason: rec.Reason})
+	}
+	if l := rec.Loss; l != nil {
+		c.Step(history.Point{Step: int64(rec.Step), Loss: l.Total, LearningRate: rec.LearningRate, ImagesPerSecond: rec.ImagesPerSecond})
+	}
+	if e := rec.Evaluation; e != nil {
+		c.Score(history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR})
+	}
+}
+
+// Result is what a finished worker reports. Figures that only rank 0 knows (log, checkpoint) are
+// the same on all ranks because all of them use the same output folder.
+type Result struct {
+	Run             run.ID             `json:"run"`
+	Steps           run.Step           `json:"steps"`
+	Epochs          int                `json:"epochs"`
+	World           int                `json:"workers"`
+	Finished        bool               `json:"finished"`
+	Untrained       *Evaluation        `json:"untrained,omitempty"`
+	Final           *Evaluation        `json:"final,omitempty"`
+	Best            *Evaluation        `json:"best,omitempty"`
+	FinalLoss       Loss               `json:"final_loss"`
+	Replaced        int                `json:"replaced,omitempty"` // images of all batches that took the place of broken ones
+	ImagesPerSecond float64            `json:"images_per_second"`
+	TrainSeconds    float64            `json:"train_seconds"`
+	PhaseSeconds    map[string]float64 `json:"phase_seconds"`
+	WaitSeconds     map[string]float64 `json:"late_seconds_by_rank,omitempty"`
+	LossFile        string             `json:"loss_file"`
+	Checkpoint      string             `json:"checkpoint,omitempty"`
+	BestCheckpoint  string             `json:"best_checkpoint,omitempty"`
+	ParameterHash   string             `json:"parameter_hash"`
+	Engine          string             `json:"engine"`
+	Generations     int                `json:"generations"`
+	Format          int                `json:"format,omitempty"` // of the file; 0 in that of the first release
+}
+
+// TakeEvaluations takes over what the step log says of the evaluations and of broken images. The best network is in a folder.
+func TakeEvaluations(r *Result, best string, records []StepRecord) {
+	for _, rec := range records {
+		r.Replaced += rec.Replaced
+		switch e := rec.Evaluation; {
+		case e == nil:
+		case e.Step == 0:
+			r.Untrained = e
+		default:
+			r.Final = e
+			if r.Best == nil || e.RecallAt1() > r.Best.RecallAt1() {
+				r.Best = e
+				r.BestCheckpoint = best
+			}
+		}
+	}
+}

@@ -1,0 +1,84 @@
+// Package rundir is the output folder of a run: which files it has, how they are read, and how they are written, each whole
+// or not at all. The folder is on a disk, or in an object store, of which each process then has copies in a folder of its own.
+//
+// Workers write through a Writer. Commands only read, and bring the files here with a Mirror if they are in a store.
+package rundir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// The files of an output folder.
+const (
+	recipeName     = "recipe.yaml"     // with every key
+	logName        = "steps.jsonl"     // a StepRecord a line
+	neighboursName = "neighbours.json" // of sample queries, after the last evaluation
+	resultName     = "result.json"     // once the run is finished
+	reportName     = "report.html"
+	clusterName    = "cluster.json" // where the coordinator of a run on this machine is, while it goes on
+)
+
+// Its folders.
+const (
+	checkpointsName = "checkpoints"
+	twinName        = "plain" // the folder of the run without mixing that a recipe with compare asks for
+	bestName        = "best"  // the checkpoint with the best Recall@1
+	coordinatorName = "coordinator"
+	logsName        = "logs" // of the workers of this machine
+)
+
+func JournalFile(out string) string { return filepath.Join(out, logName) }
+func ResultFile(out string) string  { return filepath.Join(out, resultName) }
+func ReportFile(out string) string  { return filepath.Join(out, reportName) }
+func ClusterFile(out string) string { return filepath.Join(out, clusterName) }
+
+func Checkpoints(out string) string { return filepath.Join(out, checkpointsName) }
+func Best(out string) string        { return filepath.Join(out, bestName) }
+func Coordinator(out string) string { return filepath.Join(out, coordinatorName) }
+func Twin(out string) string        { return filepath.Join(out, twinName) }
+func Logs(out string) string        { return filepath.Join(out, logsName) }
+
+// Holds reports whether a run was begun in a folder.
+func Holds(out string) bool {
+	for _, name := range []string{recipeName, coordinatorName, checkpointsName} {
+		if _, err := os.Stat(filepath.Join(out, name)); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// ReadRecipe reads the recipe of a run.
+func ReadRecipe(out string) (*recipe.Recipe, error) {
+	path := filepath.Join(out, recipeName)
+	src, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return recipe.Parse(path, src, nil)
+}
+
+// Begun is ReadRecipe for who goes on with a run. It returns nil if there is no recipe, or one that a crash cut off: the
+// checkpoints have it as well.
+func Begun(out string) (*recipe.Recipe, error) {
+	r, err := ReadRecipe(out)
+	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("output folder: %w", err)
+	}
+	return r, nil
+}
+
+// WriteRecipe writes the recipe of a run.
+func WriteRecipe(out string, r *recipe.Recipe) error {
+	if err := disk.WriteFile(filepath.Join(out, recipeName), r.Canonical()); err != nil {
+		return fmt.Errorf("output folder: %w", err)
+	}
+	return nil
+}

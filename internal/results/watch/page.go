@@ -1,0 +1,236 @@
+// Package watch draws the pages that show runs: the live one, which coordinators and metrix train serve, and the
+// report that lies in a file. A page is one HTML document with everything in it; it asks no other host.
+package watch
+
+import (
+	"bytes"
+	"cmp"
+	_ "embed"
+	"encoding/base64"
+	"fmt"
+	"html/template"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/results/history"
+)
+
+// Page is what a page shows of some runs.
+type Page struct {
+	Title string
+	Note  string     // below the title
+	Live  bool       // the page keeps itself up to date
+	Table [][]string // scores; the first row has the names of the columns
+	Keys  [][]string // recipe keys in which the runs differ, with their values
+	Runs  []*Run
+}
+
+// Run is a run on a page. Only Name and History must be there.
+type Run struct {
+	Name       string
+	History    history.Run
+	Status     *api.RunStatus // of a run that is going on
+	Phases     map[string]float64
+	Facts      []string
+	Recipe     string
+	Neighbours []Sample // of evaluations, the last one first
+}
+
+// Sample is sample neighbours and where the page gets their picture, "" for the page itself.
+type Sample struct {
+	*history.Neighbours
+	URL string
+}
+
+// groupName is what metrix train puts before the names of its workers.
+var groupName = regexp.MustCompile(`\blocal-\d+-\d+\.`)
+
+//go:embed page.tmpl.html
+var pageText string
+
+// Write writes the page.
+func (p *Page) Write(w io.Writer) error {
+	t, err := template.New("page").Funcs(template.FuncMap{
+		"colour":  func(i int) int { return i % colours },
+		"next":    func(i int) int { return i + 1 },
+		"brief":   func(worker string) string { return groupName.ReplaceAllString(worker, "") },
+		"drawMap": drawMap,
+		"percent": func(x float64) string { return fmt.Sprintf("%.1f %%", 100*x) },
+		"shares":  shares,
+	}).Parse(pageText)
+	if err != nil {
+		return err
+	}
+	var b bytes.Buffer
+	if err := t.Execute(&b, p); err != nil {
+		return err
+	}
+	_, err = w.Write(b.Bytes())
+	return err
+}
+
+// Chart is a plot with a curve for each run.
+type Chart struct {
+	Title string
+	SVG   template.HTML
+}
+
+// Charts are those of the page that have a line to show.
+func (p *Page) Charts() (list []Chart) {
+	points := func(value func(history.Point) float64) func(*history.Run) (x, y []float64) {
+		return func(c *history.Run) (x, y []float64) {
+			for _, point := range c.Points {
+				x, y = append(x, float64(point.Step)), append(y, value(point))
+			}
+			return x, y
+		}
+	}
+	last := int64(0)
+	for _, r := range p.Runs {
+		last = max(last, r.Step())
+	}
+	for _, kind := range []struct {
+		title  string
+		values func(*history.Run) (x, y []float64)
+	}{
+		{"Loss", func(c *history.Run) (x, y []float64) {
+			x, y = points(func(p history.Point) float64 { return p.Loss })(c)
+			return x, smooth(y)
+		}},
+		{"Recall@1 on the test classes, percent", func(c *history.Run) (x, y []float64) {
+			for _, s := range c.Scores {
+				x, y = append(x, float64(s.Step)), append(y, 100*s.RecallAt1)
+			}
+			return x, y
+		}},
+		{"Learning rate", points(func(p history.Point) float64 { return p.LearningRate })},
+		{"Images per second", points(func(p history.Point) float64 { return p.ImagesPerSecond })},
+	} {
+		var curves []curve
+		longest := 0
+		for i, r := range p.Runs {
+			if x, y := kind.values(&r.History); len(x) > 0 {
+				curves, longest = append(curves, curve{i, x, y}), max(longest, len(x))
+			}
+		}
+		if longest > 1 {
+			list = append(list, Chart{kind.title, draw(kind.title, last, curves)})
+		}
+	}
+	return list
+}
+
+// smooth returns the means over the last points.
+func smooth(y []float64) []float64 {
+	const window = 10
+	out, sum := make([]float64, len(y)), 0.0
+	for i, v := range y {
+		sum += v
+		if i >= window {
+			sum -= y[i-window]
+		}
+		out[i] = sum / float64(min(i+1, window))
+	}
+	return out
+}
+
+// Verdict says in words if training has not improved the network that it began with.
+func (r *Run) Verdict() string {
+	scores := r.History.Scores
+	if len(scores) < 2 || scores[0].Step != 0 {
+		return ""
+	}
+	for _, s := range scores[1:] {
+		if s.RecallAt1 > scores[0].RecallAt1 {
+			return ""
+		}
+	}
+	return fmt.Sprintf("The network that training began with is better (Recall@1 %.1f %%) than what has become of it (%.1f %%), and is kept as the best.",
+		100*scores[0].RecallAt1, 100*scores[len(scores)-1].RecallAt1)
+}
+
+// Event is something that happened after a step.
+type Event struct {
+	Step int64
+	Text string
+}
+
+// Events are the evaluations and the changes of workers, the last one first.
+func (r *Run) Events() (list []Event) {
+	for _, s := range r.History.Scores {
+		list = append(list, Event{s.Step, fmt.Sprintf("evaluation: Recall@1 %.1f %%, MAP@R %.1f %%", 100*s.RecallAt1, 100*s.MAPAtR)})
+	}
+	for _, c := range r.History.Changes {
+		list = append(list, Event{c.Step, fmt.Sprintf("generation %d with %d worker(s): %s", c.Generation, c.Workers, c.Reason)})
+	}
+	slices.SortStableFunc(list, func(a, b Event) int { return cmp.Compare(b.Step, a.Step) })
+	return list
+}
+
+// Section is a run with its place on the page, from which it has its colour.
+type Section struct {
+	Place int
+	*Run
+}
+
+// Sections are the runs, on a live page the newest first.
+func (p *Page) Sections() (list []Section) {
+	for i, r := range p.Runs {
+		list = append(list, Section{i, r})
+	}
+	if p.Live {
+		slices.Reverse(list)
+	}
+	return list
+}
+
+// Step is the last step that is known.
+func (r *Run) Step() int64 {
+	step := int64(0)
+	if n := len(r.History.Points); n > 0 {
+		step = r.History.Points[n-1].Step
+	}
+	if r.Status != nil {
+		step = max(step, int64(r.Status.Step))
+	}
+	return step
+}
+
+// Heads reports whether the worst queries begin at a row.
+func (s Sample) Heads(row int) bool { return s.Rows[row].Worst && (row == 0 || !s.Rows[row-1].Worst) }
+
+// Picture is the style that shows the sheet of a sample in the tiles below an element.
+func (s Sample) Picture() template.CSS {
+	url := s.URL
+	if url == "" {
+		url = "data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(s.Sheet)
+	}
+	return template.CSS(fmt.Sprintf("--sheet:url(%s);--size:%dpx", url, s.Width*history.Side/max(s.Side, 1)))
+}
+
+// Place is the style that moves the sheet to a tile; column 0 is the query.
+func (s Sample) Place(row, column int) template.CSS {
+	return template.CSS(fmt.Sprintf("background-position:-%dpx -%dpx", column*history.Side, row*history.Side))
+}
+
+// share is the part of a phase in the time of a step.
+type share struct {
+	Name    string
+	Seconds float64
+	Percent float64
+}
+
+// shares are the phases of a step, in the order of their names so that their colours stay.
+func shares(seconds map[string]float64) (list []share) {
+	total := 0.0
+	for _, s := range seconds {
+		total += s
+	}
+	for _, name := range slices.Sorted(maps.Keys(seconds)) {
+		list = append(list, share{name, seconds[name], 100 * seconds[name] / max(total, 1e-9)})
+	}
+	return list
+}

@@ -1,0 +1,40 @@
+package buckettest
+
+import (
+	"io"
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// Conform tests the contract of a store on an empty one.
+func Conform(t *testing.T, s bucket.Store) {
+	ctx := t.Context()
+	require.NoError(t, s.Write(ctx, "run/log", strings.NewReader("one two"), 3, "w0"))
+	require.NoError(t, s.Write(ctx, "run/log", strings.NewReader("three four"), 5, "w/1"))
+	require.NoError(t, s.Write(ctx, "running", strings.NewReader(""), 0, ""))
+	names, err := s.List(ctx, "run/")
+	require.NoError(t, err)
+	require.Equal(t, []string{"run/log"}, names)
+	o, err := s.Look(ctx, "run/log")
+	require.NoError(t, err)
+	require.EqualValues(t, 5, o.Size)
+	require.Equal(t, "w/1", o.Owner)
+	r, err := s.Read(ctx, "run/log", o.Version, 1, 3)
+	require.NoError(t, err)
+	got, err := io.ReadAll(r)
+	require.NoError(t, err)
+	require.NoError(t, r.Close())
+	require.Equal(t, "hre", string(got))
+
+	require.NoError(t, s.Delete(ctx, "run/log"))
+	_, err = s.Look(ctx, "run/log")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = s.Read(ctx, "run/log", "", 0, 1)
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	require.NoError(t, s.Close())
+}

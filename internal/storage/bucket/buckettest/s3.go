@@ -1,0 +1,147 @@
+package buckettest
+
+import (
+	"bytes"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// Keys are those of a server of S3 in this process that can end while it is used. Signatures are not checked.
+type Keys struct {
+	t        *testing.T
+	file     string // that clients read
+	mu       sync.Mutex
+	valid    string
+	made     int
+	refusals int
+
+	Served func(*http.Request) // if not nil, is called after each answer
+}
+
+// EndingKeys starts the server, which has the bucket s3://runs in a folder of this machine, and points clients to it.
+func EndingKeys(t *testing.T) *Keys {
+	t.Helper()
+	store, err := bucket.OpenDir(t.TempDir())
+	require.NoError(t, err)
+	k := &Keys{t: t, file: filepath.Join(t.TempDir(), "credentials")}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !k.takes(r) {
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, "<Error><Code>InvalidAccessKeyId</Code><Message>there is no such key</Message></Error>")
+			return
+		}
+		if err := serve(w, r, store); errors.Is(err, fs.ErrNotExist) {
+			w.WriteHeader(http.StatusNotFound)
+		} else if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+		}
+		if k.Served != nil {
+			k.Served(r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	for variable, value := range map[string]string{
+		"AWS_ENDPOINT_URL": server.URL, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "",
+		"AWS_SHARED_CREDENTIALS_FILE": k.file, "AWS_CONFIG_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
+	} {
+		t.Setenv(variable, value)
+	}
+	k.End()
+	k.Renew()
+	return k
+}
+
+// End makes the server refuse the key that clients have.
+func (k *Keys) End() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.made++
+	k.valid = fmt.Sprint("key", k.made)
+}
+
+// Renew gives clients the key that the server takes, as a cluster replaces a mounted Secret.
+func (k *Keys) Renew() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	text := fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key = secret\n", k.valid)
+	if err := errors.Join(os.WriteFile(k.file+".new", []byte(text), 0o600), os.Rename(k.file+".new", k.file)); err != nil {
+		k.t.Error(err)
+	}
+}
+
+// Refusals is how many requests had a key that has ended.
+func (k *Keys) Refusals() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.refusals
+}
+
+func (k *Keys) takes(r *http.Request) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	ok := strings.Contains(r.Header.Get("Authorization"), "Credential="+k.valid+"/")
+	if !ok {
+		k.refusals++
+	}
+	return ok
+}
+
+const ownerHeader = "X-Amz-Meta-Owner"
+
+// serve answers what metrix asks of S3 about objects that need no parts.
+func serve(w http.ResponseWriter, r *http.Request, s bucket.Store) error {
+	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/runs"), "/")
+	if r.Method == http.MethodPut {
+		content, err := io.ReadAll(r.Body)
+		if err != nil {
+			return err
+		}
+		return s.Write(r.Context(), name, bytes.NewReader(content), int64(len(content)), r.Header.Get(ownerHeader))
+	}
+	if r.Method == http.MethodDelete {
+		return s.Delete(r.Context(), name)
+	}
+	if name == "" {
+		names, err := s.List(r.Context(), r.URL.Query().Get("prefix"))
+		type object struct{ Key string }
+		list := struct {
+			XMLName  xml.Name `xml:"ListBucketResult"`
+			Contents []object
+		}{}
+		for _, name := range names {
+			list.Contents = append(list.Contents, object{name})
+		}
+		return errors.Join(err, xml.NewEncoder(w).Encode(list))
+	}
+	o, err := s.Look(r.Context(), name)
+	if err != nil {
+		return err
+	}
+	content, err := s.Read(r.Context(), name, o.Version, 0, o.Size)
+	if err != nil {
+		return err
+	}
+	all, err := io.ReadAll(content)
+	if err := errors.Join(err, content.Close()); err != nil {
+		return err
+	}
+	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, o.Version))
+	w.Header().Set(ownerHeader, o.Owner)
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(all))
+	return nil
+}

@@ -1,0 +1,98 @@
+package bucket
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// dir is a folder of this machine in the place of a bucket, for tests: file:///FOLDER. What is noted with an object is in a file
+// beside it.
+type dir string
+
+const notesEnding = ".attrs"
+
+type notes struct {
+	Metadata map[string]string `json:"user.metadata"`
+}
+
+// OpenDir makes a store of a folder, which is made if it is missing.
+func OpenDir(path string) (Store, error) { return dir(path), os.MkdirAll(path, 0o755) }
+
+func (d dir) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
+
+// List implements Store.
+func (d dir) List(_ context.Context, prefix string) (names []string, err error) {
+	err = filepath.WalkDir(string(d), func(path string, e fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) { // deleted meanwhile
+			return nil
+		}
+		name := Name(path, string(d))
+		if err == nil && e.Type().IsRegular() && strings.HasPrefix(name, prefix) && !strings.HasSuffix(name, notesEnding) && !disk.Unfinished(name) {
+			names = append(names, name)
+		}
+		return err
+	})
+	return names, err
+}
+
+// Look implements Store.
+func (d dir) Look(_ context.Context, name string) (Object, error) {
+	info, err := os.Stat(d.path(name))
+	if err != nil {
+		return Object{}, err
+	}
+	o := Object{Size: info.Size(), Version: info.ModTime().String()}
+	text, err := os.ReadFile(d.path(name) + notesEnding)
+	if errors.Is(err, fs.ErrNotExist) {
+		return o, nil
+	}
+	var n notes
+	err = errors.Join(err, json.Unmarshal(text, &n))
+	o.Owner = n.Metadata[ownerKey]
+	return o, err
+}
+
+// Read implements Store.
+func (d dir) Read(_ context.Context, name, _ string, offset, length int64) (io.ReadCloser, error) {
+	f, err := os.Open(d.path(name))
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(f, offset, length), f}, nil
+}
+
+// Write implements Store.
+func (d dir) Write(_ context.Context, name string, content io.ReaderAt, size int64, owner string) error {
+	path := d.path(name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	text, err := json.Marshal(notes{map[string]string{ownerKey: owner}})
+	if err != nil {
+		return err
+	}
+	return errors.Join(disk.WriteFile(path+notesEnding, text), disk.Write(path, func(f *os.File) error {
+		_, err := io.Copy(f, io.NewSectionReader(content, 0, size))
+		return err
+	}))
+}
+
+// Delete implements Store.
+func (d dir) Delete(_ context.Context, name string) error {
+	_ = os.Remove(d.path(name) + notesEnding)
+	return os.Remove(d.path(name))
+}
+
+// Close implements Store.
+func (d dir) Close() error { return nil }

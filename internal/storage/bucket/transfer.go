@@ -1,0 +1,121 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// List returns the names of the objects that begin with prefix, sorted. They are below the folder, with slashes.
+func (f *Folder) List(ctx context.Context, prefix string) ([]string, error) {
+	names, err := f.store.List(ctx, f.prefix+prefix)
+	for i, name := range names {
+		names[i] = strings.TrimPrefix(name, f.prefix)
+	}
+	return names, f.explain("list", prefix, err)
+}
+
+// Put makes a file of this machine an object, whole or not at all. The owner, if not "", is noted with it.
+func (f *Folder) Put(ctx context.Context, name, path, owner string) error {
+	file, size, err := disk.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // nothing was written
+	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, file, size, owner))
+}
+
+// Look returns what the store knows of an object.
+func (f *Folder) Look(ctx context.Context, name string) (Object, error) {
+	o, err := f.store.Look(ctx, f.prefix+name)
+	return o, f.explain("read", name, err)
+}
+
+// Large objects are fetched in parts, some at a time.
+const (
+	fetchedPart = 8 << 20
+	fetching    = 8
+)
+
+// Get makes an object a file of this machine, whole or not at all. Its folder is made if it is missing.
+func (f *Folder) Get(ctx context.Context, name, path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	o, err := f.store.Look(ctx, f.prefix+name)
+	if err != nil {
+		return f.explain("read", name, err)
+	}
+	return disk.Write(path, func(file *os.File) error {
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(fetching)
+		for at := int64(0); at < o.Size; at += fetchedPart {
+			g.Go(func() error {
+				return f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(fetchedPart, o.Size-at))
+			})
+		}
+		return g.Wait()
+	})
+}
+
+// Keep returns the path of a copy of an object on this machine, which is fetched if there is none of its present content.
+func (f *Folder) Keep(ctx context.Context, name string) (string, error) {
+	o, err := f.store.Look(ctx, f.prefix+name)
+	if err != nil {
+		return "", f.explain("read", name, err)
+	}
+	path := filepath.Join(f.Copies(), "versions", url.PathEscape(o.Version), name)
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	return path, f.Get(ctx, name, path)
+}
+
+// Range reads len(dst) bytes of an object from an offset on.
+func (f *Folder) Range(ctx context.Context, name string, dst []byte, offset int64) error {
+	return f.fetch(ctx, name, "", (*filling)(&dst), offset, int64(len(dst)))
+}
+
+// filling writes to the beginning of a slice, which becomes the rest.
+type filling []byte
+
+func (d *filling) Write(b []byte) (int, error) {
+	n := copy(*d, b)
+	*d = (*d)[n:]
+	return n, nil
+}
+
+// fetch copies length bytes of an object from an offset on. It goes on where a connection broke.
+func (f *Folder) fetch(ctx context.Context, name, version string, dst io.Writer, offset, length int64) error {
+	for length > 0 {
+		r, err := f.store.Read(ctx, f.prefix+name, version, offset, length)
+		if err != nil {
+			return f.explain("read", name, err)
+		}
+		n, err := io.CopyN(dst, r, length)
+		if err = errors.Join(err, r.Close()); n == 0 {
+			return f.explain("read", name, err)
+		}
+		offset, length = offset+n, length-n
+	}
+	return nil
+}
+
+// Delete deletes objects, of which some may be gone.
+func (f *Folder) Delete(ctx context.Context, names ...string) error {
+	for _, name := range names {
+		if err := f.store.Delete(ctx, f.prefix+name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return f.explain("delete", name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,55 @@
+package dryrun
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Count finds out how many images there are, without making or fetching any.
+func Count(path string, r *recipe.Recipe) (Data, *dataset.Split, error) {
+	path = cmp.Or(path, r.Data.Path)
+	if path == "" && r.Data.Synth.Classes > 0 {
+		dir, cfg, err := trainset.SynthFolder(r.Data.Synth)
+		if err != nil {
+			return Data{}, nil, err
+		}
+		if _, err := os.Stat(dir); err != nil {
+			expected := func(classes int) dataset.Count {
+				return dataset.Count{Classes: classes, Images: classes * max(2, cfg.Images-1)}
+			}
+			return assume("the images are not generated yet, so these are their expected numbers",
+				expected(cfg.Classes), expected(cmp.Or(cfg.TestClasses, cfg.Classes)))
+		}
+		path = dir
+	}
+	if path == "" {
+		known, err := dataset.PublishedCounts(r.Data.Layout)
+		if err != nil {
+			return Data{}, nil, fmt.Errorf("recipe %s names no data set, and the number of images is unknown; give the folder of the data set with --data", r.Name)
+		}
+		return assume("no --data is given, so these are the published numbers of "+known.Name, known.Train, known.Test)
+	}
+	set, err := trainset.Open(path, r)
+	if err != nil {
+		return Data{}, nil, err
+	}
+	defer set.Close()
+	count := func(s *dataset.Split) dataset.Count {
+		return dataset.Count{Images: len(s.Images), Classes: len(s.Classes)}
+	}
+	return Data{Folder: path, Train: count(set.Train), Test: count(set.Test)}, set.Train, nil
+}
+
+// assume makes a training split of the given size, its images spread evenly over the classes.
+func assume(why string, train, test dataset.Count) (Data, *dataset.Split, error) {
+	s := &dataset.Split{Classes: make([]string, train.Classes), Images: make([]dataset.Image, train.Images)}
+	for i := range s.Images {
+		s.Images[i].Class = i % train.Classes
+	}
+	return Data{Assumed: why, Train: train, Test: test}, s, nil
+}

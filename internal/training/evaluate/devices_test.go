@@ -1,0 +1,50 @@
+package evaluate
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/optim"
+)
+
+// Several devices embed a block each at the same time, and images have the bits that one device gives them.
+func TestBlocksOnSeveralDevices(t *testing.T) {
+	m, err := model.Build(model.Spec{Arch: "conv4", Side: 16, Dim: 6, Width: 8})
+	require.NoError(t, err)
+	form, err := metrix.NewForm("multi_similarity", nil)
+	require.NoError(t, err)
+	loss, err := metrix.New(form, 1)
+	require.NoError(t, err)
+	embed := func(e engine.Engine) []float32 {
+		b := engine.NewBlocks(m, 0)
+		m.Init(b.Weights, b.Buffers, 1)
+		training := &engine.Training{Shards: 1, Loss: engine.Supervised{Loss: loss}, Optimizer: optim.DefaultConfig(), Groups: []optim.Group{{Hi: len(b.Weights), LRScale: 1}}}
+		o, err := optim.New(training.Optimizer, len(b.Weights), training.Groups)
+		require.NoError(t, err)
+		b.Train(o, 0)
+		r, err := e.Open(engine.Config{Network: m, Blocks: b, Threads: 1, Training: training})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, r.Close()) }()
+		const images = 5*BlockRows + 7
+		out := make([]float32, images*m.Dim)
+		x := Embedder{Replica: r, Network: m, Threads: 2}
+		require.NoError(t, x.EmbedEach(t.Context(), out, images, func(_ context.Context, pixels []float32, i int) error {
+			random := random.Of(1, random.Test, uint64(i))
+			for k := range pixels {
+				pixels[k] = float32(random.Norm())
+			}
+			return nil
+		}))
+		return out
+	}
+	one := gorgonia.New()
+	require.Equal(t, embed(one), embed(multidevice.Of(one, one, one)))
+}

@@ -1,0 +1,178 @@
+// Package evaluate embeds splits and readies their rows for package retrieval: for workers, who share a
+// split among them, and for commands, who have one to themselves.
+package evaluate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// BlockRows is the number of images that are embedded at once. An image has the same bits whoever embeds it
+// if it is embedded in the same company: whoever shares a split among workers deals whole blocks.
+const BlockRows = 32
+
+// announced is the number of images ahead that are announced to the data set, which may be far away.
+const announced = 8 * BlockRows
+
+// Embedder embeds images with a replica.
+type Embedder struct {
+	Replica   engine.Replica
+	Network   *model.Network
+	Transform *dataset.Transform
+	Threads   int // that decode
+	// Features says that what is asked for is not embeddings but the features at the cut of the network.
+	Features bool
+	// Frozen computes them as a step does with batch norm that is frozen, which can round otherwise than an evaluation.
+	Frozen bool
+}
+
+// Width is the number of values of an image.
+func (e *Embedder) Width() int {
+	if e.Features {
+		return e.Network.Features.Size()
+	}
+	return e.Network.Dim
+}
+
+// Embed writes the embeddings of images [lo, hi) of a split to dst, (hi-lo) x Width values. Those of images that are to be
+// left out of the scores are zeros, see Queries.
+func (e *Embedder) Embed(ctx context.Context, dst []float32, split *dataset.Split, lo, hi int) error {
+	err := e.EmbedEach(ctx, dst, hi-lo, func(ctx context.Context, pixels []float32, i int) error {
+		if i%BlockRows == 0 {
+			split.Ahead(func() (images []int) {
+				for next := lo + i; next < min(lo+i+announced, hi); next++ {
+					images = append(images, next)
+				}
+				return images
+			})
+		}
+		return dataset.Persistently(ctx, func() error { return split.Eval(pixels, lo+i, e.Transform) })
+	})
+	for i := range hi - lo {
+		if split.Lost(lo+i) != nil {
+			clear(dst[i*e.Width() : (i+1)*e.Width()])
+		}
+	}
+	return err
+}
+
+// IsZero reports whether a row has no values other than zero, which no embedding is, as it has unit length.
+func IsZero(row []float32) bool {
+	return !slices.ContainsFunc(row, func(v float32) bool { return v != 0 })
+}
+
+// EmbedEach writes the embeddings of n images to dst, n x Width values. load writes the pixels of image i,
+// as Transform.Eval does; it is called by several goroutines.
+func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load func(ctx context.Context, pixels []float32, i int) error) error {
+	size, forward := e.Network.Input.Size(), engine.Forward{Mode: engine.Eval, Maps: e.Features}
+	if e.Frozen {
+		forward.Mode = engine.Frozen
+	}
+	together := BlockRows * engine.Devices(e.Replica) // a block for each device
+	pixels := make([]float32, min(together, max(n, 0))*size)
+	for at := 0; at < n; at += together {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		rows := min(together, n-at)
+		g, gctx := errgroup.WithContext(ctx)
+		g.SetLimit(e.Threads)
+		for i := range rows {
+			g.Go(func() error { return load(gctx, pixels[i*size:(i+1)*size], at+i) })
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+		var blocks errgroup.Group
+		for lo := 0; lo < rows; lo += BlockRows {
+			hi, forward := min(lo+BlockRows, rows), forward
+			forward.Shard = lo / BlockRows
+			blocks.Go(func() error { return e.block(dst[(at+lo)*e.Width():], pixels[lo*size:hi*size], hi-lo, forward) })
+		}
+		if err := blocks.Wait(); err != nil {
+			return fmt.Errorf("embedding images %d to %d: %w", at, at+rows, err)
+		}
+	}
+	return nil
+}
+
+// block embeds a block of images.
+func (e *Embedder) block(dst, pixels []float32, rows int, forward engine.Forward) error {
+	t, err := e.Replica.Forward(engine.Input{Floats: pixels}, rows, forward)
+	if err != nil {
+		return err
+	}
+	defer t.Release()
+	if e.Features {
+		copy(dst, t.Maps())
+	} else {
+		copy(dst, t.Embeddings())
+	}
+	return nil
+}
+
+// RowsOf is room for the embeddings of a split, with labels and an id for each image.
+func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
+	n := len(split.Images)
+	rows := retrieval.Rows{X: make([]float32, n*dim), Dim: dim, Labels: split.Labels(), IDs: make([]int64, n)}
+	for i := range rows.IDs {
+		rows.IDs[i] = int64(i)
+	}
+	return rows
+}
+
+// Queries returns the rows of a split that are queries and those they are compared with. They are
+// all rows twice, and no image finds itself, unless the split tells queries from a gallery. A row of zeros, which stands for
+// a broken image, gets a class of its own: it is neither scored nor a right answer.
+func Queries(split *dataset.Split, rows retrieval.Rows) (queries, gallery retrieval.Rows) {
+	rows.Labels = slices.Clone(rows.Labels)
+	for i := range rows.Labels {
+		if IsZero(rows.X[i*rows.Dim : (i+1)*rows.Dim]) {
+			rows.Labels[i] = int32(-1 - i)
+		}
+	}
+	return Part(rows, 0, split.Queries()), Part(rows, split.Gallery(), rows.Len())
+}
+
+// Part is the rows [lo, hi).
+func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
+	return retrieval.Rows{X: rows.X[lo*rows.Dim : hi*rows.Dim], Dim: rows.Dim, Labels: rows.Labels[lo:hi], IDs: rows.IDs[lo:hi]}
+}
+
+// Geometry measures alignment, uniformity and utilisation, with and without mixes of the rows.
+func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe, threads int) (*retrieval.Geometry, error) {
+	train.IDs = nil // they number other images than those of test
+	g, err := retrieval.MeasureGeometry(ctx, test, train, mixEach(test, r, 1), mixEach(train, r, 0), retrieval.Options{Threads: threads})
+	return &g, err
+}
+
+// mixEach mixes every row with a random row of another class, lambda drawn as the recipe draws it for
+// embeddings. stream tells the draws for different rows apart.
+func mixEach(rows retrieval.Rows, r *recipe.Recipe, stream uint64) retrieval.Mixed {
+	mixed := retrieval.Mixed{Rows: retrieval.Rows{X: make([]float32, len(rows.X)), Dim: rows.Dim}}
+	alpha := r.Mix.Config().At(metrix.LevelEmbed).Alpha
+	var o metrix.Operator
+	for i := range rows.Labels {
+		d := random.Of(r.Seed, random.Geometry, uint64(i), stream)
+		j := d.IntN(len(rows.Labels))
+		for try := 0; rows.Labels[j] == rows.Labels[i] && try < 100; try++ { // a set of one class has no other
+			j = d.IntN(len(rows.Labels))
+		}
+		p := metrix.Pair{I: int32(i), J: int32(j), Lambda: float32(d.Beta(alpha, alpha))}
+		o, mixed.First, mixed.Lambda = append(o, p), append(mixed.First, p.I), append(mixed.Lambda, p.Lambda)
+	}
+	o.Apply(mixed.Rows.X, rows.X, rows.Dim)
+	metrix.Normalize(mixed.Rows.X, mixed.Rows.X, rows.Dim)
+	return mixed
+}

@@ -1,0 +1,125 @@
+package evaluate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"image"
+	"image/color"
+	"image/draw"
+	"image/jpeg"
+	"slices"
+
+	xdraw "golang.org/x/image/draw"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+const (
+	sampleQueries = 6 // evenly spread over the queries
+	worstQueries  = 4
+	nearest       = 6
+	frame         = 3 // pixels
+	gap           = 1 // outside the frame
+)
+
+// Neighbours finds the nearest neighbours of some queries, and of those with the worst results, and draws them.
+// rows are those of the whole split, results those of its queries.
+func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result, threads int) (*history.Neighbours, error) {
+	queries, gallery := Queries(split, rows)
+	chosen := choose(results)
+	if len(chosen) == 0 {
+		return nil, errors.New("no test image has another one of its class")
+	}
+	first, err := split.Decode(chosen[0])
+	if err != nil {
+		return nil, err
+	}
+	side := min(history.Side, max(first.Bounds().Dx(), first.Bounds().Dy())+2*(gap+frame))
+	n := &history.Neighbours{Width: (1 + nearest) * side, Height: len(chosen) * side, Side: side}
+	sheet := image.NewRGBA(image.Rect(0, 0, n.Width, n.Height))
+	draw.Draw(sheet, sheet.Bounds(), image.White, image.Point{}, draw.Src)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(max(threads, 1))
+	for row, q := range chosen {
+		near, err := retrieval.Search(ctx, queries, gallery, q, q+1, nearest, retrieval.Options{Threads: threads})
+		if err != nil {
+			return nil, errors.Join(err, g.Wait())
+		}
+		found := history.Query{Class: split.Classes[rows.Labels[q]], Worst: row >= len(chosen)-worstQueries}
+		g.Go(func() error { return tile(sheet, side, row, 0, split, q, color.Black) })
+		for i, nb := range near[0] {
+			at := split.Gallery() + int(nb.Index)
+			same := rows.Labels[at] == rows.Labels[q]
+			found.Near = append(found.Near, history.Match{Class: split.Classes[rows.Labels[at]], Same: same, Similarity: nb.Score})
+			border := color.RGBA{224, 49, 49, 255}
+			if same {
+				border = color.RGBA{43, 138, 62, 255}
+			}
+			g.Go(func() error { return tile(sheet, side, row, 1+i, split, at, border) })
+		}
+		n.Rows = append(n.Rows, found)
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	n.Sheet, err = compress(sheet)
+	n.Map = mapOf(split, rows)
+	return n, err
+}
+
+// sheetBytes is the most that a sheet may have: messages hold a megabyte, in base64.
+const sheetBytes = 600 << 10
+
+// compress writes a sheet as well as it fits into a message.
+func compress(sheet image.Image) ([]byte, error) {
+	for quality := 85; ; quality -= 20 {
+		var b bytes.Buffer
+		if err := jpeg.Encode(&b, sheet, &jpeg.Options{Quality: quality}); err != nil || b.Len() <= sheetBytes || quality < 20 {
+			return b.Bytes(), err
+		}
+	}
+}
+
+// choose returns queries that are evenly spread, then the worst: those with the lowest average precision, and of
+// these the ones whose first match is the farthest.
+func choose(results []retrieval.Result) []int {
+	var valid []int
+	for q, r := range results {
+		if r.Valid {
+			valid = append(valid, q)
+		}
+	}
+	var chosen []int
+	for i := range min(sampleQueries, len(valid)) {
+		chosen = append(chosen, valid[i*len(valid)/sampleQueries])
+	}
+	slices.SortStableFunc(valid, func(a, b int) int {
+		return cmp.Or(cmp.Compare(results[a].AP, results[b].AP), cmp.Compare(results[b].FirstHit, results[a].FirstHit))
+	})
+	return append(chosen, valid[:min(worstQueries, len(valid))]...)
+}
+
+// tile draws an image of the split with a frame into a row of the sheet. Tiles do not overlap, so several can be
+// drawn at once.
+func tile(sheet *image.RGBA, side, row, column int, split *dataset.Split, i int, border color.Color) error {
+	img, err := split.Decode(i)
+	if err != nil {
+		return err
+	}
+	corner := image.Pt(column*side, row*side)
+	outer := image.Rect(0, 0, side, side).Add(corner).Inset(gap)
+	inner := outer.Inset(frame)
+	draw.Draw(sheet, outer, image.NewUniform(border), image.Point{}, draw.Src)
+	draw.Draw(sheet, inner, image.White, image.Point{}, draw.Src)
+	b := img.Bounds()
+	scale := float64(inner.Dx()) / float64(max(b.Dx(), b.Dy()))
+	w, h := max(1, int(float64(b.Dx())*scale)), max(1, int(float64(b.Dy())*scale))
+	at := inner.Min.Add(image.Pt((inner.Dx()-w)/2, (inner.Dy()-h)/2))
+	xdraw.BiLinear.Scale(sheet, image.Rectangle{at, at.Add(image.Pt(w, h))}, img, b, draw.Src, nil)
+	return nil
+}

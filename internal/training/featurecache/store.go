@@ -1,0 +1,114 @@
+// Package featurecache keeps on disk what a network that is not trained gives for images, so that this is computed once.
+//
+// Rows are kept in blocks, as they were computed: a row can have other bits in other company. A block is known by what
+// decides its bits, which are the network, how it computes and prepares images, and all images of the block in their order.
+// So nothing is ever out of date, and whatever is damaged or missing is computed again.
+package featurecache
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Most is how many bytes of features stay on this machine.
+const Most = 8 << 30
+
+// Folder is that of this machine in which runs keep features.
+func Folder() string { return filepath.Join(bucket.Cache(), "features") }
+
+// Store has the blocks of one network. A nil Store keeps nothing.
+type Store struct{ dir string }
+
+// magic begins every file, after which come the checksum of the rows and the rows.
+const magic = "metrix features 1\n"
+
+// header is the length of what comes before the rows. These begin at a multiple of 4.
+const header = len(magic) + 2 + 4
+
+// Open returns the store of the network that maker identifies, in a folder that may not exist yet.
+func Open(folder string, maker ...any) *Store {
+	return &Store{filepath.Join(folder, name(maker...))}
+}
+
+func name(parts ...any) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
+	return hex.EncodeToString(sum[:16])
+}
+
+func (s *Store) file(images []string) string { return filepath.Join(s.dir, name(images)) }
+
+// Load fills rows with those of a block of images, known by their sums, and reports whether it has them.
+func (s *Store) Load(rows []float32, images []string) bool {
+	if s == nil {
+		return false
+	}
+	path := s.file(images)
+	data, err := os.ReadFile(path)
+	if err != nil || len(data) != header+4*len(rows) || string(data[:len(magic)]) != magic ||
+		binary.LittleEndian.Uint32(data[header-4:]) != sum(data[header:]) {
+		return false
+	}
+	copy(dtype.Bytes(rows), data[header:])
+	now := time.Now()
+	_ = os.Chtimes(path, now, now) // for Trim; a folder that cannot be written is not trimmed either
+	return true
+}
+
+// Save keeps the rows of a block.
+func (s *Store) Save(rows []float32, images []string) error {
+	if s == nil {
+		return nil
+	}
+	if err := os.MkdirAll(s.dir, 0o755); err != nil {
+		return err
+	}
+	data := make([]byte, header, header+4*len(rows))
+	copy(data, magic)
+	data = append(data, dtype.Bytes(rows)...)
+	binary.LittleEndian.PutUint32(data[header-4:], sum(data[header:]))
+	return disk.WriteFile(s.file(images), data)
+}
+
+// Trim deletes the blocks that were not used for the longest time, until those of all networks in a folder take at most so
+// many bytes.
+func Trim(folder string, most int64) error {
+	type block struct {
+		path string
+		info fs.FileInfo
+	}
+	var blocks []block
+	err := filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return nil // what is gone takes no room
+		}
+		if info, err := d.Info(); err == nil {
+			blocks = append(blocks, block{path, info})
+			most -= info.Size()
+		}
+		return nil
+	})
+	slices.SortFunc(blocks, func(a, b block) int { return a.info.ModTime().Compare(b.info.ModTime()) })
+	for _, b := range blocks {
+		if most >= 0 || err != nil {
+			break
+		}
+		if err = os.Remove(b.path); err == nil {
+			most += b.info.Size()
+		}
+	}
+	return err
+}
+
+func sum(rows []byte) uint32 { return crc32.Checksum(rows, crc32.MakeTable(crc32.Castagnoli)) }

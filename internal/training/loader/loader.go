@@ -1,0 +1,258 @@
+// Package loader prepares the images of training batches ahead of the step.
+package loader
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
+	"github.com/metrixml/metrix/step"
+)
+
+// CacheBytes is the budget of decoded training images that a worker keeps in memory: all of a small set. Large sets are packed, and
+// then kept by the system as far as it has room.
+const CacheBytes = 256 << 20
+
+// prefetch is the number of batches that wait decoded ahead of the step, beside the one in use.
+const prefetch = 2
+
+// announced is the number of batches ahead whose images are announced to the data set, which may be far away.
+const announced = 8
+
+// Source turns places in the plan of batches into pixels. It is shared by the loaders of all generations.
+type Source struct {
+	Seed      uint64
+	Sampler   *sampler.Sampler
+	Split     *dataset.Split
+	Images    *dataset.Cache // of Split
+	Logger    *slog.Logger
+	Loaded    *atomic.Int64 // counts the images that have been loaded
+	Transform *dataset.Transform
+	Threads   int
+	// ByShard loads the images of one shard at a time, when the step asks for them: for the gradient cache,
+	// which is there to save memory.
+	ByShard bool
+	// Features, if not nil, are the rows that enter the network in place of the images of Split: Width values of each.
+	Features []float32
+	Width    int
+
+	named sync.Map // broken images that the log has named
+}
+
+// newBuffer makes memory for images: for bytes where the transform leaves mirroring and normalising to the network's
+// side, a quarter of what floats take.
+func (s *Source) newBuffer(rows int) engine.Input {
+	size := s.rowSize()
+	if s.Features != nil || !s.Transform.TakesBytes() {
+		return engine.Input{Floats: make([]float32, rows*size)}
+	}
+	return engine.Input{Pixels: make([]byte, rows*size), Mirrored: make([]bool, rows), Mean: s.Transform.Mean, Deviation: s.Transform.Std}
+}
+
+// rowSize is the number of values of an image.
+func (s *Source) rowSize() int {
+	if s.Features != nil {
+		return s.Width
+	}
+	return 3 * s.Transform.Size * s.Transform.Size
+}
+
+// fill decodes and augments items, one row each. An image's augmentation is a function of (seed, epoch,
+// image, use): who loads it, and when, changes nothing.
+func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Item) error {
+	size := s.rowSize()
+	if s.Features != nil {
+		for i, it := range items {
+			copy(dst.Floats[i*size:][:size], s.Features[it.Image*size:])
+		}
+		return ctx.Err()
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(s.Threads)
+	for i, it := range items {
+		g.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			defer s.Loaded.Add(1)
+			return dataset.Persistently(ctx, func() (err error) {
+				r := random.Of(s.Seed, random.Augment, uint64(it.Epoch), uint64(it.Image), uint64(it.Use))
+				if dst.Floats != nil {
+					return s.Images.Train(dst.Floats[i*size:][:size], it.Image, s.Transform, r)
+				}
+				dst.Mirrored[i], err = s.Images.TrainBytes(dst.Pixels[i*size:][:size], it.Image, s.Transform, r)
+				return err
+			})
+		})
+	}
+	return g.Wait()
+}
+
+// announce tells the split that rows [lo, hi) of a batch will be needed.
+func (s *Source) announce(at run.Step, lo, hi int) {
+	if s.Features != nil {
+		return
+	}
+	s.Split.Ahead(func() (images []int) {
+		for _, it := range s.Sampler.Batch(at)[lo:hi] {
+			images = append(images, it.Image)
+		}
+		return images
+	})
+}
+
+// load writes the images of any items to dst as floats.
+func (s *Source) load(ctx context.Context, dst []float32, items []sampler.Item) error {
+	return s.fill(ctx, engine.Input{Floats: dst}, items)
+}
+
+// batch is one that has been prepared, and what the step calls of it. Its images lie in memory of the loader, which another batch
+// gets once the step is done.
+type batch struct {
+	step.Batch
+	src    *Source
+	ctx    context.Context
+	own    []sampler.Item
+	buffer engine.Input
+	first  int // own row with which buffer begins; -1 if it has none
+}
+
+// fill loads own rows [lo, hi).
+func (b *batch) fill(lo, hi int) error {
+	b.first = -1
+	if err := b.src.fill(b.ctx, b.buffer, b.own[lo:hi]); err != nil {
+		return fmt.Errorf("loading batch %d: %w", b.Step, err)
+	}
+	b.first = lo
+	return nil
+}
+
+// images are own rows [lo, hi): all are there, or one shard at a time, which takes the place of the one before.
+func (b *batch) images(lo, hi int) (engine.Input, error) {
+	if b.src.ByShard && lo != b.first {
+		if err := b.fill(lo, hi); err != nil {
+			return engine.Input{}, err
+		}
+	}
+	return b.buffer.Slice(lo-b.first, hi-b.first, b.src.rowSize()), nil
+}
+
+// replaced counts the own images for which others have been loaded, as they are broken, and names each of these once.
+func (b *batch) replaced() (n int) {
+	if b.src.Features != nil {
+		return 0 // it is known to whoever computed them
+	}
+	for _, it := range b.own {
+		why := b.src.Split.Replaced(it.Image)
+		if why == nil {
+			continue
+		}
+		n++
+		if _, known := b.src.named.LoadOrStore(it.Image, true); !known {
+			b.src.Logger.Warn("a training image is broken; another image of its class is used instead", "error", why)
+		}
+	}
+	return n
+}
+
+// Loader prepares the batches of one generation ahead of the step, in order.
+type Loader struct {
+	src     *Source
+	lo, hi  int // own rows of the global batch
+	batches chan *batch
+	free    chan engine.Input
+	done    chan struct{}
+	err     error
+	cancel  context.CancelFunc
+}
+
+// Start begins to load rows [lo, hi) of the batches first, first+1, … end-1. Close must be called.
+func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end run.Step) *Loader {
+	ctx, cancel := context.WithCancel(ctx)
+	l := &Loader{
+		src: src, lo: lo, hi: hi,
+		batches: make(chan *batch, prefetch),
+		free:    make(chan engine.Input, prefetch+1),
+		done:    make(chan struct{}),
+		cancel:  cancel,
+	}
+	if src.ByShard {
+		l.free <- src.newBuffer(shardRows)
+	} else {
+		for range prefetch + 1 {
+			l.free <- src.newBuffer(hi - lo)
+		}
+	}
+	go l.work(ctx, first, end)
+	return l
+}
+
+func (l *Loader) work(ctx context.Context, first, end run.Step) {
+	defer close(l.done)
+	defer close(l.batches)
+	next := first // to be announced
+	for at := first; at < end; at++ {
+		for ; next < min(at+announced, end); next++ {
+			l.src.announce(next, l.lo, l.hi)
+		}
+		var r engine.Input
+		select {
+		case r = <-l.free:
+		case <-ctx.Done():
+			return
+		}
+		b := l.plan(ctx, at, r)
+		if !l.src.ByShard {
+			if l.err = b.fill(0, l.hi-l.lo); l.err != nil {
+				return
+			}
+		}
+		select {
+		case l.batches <- b:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// plan makes a batch whose images are still to be loaded.
+func (l *Loader) plan(ctx context.Context, at run.Step, r engine.Input) *batch {
+	items := l.src.Sampler.Batch(at)
+	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: r, first: -1}
+	b.Batch = step.Batch{Step: at, Items: items, Labels: make([]int32, len(items)), Images: b.images, Load: l.src.load, Replaced: b.replaced}
+	for i, it := range items {
+		b.Labels[i] = int32(it.Class)
+	}
+	return b
+}
+
+// Next returns the next batch, and what gives its memory back once the step is done.
+func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err error) {
+	select {
+	case x, ok := <-l.batches:
+		if ok {
+			return &x.Batch, func() { l.free <- x.buffer }, nil
+		}
+		if l.err != nil {
+			return nil, nil, l.err
+		}
+		return nil, nil, context.Canceled
+	case <-ctx.Done():
+		return nil, nil, ctx.Err()
+	}
+}
+
+// Close stops loading and waits until nothing of it is left.
+func (l *Loader) Close() {
+	l.cancel()
+	<-l.done
+}

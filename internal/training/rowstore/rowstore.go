@@ -1,0 +1,88 @@
+// Package rowstore keeps rows of floats in memory or in a file without a name.
+package rowstore
+
+import (
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+)
+
+// Store keeps rows of one kind, in memory or, where Dir names a folder, in a file there that has no name
+// and so is gone with the process, however it ends. Rows come back with the bits that they had.
+type Store struct {
+	Dir   string
+	width int // floats of a row
+	data  []float32
+	file  *os.File
+}
+
+// Reset forgets all rows and makes room for others, of width floats.
+func (s *Store) Reset(width, rows int) {
+	s.width = width
+	if s.Dir == "" {
+		s.data = slices.Grow(s.data[:0], rows*width)[:rows*width]
+	}
+}
+
+// Width is the number of floats of a row.
+func (s *Store) Width() int { return s.width }
+
+// Put stores rows from number at on.
+func (s *Store) Put(at int, rows []float32) error {
+	lo := at * s.width
+	switch {
+	case len(rows) == 0: // whatever at is
+		return nil
+	case s.Dir == "":
+		copy(s.data[lo:lo+len(rows)], rows)
+		return nil
+	}
+	if err := s.open(); err != nil {
+		return err
+	}
+	if _, err := s.file.WriteAt(dtype.Bytes(rows), 4*int64(lo)); err != nil {
+		return fmt.Errorf("keeping rows that are mixed in %s: %w; worker --scratch names another folder", s.Dir, err)
+	}
+	return nil
+}
+
+// Get reads the rows from number at on into dst.
+func (s *Store) Get(dst []float32, at int) error {
+	lo := at * s.width
+	if s.Dir == "" {
+		copy(dst, s.data[lo:lo+len(dst)])
+		return nil
+	}
+	if _, err := s.file.ReadAt(dtype.Bytes(dst), 4*int64(lo)); err != nil {
+		return fmt.Errorf("reading rows that are mixed from %s: %w", s.Dir, err)
+	}
+	return nil
+}
+
+// open makes the file of s, unless it is there already.
+func (s *Store) open() error {
+	if s.file != nil {
+		return nil
+	}
+	err := os.MkdirAll(s.Dir, 0o755)
+	if err == nil {
+		s.file, err = os.CreateTemp(s.Dir, ".mixed-*")
+	}
+	if err == nil {
+		err = os.Remove(s.file.Name())
+	}
+	if err != nil {
+		return fmt.Errorf("making a file for rows that are mixed in %s: %w; worker --scratch names another folder", s.Dir, err)
+	}
+	return nil
+}
+
+// Close gives the file back.
+func (s *Store) Close() error {
+	if s.file == nil {
+		return nil
+	}
+	return s.file.Close()
+}

@@ -1,0 +1,83 @@
+// Package trainset brings a recipe and its images together: it finds or generates them, opens them as the recipe says, and
+// fits batches to their classes.
+package trainset
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Find returns where the images of a recipe are: at path, if it is given, where the recipe says, or in the user's cache, in which they
+// are generated if they are not there yet.
+func Find(ctx context.Context, path string, r *recipe.Recipe, say func(string, ...any)) (string, error) {
+	switch path = cmp.Or(path, r.Data.Path); {
+	case bucket.Is(path):
+		return path, nil
+	case path != "":
+		return filepath.Abs(path)
+	case r.Data.Synth.Classes == 0:
+		return "", usererror.Mark(fmt.Errorf("recipe %s names no data set; give its folder with --data", r.Name))
+	}
+	dir, cfg, err := SynthFolder(r.Data.Synth)
+	if err != nil {
+		return "", err
+	}
+	say("Images: %d classes for training and %d for testing, generated in %s", cfg.Classes, cmp.Or(cfg.TestClasses, cfg.Classes), dir)
+	return dir, dataset.Synth(ctx, dir, cfg)
+}
+
+// SynthFolder is where generated images lie once they are made.
+func SynthFolder(s recipe.Synth) (string, dataset.SynthConfig, error) {
+	cfg := dataset.SynthConfig{Classes: s.Classes, TestClasses: s.TestClasses, Images: s.Images, Side: s.Side, Seed: s.Seed}
+	if s.Kind != dataset.SynthProducts { // whose folders keep their names
+		cfg.Kind = s.Kind
+	}
+	key, err := json.Marshal(cfg)
+	if err != nil {
+		return "", cfg, err
+	}
+	sum := sha256.Sum256(key)
+	return filepath.Join(bucket.Cache(), "synth-"+hex.EncodeToString(sum[:6])), cfg, nil
+}
+
+// Open opens the data set that a recipe is to be trained on.
+func Open(path string, r *recipe.Recipe) (*dataset.Set, error) {
+	set, err := dataset.Open(path, r.Data.Layout)
+	if err != nil {
+		return nil, err
+	}
+	if err := separate(path, set); err != nil {
+		return nil, err
+	}
+	if set, err = set.With(r.Data.Delivery(r.Seed)); err != nil || r.Data.Validation == 0 && !set.Validates() {
+		return set, err
+	}
+	if set, err = set.HoldOut(r.Data.Validation); err != nil {
+		return nil, err
+	}
+	return set, separate(path, set)
+}
+
+// separate refuses a set that is tested on classes of which it has training images.
+func separate(path string, set *dataset.Set) error {
+	both := set.ClassesInBoth()
+	if len(both) == 0 {
+		return nil
+	}
+	advice := ""
+	if set.Layout == dataset.LayoutFolder {
+		advice = "; if it was divided for classification, give only its folder for training: half of those classes then test"
+	}
+	return fmt.Errorf("%s has classes in both splits (%d, such as %s): classes for testing must not be used in training, so move "+
+		"the images of each class to one split%s; `metrix data verify` lists these classes", path, len(both), both[0], advice)
+}

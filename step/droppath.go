@@ -1,0 +1,25 @@
+package step
+
+import "github.com/metrixml/metrix/internal/numeric/random"
+
+// keepShard is engine.Forward.Keep of own shard i.
+func (s *step) keepShard(i int) []float32 {
+	return s.keep(s.place.lo+i*s.place.shardRows, s.place.shardRows)
+}
+
+// keep draws, for n rows from first on, which branches of the network they go through, whoever computes them and how
+// often. A row goes around branch b with probability p_b. Otherwise the branch counts 1/(1-p_b), so that its mean stays.
+// Mixed rows are counted behind those of the batch.
+func (s *step) keep(first, n int) []float32 {
+	drops := s.cfg.Network.Drops
+	out := make([]float32, len(drops)*n)
+	for i := 0; i < n && len(drops) > 0; i++ {
+		r := random.Of(s.cfg.Seed, random.DropPath, uint64(s.batch.Step), uint64(first+i))
+		for b, p := range drops {
+			if r.Float64() >= p {
+				out[b*n+i] = float32(1 / (1 - p))
+			}
+		}
+	}
+	return out
+}
