@@ -45,7 +45,7 @@ type trial struct {
 
 // do runs a job in the output folder to its end and shows the outcome.
 func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, j job, say *printer) (err error) {
-	defer debug.SetGCPercent(debug.SetGCPercent(launch.GCPercent)) // the embedded server passes frames on
+	defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent)) // the embedded server passes frames on
 	if err := engines.Check(j.recipe); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/dryrun"
@@ -97,7 +97,7 @@ func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
 	}
 	defer func() { err = errors.Join(err, o.stored.Close(cmd.Context())) }()
 	if old, _ := rundir.Begun(o.out); o.resume && old != nil { // rundir.Check says what is wrong
-		launch.AsBegun(r, old, path, o.set)
+		runspec.AsBegun(r, old, path, o.set)
 		if o.scales(path) { // its batches may be smaller than the recipe says
 			r.Batch = old.Batch
 		}

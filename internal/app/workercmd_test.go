@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -36,12 +36,12 @@ func TestAWorkerTakesTheDefaultsOfItsRun(t *testing.T) {
 	_, client := coordinated(t)
 	begun, err := recipe.Load(space.recipe, "optimizer.eps=1e-6")
 	require.NoError(t, err)
-	require.NoError(t, launch.CreateRun(ctx, client, begun, api.Spec{Run: "tiny"}))
+	require.NoError(t, runspec.CreateRun(ctx, client, begun, api.Spec{Run: "tiny"}))
 	require.NoError(t, client.Join(ctx, "tiny", api.Member{Worker: "w0"})) // otherwise another recipe could have its name
 	for _, set := range [][]string{nil, {"optimizer.eps=1e-7"}} {
 		r, err := recipe.Load(space.recipe, set...)
 		require.NoError(t, err)
-		err = launch.Join(ctx, client, r, api.Spec{Run: "tiny", MinWorkers: r.Workers}, space.recipe, set)
+		err = runspec.Join(ctx, client, r, api.Spec{Run: "tiny", MinWorkers: r.Workers}, space.recipe, set)
 		if set != nil {
 			require.ErrorIs(t, err, api.ErrConflict)
 			continue

@@ -59,6 +59,14 @@ func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
 	}
 }
 
+func TestAWorkerKnowsNothingOfWhatStartsIt(t *testing.T) {
+	deps := packages(t)["internal/cluster/workerprocess"].deps
+	require.Contains(t, deps, "worker")
+	for _, dep := range deps {
+		assert.False(t, below(dep, "internal/cluster/launch", "internal/cluster/kube"), "a worker's process links %s", dep)
+	}
+}
+
 func TestFoldersOfInternalImportDownwards(t *testing.T) {
 	var above []string
 	for _, folder := range []string{"app", "cluster", "embeddings", "networks", "training", "results", "engines", "storage", "numeric"} {

@@ -58,8 +58,8 @@ func TestStoppedBeforeItListens(t *testing.T) {
 
 // TestMain makes the test binary be a worker that waits to be stopped, or left alone, where it is started as one.
 func TestMain(m *testing.M) {
-	if os.Getenv(supervisedEnv) != "" {
-		<-Leashed()
+	if os.Getenv(cli.SupervisedEnv) != "" {
+		<-cli.Leashed()
 		os.Exit(cli.ExitFailure)
 	}
 	os.Exit(m.Run())

@@ -14,10 +14,6 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 )
 
-// supervisedEnv tells a child that its standard input is a leash: when it ends, the parent is gone
-// and the child must go too. It works on every system and needs no polling.
-const supervisedEnv = "METRIX_SUPERVISED"
-
 // process is a supervised child.
 type process struct {
 	name  string
@@ -45,7 +41,7 @@ func startProcess(name, logDir string, env, args []string, exits chan<- *process
 	}
 	p.tail = &tailWriter{to: file}
 	p.cmd = exec.Command(exe, args...)
-	p.cmd.Env = append(append(os.Environ(), env...), supervisedEnv+"=1")
+	p.cmd.Env = append(append(os.Environ(), env...), cli.SupervisedEnv+"=1")
 	p.cmd.Stdout, p.cmd.Stderr = p.tail, p.tail
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // the terminal's Ctrl-C is the parent's to hand on
 	if p.leash, err = p.cmd.StdinPipe(); err == nil {
@@ -96,18 +92,4 @@ func (t *tailWriter) last() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(t.line)
-}
-
-// Leashed returns a channel that closes when the parent process is gone. In a process that was not
-// started by another it never closes.
-func Leashed() <-chan struct{} {
-	gone := make(chan struct{})
-	if os.Getenv(supervisedEnv) == "" {
-		return gone
-	}
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
-		close(gone)
-	}()
-	return gone
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -68,7 +69,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 			return nil, err
 		}
 	}
-	if err := CreateRun(ctx, c.Client, r, spec); err != nil {
+	if err := runspec.CreateRun(ctx, c.Client, r, spec); err != nil {
 		return nil, err
 	}
 	if err := rundir.Make(t.Out); err != nil {

@@ -11,7 +11,7 @@ import (
 	"runtime"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/featurecache"
@@ -61,12 +61,12 @@ func (p *Process) findRecipe(ctx context.Context, client *api.Client) (*recipe.R
 	defer cancel()
 	r := p.Recipe
 	if r == nil {
-		return launch.Describe(ctx, client, run.ID(p.Run))
+		return runspec.Describe(ctx, client, run.ID(p.Run))
 	}
 	p.Run = cmp.Or(p.Run, r.Name)
 	id := run.ID(p.Run)
 	spec := api.Spec{Run: id, MinWorkers: cmp.Or(p.MinWorkers, r.Workers)}
-	return r, id, launch.Join(ctx, client, r, spec, p.File, p.Set)
+	return r, id, runspec.Join(ctx, client, r, spec, p.File, p.Set)
 }
 
 // keepRemotely gives the worker a folder of its own if the output folder is in an object store, until release is called.

@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
-	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/recipe"
@@ -58,13 +58,13 @@ func (p *Process) Work(ctx context.Context) (err error) {
 		return cli.Usage(err)
 	}
 	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", process, os.Getpid(), time.Now().UnixNano()))
-	defer debug.SetGCPercent(debug.SetGCPercent(launch.GCPercent))
+	defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
 	if limit := engines.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
 	}
 	ctx, stop, release := cli.Interrupts(ctx)
 	defer release()
-	ctx, cancel := cli.Until(ctx, launch.Leashed()) // the process that started this one
+	ctx, cancel := cli.Until(ctx, cli.Leashed()) // the process that started this one
 	defer cancel()
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
@@ -145,7 +145,7 @@ func (p *Process) train(ctx context.Context, client *api.Client, stop <-chan str
 		return cli.Usage(err)
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	if err := launch.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
+	if err := runspec.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
 		return err
 	}
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)

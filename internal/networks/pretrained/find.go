@@ -74,7 +74,7 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 		client := hub.New(name, progress)
 		n.file = client.File
 		if _, err := client.File(ctx, "config.json"); errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s has no config.json, which says what a network is; metrix cannot use it", name)
+			return nil, fmt.Errorf("%s does not exist, or has no config.json that says what it is; check the name, or give a folder with its weights", name)
 		} else if err != nil {
 			return nil, err
 		}

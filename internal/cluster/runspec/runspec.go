@@ -1,9 +1,12 @@
-package launch
+// Package runspec agrees with the coordinators on the recipe of a run, whoever begins it or joins it.
+package runspec
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
@@ -11,10 +14,6 @@ import (
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
-
-// GCPercent is how much garbage, in percent of what is in use, is collected at once. What is in use is
-// large blocks of numbers, which cost the collector nothing, and garbage is frames of a MiB.
-const GCPercent = 25
 
 // Join begins the run that spec names with the recipe at path, or agrees with those who have begun it.
 func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, path string, set []string) error {
@@ -60,6 +59,20 @@ func Describe(ctx context.Context, client *api.Client, id run.ID) (*recipe.Recip
 	}
 	r, err := recipe.Parse("recipe of run "+string(id), spec.Recipe, nil)
 	return r, spec.Run, cli.Usage(err)
+}
+
+// AsBegun gives the recipe at path, of a run that goes on, what it does not say as it was in the recipe old with which the run
+// began, and the network from which that was. Another one that is named on the command line stays, and is refused later.
+func AsBegun(r, old *recipe.Recipe, path string, set []string) {
+	if begun, err := recipe.LoadFor(old, path, set...); err == nil {
+		begun.Workers = r.Workers
+		*r = *begun
+	}
+	other := slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, "model.pretrained=") }) &&
+		!strings.HasPrefix(old.Model.Pretrained, r.Model.Pretrained) // which may lack the commit or the step
+	if old.Model.Parent != "" && !other {
+		r.Model.Pretrained, r.Model.Parent = old.Model.Pretrained, old.Model.Parent
+	}
 }
 
 // retake gives the name of a run that has another recipe to this one, if nobody has trained it: mostly that of a Job that has failed
