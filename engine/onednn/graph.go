@@ -191,7 +191,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 		case *model.AttentionPool:
 			x = g.attentionPool(l, x)
 		case *model.Attention:
-			x = g.attention(l, x)
+			x = g.attention(l, first(layers[i+1:]), x)
 		case *model.PoolTokens:
 			x = g.poolTokens(l, x)
 		case *model.L2Norm:

@@ -30,7 +30,7 @@ type library struct {
 }
 
 // abi is METRIX_ABI of shim.h.
-const abi = 5
+const abi = 6
 
 // load opens the shim at path and starts oneDNN.
 func load(path string) (*library, error) {

@@ -160,6 +160,8 @@ type notingOp struct {
 	scratch int64 // bytes that a worker needs
 	table   []float32
 	notes   *buffer
+	redoes  bool                                  // the backward can compute y on its way, with the same bits
+	redone  *buffer                               // where the backward writes y once more
 	bytes   func(b *builder) int64                // of the notes of a row
 	kernel  string                                // of the forward; that of the backward has the suffix _back
 	numbers func(b *builder, rows int64) [8]int64 // that both kernels take
@@ -213,7 +215,12 @@ func (o *notingOp) forward(b *builder) {
 	})
 }
 
+// again leaves the work to the backward if that can do it and comes next.
 func (o *notingOp) again(b *builder, y *buffer) {
+	if o.redoes && o.y.readers == 1 {
+		o.redone = y
+		return
+	}
 	kernel := b.kernel(o.kernel)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{r.at(w, y, s), r.at(w, o.x.buf, s)}, o.numbers(b, s.rows()))
@@ -234,6 +241,7 @@ func (o *notingOp) backward(b *builder) {
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{
 			r.at(w, dx, s), r.at(w, dy, s), r.at(w, o.notes, s), floats(r.net.l2Eps), r.at(w, y, s), r.at(w, x, s), w.scratch.Address, floats(o.table),
+			r.at(w, o.redone, s),
 		}, o.numbers(b, s.rows()))
 	})
 	b.give(o.x, dx)

@@ -13,6 +13,7 @@ func (g *graph) gelu(l *model.GELU, x *value) *value {
 	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
 	o := &notingOp{
 		x: x, y: g.value(x.shape), reads: true, bytes: none,
+		redoes:  l.Slope == 0, // beside its derivative, the approximation is rounded otherwise
 		kernel:  "gelu",
 		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
 	}
@@ -20,10 +21,14 @@ func (g *graph) gelu(l *model.GELU, x *value) *value {
 	return g.noting(o)
 }
 
-// attention keeps its input and its output, but not the weights between tokens.
-func (g *graph) attention(l *model.Attention, x *value) *value {
-	out := l.Output(x.shape)
-	numbers := func(rows int64) [8]int64 { return [8]int64{rows, int64(out.C), pixels(x), int64(l.Heads)} }
+// attention keeps its input and its output, but not the weights between tokens. If the next layer takes the class token alone,
+// no other token asks.
+func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value {
+	out, queries := l.Output(x.shape), pixels(x)
+	if pool, ok := next.(*model.PoolTokens); ok && !pool.Mean {
+		queries = 1
+	}
+	numbers := func(rows int64) [8]int64 { return [8]int64{rows, int64(out.C), pixels(x), int64(l.Heads), queries} }
 	o := &notingOp{
 		x: x, y: g.value(out), reads: true, bytes: none,
 		kernel:  "attention",

@@ -23,7 +23,8 @@ kernels() {
 kernels plain 8
 case $($cc -dumpmachine) in
 x86_64*)
-    kernels avx2 8 -march=x86-64-v3
+    # The inner loop of pointwise.h takes a tenth longer on Zen 3 if it happens to lie in three lines of the cache instead of two.
+    kernels avx2 8 -march=x86-64-v3 -falign-loops=64
     kernels avx512 16 -march=x86-64-v4 -mprefer-vector-width=512
     flags="$flags -DMETRIX_X86"
     ;;

@@ -20,7 +20,11 @@ static inline V get(const float *p) { return *(const Vu *)p; }
 static inline void put(float *p, V v) { *(Vu *)p = v; }
 static inline V select(I mask, V a) { return (V)((I)a & mask); }
 static inline V positive(V a) { return select(a > 0, a); }
+#if defined __AVX2__ && BLOCK == 8
+static inline V larger(V a, V b) { return __builtin_ia32_maxps256(a, b); }
+#else
 static inline V larger(V a, V b) { return (V)(((I)a & (a > b)) | ((I)b & ~(a > b))); }
+#endif
 
 static inline V load_f32(const float *p) { return *(const V *)p; }
 static inline void store_f32(float *p, V v) { *(V *)p = v; }
@@ -76,11 +80,11 @@ static inline void turn(V v[BLOCK]) {
 }
 
 #include "winograd.h"
-#include "tokens.h"
 #if defined __AVX2__ && BLOCK == 8
 #define POINTWISE
 #include "pointwise.h"
 #endif
+#include "tokens.h"
 
 /* Pixels whose sums a direct convolution holds in registers, and those after which it adds a sum up. */
 enum { AT_ONCE = BLOCK == 16 ? 8 : 6, SEGMENT = 128 };

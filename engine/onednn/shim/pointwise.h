@@ -139,6 +139,24 @@ typedef struct {
     uint8_t opens, closes, later; /* its piece; later: that is not the first */
 } chain;
 
+/* add_pixel adds the products of a pixel's blocks x, which are so far apart, and of its OUTS values dy to a tile. */
+INLINE void add_pixel(V *s, const float *x, int64_t apart, const float *dy, const int blocks) {
+    V v[INS];
+    UNROLLED for (int i = 0; i < blocks; i++) v[i] = load_f32(x + i * apart);
+    UNROLLED for (int i = 0; i < blocks; i++) __asm__("" : "+x"(v[i])); /* loaded once */
+    UNROLLED for (int k = 0; k < OUTS * blocks; k++) s[k] += dy[k / blocks] * v[k % blocks];
+}
+
+/* outers is outer of winograd.h for several blocks of d, which are d_apart and have their sums u_apart. */
+INLINE void outers(float *u, int64_t u_apart, const float *v, const float *d, int64_t d_apart, int64_t count, int first, const int blocks) {
+    for (int o = 0; o < BLOCK; o += OUTS, u += OUTS * BLOCK) {
+        V s[OUTS * INS];
+        UNROLLED for (int k = 0; k < OUTS * blocks; k++) s[k] = first ? (V){0} : load_f32(u + k % blocks * u_apart + k / blocks * BLOCK);
+        for (int64_t t = 0; t < count; t++) add_pixel(s, d + t * BLOCK, d_apart, v + t * BLOCK + o, blocks);
+        UNROLLED for (int k = 0; k < OUTS * blocks; k++) store_f32(u + k % blocks * u_apart + k / blocks * BLOCK, s[k]);
+    }
+}
+
 /* tile_of adds chains to the sums of a tile: those of the piece, and behind them those of all pieces. x is
  * [pixel][blocks][BLOCK], dy [pixel][BLOCK]. */
 INLINE void tile_of(float *sums, const float *x, const float *dy, const chain *c, const chain *end, const int blocks) {
@@ -147,10 +165,7 @@ INLINE void tile_of(float *sums, const float *x, const float *dy, const chain *c
         UNROLLED for (int k = 0; k < OUTS * blocks; k++) s[k] = (V){0};
         const float *const last = dy + c->count * BLOCK;
         do {
-            V v[INS];
-            UNROLLED for (int i = 0; i < blocks; i++) v[i] = load_f32(x + i * BLOCK);
-            UNROLLED for (int i = 0; i < blocks; i++) __asm__("" : "+x"(v[i])); /* loaded once */
-            UNROLLED for (int k = 0; k < OUTS * blocks; k++) s[k] += dy[k / blocks] * v[k % blocks];
+            add_pixel(s, x, BLOCK, dy, blocks);
             x += blocks * BLOCK, dy += BLOCK;
         } while (dy < last);
         float *to = sums + c->closes * TILE_FLOATS;

@@ -107,9 +107,17 @@ static void times(float *c, int64_t cp, const float *a, int64_t ap, const float 
 /* across: c += a' b, summed over tokens, for a [blocks][token][BLOCK], ap apart, and b [blocks][token][BLOCK], bp apart;
  * c [blocks of b][channels of a][BLOCK]. */
 static void across(float *c, const float *a, int64_t ap, int64_t as, const float *b, int64_t bp, int64_t bs, int64_t tokens, int first) {
-    for (int64_t i = 0; i < as; i++)
-        for (int64_t j = 0; j < bs; j++)
-            outer(c + (j * as + i) * BLOCK * BLOCK, a + i * ap * BLOCK, b + j * bp * BLOCK, tokens, first);
+    for (int64_t j = 0, taken = 1; j < bs; j += taken)
+        for (int64_t i = 0; i < as; i++) {
+            float *u = c + (j * as + i) * BLOCK * BLOCK;
+            const float *v = a + i * ap * BLOCK, *d = b + j * bp * BLOCK;
+#ifdef POINTWISE
+            taken = least(bs - j, INS);
+            if (taken == 3) outers(u, as * BLOCK * BLOCK, v, d, bp * BLOCK, tokens, first, 3);
+            if (taken == 2) outers(u, as * BLOCK * BLOCK, v, d, bp * BLOCK, tokens, first, 2);
+#endif
+            if (taken == 1) outer(u, v, d, tokens, first);
+        }
 }
 
 /* turned makes [blocks of tokens][channel][BLOCK] of [blocks][padded][BLOCK]. */
@@ -142,6 +150,14 @@ static head head_in(float *at, int64_t channels, int64_t tokens) {
     for (int i = 0; i < 9; i++, at += h.blocks * h.padded * BLOCK) *parts[i] = at;
     h.p = at;
     h.ds = at + h.padded * QUERIES;
+    return h;
+}
+
+/* asking is a head of which only so many tokens ask. The others' output and gradient by the query are 0. */
+static head asking(head h, int64_t queries) {
+    const size_t bytes = h.blocks * h.padded * BLOCK * sizeof(float);
+    if (queries < h.tokens) memset(h.o, 0, bytes), memset(h.dq, 0, bytes);
+    h.queries = queries;
     return h;
 }
 

@@ -7,7 +7,7 @@
 
 /* layernorm: y p[0] = (x - mean) / deviation w + b over the channels of each pixel, from x p[1], w p[2] and b p[3];
  * means and inverse deviations to p[4], those of a row one behind the other. p[5][0] is added to variances.
- * n = rows, C, P. */
+ * n = rows, C, P. Blocks lie too far apart for the processor to see what comes next, so memory is asked for ahead. */
 static void NAME(layernorm)(void *const *p, const int64_t *n) {
     T *y = p[0];
     const T *x = p[1];
@@ -19,7 +19,11 @@ static void NAME(layernorm)(void *const *p, const int64_t *n) {
             float *mean = notes + at, *inverse = notes + n[2] + at;
             V v[BLOCK] = {0}, sum;
             for (int64_t k = 0; k < blocks; k++)
-                for (int64_t i = 0; i < count; i++) v[i] += LOAD(x + k * size + (at + i) * BLOCK);
+                for (int64_t i = 0; i < count; i++) {
+                    const int64_t j = k * size + (at + i) * BLOCK;
+                    __builtin_prefetch(y + j, 1, 2);
+                    v[i] += LOAD(x + j);
+                }
             sum = sums(v) / (float)n[1];
             for (int64_t i = 0; i < count; i++) mean[i] = sum[i];
             for (int64_t i = 0; i < BLOCK; i++) v[i] = (V){0};
@@ -27,6 +31,7 @@ static void NAME(layernorm)(void *const *p, const int64_t *n) {
                 const I mask = inside(k * BLOCK, n[1]);
                 for (int64_t i = 0; i < count; i++) {
                     const V d = select(mask, LOAD(x + k * size + (at + i) * BLOCK) - mean[i]);
+                    __builtin_prefetch(x + k * size + (at + BLOCK + i) * BLOCK, 0, 2);
                     v[i] += d * d;
                 }
             }
@@ -63,6 +68,8 @@ static void NAME(layernorm_back)(void *const *p, const int64_t *n) {
                 for (int64_t i = 0; i < count; i++) {
                     const int64_t j = k * size + (at + i) * BLOCK;
                     const V d = LOAD(dy + j), xhat = (LOAD(x + j) - mean[i]) * inverse[i];
+                    __builtin_prefetch(dx + j, 1, 2);
+                    if (other) __builtin_prefetch(other + j, 0, 2);
                     v[i] += d * w;
                     u[i] += d * w * xhat;
                     sw += d * xhat;
@@ -79,6 +86,7 @@ static void NAME(layernorm_back)(void *const *p, const int64_t *n) {
                     const int64_t j = k * size + (at + i) * BLOCK;
                     const V xhat = (LOAD(x + j) - mean[i]) * inverse[i];
                     V d = select(mask, (LOAD(dy + j) * w - m1[i] - xhat * m2[i]) * inverse[i]);
+                    __builtin_prefetch(x + j + BLOCK * BLOCK, 0, 2), __builtin_prefetch(dy + j + BLOCK * BLOCK, 0, 2);
                     if (other) d += LOAD(other + j);
                     STORE(dx + j, d);
                 }
@@ -101,15 +109,16 @@ static void NAME(gelu)(void *const *p, const int64_t *n) {
     }
 }
 
-/* gelu_back: dx p[0] from dy p[1] and x p[5]. n as above. */
+/* gelu_back: dx p[0] from dy p[1] and x p[5], and y once more to p[8], if given. n as above. */
 static void NAME(gelu_back)(void *const *p, const int64_t *n) {
-    T *dx = p[0];
+    T *dx = p[0], *y = p[8];
     const T *dy = p[1], *x = p[5];
     const float a = real(n[1]), b = real(n[2]);
     for (int64_t i = 0; i < n[0]; i += BLOCK) {
         V slope;
         const V v = LOAD(x + i), below = share(v, a, b, &slope);
         STORE(dx + i, LOAD(dy + i) * (below + v * slope));
+        if (y) STORE(y + i, v * below);
     }
 }
 
@@ -267,12 +276,12 @@ static void NAME(rotary)(void *const *p, const int64_t *n) { NAME(turn_heads)(p,
 
 static void NAME(rotary_back)(void *const *p, const int64_t *n) { NAME(turn_heads)(p, n, -1); }
 
-/* attention: y p[0] from queries, keys and values p[1]; p[6] is scratch. n = rows, channels of y, tokens, heads. */
+/* attention: y p[0] from queries, keys and values p[1]; p[6] is scratch. n = rows, channels of y, tokens, heads, queries. */
 static void NAME(attention)(void *const *p, const int64_t *n) {
     T *y = p[0];
     const T *x = p[1];
     const int64_t channels = n[1] / n[3];
-    const head h = head_in(p[6], channels, n[2]);
+    const head h = asking(head_in(p[6], channels, n[2]), n[4]);
     for (int64_t r = 0; r < n[0]; r++) {
         const int64_t size = NAME(whole)(y, n[1], n[2]);
         for (int64_t c = 0; c < n[1]; c += channels) {
@@ -291,7 +300,7 @@ static void NAME(attention_back)(void *const *p, const int64_t *n) {
     T *dx = p[0];
     const T *dy = p[1], *x = p[5];
     const int64_t channels = n[1] / n[3];
-    const head h = head_in(p[6], channels, n[2]);
+    const head h = asking(head_in(p[6], channels, n[2]), n[4]);
     for (int64_t r = 0; r < n[0]; r++) {
         const int64_t size = NAME(whole)(dx, 3 * n[1], n[2]);
         for (int64_t c = 0; c < n[1]; c += channels) {
