@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
@@ -178,21 +177,15 @@ func (p *printer) heading(t *trial, workers int, data string) {
 	}
 }
 
-// resumed says from which checkpoint a run goes on: the newest that can be used. An older one leads to the same result.
+// resumed says from which checkpoint a run goes on.
 func (p *printer) resumed(ctx context.Context, t *trial) error {
-	out := t.Out
-	path, skipped, err := checkpoint.Find(rundir.Checkpoints(out))
-	if t.Stored != nil {
-		path, err = t.Stored.After(ctx, out, -1)
+	path, skipped, err := t.Stored.ResumeFrom(ctx, t.Out)
+	if err != nil {
+		return cli.Usage(err)
 	}
-	switch {
-	case errors.Is(err, checkpoint.ErrNone), err == nil && path == "":
+	if path == "" {
 		p.line("  there is no checkpoint yet, so the run starts from the beginning")
 		return nil
-	case errors.Is(err, checkpoint.ErrNewer):
-		return cli.Usage(fmt.Errorf("%w to continue this run; this version can start it anew in another folder, with --out", err))
-	case err != nil:
-		return cli.Usage(fmt.Errorf("%w; start from the beginning in another folder, with --out", err))
 	}
 	for _, s := range skipped {
 		p.line("  %v", s.Reason)

@@ -43,25 +43,12 @@ func ReadAddress(out string) (Address, error) {
 	}
 	b, err := os.ReadFile(rundir.ClusterFile(out))
 	if err != nil {
-		return a, fmt.Errorf("no run is active in %s%s", out, leftIn(out))
+		return a, fmt.Errorf("no run is active in %s%s", out, rundir.LeftIn(out))
 	}
 	if err := json.Unmarshal(b, &a); err != nil {
 		return a, fmt.Errorf("%s: %w", rundir.ClusterFile(out), err)
 	}
 	return a, nil
-}
-
-// leftIn says what there is in the output folder of a run that is not going on.
-func leftIn(out string) string {
-	switch {
-	case rundir.Finished(out):
-		return "; its results are in " + rundir.ResultFile(out)
-	case rundir.Holds(out):
-		return "; metrix train with --resume continues the one that was stopped there"
-	case rundir.Vacant(out):
-		return ", which is empty or does not exist"
-	}
-	return ", nor was one"
 }
 
 // Publish lets metrix status find the cluster until the returned function is called. Only the user may

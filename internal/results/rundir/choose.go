@@ -98,3 +98,16 @@ func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe
 	}
 	return nil
 }
+
+// LeftIn says what there is in the output folder of a run that is not going on, as the end of a sentence.
+func LeftIn(out string) string {
+	switch {
+	case Finished(out):
+		return "; its results are in " + ResultFile(out)
+	case Holds(out):
+		return "; metrix train with --resume continues the one that was stopped there"
+	case Vacant(out):
+		return ", which is empty or does not exist"
+	}
+	return ", nor was one"
+}

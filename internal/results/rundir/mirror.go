@@ -108,6 +108,21 @@ func (m *Mirror) After(ctx context.Context, out string, step int64) (address str
 	return checkpoint.Newest(ctx, m.Folder, bucket.Name(Checkpoints(out), m.local), step)
 }
 
+// ResumeFrom returns the newest checkpoint that can be used, if there is one. An older one leads to the same result.
+func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, skipped []checkpoint.Skipped, err error) {
+	address, skipped, err = checkpoint.Find(Checkpoints(out))
+	if m != nil {
+		address, err = m.After(ctx, out, -1)
+	}
+	switch {
+	case err == nil, errors.Is(err, checkpoint.ErrNone):
+		return address, skipped, nil
+	case errors.Is(err, checkpoint.ErrNewer):
+		return "", nil, fmt.Errorf("%w to continue this run; this version can start it anew in another folder, with --out", err)
+	}
+	return "", nil, fmt.Errorf("%w; start from the beginning in another folder, with --out", err)
+}
+
 // RemoveResult deletes the result of a run that goes on.
 func (m *Mirror) RemoveResult(ctx context.Context, out string) error {
 	err := os.Remove(ResultFile(out))
