@@ -72,3 +72,21 @@ func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
 		}
 	}
 }
+
+// The recipes of other publications need their name and a folder, however few its classes are. Only the network is made small here.
+func TestPublishedRecipesStartFromANameAndAFolder(t *testing.T) {
+	trains(t)
+	dir := filepath.Join(t.TempDir(), "images")
+	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 8, Images: 5, Side: 24, Seed: 1}))
+	for name, side := range map[string]string{"rsk": "32", "hyp_vit": "32", "oml": "32", "unicom": "28"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			out, errs, _, err := execute(NewMetrix(), "train", name, "--data", dir, "--json", "--out", t.TempDir()+"/run", "--set=model.pretrained=",
+				"--set=model.width=16", "--set=data.size="+side, "--set=data.resize="+side, "--set=train.steps=2")
+			require.NoError(t, err, errs)
+			var report trainReport
+			require.NoError(t, json.Unmarshal([]byte(out), &report), out)
+			require.EqualValues(t, 2, report.Final.Step)
+		})
+	}
+}
