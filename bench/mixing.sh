@@ -68,7 +68,7 @@ for seed in $(seq "${SEEDS:-6}"); do
         case $net in
         resnet50) levels bench/mixing.yaml "${resnet[@]}" optimizer.trunk_lr_scale=0.1 ;;
         dinov2) levels bench/mixing.yaml data.size=56 data.resize=56 ;;
-        resnet50_head) heads "${resnet[0]}" model.head=linear model.dim=128 optimizer.weight_decay=1e-4 ;;
+        resnet50_head) heads "${resnet[0]}" model.head=linear model.pool=mean model.dim=128 optimizer.weight_decay=1e-4 ;;
         dinov2_head) heads ;;
         resnet50_torch) torch timm/resnet50.a1_in1k 64 0.1 ;;
         dinov2_torch) torch facebook/dinov2-small 56 0.01 ;;

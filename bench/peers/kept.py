@@ -57,7 +57,7 @@ class Trunk(torch.nn.Module):
     def __init__(self, name: str) -> None:
         super().__init__()
         if name.startswith("timm/"):
-            self.network = timm.create_model(f"hf_hub:{name}", pretrained=True, num_classes=0)
+            self.network = timm.create_model(f"hf_hub:{name}", pretrained=True, num_classes=0).to(memory_format=torch.channels_last)
             self.width = self.network.num_features
         else:
             self.network = transformers.AutoModel.from_pretrained(name)
