@@ -67,7 +67,8 @@ func TestAServerThatRefusesItsClientsForAWhile(t *testing.T) {
 	<-again
 	refusals := 0
 	for text := ""; !strings.Contains(text, "connected to NATS again"); text = <-said {
-		if strings.Contains(text, "Authorization Violation") && strings.Contains(text, "cannot connect") {
+		// The server's word arrives just before or just after the connection is lost.
+		if strings.Contains(strings.ToLower(text), "authorization violation") && !strings.Contains(text, "is lost") {
 			refusals++
 		}
 	}
