@@ -15,7 +15,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 out=${OUT:-$root/bench/out/mixing} folders=("$@") tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 mkdir -p "$out"
-losses=${LOSSES:-multi_similarity contrastive proxy_anchor}
+losses=${LOSSES:-multi_similarity contrastive proxy_anchor} precision=${PRECISION:-f32}
 resnet=(model.pretrained=timm/resnet50.a1_in1k data.size=64 data.resize=64)
 
 # train ROW COLUMN RECIPE SETTING... trains a cell of the table, unless its result is there.
@@ -61,13 +61,13 @@ paper() {
     train contrastive margin ${contrastive}_baseline.yaml "${small[@]}" train.epochs=6 'loss.params={margin: 1}'
 }
 
-for seed in $(seq "${SEEDS:-6}"); do
+for seed in $(seq "${FIRST:-1}" "${SEEDS:-15}"); do
     for net in ${NETS:-resnet50 dinov2}; do
         data=${folders[(seed - 1) % ${#folders[@]}]}
         prefix=$out/$net-$(basename "$data")
         case $net in
-        resnet50) levels bench/mixing.yaml "${resnet[@]}" optimizer.trunk_lr_scale=0.1 ;;
-        dinov2) levels bench/mixing.yaml data.size=56 data.resize=56 ;;
+        resnet50) levels bench/mixing.yaml "${resnet[@]}" optimizer.trunk_lr_scale=0.1 "engine.precision=$precision" ;;
+        dinov2) levels bench/mixing.yaml data.size=56 data.resize=56 "engine.precision=$precision" ;;
         resnet50_head) heads "${resnet[0]}" model.head=linear model.pool=mean model.dim=128 optimizer.weight_decay=1e-4 ;;
         dinov2_head) heads ;;
         resnet50_torch) torch timm/resnet50.a1_in1k 64 0.1 ;;

@@ -10,7 +10,7 @@ With --shuffle that share of the training images exchange their labels at random
     metrix train recipes/icons.yaml --data NEW
 
 With --half 1 or 2, the new folder has one half of the training classes, and all test classes: for
-pretraining on one half and fine-tuning on the other.
+pretraining on one half and fine-tuning on the other. With --every N, it has every Nth class of both files.
 """
 
 import argparse
@@ -62,6 +62,7 @@ def main():
     parser.add_argument("--out", required=True, help="folder to make; must not exist")
     parser.add_argument("--validation", type=int, default=60, help="how many classes to hold out")
     parser.add_argument("--half", type=int, choices=(1, 2), help="keep this half of the training classes and all test classes")
+    parser.add_argument("--every", type=int, choices=range(1, 10), metavar="N", help="keep every Nth training and test class")
     parser.add_argument("--shuffle", type=float, default=0, help="share of the training images with wrong labels")
     parser.add_argument("--seed", type=int, default=1, help="decides which")
     args = parser.parse_args()
@@ -78,6 +79,9 @@ def main():
     train, test = ([r for r in rows if (r[1] in held) == kept] for kept in (False, True))
     if args.half:
         train, test = (train, test)[args.half - 1], read_index(os.path.join(root, "Ebay_test.txt"))[1]
+    if args.every:
+        both = rows, read_index(os.path.join(root, "Ebay_test.txt"))[1]
+        train, test = ([row for row in split if int(row[1]) % args.every == 0] for split in both)
     train = shuffled(train, args.shuffle, random.Random(args.seed))
     out = os.path.join(args.out, os.path.basename(root))
     os.makedirs(out)
