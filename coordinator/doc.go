@@ -43,7 +43,7 @@
 //   - Revision never falls; generation never falls, and rises whenever a rank or shard changed hands.
 //     Only a spare may come or go without a new generation, since the ring does not notice.
 //   - The committed checkpoint's step never falls.
-//   - What depends on clocks and beats is decided by the leader before it proposes commands (review.go), never in Apply.
+//   - What depends on clocks and beats is decided by the leader before it proposes commands (admission.go), never in Apply.
 //   - An expiry names the join that it ends; a worker that joined again keeps its new membership.
 //
 // # Cost

@@ -38,7 +38,7 @@
 // images once, in an order drawn for the round, before its last step is completed with the first images of
 // that order. So no step holds an image twice.
 //
-// Batches that are balanced over super classes are dealt otherwise, see supers.go: a class is not bound to a shard, and of the
+// Batches that are balanced over super classes are dealt otherwise, see superclasses.go: a class is not bound to a shard, and of the
 // invariants the first does not hold.
 //
 // Cost: a plan of Stanford Online Products (59 551 images, 11 318 classes) takes about 5 ms and

@@ -11,7 +11,7 @@ import (
 )
 
 // gradients are those of a step: their exact sums on the device (here), on their way home (tohost.go), and among the devices of a
-// worker (joint.go).
+// worker (devicesums.go).
 type gradients struct {
 	*client
 	blocks   *engine.Blocks
