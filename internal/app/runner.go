@@ -59,7 +59,7 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
-	unpublish, err := cluster.Publish(o.out)
+	unpublish, err := cluster.Address().Publish(o.out)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
-	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 func newStatus() *cobra.Command {
@@ -31,7 +31,7 @@ running with the output folder OUT.`,
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
-			a, err := launch.ReadAddress(args[0])
+			a, err := rundir.ReadCluster(args[0])
 			if err != nil {
 				return cli.Usage(err)
 			}

@@ -2,7 +2,6 @@ package launch
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // Cluster is what a run on one machine needs beside its workers: a NATS server, unless one is given,
@@ -29,41 +27,8 @@ type Cluster struct {
 	Client *api.Client
 }
 
-// Address is what others need to ask a running cluster; it lies in the output folder meanwhile.
-type Address struct {
-	NATS  string `json:"nats"`
-	Group string `json:"group"`
-}
-
-// ReadAddress finds the cluster of a run that is going on.
-func ReadAddress(out string) (Address, error) {
-	var a Address
-	if bucket.Is(out) {
-		return a, fmt.Errorf("%s is in an object store, which does not say where a run is active; give the NATS server with --nats", out)
-	}
-	b, err := os.ReadFile(rundir.ClusterFile(out))
-	if err != nil {
-		return a, fmt.Errorf("no run is active in %s%s", out, rundir.LeftIn(out))
-	}
-	if err := json.Unmarshal(b, &a); err != nil {
-		return a, fmt.Errorf("%s: %w", rundir.ClusterFile(out), err)
-	}
-	return a, nil
-}
-
-// Publish lets metrix status find the cluster until the returned function is called. Only the user may
-// read where it is: the URL can hold a token.
-func (c *Cluster) Publish(out string) (func() error, error) {
-	b, err := json.Marshal(Address{c.url, c.group})
-	if err == nil {
-		_ = os.Remove(rundir.ClusterFile(out)) // one that a killed run left would keep its mode
-		err = os.WriteFile(rundir.ClusterFile(out), append(b, '\n'), 0o600)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("output folder: %w", err)
-	}
-	return func() error { return os.Remove(rundir.ClusterFile(out)) }, nil
-}
+// Address is where metrix status finds the cluster.
+func (c *Cluster) Address() rundir.Cluster { return rundir.Cluster{NATS: c.url, Group: c.group} }
 
 // Start starts both for a run in the output folder, which keeps the coordinator's log.
 func Start(ctx context.Context, url, out string) (_ *Cluster, err error) {

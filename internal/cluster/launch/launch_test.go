@@ -11,7 +11,6 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -33,18 +32,6 @@ func TestWorkersOfAMachineGetPortsOfTheirOwn(t *testing.T) {
 	for addr, want := range map[string]string{":9090": ":9092", "127.0.0.1:80": "127.0.0.1:82", "[::1]:80": "[::1]:82", ":0": "", "": "", "9090": ""} {
 		require.Equal(t, want, nextAddress(addr, 2), addr)
 	}
-}
-
-// The address of a cluster may hold a token, so nobody else reads it, whatever a killed run left there.
-func TestTheAddressIsTheUsersAlone(t *testing.T) {
-	out := t.TempDir()
-	require.NoError(t, os.WriteFile(rundir.ClusterFile(out), nil, 0o644))
-	unpublish, err := (&Cluster{url: "nats://token@127.0.0.1:4222", group: "g"}).Publish(out)
-	require.NoError(t, err)
-	info, err := os.Stat(rundir.ClusterFile(out))
-	require.NoError(t, err)
-	require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
-	require.NoError(t, unpublish())
 }
 
 // A worker that is stopped before it listens to signals is no failure: Ctrl-C in the first moments of a run.

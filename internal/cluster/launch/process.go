@@ -7,11 +7,11 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"syscall"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // process is a supervised child.
@@ -24,22 +24,18 @@ type process struct {
 	tail  *tailWriter
 }
 
-// startProcess starts this executable again with args. Its output goes to logDir/name.log. Once it has ended it
+// startProcess starts this executable again with args. Its output goes to its log in the folder out. Once it has ended it
 // is sent to exits.
-func startProcess(name, logDir string, env, args []string, exits chan<- *process) (*process, error) {
+func startProcess(name, out string, env, args []string, exits chan<- *process) (*process, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("finding this program to start %s: %w", name, err)
 	}
-	if err := os.MkdirAll(logDir, 0o755); err != nil {
-		return nil, fmt.Errorf("log folder: %w", err)
-	}
-	p := &process{name: name, log: filepath.Join(logDir, name+".log")}
-	file, err := os.OpenFile(p.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	file, err := rundir.OpenLog(out, name)
 	if err != nil {
 		return nil, fmt.Errorf("log of %s: %w", name, err)
 	}
-	p.tail = &tailWriter{to: file}
+	p := &process{name: name, log: file.Name(), tail: &tailWriter{to: file}}
 	p.cmd = exec.Command(exe, args...)
 	p.cmd.Env = append(append(os.Environ(), env...), cli.SupervisedEnv+"=1")
 	p.cmd.Stdout, p.cmd.Stderr = p.tail, p.tail

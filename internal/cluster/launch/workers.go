@@ -124,7 +124,7 @@ func (w *workers) start(slot int) error {
 	if addr := nextAddress(os.Getenv(envHTTP), slot); addr != "" {
 		env = append(env, envHTTP+"="+addr)
 	}
-	p, err := startProcess(name, rundir.Logs(w.run.Out), env, append(w.args, "--name", w.instance(name)), w.exits)
+	p, err := startProcess(name, w.run.Out, env, append(w.args, "--name", w.instance(name)), w.exits)
 	if err != nil {
 		return err
 	}

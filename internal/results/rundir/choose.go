@@ -99,8 +99,8 @@ func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe
 	return nil
 }
 
-// LeftIn says what there is in the output folder of a run that is not going on, as the end of a sentence.
-func LeftIn(out string) string {
+// leftIn says what there is in the output folder of a run that is not going on, as the end of a sentence.
+func leftIn(out string) string {
 	switch {
 	case Finished(out):
 		return "; its results are in " + ResultFile(out)

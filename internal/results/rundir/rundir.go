@@ -37,13 +37,11 @@ const (
 func JournalFile(out string) string { return filepath.Join(out, logName) }
 func ResultFile(out string) string  { return filepath.Join(out, resultName) }
 func ReportFile(out string) string  { return filepath.Join(out, reportName) }
-func ClusterFile(out string) string { return filepath.Join(out, clusterName) }
 
 func Checkpoints(out string) string { return filepath.Join(out, checkpointsName) }
 func Best(out string) string        { return filepath.Join(out, bestName) }
 func Coordinator(out string) string { return filepath.Join(out, coordinatorName) }
 func Twin(out string) string        { return filepath.Join(out, twinName) }
-func Logs(out string) string        { return filepath.Join(out, logsName) }
 
 // Holds reports whether a run was begun in a folder.
 func Holds(out string) bool {

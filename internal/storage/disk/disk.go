@@ -36,7 +36,12 @@ func Unfinished(path string) bool {
 
 // Write makes a file of what fill writes, in place of one that is there, or leaves everything as it was. A device, such
 // as /dev/null, stays what it is and gets what is written.
-func Write(path string, fill func(f *os.File) error) (err error) {
+func Write(path string, fill func(f *os.File) error) error { return write(path, 0o644, fill) }
+
+// WritePrivate is Write of a file that only the user may read.
+func WritePrivate(path string, fill func(f *os.File) error) error { return write(path, 0o600, fill) }
+
+func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err error) {
 	if info, err := os.Stat(path); err == nil && info.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0 {
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
@@ -54,8 +59,8 @@ func Write(path string, fill func(f *os.File) error) (err error) {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())                                               // after the rename it is not there
-	if err := errors.Join(fill(f), f.Chmod(0o644), f.Close()); err != nil { // CreateTemp makes it private
+	defer os.Remove(f.Name())                                              // after the rename it is not there
+	if err := errors.Join(fill(f), f.Chmod(mode), f.Close()); err != nil { // CreateTemp makes it private
 		return err
 	}
 	return os.Rename(f.Name(), path)
