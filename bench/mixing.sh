@@ -5,9 +5,12 @@
 #
 #   bench/mixing.sh DIR...
 #
-# SEEDS (6), NETS (resnet50 dinov2), LOSSES and LEVELS choose more or less; OUT (bench/out/mixing) is where results are kept. NETS=paper
-# trains a ResNet-50 with the commands of the paper's authors instead, in a fifth of their epochs, and with one thing changed at a time.
-# NETS="resnet50_head dinov2_head" trains heads on kept features, and NETS="resnet50_torch dinov2_torch" all layers with the PyTorch of PYTHON.
+# The seeds are FIRST (1) to SEEDS (15). NETS (resnet50 dinov2), LOSSES and LEVELS choose more or less; OUT (bench/out/mixing) is where
+# results are kept. PRECISION=bf16 saves a third of the time on processors that have it. Other NETS:
+#
+#   resnet50_head dinov2_head      heads on kept features
+#   resnet50_torch dinov2_torch    all layers with the PyTorch of PYTHON
+#   paper                          a ResNet-50 with the commands of the paper's authors, in a fifth of their epochs, and with one thing changed at a time
 set -eu
 
 [ $# -ge 1 ] || { sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2; }
@@ -43,7 +46,7 @@ heads() {
 torch() {
     for loss in $losses; do
         [ -s "$prefix-$loss-input-$seed.json" ] || "${PYTHON:-python3}" "$root/bench/peers/kept.py" "$1" "$data" --size "$2" --resize "$2" \
-            --trunk "$3" --classes 8 --steps 40 --seed "$seed" --seeds 1 --loss "$loss" --mix embed feature input --out "$prefix"
+            --trunk "$3" --precision "$precision" --classes 8 --steps 40 --seed "$seed" --seeds 1 --loss "$loss" --mix embed feature input --out "$prefix"
     done
 }
 

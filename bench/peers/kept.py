@@ -17,6 +17,7 @@ With --trunk, all layers are trained, as by recipes/finetune.yaml, and one seed 
 """
 
 import argparse
+import copy
 import functools
 import json
 import os
@@ -54,8 +55,9 @@ def images_of(folder: str) -> list[tuple[str, str, bool]]:
 class Trunk(torch.nn.Module):
     """The pooled features of a network of timm, or the class tokens of one of transformers. Batch norm stands still."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, precision: str) -> None:
         super().__init__()
+        self.precision = precision
         if name.startswith("timm/"):
             self.network = timm.create_model(f"hf_hub:{name}", pretrained=True, num_classes=0).to(memory_format=torch.channels_last)
             self.width = self.network.num_features
@@ -65,8 +67,12 @@ class Trunk(torch.nn.Module):
         self.eval()
 
     def forward(self, x: torch.Tensor) -> torch.Tensor:
-        y = self.network(x)
-        return y if isinstance(y, torch.Tensor) else y.last_hidden_state[:, 0]
+        with torch.autocast("cpu", dtype=torch.bfloat16, enabled=self.precision == "bf16"):
+            y = self.network(x)
+        return (y if isinstance(y, torch.Tensor) else y.last_hidden_state[:, 0]).float()
+
+
+published = functools.cache(Trunk)
 
 
 @torch.no_grad()
@@ -131,7 +137,7 @@ def train(x: torch.Tensor | None, labels: np.ndarray, test: np.ndarray, cfg: arg
     batches, draws = np.random.RandomState(seed), np.random.RandomState(seed + 1)
     torch.manual_seed(seed)
     seeds, images, measure = cfg.seeds, 4, twin.LOSSES[cfg.loss]
-    network = Trunk(cfg.network) if x is None else None
+    network = copy.deepcopy(published(cfg.network, cfg.precision)) if x is None else None
     members = [np.flatnonzero(labels == c) for c in np.unique(labels[~test])]
     members = [m for m in members if len(m) > 1][: cfg.train or None]
     cfg.classes = min(cfg.classes, len(members))
@@ -235,6 +241,7 @@ def main() -> None:
     parser.add_argument("--seeds", type=int, default=5)
     parser.add_argument("--seed", type=int, default=1, help="the first one, with --trunk")
     parser.add_argument("--proxies", type=float, default=10, help="factor of their learning rate, by default %(default)s")
+    parser.add_argument("--precision", default="f32", choices=["f32", "bf16"], help="of the trunk")
     parser.add_argument("--out", help="write each result to OUT-LOSS-LEVEL-SEED.json, for mixing_table.py")
     cfg = parser.parse_args()
     if "input" in cfg.mix and not cfg.trunk:
@@ -246,7 +253,7 @@ def main() -> None:
     paths, names, test = zip(*images_of(cfg.folder))
     paths, labels, test = np.array(paths), np.unique(names, return_inverse=True)[1], np.array(test)
     needed = test | (not cfg.trunk)
-    x = features_of(Trunk(cfg.network), paths[needed], cfg)
+    x = features_of(published(cfg.network, cfg.precision), paths[needed], cfg)
     untouched = score(Heads(1, x.shape[1], 0), x[torch.from_numpy(test[needed])], labels[test])[0]
     run = functools.partial(train_all_layers, paths) if cfg.trunk else functools.partial(train, x)
     print("untouched: R@1 %.1f, MAP@R %.1f" % tuple(untouched))
