@@ -24,7 +24,7 @@ model:
   head: norm_linear
   batchnorm: frozen
 loss: {form: recall_at_k}
-batch: {classes: 1000, images: 4, micro: 200}
+batch: {classes: 1000, images: 4, micro: 40}
 optimizer: {name: adam, lr: 2e-4, weight_decay: 4e-4, clip_value: 0}
 schedule: {name: step, every_epochs: 25, factor: 0.3, warmup_epochs: 0}
 train: {epochs: 55, eval_every_epochs: 5}

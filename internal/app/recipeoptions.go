@@ -44,12 +44,15 @@ func (o *recipeOptions) load(path, from string, more ...string) (*recipe.Recipe,
 }
 
 // scales reports whether a recipe is one of the program and its batches are as large as the recipe says, not the user. Those of
-// published results have the batches of large data sets; taken by name, they fit smaller ones, too.
+// published results have the batches of large data sets; taken by name, they fit smaller ones, too. Who saves memory with
+// batch.micro has not chosen the size of batches.
 func (o *recipeOptions) scales(path string) bool {
 	_, _, found := recipes.Find(path)
 	info, err := os.Stat(path)
 	ofTheProgram := found && (err != nil || info.Mode()&fs.ModeType != 0)
-	return ofTheProgram && !slices.ContainsFunc(o.set, func(s string) bool { return strings.HasPrefix(s, "batch") })
+	return ofTheProgram && !slices.ContainsFunc(o.set, func(s string) bool {
+		return strings.HasPrefix(s, "batch") && !strings.HasPrefix(s, "batch.micro=")
+	})
 }
 
 // fit completes a recipe with what suits its images. If they cannot be read, others say so.

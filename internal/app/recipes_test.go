@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -89,4 +90,38 @@ func TestPublishedRecipesStartFromANameAndAFolder(t *testing.T) {
 			require.EqualValues(t, 2, report.Final.Step)
 		})
 	}
+}
+
+// A batch of theirs fits the memory of a laptop, and who has less can say so without knowing how many classes there are.
+func TestPublishedRecipesFitTheMemory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "images")
+	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 36, Images: 2, Side: 24, Seed: 1}))
+	for _, name := range []string{"rsk", "hyp_vit", "oml", "unicom"} {
+		memory := func(flags ...string) int64 {
+			out, errs, _, err := execute(NewMetrix(), append([]string{"train", name, "--data", dir, "--json", "--dry-run", "--set=model.pretrained="}, flags...)...)
+			require.NoError(t, err, errs)
+			var plan dryrun.Plan
+			require.NoError(t, json.Unmarshal([]byte(out), &plan), out)
+			return plan.MemoryBytes
+		}
+		usual := memory()
+		require.Less(t, usual, int64(8<<30), name)
+		require.Less(t, memory("--set=batch.micro=6"), usual, name)
+	}
+}
+
+// A run whose batches were made smaller goes on with the command that began it, but not in smaller shards: they give other bits.
+func TestAPublishedRecipeGoesOnWithItsMicroBatches(t *testing.T) {
+	trains(t)
+	t.Parallel()
+	dir, out := filepath.Join(t.TempDir(), "images"), filepath.Join(t.TempDir(), "run")
+	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 4, Images: 4, Side: 24, Seed: 1}))
+	train := func(flags ...string) error {
+		_, _, _, err := execute(NewMetrix(), append([]string{"train", "rsk", "--data", dir, "--out", out, "--set=model.pretrained=",
+			"--set=model.arch=conv4", "--set=model.width=8", "--set=data.size=16", "--set=data.resize=16"}, flags...)...)
+		return err
+	}
+	require.NoError(t, train("--set=batch.micro=12", "--set=train.steps=1"))
+	require.NoError(t, train("--set=batch.micro=12", "--set=train.steps=2", "--resume"))
+	require.ErrorContains(t, train("--set=batch.micro=4", "--set=train.steps=3", "--resume"), "batch.shards")
 }

@@ -98,7 +98,7 @@ func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
 	defer func() { err = errors.Join(err, o.stored.Close(cmd.Context())) }()
 	if old, _ := rundir.Begun(o.out); o.resume && old != nil { // rundir.Check says what is wrong
 		runspec.AsBegun(r, old, path, o.set)
-		if o.scales(path) { // its batches may be smaller than the recipe says
+		if o.scales(path) && old.Batch.Micro <= r.Batch.Micro { // its batches may be smaller than the recipe says
 			r.Batch = old.Batch
 		}
 	}
