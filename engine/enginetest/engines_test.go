@@ -50,7 +50,7 @@ func TestOneDNNInBF16(t *testing.T) {
 	e := onOneDNN(t, engine.BF16)
 	conform(t, e, tolerance{Output: 5e-2, Gradient: 1.5})
 	conformSmoothly(t, e, 2e-2)
-	conformWithTokens(t, e, tolerance{Output: 2e-2, Gradient: 5e-2})
+	conformWithTokens(t, e, tolerance{Output: 2e-2, Gradient: 5e-2, Deciding: 0.2})
 }
 
 // onXLA returns the engine on the plugin that METRIX_XLA_PLUGIN names, as on a card, or on the one for the CPU.

@@ -22,6 +22,9 @@ import (
 type tolerance struct {
 	Output   float64 // of embeddings, feature maps and statistics
 	Gradient float64 // with respect to each parameter
+	// Deciding, if not 0, is Gradient for the networks of transformers' tests that have a trunk of ReLUs and maxima, whose
+	// decisions a coarse precision turns.
+	Deciding float64
 	// Compiles is set for engines that compile programs for every number of rows, which takes most of the time of a
 	// test: they go through fewer networks, sizes and losses.
 	Compiles bool
@@ -83,7 +86,11 @@ func conformWithTokens(t *testing.T, e engine.Engine, tol tolerance) {
 	}
 	networks := transformers(t)
 	for _, m := range networks {
-		t.Run("reference/"+m.Name, func(t *testing.T) { testReference(t, e, m, tol) })
+		own := tol
+		if m.Name == "conv4" {
+			own.Gradient = max(tol.Gradient, tol.Deciding)
+		}
+		t.Run("reference/"+m.Name, func(t *testing.T) { testReference(t, e, m, own) })
 	}
 	if tol.Compiles {
 		networks = networks[:1]
