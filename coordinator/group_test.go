@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"testing"
 	"time"
@@ -52,7 +53,10 @@ func TestAddAndRemove(t *testing.T) {
 	require.ErrorContains(t, <-c.nodes[first].Failed(), "was removed from the group test")
 	c.crash(first)
 	c.conns[first] = c.connect()
-	_, err := Start(context.Background(), c.config(first))
+	removed, err := Start(context.Background(), c.config(first))
+	if err == nil { // its log ended before its removal, so it hears of it from the leader again
+		err = errors.Join(<-removed.Failed(), removed.Close())
+	}
 	require.ErrorContains(t, err, "metrix coordinators add")
 
 	second := c.leader()

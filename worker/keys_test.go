@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
@@ -84,13 +85,18 @@ func TestKeysThatEndDuringARun(t *testing.T) {
 		cfg := c.config("run", name, r, t.TempDir())
 		cfg.Kept = open()
 		cfg.OnStep = func(s run.Step, _ Loss) { at(s) }
+		// The plan with a new member is held back for a while, in which the first worker could do all steps.
+		if connect, once := cfg.Connect, sync.OnceFunc(func() { close(joined) }); name == "w1" {
+			cfg.Connect = func(rc allreduce.Config) (allreduce.Transport, error) {
+				once()
+				return connect(rc)
+			}
+		}
 		return start(ctx, cfg)
 	}
 	a := begin(ctx, "w0", first)
 	<-renewed
 	b := begin(t.Context(), "w1", second)
-	waitFor(t, c, func(s api.RunStatus) bool { return len(s.Members) == 2 })
-	close(joined)
 	require.ErrorIs(t, (<-a).err, context.Canceled)
 	require.NoError(t, (<-b).err)
 	require.Greater(t, keys.Refusals(), 3)
