@@ -10,7 +10,8 @@
 #
 #   resnet50_head dinov2_head      heads on kept features
 #   resnet50_torch dinov2_torch    all layers with the PyTorch of PYTHON
-#   paper                          a ResNet-50 with the commands of the paper's authors, in a fifth of their epochs, and with one thing changed at a time
+#   resnet50_long                  200 steps instead of 40
+#   paper                          the commands of the paper's authors in a fifth of their epochs, and with one thing changed at a time
 set -eu
 
 [ $# -ge 1 ] || { sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2; }
@@ -73,10 +74,11 @@ for seed in $(seq "${FIRST:-1}" "${SEEDS:-15}"); do
         dinov2) levels bench/mixing.yaml data.size=56 data.resize=56 "engine.precision=$precision" ;;
         resnet50_head) heads "${resnet[0]}" model.head=linear model.pool=mean model.dim=128 optimizer.weight_decay=1e-4 ;;
         dinov2_head) heads ;;
+        resnet50_long) levels bench/mixing.yaml "${resnet[@]}" optimizer.trunk_lr_scale=0.1 "engine.precision=$precision" train.steps=200 ;;
         resnet50_torch) torch timm/resnet50.a1_in1k 64 0.1 ;;
         dinov2_torch) torch facebook/dinov2-small 56 0.01 ;;
         paper) paper ;;
-        *) echo "mixing: NETS has $net; it takes paper, and resnet50 and dinov2, alone or with _head or _torch" >&2 && exit 2 ;;
+        *) echo "mixing: NETS has $net; run the script without folders to see what it takes" >&2 && exit 2 ;;
         esac
     done
 done
