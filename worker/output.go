@@ -178,6 +178,18 @@ func (o *output) handIn(ctx context.Context) error {
 	return err
 }
 
+// handLogIn writes what is due before a rank 0 leaves for a while: a newcomer who takes its place has its state, but not its lines.
+// The others wait meanwhile, so it does not try for long.
+func (o *output) handLogIn(ctx context.Context) error {
+	if !o.writes || o.step == 0 || o.cfg.Kept == nil { // on a disk, each line is written at once
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	g := &generation{journal: o.cfg.folder.Journal()}
+	return errors.Join(o.insist(ctx, g), g.journal.Close())
+}
+
 func (o *output) writeDue(g *generation) error {
 	if err := g.journal.Write(o.step, o.evaluated, o.lines); err != nil {
 		return fmt.Errorf("step log: %w", err)

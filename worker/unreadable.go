@@ -38,6 +38,9 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 	pause := min(firstAbsence<<min(m.absences, 10), lastAbsence)
 	m.absences, m.absentAt = m.absences+1, m.trainer.step
 	m.log.Error("this worker cannot read its images; it leaves the run to the others, and joins again when it can", "host", m.cfg.Host, "next try in", pause, "error", cause)
+	if err := m.trainer.out.handLogIn(ctx); err != nil {
+		m.log.Warn("the last lines of the step log may not be in the output folder", "error", err)
+	}
 	m.sendLeave(ctx, fmt.Sprintf("%s on host %s: %v", noImages, m.cfg.Host, cause))
 	looks := time.NewTicker(pause)
 	defer looks.Stop()
