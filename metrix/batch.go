@@ -11,6 +11,9 @@ type Batch struct {
 	Labels     []int32   // B class numbers; with proxies, 0 <= label < C
 	Dim        int
 	Proxies    []float32 // C x Dim, raw: normalised inside; only for forms that use them
+	// Sampled, if not nil, says that Proxies are those of a sample of the classes (Partial FC). Labels are then positions in
+	// Sampled, which has the class numbers that Form.Margin and Neighbors.Class go by.
+	Sampled []int32
 
 	// Memory holds M x Dim unit rows of earlier steps (cross-batch memory, Wang et al. 2020) and
 	// MemoryLabels their classes. They are candidates of every anchor, positives or negatives like
@@ -56,29 +59,25 @@ func NumAnchors(f Form, b Batch) int {
 const unitTolerance = 2e-2
 
 // checkUnit refuses rows that are not of unit length.
-func checkUnit(what string, x []float32, dim int) error {
-	for i := range len(x) / dim {
-		norm := math.Sqrt(squared(x[i*dim:][:dim]))
-		if math.IsNaN(norm) {
-			return fmt.Errorf("metrix: %s row %d is not a number; training has diverged, lower the learning rate or clip gradients", what, i)
+func checkUnit(what string, x []float32, dim int) (err error) {
+	squaredNorms(dense(x, len(x)/dim, dim), func(i int, _ []float32, squared float64) {
+		switch norm := math.Sqrt(squared); {
+		case err != nil:
+		case math.IsNaN(norm):
+			err = fmt.Errorf("metrix: %s row %d is not a number; training has diverged, lower the learning rate or clip gradients", what, i)
+		case math.Abs(norm-1) > unitTolerance:
+			err = fmt.Errorf("metrix: %s row %d has norm %v; rows must have unit length, call Normalize first", what, i, norm)
 		}
-		if math.Abs(norm-1) > unitTolerance {
-			return fmt.Errorf("metrix: %s row %d has norm %v; rows must have unit length, call Normalize first", what, i, norm)
-		}
-	}
-	return nil
+	})
+	return err
 }
 
 // checkProxies refuses proxies without a direction.
-func (b Batch) checkProxies() error {
-	for c := range b.Classes() {
-		n := squared(b.Proxies[c*b.Dim:][:b.Dim])
-		if !(n > 0) || math.IsInf(n, 1) {
-			return fmt.Errorf("metrix: proxy %d has squared norm %v; it must be positive and finite", c, n)
+func (b Batch) checkProxies() (err error) {
+	squaredNorms(dense(b.Proxies, b.Classes(), b.Dim), func(c int, _ []float32, squared float64) {
+		if err == nil && (!(squared > 0) || math.IsInf(squared, 1)) {
+			err = fmt.Errorf("metrix: proxy %d has squared norm %v; it must be positive and finite", c, squared)
 		}
-	}
-	return nil
+	})
+	return err
 }
-
-// squared returns the squared norm of a row.
-func squared(x []float32) float64 { return dot64(x, x) }

@@ -18,6 +18,7 @@ type evaluation struct {
 	own     bool
 	lo, hi  int     // anchors that count; more are laid out where a reduction needs all
 	classOf []int32 // class of each anchor of the global batch
+	sampled []int32 // see Batch.Sampled
 
 	g, dg, h, dh          matrix
 	first, second, lambda matrix
@@ -46,18 +47,19 @@ type worker struct {
 
 // scratch is what one goroutine works in: O(N).
 type scratch struct {
-	s, c        []float64 // similarities of one row of pairs, and the gradient with respect to them
-	y           []float32 // labels of clean pairs; drawn lambdas
-	negatives   []span
-	seenP       []span // of the view: P(a) and N(a)
-	seenN       []span
-	hardest     []hit
-	counts      [4]int // positive terms: clean +, clean -, mixed +, mixed -
-	list, slope []float64
-	listY       []float32
-	between     []float64
-	byRow       []float64 // gradient with respect to an anchor's row
-	used        []int32   // mixed rows
+	s, c               []float64 // similarities of one row of pairs, and the gradient with respect to them
+	y                  []float32 // labels of clean pairs; drawn lambdas
+	positive, negative terms     // of the two parts
+	negatives          []span
+	seenP              []span // of the view: P(a) and N(a)
+	seenN              []span
+	hardest            []hit
+	counts             [4]int // positive terms: clean +, clean -, mixed +, mixed -
+	list, slope        []float64
+	listY              []float32
+	between            []float64
+	byRow              []float64 // gradient with respect to an anchor's row
+	used               []int32   // mixed rows
 }
 
 // view is what one anchor sees: its row of similarities, P(a) and N(a) as runs of its columns.
@@ -71,6 +73,9 @@ type view struct {
 // look returns the view of anchors[i], which belongs to g. It lies in scratch until the next call.
 func (e *worker) look(g group, i int) view {
 	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index]}
+	if e.sampled != nil {
+		v.class = e.sampled[v.class]
+	}
 	row, n := i, len(e.order)
 	p, q := e.seenP[:0], e.seenN[:0]
 	if e.own {
@@ -163,8 +168,8 @@ func (e *worker) cleanTerm(v view) float64 {
 		others, yOthers = e.s[:len(p)+len(n)], y
 		kept[1].join(kept[0])
 	}
-	pos := f.Positive.clean(p, y, byLabel, kept[0])
-	neg := f.Negative.clean(others, yOthers, f.negativeWeight(), kept[1])
+	pos := e.positive.clean(&f.Positive, p, y, byLabel, kept[0])
+	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), kept[1])
 	value, cPos, cNeg := e.combine(e.cleanBy, pos, neg)
 	if !e.differentiate {
 		return value
@@ -172,10 +177,10 @@ func (e *worker) cleanTerm(v view) float64 {
 	c := e.c[:len(p)+len(n)]
 	clear(c)
 	if !kept[0].empty() {
-		f.Positive.addSlope(c, p, y, byLabel, pos.Log, cPos)
+		e.positive.addSlope(c, y, byLabel, cPos)
 	}
 	if !kept[1].empty() {
-		f.Negative.addSlope(c[len(c)-len(others):], others, yOthers, f.negativeWeight(), neg.Log, cNeg)
+		e.negative.addSlope(c[len(c)-len(others):], yOthers, f.negativeWeight(), cNeg)
 	}
 	unpack(v.dh, c, v.positives)
 	unpack(v.dh, c[len(p):], v.negatives)
@@ -184,12 +189,12 @@ func (e *worker) cleanTerm(v view) float64 {
 
 // clean returns the sum of a part over similarities that are at hand. kept is the extent of those
 // that weigh something.
-func (p *Part) clean(s []float64, y []float32, w weight, kept extent) Sum {
+func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) Sum {
 	if kept.empty() {
 		return Sum{}
 	}
 	ref := p.reference(kept)
-	return Sum{p.sum(s, y, w, ref), ref}
+	return Sum{t.of(p, s, ref).sum(y, w), ref}
 }
 
 // combine applies sig+, sig- and tau. It returns the anchor's share of the global mean and the
@@ -216,10 +221,8 @@ func (sc *scratch) labels(ones, zeros int) []float32 {
 func pack(dst []float64, row []float32, spans []span) []float64 {
 	n := 0
 	for _, s := range spans {
-		for _, x := range row[s.lo:s.hi] {
-			dst[n] = float64(x)
-			n++
-		}
+		widen(dst[n:], row[s.lo:s.hi])
+		n += s.hi - s.lo
 	}
 	return dst[:n]
 }
@@ -228,9 +231,20 @@ func pack(dst []float64, row []float32, spans []span) []float64 {
 func unpack(row []float32, c []float64, spans []span) {
 	n := 0
 	for _, s := range spans {
-		for j := s.lo; j < s.hi; j++ {
-			row[j] += float32(c[n])
-			n++
-		}
+		addNarrowed(row[s.lo:s.hi], c[n:])
+		n += s.hi - s.lo
+	}
+}
+
+func widen(dst []float64, x []float32) {
+	dst = dst[:len(x)]
+	for j, v := range x {
+		dst[j] = float64(v)
+	}
+}
+
+func addNarrowed(dst []float32, x []float64) {
+	for j, v := range x[:len(dst)] {
+		dst[j] += float32(v)
 	}
 }

@@ -1,162 +1,146 @@
 package metrix
 
-import "github.com/metrixml/metrix/internal/numeric/parallel"
-
-// matrix is a row-major view: row i is data[i*stride : i*stride+cols].
-type matrix struct {
-	data               []float32
-	rows, cols, stride int
-}
-
-// dense returns a matrix without gaps between its rows.
-func dense(data []float32, rows, cols int) matrix { return matrix{data, rows, cols, cols} }
-
-func (m matrix) row(i int) []float32 { return m.data[i*m.stride:][:m.cols] }
-
-// from returns columns [j, cols).
-func (m matrix) from(j int) matrix { return m.columns(j, m.cols) }
-
-// columns returns columns [lo, hi).
-func (m matrix) columns(lo, hi int) matrix {
-	if m.rows == 0 || lo == hi {
-		return matrix{nil, m.rows, hi - lo, m.stride}
-	}
-	return matrix{m.data[lo:], m.rows, hi - lo, m.stride}
-}
-
-// Block sizes of multiply: a block of b (64 rows of 512 floats, 128 KB) stays in the second-level
-// cache while the rows of a pass over it, three at a time.
+// Matrix products. One operand is packed into panels of 16 columns, and the micro-kernel (tile) multiplies 6 rows of the other
+// with them. Vector lanes are different elements of the result, so every element has the order of summation of a scalar loop:
+// blocks of blockInner products are summed from left to right, and added to the element one after the other. Its bits depend on
+// the two vectors alone, not on threads, on vector instructions or on its place in the result.
 const (
-	blockRows  = 24  // rows of dst per task
-	blockCols  = 64  // rows of b per block
-	blockInner = 512 // inner length per block
+	tileRows    = 6
+	lanes       = 16
+	blockInner  = 512     // part of the numerics: another value changes results
+	blockRows   = 96      // a multiple of tileRows and lanes
+	packedLimit = 1 << 16 // floats of packed panels that stay in the L2 cache
 )
 
-// multiply adds a b^T to dst, whose size is a.rows x b.rows. Every element is summed in an order
-// that depends on its inner length alone, so neither threads nor its place in dst change its bits.
-func multiply(threads int, dst, a, b matrix) {
-	tasks := (a.rows + blockRows - 1) / blockRows
-	parallel.For(threads, tasks, func(_, task int) {
-		lo := task * blockRows
-		multiplyRows(dst, a, b, lo, min(lo+blockRows, a.rows), 0)
+// multiply adds a b to dst. a is dst.rows x b.rows.
+func (t *team) multiply(dst matrix, a strided, b selection) {
+	if dst.rows == 0 || b.rows == 0 {
+		return
+	}
+	const height = 10 * blockRows
+	down, width := (dst.rows+height-1)/height, packedLimit/blockInner
+	for width > lanes && down*((dst.cols+width-1)/width) < t.threads() {
+		width /= 2
+	}
+	across := (dst.cols + width - 1) / width
+	t.each(down*across, func(thread, task int) {
+		i, j := task/across*height, task%across*width
+		part, end := b, min(j+width, dst.cols)
+		part.of = b.of.columns(j, end)
+		t.buffers[thread].multiply(dst.rowRange(i, min(i+height, dst.rows)).columns(j, end), a.from(i, 0), part)
 	})
 }
 
-// gram writes to dst the product of the first dst.rows rows of x with all rows of x. The square
-// part is symmetric: only its upper half is computed, and mirrored.
-func gram(threads int, dst, x matrix) {
-	tasks := (dst.rows + blockRows - 1) / blockRows
-	parallel.For(threads, tasks, func(_, task int) {
-		lo := task * blockRows
-		hi := min(lo+blockRows, dst.rows)
-		for i := lo; i < hi; i++ {
-			clear(dst.row(i)[lo:])
-		}
-		multiplyRows(dst, x, x, lo, hi, lo)
-		for i := lo; i < hi; i++ {
-			from := dst.row(i)
-			for j := hi; j < dst.rows; j++ {
-				dst.data[j*dst.stride+i] = from[j]
-			}
-		}
-	})
-}
-
-// multiplyRows adds rows [lo, hi) of a times rows [first, b.rows) of b to dst.
-func multiplyRows(dst, a, b matrix, lo, hi, first int) {
-	for k := 0; k < a.cols; k += blockInner {
-		kn := min(blockInner, a.cols-k)
-		for j := first; j < b.rows; j += blockCols {
-			jn := min(j+blockCols, b.rows)
-			for i := lo; i < hi; i += 3 {
-				tile(dst, a, b, i, min(i+3, hi), j, jn, k, kn)
+// multiply is team.multiply on one thread.
+func (w *buffers) multiply(dst matrix, a strided, b selection) {
+	for k := 0; k < b.rows; k += blockInner {
+		inner := min(blockInner, b.rows-k)
+		width := packedLimit / inner / lanes * lanes
+		for j := 0; j < dst.cols; j += width {
+			to := dst.columns(j, min(j+width, dst.cols))
+			w.pack(b, k, inner, j, to.cols)
+			for i := 0; i < dst.rows; i += tileRows {
+				w.addTiles(to.rowRange(i, min(i+tileRows, dst.rows)), a.from(i, k), inner)
 			}
 		}
 	}
 }
 
-// tile multiplies up to three rows of a with a block of rows of b, two at a time.
-func tile(dst, a, b matrix, i, iEnd, j, jEnd, k, kn int) {
-	at := func(m matrix, r int) []float32 { return m.data[r*m.stride+k:][:kn] }
-	if iEnd-i == 3 {
-		a0, a1, a2 := at(a, i), at(a, i+1), at(a, i+2)
-		d0, d1, d2 := dst.row(i), dst.row(i+1), dst.row(i+2)
-		for ; j+2 <= jEnd; j += 2 {
-			s00, s01, s10, s11, s20, s21 := dot32(a0, a1, a2, at(b, j), at(b, j+1))
-			d0[j] += s00
-			d0[j+1] += s01
-			d1[j] += s10
-			d1[j+1] += s11
-			d2[j] += s20
-			d2[j+1] += s21
-		}
-	}
-	for ; i < iEnd; i++ {
-		d, ai := dst.row(i), at(a, i)
-		for q := j; q < jEnd; q++ {
-			d[q] += dot(ai, at(b, q))
+// pack copies inner rows of b from row k on, and cols columns from column j on, to panels. The last is padded with zeros.
+func (w *buffers) pack(b selection, k, inner, j, cols int) {
+	const ahead = 8 // rows that are prefetched
+	w.panels = resize(w.panels, padded(cols)*inner)
+	for r := range inner {
+		row, whole := b.row(k + r)[j:][:cols], cols/lanes*lanes
+		spread(w.panels[r*lanes:], inner*lanes, row[:whole], b.row(min(k+r+ahead, b.rows-1))[j:])
+		if whole < cols {
+			to := w.panels[whole*inner+r*lanes:][:lanes]
+			clear(to[copy(to, row[whole:]):])
 		}
 	}
 }
 
-// dot32 returns the products of three rows with two, each summed from left to right as dot does.
-// Six sums and five loads are what sixteen registers hold: a larger tile spills and is slower.
-func dot32(a0, a1, a2, b0, b1 []float32) (s00, s01, s10, s11, s20, s21 float32) {
-	n := len(a0)
-	a1, a2, b0, b1 = a1[:n], a2[:n], b0[:n], b1[:n]
-	for k, x0 := range a0 {
-		y0, y1 := b0[k], b1[k]
-		s00 += x0 * y0
-		s01 += x0 * y1
-		x1 := a1[k]
-		s10 += x1 * y0
-		s11 += x1 * y1
-		x2 := a2[k]
-		s20 += x2 * y0
-		s21 += x2 * y1
+// padded rounds up to whole panels.
+func padded(n int) int { return (n + lanes - 1) / lanes * lanes }
+
+// addTiles adds to up to tileRows rows their product with the packed panels. What does not fill a tile goes through a buffer.
+func (w *buffers) addTiles(dst matrix, a strided, inner int) {
+	var rows [tileRows][]float32
+	for i := range rows {
+		rows[i] = a.data[min(i, dst.rows-1)*a.rowStride:]
 	}
-	return s00, s01, s10, s11, s20, s21
+	whole := 0
+	if dst.rows == tileRows {
+		whole = dst.cols / lanes * lanes
+		tile(dst.data, dst.stride, &rows, a.colStride, w.panels[:whole*inner], inner)
+	}
+	if whole == dst.cols {
+		return
+	}
+	rest := claim(&w.tile, tileRows, padded(dst.cols-whole))
+	clear(rest.data)
+	tile(rest.data, rest.stride, &rows, a.colStride, w.panels[whole*inner:], inner)
+	for i := range dst.rows {
+		addTo(dst.row(i)[whole:], rest.row(i)[:dst.cols-whole])
+	}
 }
 
-// dot returns the inner product of two rows, summed from left to right.
-func dot(a, b []float32) float32 {
-	var s float32
-	b = b[:len(a)]
-	for k, x := range a {
-		s += x * b[k]
-	}
-	return s
-}
+// similarities writes a b^T to dst.
+func (t *team) similarities(dst matrix, a, b selection) { t.innerProducts(dst, a, b, false) }
 
-// transpose writes the transpose of src to dst, by squares that fit the first-level cache.
-func transpose(threads int, dst, src matrix) {
-	const side = 32
-	tasks := (src.rows + side - 1) / side
-	parallel.For(threads, tasks, func(_, task int) {
-		lo := task * side
-		hi := min(lo+side, src.rows)
-		for j := 0; j < src.cols; j += side {
-			for q := j; q < min(j+side, src.cols); q++ {
-				to := dst.data[q*dst.stride:]
-				for i := lo; i < hi; i++ {
-					to[i] = src.data[i*src.stride+q]
+// gram writes the products of the first dst.rows rows of x with all its rows. Of the symmetric square, only the upper half is computed.
+func (t *team) gram(dst matrix, x selection) { t.innerProducts(dst, x.head(dst.rows), x, true) }
+
+// innerProducts packs a, which has few rows, and reads b in place. So the kernel computes blocks of the transposed result.
+func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
+	if a.rows == 0 || b.rows == 0 {
+		return
+	}
+	dim := a.of.cols
+	t.packTransposed(a)
+	t.blocks(b.rows, blockRows, func(thread, lo, hi int) {
+		block := claim(&t.buffers[thread].tile, blockRows, lanes)
+		for i := 0; i < a.rows && (!symmetric || i < hi); i += lanes {
+			panelProducts(block, b, lo, hi, t.panels[i*dim:][:lanes*dim])
+			for l := range min(lanes, a.rows-i) {
+				to, from := dst.row(i + l)[lo:hi], block.data[l:]
+				for j := range to {
+					to[j] = from[j*lanes]
 				}
 			}
+			for j := lo; symmetric && i < lo && j < min(hi, a.rows); j++ {
+				copy(dst.row(j)[i:i+lanes], block.row(j-lo))
+			}
 		}
 	})
 }
 
-// symmetrize replaces the leading n x n square M of m by M + M^T.
-func symmetrize(m matrix, n int) {
-	const side = 64
-	for i0 := 0; i0 < n; i0 += side {
-		for j0 := i0; j0 < n; j0 += side {
-			for i := i0; i < min(i0+side, n); i++ {
-				for j := max(j0, i); j < min(j0+side, n); j++ {
-					s := m.data[i*m.stride+j] + m.data[j*m.stride+i]
-					m.data[i*m.stride+j], m.data[j*m.stride+i] = s, s
-				}
+// packTransposed makes the rows of a the lanes of the team's panels.
+func (t *team) packTransposed(a selection) {
+	dim := a.of.cols
+	t.panels = resize(t.panels, padded(a.rows)*dim)
+	t.blocks(a.rows, lanes, func(_, lo, hi int) {
+		panel := t.panels[lo*dim:][:lanes*dim]
+		clear(panel)
+		for i := lo; i < hi; i++ {
+			for k, v := range a.row(i) {
+				panel[k*lanes+i-lo] = v
 			}
+		}
+	})
+}
+
+// panelProducts writes the products of rows [lo, hi) of b with one panel to dst.
+func panelProducts(dst matrix, b selection, lo, hi int, panel []float32) {
+	clear(dst.data)
+	var rows [tileRows][]float32
+	for k, dim := 0, b.of.cols; k < dim; k += blockInner {
+		inner := min(blockInner, dim-k)
+		for j := lo; j < hi; j += tileRows {
+			for i := range rows {
+				rows[i] = b.row(min(j+i, hi-1))[k:]
+			}
+			tile(dst.data[(j-lo)*lanes:], lanes, &rows, 1, panel[k*lanes:][:inner*lanes], inner)
 		}
 	}
 }

@@ -4,76 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/numeric/random"
 )
-
-func randomMatrix(seed uint64, rows, cols int) matrix {
-	m := dense(make([]float32, rows*cols), rows, cols)
-	r := random.Of(seed, random.Test)
-	for i := range m.data {
-		m.data[i] = float32(r.Norm())
-	}
-	return m
-}
-
-// The blocked product against three loops in float64, over sizes around every block border.
-func TestMultiplyMatchesThreeLoops(t *testing.T) {
-	for _, size := range [][3]int{{1, 1, 1}, {3, 2, 5}, {24, 64, 512}, {25, 65, 513}, {7, 130, 1030}, {50, 3, 1}, {4, 0, 3}} {
-		a, b := randomMatrix(1, size[0], size[2]), randomMatrix(2, size[1], size[2])
-		got, again := randomMatrix(3, size[0], size[1]), randomMatrix(3, size[0], size[1])
-		want := make([]float64, len(got.data))
-		for i := range a.rows {
-			for j := range b.rows {
-				sum := float64(got.row(i)[j]) // the product is added
-				for k := range a.cols {
-					sum += float64(a.row(i)[k]) * float64(b.row(j)[k])
-				}
-				want[i*b.rows+j] = sum
-			}
-		}
-		multiply(1, got, a, b)
-		multiply(5, again, a, b)
-		require.Equal(t, got, again, "threads changed bits")
-		for i, w := range want {
-			require.InDelta(t, w, got.data[i], 3e-4, "size %v, element %d", size, i)
-		}
-	}
-}
-
-// gram is multiply with itself, bit for bit, for any number of leading rows.
-func TestGramIsMultiplyWithItself(t *testing.T) {
-	x := randomMatrix(4, 77, 530)
-	for _, rows := range []int{0, 1, 23, 24, 25, 60, 77} {
-		want := dense(make([]float32, rows*x.rows), rows, x.rows)
-		multiply(1, want, matrix{x.data, rows, x.cols, x.stride}, x)
-		got := randomMatrix(5, rows, x.rows) // stale contents must not matter
-		gram(3, got, x)
-		require.Equal(t, want, got)
-	}
-}
-
-func TestTransposeAndSymmetrize(t *testing.T) {
-	x := randomMatrix(6, 70, 45)
-	y := dense(make([]float32, 45*70), 45, 70)
-	transpose(2, y, x)
-	for i := range x.rows {
-		for j := range x.cols {
-			require.Equal(t, x.row(i)[j], y.row(j)[i])
-		}
-	}
-	was := dense(append([]float32(nil), y.data...), 45, 70)
-	symmetrize(y, 45)
-	for i := range y.rows {
-		for j := range y.cols {
-			want := was.row(i)[j]
-			if j < 45 {
-				want += was.row(j)[i]
-			}
-			require.Equal(t, want, y.row(i)[j])
-		}
-	}
-}
 
 // Positions are a permutation sorted by class, the range's classes first, and every anchor of the
 // range is listed once under its class.

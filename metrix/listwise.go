@@ -48,7 +48,7 @@ func softplus(x float64) (y, dy float64) {
 func logSum(s []float64, y []float32, w weight, t float64) float64 {
 	top := math.Inf(-1)
 	for k, x := range s {
-		if w.of(y[k]) > 0 {
+		if !(x < top) && w.of(y[k]) > 0 {
 			top = max(top, x)
 		}
 	}
@@ -56,10 +56,25 @@ func logSum(s []float64, y []float32, w weight, t float64) float64 {
 		return top
 	}
 	var sum float64
-	for k, x := range s {
-		sum += w.of(y[k]) * math.Exp((x-top)/t)
+	var buffer chunk
+	for lo := 0; lo < len(s); lo += len(buffer) {
+		e := buffer.exp(s[lo:], top, t, 0)
+		for k, label := range y[lo:][:len(e)] {
+			sum += w.of(label) * e[k]
+		}
 	}
 	return top/t + math.Log(sum)
+}
+
+// chunk holds exponentials, which are computed many at a time.
+type chunk [256]float64
+
+// exp returns e^{(s_k - top)/t - level} of as many of s as it holds.
+func (c *chunk) exp(s []float64, top, t, level float64) []float64 {
+	e := c[:min(len(c), len(s))]
+	logits(e, s[:len(e)], top, t, level)
+	exp(e)
+	return e
 }
 
 // of returns the weight of a row of label y.
@@ -95,8 +110,12 @@ func softmaxOfPositives(t float64, own Scalar) *Listwise {
 				all += y * dl
 			}
 		}
-		for k := range n.DS {
-			n.DS[k] += all / t * byComplement.of(n.Y[k]) * math.Exp(n.S[k]/t-level)
+		var buffer chunk
+		for lo, scale := 0, all/t; lo < len(n.DS); lo += len(buffer) {
+			ds, y := n.DS[lo:], n.Y[lo:]
+			for k, e := range buffer.exp(n.S[lo:], 0, t, level) {
+				ds[k] += scale * byComplement.of(y[k]) * e
+			}
 		}
 		return value, nonzero
 	}}
@@ -120,8 +139,11 @@ func supervisedContrast(t float64) *Listwise {
 		}
 		level := logSum(n.S, n.Y, everyone, t)
 		value = level - mean/weight/t
-		for k := range n.DS {
-			n.DS[k] += (math.Exp(n.S[k]/t-level) - float64(n.Y[k])/weight) / t
+		var buffer chunk
+		for lo := 0; lo < len(n.DS); lo += len(buffer) {
+			for k, e := range buffer.exp(n.S[lo:], 0, t, level) {
+				n.DS[lo+k] += (e - float64(n.Y[lo+k])/weight) / t
+			}
 		}
 		if value > 0 {
 			nonzero = 1

@@ -1,16 +1,16 @@
 package metrix
 
 import (
+	"context"
 	"fmt"
-
-	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"slices"
 )
 
 // Loss evaluates one form. It keeps its workspace, O(B^2) floats (or O(C B) with C proxies),
 // between calls and is used by one goroutine at a time.
 type Loss struct {
 	form    Form
-	threads int
+	team    team
 	e       evaluation
 	rows    rows
 	virtual virtual
@@ -21,7 +21,7 @@ func New(form Form, threads int) (*Loss, error) {
 	if err := form.validate(); err != nil {
 		return nil, err
 	}
-	return &Loss{form: form, threads: threads}, nil
+	return &Loss{form: form, team: newTeam(threads)}, nil
 }
 
 // Form returns the form that l evaluates.
@@ -39,18 +39,52 @@ func (l *Loss) Form() Form { return l.form }
 // An anchor without positives, or without negatives, adds 0 for the part it lacks and still counts
 // in the mean.
 func (l *Loss) Evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) (Value, error) {
-	if err := l.Check(b, mix); err != nil || lo == hi {
+	evaluate, err := l.Prepare(context.Background(), b, mix)
+	if err != nil {
 		return Value{}, err
 	}
-	if mix.Weight > 0 && l.form.Virtual {
-		return l.evaluateVirtual(grad, b, mix, lo, hi), nil
+	return evaluate(grad, lo, hi)
+}
+
+// Prepare checks a batch and normalises its proxies, once for all ranges of its anchors. The function that it returns is Evaluate
+// of a range, valid while the batch is unchanged and until l gets another one.
+//
+// Both poll ctx between small pieces of work, and return its error once it has ended; grad is undefined then.
+func (l *Loss) Prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradient, lo, hi int) (Value, error), error) {
+	l.team.ctx = ctx
+	if err := l.checkRows(b, mix); err != nil {
+		return nil, err
 	}
-	return l.evaluate(grad, b, mix, lo, hi), nil
+	l.normalizeProxies(b)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(l.rows.scales, func(s float64) bool { return !(s > 0) }) {
+		return nil, b.checkProxies()
+	}
+	return func(grad Gradient, lo, hi int) (v Value, _ error) {
+		switch {
+		case lo == hi:
+		case mix.Weight > 0 && l.form.Virtual:
+			v = l.evaluateVirtual(grad, b, mix, lo, hi)
+		default:
+			v = l.evaluate(grad, b, mix, lo, hi)
+		}
+		return v, ctx.Err()
+	}, nil
 }
 
 // Check refuses what Evaluate refuses, for whoever computes the same elsewhere: rows that are not of unit
 // length, and proxies without a direction. A diverged training has such.
 func (l *Loss) Check(b Batch, mix Mix) error {
+	if err := l.checkRows(b, mix); err != nil {
+		return err
+	}
+	return b.checkProxies()
+}
+
+// checkRows is Check but for the values of the proxies.
+func (l *Loss) checkRows(b Batch, mix Mix) error {
 	if err := checkUnit("embedding", b.Embeddings, b.Dim); err != nil {
 		return err
 	}
@@ -62,7 +96,10 @@ func (l *Loss) Check(b Batch, mix Mix) error {
 	if n := l.form.Centers; n > 1 && b.Classes()%n != 0 {
 		return fmt.Errorf("metrix: form %q has %d proxies for each class, and %d in all; see Form.NumProxies", l.form.Name, n, b.Classes())
 	}
-	return b.checkProxies()
+	if b.Sampled != nil && l.form.NumProxies(len(b.Sampled)) != b.Classes() {
+		return fmt.Errorf("metrix: %d classes are sampled, which does not fit %d proxies; see Form.NumProxies", len(b.Sampled), b.Classes())
+	}
+	return nil
 }
 
 // evaluate is Evaluate without its checks.
@@ -74,7 +111,7 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	e.network.arrange(l, grad, b)
 	l.compare()
 	l.reduce()
-	parallel.For(l.threads, len(e.groups), func(thread, i int) { e.workers[thread].evaluateGroup(e.groups[i]) })
+	l.team.each(len(e.groups), func(thread, i int) { e.workers[thread].evaluateGroup(e.groups[i]) })
 	if e.differentiate {
 		l.backward(grad, b)
 	}
@@ -93,23 +130,22 @@ func (l *Loss) compare() {
 	e.g, e.dg = matrix{}, matrix{}
 	if e.own || mixing {
 		e.g = claim(&e.gStore, e.touched, columns)
-		gram(l.threads, e.g.columns(0, len(e.order)), r.candidates)
-		l.compareMemory(e.g, matrix{r.candidates.data, e.touched, r.candidates.cols, r.candidates.stride})
+		l.team.gram(e.g, r.candidates)
+		l.team.similarities(e.g.columns(len(e.order), columns), r.candidates.head(e.touched), r.memory.all())
 		e.dg = e.gradientOf(&e.dgStore, e.touched, columns)
 	}
 	e.h, e.dh = e.g, e.dg
 	if !e.own {
 		e.h = claim(&e.hStore, len(e.anchors), columns)
-		clear(e.h.data)
-		multiply(l.threads, e.h.columns(0, len(e.order)), r.anchors, r.candidates)
-		l.compareMemory(e.h, r.anchors)
+		l.team.similarities(e.h, r.anchors, r.candidates)
+		l.team.similarities(e.h.columns(len(e.order), columns), r.anchors, r.memory.all())
 		e.dh = e.gradientOf(&e.dhStore, len(e.anchors), columns)
 	}
 	e.cleanTerms, e.rowsTerms = resize(e.cleanTerms, len(e.anchors)), resize(e.rowsTerms, len(e.anchors))
-	e.hire(l.threads, max(columns, e.network.widest))
+	e.hire(l.team.threads(), max(columns, e.network.widest))
 	if mixing {
 		e.claimMixes()
-		parallel.For(l.threads, len(e.groups), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.groups[i]) })
+		l.team.each(len(e.groups), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.groups[i]) })
 	}
 }
 

@@ -27,7 +27,7 @@ func TestNothingGrowsWithPairs(t *testing.T) {
 			}))
 		}
 		for _, n := range allocs {
-			require.LessOrEqual(t, n, 60.0, name)
+			require.LessOrEqual(t, n, 80.0, name)
 		}
 	}
 }

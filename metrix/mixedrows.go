@@ -187,25 +187,23 @@ func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float
 	x := nothing()
 	x.add(s)
 	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
-	pos := Sum{f.Positive.sum(s, y, byLabel, refPos), refPos}
-	neg := Sum{f.Negative.sum(s, y, f.negativeWeight(), refNeg), refNeg}
+	pos := Sum{e.positive.of(&f.Positive, s, refPos).sum(y, byLabel), refPos}
+	neg := Sum{e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight()), refNeg}
 	value, cPos, cNeg := e.combine(e.mixedBy, pos, neg)
 	if !e.differentiate {
 		return value, nil
 	}
 	slope = e.c[:len(s)]
 	clear(slope)
-	f.Positive.addSlope(slope, s, y, byLabel, refPos, cPos*e.mix.Weight)
-	f.Negative.addSlope(slope, s, y, f.negativeWeight(), refNeg, cNeg*e.mix.Weight)
+	e.positive.addSlope(slope, y, byLabel, cPos*e.mix.Weight)
+	e.negative.addSlope(slope, y, f.negativeWeight(), cNeg*e.mix.Weight)
 	return value, slope
 }
 
-// backward adds the anchors' gradient to its destination.
-func (w *network) backward(to []float32, anchors []anchor) {
+// gradient is that with respect to the anchors, in layout order. It has no rows if no mixes went through the network.
+func (w *network) gradient() matrix {
 	if w.rows == nil {
-		return
+		return matrix{}
 	}
-	for i, a := range anchors {
-		addTo(to[a.index*w.dim:], w.byAnchor[i*w.dim:][:w.dim])
-	}
+	return dense(w.byAnchor, len(w.byAnchor)/w.dim, w.dim)
 }

@@ -50,7 +50,7 @@ func (l *Loss) prepareMixes(sc *scratch, g group) {
 func (r *rows) mixLength(i, j int, lam float64) (sum float64) {
 	second := r.candidates
 	if j >= second.rows {
-		second, j = r.memory, j-second.rows
+		second, j = r.memory.all(), j-second.rows
 	}
 	b := second.row(j)
 	for k, x := range r.candidates.row(i) {
@@ -92,8 +92,8 @@ func (e *worker) mixedTerm(v view) float64 {
 	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
 	var pos, neg float64
 	e.each(m, func(_ int, _ span, s []float64, y []float32) {
-		pos += f.Positive.sum(s, y, byLabel, refPos)
-		neg += f.Negative.sum(s, y, f.negativeWeight(), refNeg)
+		pos += e.positive.of(&f.Positive, s, refPos).sum(y, byLabel)
+		neg += e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight())
 	})
 	value, cPos, cNeg := e.combine(e.mixedBy, Sum{pos, refPos}, Sum{neg, refNeg})
 	if !e.differentiate {
@@ -103,8 +103,8 @@ func (e *worker) mixedTerm(v view) float64 {
 	e.each(m, func(p int, n span, s []float64, y []float32) {
 		c := e.c[:len(s)]
 		clear(c)
-		f.Positive.addSlope(c, s, y, byLabel, refPos, cPos)
-		f.Negative.addSlope(c, s, y, f.negativeWeight(), refNeg, cNeg)
+		e.positive.of(&f.Positive, s, refPos).addSlope(c, y, byLabel, cPos)
+		e.negative.of(&f.Negative, s, refNeg).addSlope(c, y, f.negativeWeight(), cNeg)
 		e.backward(m, p, n, c, s)
 	})
 	return value

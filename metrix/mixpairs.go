@@ -51,7 +51,10 @@ func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 	part := size / blocks
 	perBlock := (part + rows - 1) / rows
 	scores := make([][]float32, c.Threads)
-	heaps := make([]scratch, c.Threads)
+	heaps, teams := make([]scratch, c.Threads), make([]team, c.Threads)
+	for i := range teams {
+		teams[i] = newTeam(1)
+	}
 	parallel.For(c.Threads, blocks*perBlock, func(thread, task int) {
 		from := task / perBlock * part
 		lo := from + task%perBlock*rows
@@ -60,9 +63,7 @@ func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 			return
 		}
 		s := claim(&scores[thread], hi-lo, part)
-		clear(s.data)
-		slice := matrix{x.data[from*x.stride:], part, x.cols, x.stride}
-		multiply(1, s, matrix{x.data[lo*x.stride:], hi - lo, x.cols, x.stride}, slice)
+		teams[thread].similarities(s, x.rowRange(lo, hi).all(), x.rowRange(from, from+part).all())
 		for i := lo; i < hi; i++ {
 			chooseRow(chosen[(i-first)*c.Hardest:][:c.Hardest], &heaps[thread], b, i, from, s.row(i-lo))
 		}

@@ -5,36 +5,54 @@ import "math"
 // Normalize writes the rows of x, each divided by its Euclidean norm, to dst; dst may be x. A row
 // of zeros stays zero.
 func Normalize(dst, x []float32, dim int) {
-	for i := 0; i+dim <= len(x); i += dim {
-		scale := inverseNorm(x[i : i+dim])
-		for j, v := range x[i : i+dim] {
-			dst[i+j] = float32(float64(v) * scale)
-		}
-	}
+	to := dense(dst, len(x)/dim, dim)
+	squaredNorms(dense(x, to.rows, dim), func(i int, row []float32, squared float64) { scaleRow(to.row(i), row, inverseRoot(squared)) })
 }
 
 // NormalizeBackward adds to dst the gradient with respect to x of a scalar whose gradient with respect to
 // Normalize(x) is grad. With y = x/|x|: dx = (dy - y (y . dy)) / |x|, so the radial part of dy has no effect. A row
 // of zeros gets none.
 func NormalizeBackward(dst, grad, x []float32, dim int) {
-	for i := 0; i+dim <= len(x); i += dim {
-		row, dy := x[i:i+dim], grad[i:i+dim]
-		scale := inverseNorm(row)
-		var radial float64
-		for j, v := range row {
-			radial += float64(v) * scale * float64(dy[j])
+	n := len(x) / dim
+	raw, scales := dense(x, n, dim), make([]float64, n)
+	squaredNorms(raw, func(i int, _ []float32, squared float64) { scales[i] = inverseRoot(squared) })
+	normalizeBackward(dense(dst, n, dim), dense(grad, n, dim), raw, scales, func(i int) int { return i })
+}
+
+// normalizeBackward is NormalizeBackward where row i of grad belongs to row at(i) of dst and x, whose inverse norms are known.
+func normalizeBackward(dst, grad, x matrix, scales []float64, at func(i int) int) {
+	for lo := 0; lo < grad.rows; lo += len(quad{}) {
+		var rows, dy quad
+		var scale [len(rows)]float64
+		for k := range rows {
+			i := min(lo+k, grad.rows-1)
+			rows[k], dy[k], scale[k] = x.row(at(i)), grad.row(i), scales[at(i)]
 		}
-		for j, v := range row {
-			dst[i+j] += float32((float64(dy[j]) - float64(v)*scale*radial) * scale)
+		radial := radials(&rows, &dy, &scale)
+		for k := range min(len(rows), grad.rows-lo) {
+			tangent(dst.row(at(lo+k)), dy[k], rows[k], scale[k], radial[k])
 		}
 	}
 }
 
-// inverseNorm returns 1/|x|, or 0 for a row of zeros.
-func inverseNorm(x []float32) float64 {
-	n := squared(x)
-	if n == 0 {
+// squaredNorms calls visit for each row in order. It may overwrite the row.
+func squaredNorms(x matrix, visit func(i int, row []float32, squared float64)) {
+	for lo := 0; lo < x.rows; lo += len(quad{}) {
+		var rows quad
+		for k := range rows {
+			rows[k] = x.row(min(lo+k, x.rows-1))
+		}
+		squares := radials(&rows, &rows, &[len(rows)]float64{1, 1, 1, 1})
+		for k := range min(len(rows), x.rows-lo) {
+			visit(lo+k, rows[k], squares[k])
+		}
+	}
+}
+
+// inverseRoot returns 1/|x| of a squared norm, or 0 for a row of zeros.
+func inverseRoot(squared float64) float64 {
+	if squared == 0 {
 		return 0
 	}
-	return 1 / math.Sqrt(n)
+	return 1 / math.Sqrt(squared)
 }

@@ -26,9 +26,13 @@ type extent struct{ min, max float64 }
 func nothing() extent { return extent{math.Inf(1), math.Inf(-1)} }
 
 func (e *extent) add(s []float64) {
+	lo, hi := e.min, e.max
 	for _, x := range s {
-		e.min, e.max = min(e.min, x), max(e.max, x)
+		if !(x > lo && x < hi) { // rare, and min and max are slow
+			lo, hi = min(lo, x), max(hi, x)
+		}
 	}
+	e.min, e.max = lo, hi
 }
 
 // join extends e by another extent.
@@ -45,28 +49,44 @@ func (p *Part) reference(e extent) float64 {
 	return max(atMin, atMax)
 }
 
-// sum returns SUM_j w(y_j) rho(s_j) e^{-ref}.
-func (p *Part) sum(s []float64, y []float32, w weight, ref float64) float64 {
-	var total float64
-	y = y[:len(s)]
+// terms are the terms of a part at some similarities: rho(s_j) e^{-ref}, and the derivative of what Part.Rho returns.
+type terms struct {
+	values, slopes []float64
+	exponential    bool
+}
+
+// of computes the terms, and returns t.
+func (t *terms) of(p *Part, s []float64, ref float64) *terms {
+	t.values, t.slopes, t.exponential = resize(t.values, len(s)), resize(t.slopes, len(s)), p.Exponential
+	values, slopes, rho := t.values[:len(s)], t.slopes[:len(s)], p.Rho
 	for j, x := range s {
-		v, _ := p.Rho(x)
-		if p.Exponential {
-			v = math.Exp(v - ref)
-		}
+		v, dv := rho(x)
+		values[j], slopes[j] = v-ref, dv // ref is 0 unless the part is exponential
+	}
+	if p.Exponential {
+		exp(values)
+	}
+	return t
+}
+
+// sum returns SUM_j w(y_j) rho(s_j) e^{-ref}.
+func (t *terms) sum(y []float32, w weight) float64 {
+	var total float64
+	y = y[:len(t.values)]
+	for j, v := range t.values {
 		total += w.of(y[j]) * v
 	}
 	return total
 }
 
 // addSlope adds scale * w(y_j) rho'(s_j) e^{-ref} to c_j.
-func (p *Part) addSlope(c, s []float64, y []float32, w weight, ref, scale float64) {
-	y, c = y[:len(s)], c[:len(s)]
-	for j, x := range s {
-		v, dv := p.Rho(x)
+func (t *terms) addSlope(c []float64, y []float32, w weight, scale float64) {
+	n := len(t.slopes)
+	y, c, values := y[:n], c[:n], t.values[:n]
+	for j, dv := range t.slopes {
 		e := 1.0
-		if p.Exponential {
-			e = math.Exp(v - ref)
+		if t.exponential {
+			e = values[j]
 		}
 		c[j] += scale * w.of(y[j]) * e * dv
 	}

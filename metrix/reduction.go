@@ -1,7 +1,5 @@
 package metrix
 
-import "github.com/metrixml/metrix/internal/numeric/parallel"
-
 // Factors returns what the sums over positives and over negatives are multiplied with before the outermost function, of
 // the clean and of the mixed part, for whoever computes the same elsewhere. They follow from the labels, so a
 // form whose reduction is MeanOverNonZero has none.
@@ -34,7 +32,7 @@ func (l *Loss) reduce() {
 	case MeanOverTerms:
 		n = e.countTerms()
 	case MeanOverNonZero:
-		parallel.For(l.threads, len(e.groups), func(thread, i int) { e.workers[thread].countGroup(e.groups[i]) })
+		l.team.each(len(e.groups), func(thread, i int) { e.workers[thread].countGroup(e.groups[i]) })
 		for _, sc := range e.workers {
 			for i, c := range sc.counts {
 				n[i] += c

@@ -1,16 +1,28 @@
 package metrix
 
-// rows holds the batch in layout order, with what the products of the backward pass need.
+// rows is the batch in layout order, read in place.
 type rows struct {
-	candidates, anchors matrix // unit rows; anchors is unused where anchors are candidates
-	memory              matrix // the caller's own
+	candidates, anchors selection // unit rows; anchors is unused where anchors are candidates
+	memory              matrix    // the caller's own
 
-	labels                                []int32 // 0..C-1, the proxies' classes
-	proxies                               []float32
-	candidateStore, anchorStore           []float32
-	candidateTransposed, anchorTransposed []float32
-	gradientTransposed, result            []float32
-	proxyGradient, memoryTransposed       []float32
+	labels      []int32   // of the proxies
+	proxies     []float32 // of unit length
+	scales      []float64 // 1 / norm of each raw proxy
+	anchorIndex []int
+	result      []float32
+}
+
+// normalizeProxies does what all ranges of a batch share.
+func (l *Loss) normalizeProxies(b Batch) {
+	r := &l.rows
+	r.proxies, r.scales = resize(r.proxies, len(b.Proxies)), resize(r.scales, b.Classes())
+	raw, unit := dense(b.Proxies, b.Classes(), b.Dim), dense(r.proxies, b.Classes(), b.Dim)
+	l.team.blocks(raw.rows, blockRows, func(_, lo, hi int) {
+		squaredNorms(raw.rowRange(lo, hi), func(i int, row []float32, squared float64) {
+			r.scales[lo+i] = inverseRoot(squared)
+			scaleRow(unit.row(lo+i), row, r.scales[lo+i])
+		})
+	})
 }
 
 // sort sorts the batch by class for the range's anchors.
@@ -28,7 +40,7 @@ func (l *Loss) sort(b Batch) {
 	if l.form.Candidates == Proxy {
 		candidates = r.labels
 	}
-	e.classOf = anchors
+	e.classOf, e.sampled = anchors, b.Sampled
 	lo, hi := e.lo, e.hi
 	if l.form.Reduction == MeanOverNonZero { // its counts need every anchor
 		lo, hi = 0, len(anchors)
@@ -37,35 +49,43 @@ func (l *Loss) sort(b Batch) {
 	e.share = 1 / float64(len(anchors))
 }
 
-// arrange sorts the batch and copies its rows in that order.
+// arrange sorts the batch and selects its rows in that order.
 func (l *Loss) arrange(b Batch) {
 	l.sort(b)
 	e, r := &l.e, &l.rows
-	anchorRows, candidateRows := b.Embeddings, b.Embeddings
-	if l.form.UsesProxies() {
-		r.proxies = resize(r.proxies, len(b.Proxies))
-		Normalize(r.proxies, b.Proxies, b.Dim)
+	of := func(kind Kind) matrix {
+		if kind == Proxy {
+			return dense(r.proxies, b.Classes(), b.Dim)
+		}
+		return dense(b.Embeddings, b.Size(), b.Dim)
 	}
-	if l.form.Anchors == Proxy {
-		anchorRows = r.proxies
-	}
-	if l.form.Candidates == Proxy {
-		candidateRows = r.proxies
+	r.anchorIndex = r.anchorIndex[:0]
+	for _, a := range e.anchors {
+		r.anchorIndex = append(r.anchorIndex, a.index)
 	}
 	r.memory = dense(b.Memory, len(b.MemoryLabels), b.Dim)
-	r.candidateStore = resize(r.candidateStore, len(e.order)*b.Dim)
-	r.candidates = dense(r.candidateStore, len(e.order), b.Dim)
-	for i, from := range e.order {
-		copy(r.candidates.row(i), candidateRows[from*b.Dim:])
+	r.candidates, r.anchors = of(l.form.Candidates).gather(e.order), of(l.form.Anchors).gather(r.anchorIndex)
+}
+
+// destination adds gradients with respect to unit rows to those with respect to the rows index of the batch, or of its raw proxies.
+type destination func(d matrix, index []int)
+
+// destination returns nil if the caller does not want the gradient.
+func (l *Loss) destination(grad Gradient, b Batch, kind Kind) destination {
+	switch {
+	case kind == Proxy && grad.Proxies != nil:
+		to, raw := dense(grad.Proxies, b.Classes(), b.Dim), dense(b.Proxies, b.Classes(), b.Dim)
+		return func(d matrix, index []int) {
+			normalizeBackward(to, d, raw, l.rows.scales, func(i int) int { return index[i] })
+		}
+	case kind == Example && grad.Embeddings != nil:
+		return func(d matrix, index []int) {
+			for i, at := range index {
+				addTo(grad.Embeddings[at*b.Dim:], d.row(i))
+			}
+		}
 	}
-	if e.own {
-		return
-	}
-	r.anchorStore = resize(r.anchorStore, len(e.anchors)*b.Dim)
-	r.anchors = dense(r.anchorStore, len(e.anchors), b.Dim)
-	for i, a := range e.anchors {
-		copy(r.anchors.row(i), anchorRows[a.index*b.Dim:])
-	}
+	return nil
 }
 
 // backward adds to grad the gradient with respect to the rows, which follows from that with respect to the similarities:
@@ -75,88 +95,60 @@ func (l *Loss) arrange(b Batch) {
 // where dG_M and dH_M are the columns of the memory rows M, which get no gradient.
 func (l *Loss) backward(grad Gradient, b Batch) {
 	e, r := &l.e, &l.rows
-	if l.form.UsesProxies() {
-		r.proxyGradient = resize(r.proxyGradient, len(b.Proxies))
-		clear(r.proxyGradient)
+	if to := l.destination(grad, b, l.form.Candidates); to != nil {
+		l.backwardCandidates(to)
 	}
-	destination := func(kind Kind) []float32 {
-		if kind == Proxy {
-			return r.proxyGradient
-		}
-		return grad.Embeddings
-	}
-	n, dim := len(e.order), b.Dim
-	r.candidateTransposed = resize(r.candidateTransposed, n*dim)
-	xt := dense(r.candidateTransposed, dim, n)
-	transpose(l.threads, xt, r.candidates)
-
-	r.result = resize(r.result, max(n, len(e.anchors))*dim)
-	if to := destination(l.form.Candidates); to != nil {
-		dx := dense(r.result[:n*dim], n, dim)
-		clear(dx.data)
-		l.backwardGram(dx, xt)
-		l.backwardMemory(dx, e.dg)
-		l.backwardAnchors(dx)
-		for i, at := range e.order {
-			addTo(to[at*dim:], dx.row(i))
-		}
-	}
-	if to := destination(l.form.Anchors); to != nil && !e.own {
-		da := dense(r.result[:len(e.anchors)*dim], len(e.anchors), dim)
-		clear(da.data)
-		multiply(l.threads, da, e.dh.columns(0, n), xt)
-		l.backwardMemory(da, e.dh)
-		for i, a := range e.anchors {
-			addTo(to[a.index*dim:], da.row(i))
-		}
-	}
-	if to := destination(l.form.Anchors); to != nil {
-		e.network.backward(to, e.anchors)
-	}
-	if l.form.UsesProxies() && grad.Proxies != nil {
-		NormalizeBackward(grad.Proxies, r.proxyGradient, b.Proxies, dim)
-	}
-}
-
-// backwardGram adds (dG + dG^T) X, of which only the first R rows of dG are not zero: those rows,
-// with their leading square made symmetric, give rows [0, R) of the result; the transpose of the
-// rest gives rows [R, N). It overwrites dG.
-func (l *Loss) backwardGram(dx, xt matrix) {
-	dg := l.e.dg
-	if dg.rows == 0 {
+	to := l.destination(grad, b, l.form.Anchors)
+	if to == nil {
 		return
 	}
-	dg = dg.columns(0, dx.rows)
-	touched, rest := dg.rows, dx.rows-dg.rows
-	l.rows.gradientTransposed = resize(l.rows.gradientTransposed, rest*touched)
-	t := dense(l.rows.gradientTransposed, rest, touched)
-	transpose(l.threads, t, dg.from(touched))
-	symmetrize(dg, touched)
-	multiply(l.threads, dx, dg, xt)
-	below := matrix{dx.data[touched*dx.stride:], rest, dx.cols, dx.stride}
-	multiply(l.threads, below, t, xt.columns(0, touched))
+	deliver := func(d matrix) {
+		l.team.blocks(d.rows, blockRows, func(_, lo, hi int) { to(d.rowRange(lo, hi), r.anchorIndex[lo:hi]) })
+	}
+	byMixes := e.network.gradient()
+	if !e.own {
+		da := l.backwardRows(e.dh)
+		if l.form.Anchors == Proxy { // the sum goes through the normalisation
+			addTo(da.data, byMixes.data)
+			byMixes = matrix{}
+		}
+		deliver(da)
+	}
+	deliver(byMixes)
 }
 
-// backwardAnchors adds dH^T A.
-func (l *Loss) backwardAnchors(dx matrix) {
+// backwardRows returns d [X; M] for a gradient d with respect to similarities. It is valid until the next call.
+func (l *Loss) backwardRows(d matrix) matrix {
+	r := &l.rows
+	result := claim(&r.result, d.rows, r.memory.cols)
+	clear(result.data)
+	l.team.multiply(result, d.strided(), r.candidates)
+	l.team.multiply(result, d.columns(r.candidates.rows, d.cols).strided(), r.memory.all())
+	return result
+}
+
+// backwardCandidates delivers dX. Only the first R rows of dG are not zero: with their leading square made symmetric, which
+// overwrites it, they give rows [0, R) of the result, and the transpose of their other columns gives rows [R, N). Rows are
+// finished block by block, while they are in the cache.
+func (l *Loss) backwardCandidates(to destination) {
 	e, r := &l.e, &l.rows
-	if e.own {
-		return
+	touched := e.dg.rows
+	l.team.symmetrize(e.dg, touched)
+	top := l.backwardRows(e.dg)
+	finish := func(w *buffers, dx matrix, lo int) {
+		if !e.own && e.dh.rows > 0 {
+			w.multiply(dx, e.dh.transposed().from(lo, 0), r.anchors)
+		}
+		to(dx, e.order[lo:lo+dx.rows])
 	}
-	n, anchors, dim := dx.rows, len(e.anchors), dx.cols
-	r.gradientTransposed = resize(r.gradientTransposed, n*anchors)
-	t := dense(r.gradientTransposed, n, anchors)
-	transpose(l.threads, t, e.dh.columns(0, n))
-	r.anchorTransposed = resize(r.anchorTransposed, anchors*dim)
-	at := dense(r.anchorTransposed, dim, anchors)
-	transpose(l.threads, at, r.anchors)
-	multiply(l.threads, dx, t, at)
-}
-
-// addTo adds src to the front of dst.
-func addTo(dst, src []float32) {
-	dst = dst[:len(src)]
-	for i, v := range src {
-		dst[i] += v
-	}
+	l.team.blocks(touched, blockRows, func(thread, lo, hi int) { finish(&l.team.buffers[thread], top.rowRange(lo, hi), lo) })
+	l.team.blocks(len(e.order)-touched, blockRows, func(thread, lo, hi int) {
+		w := &l.team.buffers[thread]
+		dx := claim(&w.block, hi-lo, top.cols)
+		clear(dx.data)
+		if touched > 0 {
+			w.multiply(dx, e.dg.transposed().from(touched+lo, 0), r.candidates.head(touched))
+		}
+		finish(w, dx, touched+lo)
+	})
 }

@@ -1,0 +1,92 @@
+package metrix
+
+import "math"
+
+// The portable inner loops. Those with vector instructions have the same bits.
+
+// tilePlain adds to tileRows rows of dst the products of a with panels of inner x lanes floats, lanes columns for each:
+//
+//	dst[i*stride + p*lanes + l] += SUM_k a[i][k*step] panels[(p*inner+k)*lanes + l]
+func tilePlain(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
+	for p := 0; p*inner*lanes < len(panels); p++ {
+		for i := 0; i < tileRows; i += 3 {
+			a0, a1, a2 := a[i], a[i+1], a[i+2]
+			for l := 0; l < lanes; l += 2 {
+				var s00, s01, s10, s11, s20, s21 float32
+				panel := panels[p*inner*lanes+l:]
+				for k := range inner {
+					y, x0, x1, x2 := panel[k*lanes:][:2], a0[k*step], a1[k*step], a2[k*step]
+					s00 += x0 * y[0]
+					s01 += x0 * y[1]
+					s10 += x1 * y[0]
+					s11 += x1 * y[1]
+					s20 += x2 * y[0]
+					s21 += x2 * y[1]
+				}
+				d := dst[i*stride+p*lanes+l:]
+				d[0], d[1] = d[0]+s00, d[1]+s01
+				d[stride], d[stride+1] = d[stride]+s10, d[stride+1]+s11
+				d[2*stride], d[2*stride+1] = d[2*stride]+s20, d[2*stride+1]+s21
+			}
+		}
+	}
+}
+
+// spreadPlain copies pieces of lanes floats to places that are stride apart.
+func spreadPlain(dst []float32, stride int, src []float32) {
+	for p := range len(src) / lanes {
+		copy(dst[p*stride:][:lanes], src[p*lanes:])
+	}
+}
+
+// addToPlain adds src to the front of dst.
+func addToPlain(dst, src []float32) {
+	dst = dst[:len(src)]
+	for i, v := range src {
+		dst[i] += v
+	}
+}
+
+// expPlain replaces every element by its exponential.
+func expPlain(x []float64) {
+	for i, v := range x {
+		x[i] = math.Exp(v)
+	}
+}
+
+// logitsPlain writes (s - top) / t - level.
+func logitsPlain(dst, s []float64, top, t, level float64) {
+	for k, x := range s {
+		dst[k] = (x-top)/t - level
+	}
+}
+
+// scalePlain writes x times scale, rounded once.
+func scalePlain(dst, x []float32, scale float64) {
+	dst = dst[:len(x)]
+	for j, v := range x {
+		dst[j] = float32(float64(v) * scale)
+	}
+}
+
+// tangentPlain adds (dy - y radial) scale to dst, where y is x times scale.
+func tangentPlain(dst, dy, x []float32, scale, radial float64) {
+	dst, dy = dst[:len(x)], dy[:len(x)]
+	for j, v := range x {
+		dst[j] += float32((float64(dy[j]) - float64(v)*scale*radial) * scale)
+	}
+}
+
+// quad is four rows of one length. Their sums are computed side by side, since each is a chain of dependent additions.
+type quad [4][]float32
+
+// radialsPlain adds to each sum the products (x scale) dy of its rows, from column first on, from left to right.
+func radialsPlain(sums *[4]float64, x, dy *quad, scale *[4]float64, first int) {
+	for i, row := range x {
+		sum, s, d := sums[i], scale[i], dy[i][first:]
+		for j, v := range row[first:] {
+			sum += float64(v) * s * float64(d[j])
+		}
+		sums[i] = sum
+	}
+}

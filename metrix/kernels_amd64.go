@@ -1,0 +1,134 @@
+package metrix
+
+import (
+	"slices"
+
+	"golang.org/x/sys/cpu"
+)
+
+// The assembly checks no bounds, and needs counts above 0 that are multiples of its vector length.
+
+//go:noescape
+func tileAVX2(dst *float32, stride int, a *[tileRows][]float32, step int, panels *float32, inner, count int)
+
+//go:noescape
+func spreadAVX2(dst *float32, stride int, src, next *float32, n int)
+
+//go:noescape
+func addAVX2(dst, src *float32, n int)
+
+// expAVX2 stops before the first vector with an argument whose exponential may not be a normal number.
+//
+//go:noescape
+func expAVX2(x *float64, n int) (done int)
+
+//go:noescape
+func logitsAVX2(dst, s *float64, n int, top, t, level float64)
+
+//go:noescape
+func scaleAVX2(dst, x *float32, n int, scale float64)
+
+//go:noescape
+func tangentAVX2(dst, dy, x *float32, n int, scale, radial float64)
+
+//go:noescape
+func radialsAVX2(sums *[4]float64, x, dy *quad, scale *[4]float64, n int)
+
+// vectorised is how many of n elements a loop with vectors of a length computes.
+func vectorised(n, length int) int {
+	if !cpu.X86.HasAVX2 {
+		return 0
+	}
+	return n &^ (length - 1)
+}
+
+func tile(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
+	count := len(panels) / (inner * lanes)
+	if count == 0 || !cpu.X86.HasAVX2 {
+		tilePlain(dst, stride, a, step, panels, inner)
+		return
+	}
+	_ = dst[(tileRows-1)*stride+count*lanes-1]
+	for i := range a {
+		_ = a[i][(inner-1)*step]
+	}
+	tileAVX2(&dst[0], stride, a, step, &panels[0], inner, count)
+}
+
+// spread prefetches as much of next as it copies.
+func spread(dst []float32, stride int, src, next []float32) {
+	if vectorised(len(src), lanes) == 0 {
+		spreadPlain(dst, stride, src)
+		return
+	}
+	_ = dst[(len(src)/lanes-1)*stride+lanes-1]
+	spreadAVX2(&dst[0], stride, &src[0], &next[0], len(src))
+}
+
+func addTo(dst, src []float32) {
+	n := vectorised(len(src), 8)
+	if n > 0 {
+		addAVX2(&dst[:n][0], &src[0], n)
+	}
+	addToPlain(dst[n:], src[n:])
+}
+
+func logits(dst, s []float64, top, t, level float64) {
+	n := vectorised(len(s), 4)
+	if n > 0 {
+		logitsAVX2(&dst[:n][0], &s[0], n, top, t, level)
+	}
+	logitsPlain(dst[n:], s[n:], top, t, level)
+}
+
+func scaleRow(dst, x []float32, scale float64) {
+	n := vectorised(len(x), 4)
+	if n > 0 {
+		scaleAVX2(&dst[:n][0], &x[0], n, scale)
+	}
+	scalePlain(dst[n:], x[n:], scale)
+}
+
+func tangent(dst, dy, x []float32, scale, radial float64) {
+	n := vectorised(len(x), 4)
+	if n > 0 {
+		tangentAVX2(&dst[:n][0], &dy[:n][0], &x[0], n, scale, radial)
+	}
+	tangentPlain(dst[n:], dy[n:], x[n:], scale, radial)
+}
+
+func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
+	n := vectorised(len(x[0]), 4)
+	if n > 0 {
+		for i := range x {
+			_, _ = x[i][n-1], dy[i][n-1]
+		}
+		radialsAVX2(&sums, x, dy, scale, n)
+	}
+	radialsPlain(&sums, x, dy, scale, n)
+	return sums
+}
+
+// vectorExp says that expAVX2 has the bits of math.Exp, which has another algorithm without FMA, and may in another version of Go.
+var vectorExp = cpu.X86.HasAVX2 && cpu.X86.HasFMA && expAgrees()
+
+func expAgrees() bool {
+	want := make([]float64, 256)
+	for i := range want {
+		want[i] = float64(i-200) / 3.1
+	}
+	got := slices.Clone(want)
+	expPlain(want)
+	expAVX2(&got[0], len(got))
+	return slices.Equal(want, got)
+}
+
+func exp(x []float64) {
+	for vectorExp && len(x) >= 8 {
+		x = x[expAVX2(&x[0], len(x)&^7):]
+		n := min(len(x), 8)
+		expPlain(x[:n])
+		x = x[n:]
+	}
+	expPlain(x)
+}

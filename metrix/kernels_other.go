@@ -1,0 +1,22 @@
+//go:build !amd64
+
+package metrix
+
+func tile(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
+	tilePlain(dst, stride, a, step, panels, inner)
+}
+
+func spread(dst []float32, stride int, src, _ []float32) { spreadPlain(dst, stride, src) }
+
+func addTo(dst, src []float32)                 { addToPlain(dst, src) }
+func exp(x []float64)                          { expPlain(x) }
+func scaleRow(dst, x []float32, scale float64) { scalePlain(dst, x, scale) }
+
+func logits(dst, s []float64, top, t, level float64) { logitsPlain(dst, s, top, t, level) }
+
+func tangent(dst, dy, x []float32, scale, radial float64) { tangentPlain(dst, dy, x, scale, radial) }
+
+func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
+	radialsPlain(&sums, x, dy, scale, 0)
+	return sums
+}
