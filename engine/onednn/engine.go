@@ -31,7 +31,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 		return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)
 	}
 	net := &network{
-		lib: e.lib, model: m, mem: mem, bf16: e.precision == engine.BF16, memory: lower.NewPool(hugePage, e.lib.take, e.lib.give),
+		lib: e.lib, model: m, mem: mem, bf16: e.precision == engine.BF16, memory: lower.NewPool(page, e.lib.take, e.lib.give),
 		l2Eps: []float64{model.L2Eps}, short: shorten(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
 	}
 	for range threads {

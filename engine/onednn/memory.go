@@ -22,8 +22,15 @@ func (l *library) give(x lower.Piece) error {
 	return nil
 }
 
-// hugePage is what tapes and slabs are multiples of.
-const hugePage = 2 << 20
+const page, hugePage = 4 << 10, 2 << 20
+
+// inPages rounds the size of a tape or a slab up to huge pages, unless that would waste much: a step can have thousands of small tapes.
+func inPages(bytes int64) int64 {
+	if bytes < 8*hugePage {
+		return bytes
+	}
+	return (bytes + hugePage - 1) / hugePage * hugePage
+}
 
 // buffer is a piece of a tape or of the slab, for all rows of a call, or of a worker's own memory for
 // the span that it has in hand. Steps of its span are sections.

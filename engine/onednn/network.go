@@ -193,7 +193,7 @@ type tape struct {
 }
 
 func (net *network) newTape(p *program) (*tape, error) {
-	memory, err := net.memory.Get(p.tapeBytes)
+	memory, err := net.memory.Get(inPages(p.tapeBytes))
 	if err != nil {
 		return nil, err
 	}

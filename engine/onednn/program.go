@@ -103,7 +103,7 @@ func (r *execution) run(h *half) error {
 			return err
 		}
 	}
-	slab, err := net.memory.Get(h.slab)
+	slab, err := net.memory.Get(inPages(h.slab))
 	if err != nil {
 		return err
 	}
