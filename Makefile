@@ -35,10 +35,10 @@ test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticche
 check: ## check formatting, vet and staticcheck only
 	@scripts/check.sh
 
-python-check: setup ## check the Python files in bench/real with ruff and mypy
+python-check: setup ## check the Python files in bench/real and bench/large with ruff and mypy
 	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --target bin/python ruff mypy
-	bin/python/bin/ruff check --no-cache --line-length 120 bench/real
-	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports bench/real
+	bin/python/bin/ruff check --no-cache --line-length 120 bench/real bench/large
+	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports bench/real bench/large
 
 fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 	@FUZZTIME=$(FUZZTIME) scripts/fuzz.sh $(PKG)
