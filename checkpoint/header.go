@@ -64,15 +64,18 @@ func decodeHeader(header []byte, dataSize int64) ([]entry, error) {
 	return entries, nil
 }
 
-// read reads the tensor's values. The header has been checked against the size of the file, so what
+// read reads the tensor's values, into room if that has their length. The header has been checked against the size of the file, so what
 // is allocated here is at most 4 times what is there.
-func (e entry) read(r io.Reader) (Tensor, error) {
+func (e entry) read(r io.Reader, room []float32) (Tensor, error) {
 	t := Tensor{Name: e.name, Shape: make([]int, len(e.Shape))}
 	for i, d := range e.Shape {
 		t.Shape[i] = int(d)
 	}
 	width, decode := dtype.Of(e.DType)
-	t.Data = make([]float32, (e.Offsets[1]-e.Offsets[0])/int64(width))
+	t.Data = room
+	if n := (e.Offsets[1] - e.Offsets[0]) / int64(width); room == nil || int64(len(room)) != n {
+		t.Data = make([]float32, n)
+	}
 	buf := make([]byte, 4096*width)
 	for dst := range slices.Chunk(t.Data, 4096) {
 		b := buf[:len(dst)*width]

@@ -16,10 +16,14 @@ import (
 // Load reads the checkpoint in the folder and verifies every file's size and hash. The tensors are
 // by group, as they were given to Save. An error is one sentence that names the folder and says
 // what is wrong with it.
-func Load(folder string) (Manifest, map[string][]Tensor, error) {
+func Load(folder string) (Manifest, map[string][]Tensor, error) { return LoadInto(folder, nil) }
+
+// LoadInto is Load without a second copy of large tensors: one whose name and length are those of a slice in dst is read into
+// that slice. After an error the contents of dst are undefined.
+func LoadInto(folder string, dst map[string][]float32) (Manifest, map[string][]Tensor, error) {
 	groups := map[string][]Tensor{}
 	m, err := read(folder, func(group string, r io.Reader, size int64) (err error) {
-		groups[group], err = ReadTensors(r, size)
+		groups[group], err = readTensors(r, size, dst)
 		return err
 	})
 	if err != nil {

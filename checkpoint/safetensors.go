@@ -108,7 +108,9 @@ func encodeHeader(tensors []Tensor) ([]byte, error) {
 // ReadTensors reads a safetensors file of exactly size bytes from r, in the order of its data.
 // Types F32, F64, F16, BF16 and the integers are converted to float32. An error says what is wrong
 // with the file. Size must be the true size of r: it bounds what is allocated.
-func ReadTensors(r io.Reader, size int64) ([]Tensor, error) {
+func ReadTensors(r io.Reader, size int64) ([]Tensor, error) { return readTensors(r, size, nil) }
+
+func readTensors(r io.Reader, size int64, dst map[string][]float32) ([]Tensor, error) {
 	b := bufio.NewReaderSize(r, 1<<20)
 	entries, err := readHeader(b, size)
 	if err != nil {
@@ -116,7 +118,7 @@ func ReadTensors(r io.Reader, size int64) ([]Tensor, error) {
 	}
 	tensors := make([]Tensor, len(entries))
 	for i, e := range entries {
-		if tensors[i], err = e.read(b); err != nil {
+		if tensors[i], err = e.read(b, dst[e.name]); err != nil {
 			return nil, err
 		}
 	}

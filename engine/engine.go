@@ -17,6 +17,8 @@
 package engine
 
 import (
+	"context"
+
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
@@ -59,6 +61,9 @@ type Config struct {
 // Training says how a replica trains.
 type Training struct {
 	Shards int // of the global batch
+	// LossShards is the number of ranges of anchors in which the loss is evaluated, see LossShard; 0 for Shards.
+	LossShards int
+	Threads    int // of the host, for the sums of the loss
 	// Loss is evaluated on the host. A replica may evaluate one that is Supervised where its rows are made.
 	Loss Loss
 	// AsReleased is for runs that began with version 0.1.0: where a replica can choose, it computes what has the bits of that.
@@ -236,6 +241,8 @@ type Comparison struct {
 	First, Count int     // own shards
 	Rows         []int64 // zeros, to which the gradient with respect to Batch.Embeddings is added, as exact sums
 	Mixed        []int64 // and that with respect to Mix.Rows.Embeddings, if there are any
+	// Context, if not nil, ends the comparison. It is polled at least once for each shard, which counts as progress.
+	Context context.Context
 }
 
 // Summands are one worker's contribution to a sum of integers, see allreduce.Integers.

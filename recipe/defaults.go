@@ -18,6 +18,7 @@ func (r *Recipe) fillDependent(given func(path string) bool) {
 	r.fillNetwork(given)
 	r.fillBatch(given)
 	r.fillLoss(given)
+	r.fillLossShards(given)
 	r.fillMix(given)
 }
 

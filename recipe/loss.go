@@ -8,9 +8,11 @@ import (
 
 // Loss chooses the loss and its constants. docs/method.md has the formulas.
 type Loss struct {
-	Form      string             // name of the loss
-	Params    map[string]float64 // constants that differ from the loss's defaults
-	Reduction string             // how the terms are averaged (docs/method.md, "Reduction"); "default" is the usual way of this loss
+	Form       string             // name of the loss
+	Params     map[string]float64 // constants that differ from the loss's defaults
+	Reduction  string             // how the terms are averaged (docs/method.md, "Reduction"); "default" is the usual way of this loss
+	SampleRate float64            // fraction of the classes whose proxies take part in a step (Partial FC): those of the batch, and others at random; 0 for no sampling
+	Shards     int                // number of parts in which the loss is evaluated, at most batch.shards, which 0 stands for; fewer are faster and round differently. If batch.shards and batch.micro are left out, there is one for every 256 rows if proxies are the candidates or the batch has more than 256 shards
 }
 
 // Mix says how mixed examples are made and how they contribute to the loss, which is the mean over anchors of
@@ -57,6 +59,8 @@ func (l *Loss) fields() []field {
 		{key: "form", value: &l.Form, valid: "one of " + strings.Join(metrix.Forms(), ", "), schema: schema{"enum": metrix.Forms()}, initial: "multi_similarity"}, // lossExists checks it
 		{key: "params", value: &l.Params, valid: "a mapping of constants to numbers, such as {margin: 0.5}", initial: map[string]float64{}},
 		choice("reduction", &l.Reduction, "default", "paper", "nonzero", "mean"),
+		numberField("sample_rate", &l.SampleRate, 0, 1).addedWith("0"),
+		intField("shards", &l.Shards, 0, maxShards).addedWith("0"),
 	}
 }
 

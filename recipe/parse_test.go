@@ -51,7 +51,7 @@ data:
   mean: [0.5, 0.4, 0.3]
   std: [0.2, 0.3, 0.4]
 model: {arch: resnet18, dim: 64, norm: batch, width: 64, batchnorm: frozen, cut: layer3, pretrained: w.safetensors, parent: 0abc}
-loss: {form: proxy_anchor, params: {alpha: 30, delta: .2}, reduction: paper}
+loss: {form: proxy_anchor, params: {alpha: 30, delta: .2}, reduction: paper, sample_rate: .5, shards: 2}
 mix:
   {level: random, weight: 0.5, alpha: 1.5, pairs: positive_negative, per: pair, hardest: 3, partners: shard, wire: bfloat16, images: fetch, memory: yes,
    input: {weight: 0.1, alpha: 1, pairs: both, per: step, hardest: 2}, feature: {hardest: 4}, embed: {hardest: 0}}
@@ -74,7 +74,7 @@ engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2}
 			Mean:    []float64{0.5, 0.4, 0.3}, Std: []float64{0.2, 0.3, 0.4},
 		},
 		Model: Model{"resnet18", 64, "batch", 64, "class", "linear", "train", "none", 0, "antialiased", 0, 0, "", "frozen", "layer3", "w.safetensors", "0abc"},
-		Loss:  Loss{"proxy_anchor", map[string]float64{"alpha": 30, "delta": 0.2}, "paper"},
+		Loss:  Loss{"proxy_anchor", map[string]float64{"alpha": 30, "delta": 0.2}, "paper", 0.5, 2},
 		Mix: Mix{
 			Level: "random", MixLevel: MixLevel{0.5, 1.5, "positive_negative", "pair", 3}, Partners: "shard", Wire: "bfloat16", Images: "fetch", Memory: "yes",
 			Input: MixLevel{0.1, 1, "both", "step", 2}, Feature: MixLevel{0.5, 1.5, "positive_negative", "pair", 4},

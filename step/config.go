@@ -28,9 +28,13 @@ type Config struct {
 
 	Loss    metrix.Form
 	Classes int // of the training split, for losses with proxies
-	Mix     Mix
-	Memory  Memory
-	Semi    *Semi // nil unless batches have images without a label
+	// SampledClasses, if it is below Classes and not 0, is how many classes have their proxies in a step (Partial FC): those of
+	// the batch, and others at random.
+	SampledClasses int
+	LossShards     int // see engine.Training
+	Mix            Mix
+	Memory         Memory
+	Semi           *Semi // nil unless batches have images without a label
 	// Orthogonal keeps the weights of the embedding layer orthonormal.
 	Orthogonal bool
 

@@ -30,12 +30,18 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
 	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
 	defer s.release()
+	if err := t.gatherProxies(b); err != nil {
+		return Outcome{}, err
+	}
 	out, err := s.gradient(ctx)
 	if err == nil {
 		if b.Step == 0 {
 			t.beginAverages()
 		}
 		err = t.replica.Update(t.cfg.Schedule.LR(int64(b.Step), t.cfg.PerEpoch), s.headOnly)
+		if err == nil {
+			err = t.scatterProxies()
+		}
 		if err == nil {
 			err = t.takeAverages()
 		}
@@ -88,7 +94,7 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	}
 	s.cfg.Phase("mix")
 
-	if err := s.compare(); err != nil {
+	if err := s.compare(ctx); err != nil {
 		return out, fmt.Errorf("loss: %w", err)
 	}
 	s.cfg.Phase("loss")
@@ -190,14 +196,14 @@ func (s *step) lossBatch() metrix.Batch {
 }
 
 // compare evaluates the loss of own anchors against the whole batch, shard by shard.
-func (s *step) compare() error {
+func (s *step) compare(ctx context.Context) error {
 	if s.semi != nil {
 		if err := s.semi.begin(s.rows, s.batch.Labels, s.dim); err != nil {
 			return err
 		}
 	}
 	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
-	c := engine.Comparison{Batch: s.lossBatch(), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exact}
+	c := engine.Comparison{Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exact}
 	if m := s.mixed; m != nil {
 		c.Mix.Rows = &metrix.MixedRows{Embeddings: m.rows, First: m.first, Second: m.second, Lambda: m.lambda}
 		c.Mixed = m.exact

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/training/rowstore"
 	"github.com/metrixml/metrix/metrix"
@@ -24,6 +25,7 @@ type Trainer struct {
 	blocks  *engine.Blocks
 	memory  *memory
 	semi    *semiSupervised // nil without unlabelled rows
+	sampled *sampledProxies // nil unless proxies are sampled
 	stores  stores
 	trained []engine.Part // of the trunk's weights
 	average averages
@@ -64,7 +66,7 @@ func New(cfg Config) (*Trainer, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.blocks = engine.NewBlocks(cfg.Network, cfg.Loss.NumProxies(cfg.Classes)*t.dim)
+	t.blocks = t.newBlocks()
 	training.Groups, t.asReleased = t.groups(), &training.AsReleased
 	t.trained = optim.Trained(training.Groups, t.blocks.Trunk)
 	o, err := optim.New(cfg.Optimizer, len(t.blocks.Weights), training.Groups)
@@ -72,6 +74,7 @@ func New(cfg Config) (*Trainer, error) {
 		return nil, err
 	}
 	t.blocks.Train(o, extras)
+	t.resetProxyState()
 	t.average = newAverages(cfg.Average, len(t.blocks.Weights), len(t.blocks.Buffers))
 	t.replica, err = cfg.Engine.Open(engine.Config{
 		Network: cfg.Network, Blocks: t.blocks, Threads: cfg.Threads, Training: training,
@@ -94,6 +97,7 @@ func (t *Trainer) training() (*engine.Training, error) {
 	}
 	out := &engine.Training{
 		Shards: cfg.Shards, Loss: engine.Supervised{Loss: loss}, Optimizer: cfg.Optimizer, Short: cfg.Short, ClipValue: cfg.ClipValue, ClipNorm: cfg.ClipNorm,
+		LossShards: cfg.LossShards, Threads: cfg.Threads,
 	}
 	if cfg.Orthogonal {
 		out.Constrain = t.retract
@@ -138,15 +142,16 @@ func (t *Trainer) Initialize() error {
 	clear(b.Optimizer.Block())
 	clear(t.memory.rows)
 	clear(t.memory.marks)
-	proxies := b.Proxies.Of(b.Weights)
+	t.resetProxyState()
+	proxies := t.proxies()
 	classes := len(proxies) / t.dim
 	std := math.Sqrt(2 / float64(max(classes, 1))) // Kaiming's fan-out, as the authors of proxy anchor start
-	for c := range classes {
+	parallel.For(t.cfg.Threads, classes, func(_, c int) {
 		r := random.Of(t.cfg.Seed, random.ProxyInit, uint64(c))
 		for i := range t.dim {
 			proxies[c*t.dim+i] = float32(std * r.Norm())
 		}
-	}
+	})
 	b.Version++
 	if n := t.cfg.Network; !t.cfg.Orthogonal && !n.Tokens && !n.Orthonormal {
 		return nil
@@ -173,6 +178,7 @@ type State struct {
 	Params, Buffers []float32 // of the network
 	Proxies         []float32 // Dim floats each; empty for losses without
 	Optimizer       *optim.Optimizer
+	ProxyState      []float32 // the optimizer's, if proxies are sampled; those are not averaged
 	Memory, Marks   []float32 // of the cross-batch memory
 	Averages        []float32 // of weights, proxies and statistics, if the run keeps them; within Averaged, the values themselves
 }
@@ -183,16 +189,19 @@ func (s State) Blocks() [][]float32 {
 	if len(s.Averages) > 0 {
 		blocks = append(blocks, s.Averages)
 	}
+	if len(s.ProxyState) > 0 {
+		blocks = append(blocks, s.ProxyState)
+	}
 	return blocks
 }
 
 // State returns the state as it is now.
 func (t *Trainer) State() (State, error) {
-	b := t.blocks
+	b, err := t.blocks, t.replica.Fetch()
 	return State{
-		Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Proxies: b.Proxies.Of(b.Weights), Optimizer: b.Optimizer,
-		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values,
-	}, t.replica.Fetch()
+		Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Proxies: t.proxies(), Optimizer: b.Optimizer,
+		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values, ProxyState: t.proxyState(t.average.values),
+	}, err
 }
 
 // Written must be called after State has been written to, before anything else.

@@ -17,9 +17,10 @@ import (
 
 // What is in a checkpoint beside the network.
 const (
-	optimizerFile = "optimizer"
-	proxiesName   = "proxies"
-	floorKey      = "initial_scores"
+	optimizerFile  = "optimizer"
+	proxiesName    = "proxies"
+	proxyStateName = "sampled_proxies"
+	floorKey       = "initial_scores"
 )
 
 // manifest is what a checkpoint of the state at hand says of it, with the scores of an evaluation, if there was one.
@@ -70,12 +71,23 @@ func (s *state) optimizerTensors(now step.State) []checkpoint.Tensor {
 	if a := now.Averages; len(a) > 0 { // the file of the network has these
 		out = append(out, checkpoint.Tensor{Name: "without_average", Shape: []int{len(a)}, Data: a})
 	}
+	if p := now.ProxyState; len(p) > 0 {
+		out = append(out, checkpoint.Tensor{Name: proxyStateName, Shape: []int{len(p) / len(now.Proxies), len(now.Proxies)}, Data: p})
+	}
 	if size := len(now.Marks) / 2; size > 0 {
 		out = append(out,
 			checkpoint.Tensor{Name: "memory", Shape: []int{size, s.network.Dim}, Data: now.Memory},
 			checkpoint.Tensor{Name: "memory_marks", Shape: []int{size, 2}, Data: now.Marks})
 	}
 	return out
+}
+
+// sampledTensors are those that can fill most of a worker's memory, and are therefore loaded in place.
+func sampledTensors(now step.State) map[string][]float32 {
+	if len(now.ProxyState) == 0 {
+		return nil
+	}
+	return map[string][]float32{proxiesName: now.Proxies, proxyStateName: now.ProxyState}
 }
 
 // restore sets the state to the newest checkpoint of this run, or to the beginning of the run.
@@ -114,16 +126,16 @@ func (s *state) catchUp() error {
 
 // load sets the state, which has just been initialized, to a checkpoint of this run.
 func (s *state) load(path string) error {
-	m, files, err := checkpoint.Load(path)
+	now, err := s.steps.State()
+	if err != nil {
+		return err
+	}
+	m, files, err := checkpoint.LoadInto(path, sampledTensors(now))
 	if err != nil {
 		return err
 	}
 	if m.RecipeHash != s.cfg.Recipe.Hash() && !continues(s.cfg.Recipe, m.Recipe) {
 		return fmt.Errorf("checkpoint %s %w", s.cfg.folder.Address(path), ErrOtherRecipe)
-	}
-	now, err := s.steps.State()
-	if err != nil {
-		return err
 	}
 	err = s.steps.Averaged(run.Step(m.Step), func() error {
 		err := errors.Join(trained.FillTensors(s.modelTensors(now), files[rundir.ModelFile]), trained.FillTensors(s.optimizerTensors(now), files[optimizerFile]))

@@ -71,8 +71,19 @@ func TestAWorkerThatLeavesIsNotMissed(t *testing.T) {
 	requireUndisturbed(t, r, out, a, b)
 }
 
-func TestAWorkerThatJoinsTakesShards(t *testing.T) {
-	r := parse(t)
+func TestAWorkerThatJoinsTakesShards(t *testing.T) { joinARun(t, parse(t)) }
+
+func TestSampledProxiesAfterAJoinAndAResume(t *testing.T) {
+	set := []string{"loss.form=arcface", "batch.classes=4", "loss.shards=2", "optimizer.average=0.8"}
+	r := parse(t, append(set, "loss.sample_rate=0.6")...)
+	joinARun(t, r)
+	resumeAfterAStop(t, r)
+	sampled, _ := undisturbed(t, r)
+	all, _ := undisturbed(t, parse(t, append(set, "train.steps=1")...))
+	require.Less(t, losses(sampled)[0], losses(all)[0], "fewer classes compete")
+}
+
+func joinARun(t *testing.T, r *recipe.Recipe) {
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 1)
 	reached, joined := make(chan struct{}), make(chan struct{})
@@ -123,7 +134,10 @@ func TestTheCoordinatorForgetsTheRun(t *testing.T) {
 // A stopped run goes on from its checkpoint, which has its memory of rows and its average of weights, as if it had not stopped, with
 // another number of workers.
 func TestResumeAfterAStop(t *testing.T) {
-	r := parse(t, "memory.size=61", "mix.memory=yes", "optimizer.average=0.8", "model.norm=batch")
+	resumeAfterAStop(t, parse(t, "memory.size=61", "mix.memory=yes", "optimizer.average=0.8", "model.norm=batch"))
+}
+
+func resumeAfterAStop(t *testing.T, r *recipe.Recipe) {
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
 	stop := make(chan struct{})

@@ -82,7 +82,7 @@ func stepConfig(cfg *Config, train *dataset.Split, s *sampler.Sampler) (c step.C
 	c = step.Config{
 		Seed: r.Seed, Engine: cfg.Engine, Threads: cfg.Threads, Frozen: r.Model.BatchNorm == "frozen",
 		Rows: s.Rows(), Shards: r.Batch.Shards, GradientCache: r.Batch.GradientCache == "on", Scratch: cmp.Or(cfg.Scratch, cfg.Out),
-		Classes:    len(train.Classes),
+		Classes: len(train.Classes), SampledClasses: r.SampledClasses(len(train.Classes)), LossShards: r.Loss.Shards,
 		Mix:        step.Mix{MixConfig: r.Mix.Config(), WithinShards: r.Mix.Partners == "shard", FetchImages: r.Mix.Images == "fetch"},
 		Memory:     step.Memory{Size: r.Memory.Size, Start: run.Step(r.Memory.StartStep)},
 		Orthogonal: r.Semi.Orthogonal == "yes",

@@ -6,7 +6,6 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/exact"
-	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 )
@@ -18,38 +17,6 @@ func CountForward(b *engine.Blocks, t *engine.Training) error {
 	one, err := exact.Of(1, t.Shards)
 	b.ExactOf(b.Forwards)[0] += one
 	return errors.Join(err, exact.Add(b.ExactOf(b.Statistics), b.Statistics.Of(b.Sums), t.Shards))
-}
-
-// Share is the share of a shard in the loss. It adds to gradients, which are 0 before.
-type Share func(grad metrix.Gradient, shard int) (engine.Value, error)
-
-// Compare does what engine.Replica says, with share or, if that is nil, with the loss of the host.
-func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Share) ([]engine.Value, error) {
-	if share == nil {
-		share = func(grad metrix.Gradient, shard int) (engine.Value, error) {
-			return t.Loss.Share(grad, c.Batch, c.Mix, shard, t.Shards)
-		}
-	}
-	grad := metrix.Gradient{Embeddings: make([]float32, len(c.Rows)), Proxies: b.Proxies.Of(b.Sums)}
-	if c.Mixed != nil {
-		grad.Mixed = make([]float32, len(c.Mixed))
-	}
-	values := make([]engine.Value, c.Count)
-	for i := range values {
-		clear(grad.Embeddings)
-		clear(grad.Proxies)
-		clear(grad.Mixed)
-		var err error
-		if values[i], err = share(grad, c.First+i); err != nil {
-			return nil, err
-		}
-		err = errors.Join(exact.Add(c.Rows, grad.Embeddings, t.Shards), add(b.ExactOf(b.Proxies), grad.Proxies, t.Shards, t.Short),
-			exact.Add(c.Mixed, grad.Mixed, t.Shards))
-		if err != nil {
-			return nil, err
-		}
-	}
-	return values, nil
 }
 
 // Reduce does what engine.Replica says for sums acc and the latest shard's summands, which are not among them;

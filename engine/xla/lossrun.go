@@ -67,7 +67,8 @@ const mostTerms = 1 << 28
 // fits reports whether there is a program for the comparison, and room for its similarities. Lists are never mixed with
 // negatives.
 func (x *comparison) fits() bool {
-	terms := x.anchors / x.shards * max(1, x.firsts) * (x.candidates() + x.memory)
+	_, shards, _ := x.training.LossShard(0)
+	terms := x.anchors / shards * max(1, x.firsts) * (x.candidates() + x.memory)
 	return max(terms, len(x.mixes)*len(x.Rows)/x.Batch.Dim) <= mostTerms && (!x.loss.lists || x.Mix.Weight == 0)
 }
 
@@ -315,8 +316,11 @@ func (x *comparison) count(own []*comparison) error {
 	err := each(own, func(d int, c *comparison) error {
 		for shard := d; shard < x.shards; shard += len(own) {
 			results, err := c.start(shard)
-			if err != nil || results == nil {
+			if err != nil {
 				return err
+			}
+			if results == nil {
+				continue
 			}
 			n := make([]int32, len(counts[d]))
 			err = download(c.client, n, results[0])
@@ -381,8 +385,16 @@ func (x *comparison) evaluateOwn(values []engine.Value, first, devices int) erro
 			return err
 		}
 		values[i] = engine.Value{Clean: value[0], Mixed: value[1]}
+		x.progress()
 	}
 	return nil
+}
+
+// progress polls the context for the watchdog. Programs that have been started are waited for even if it has ended.
+func (x *comparison) progress() {
+	if x.Context != nil {
+		_ = x.Context.Err()
+	}
 }
 
 // share adds the gradients of a shard's loss to the sums and returns its value, or nil if it has no anchors.
@@ -400,13 +412,15 @@ func (x *comparison) share(shard int) (value handle, err error) {
 
 // start starts the program of a shard, if it has anchors.
 func (x *comparison) start(shard int) ([]handle, error) {
-	lo, hi := x.anchors*shard/x.shards, x.anchors*(shard+1)/x.shards
+	shard, shards, evaluates := x.training.LossShard(shard)
+	lo, hi := x.anchors*shard/shards, x.anchors*(shard+1)/shards
 	if rows := len(x.starts) - 1; rows > 0 {
-		lo, hi = x.starts[rows*shard/x.shards], x.starts[rows*(shard+1)/x.shards]
+		lo, hi = x.starts[rows*shard/shards], x.starts[rows*(shard+1)/shards]
 	}
-	if lo == hi {
+	if lo == hi || !evaluates {
 		return nil, nil
 	}
+	x.progress()
 	s := &share{invocation: newInvocation(x.client), of: x, lo: lo, n: hi - lo}
 	return s.run(s.write()...)
 }
@@ -424,8 +438,12 @@ func (x *comparison) release() {
 // margins are those of all classes.
 func (x *comparison) margins() []float32 {
 	all := make([]float32, x.Batch.Classes()/x.loss.Centers)
-	for class := range all {
-		all[class] = float32(x.loss.Margin(int32(class)))
+	for i := range all {
+		class := int32(i)
+		if x.Batch.Sampled != nil {
+			class = x.Batch.Sampled[i]
+		}
+		all[i] = float32(x.loss.Margin(class))
 	}
 	return all
 }

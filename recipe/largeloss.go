@@ -1,0 +1,51 @@
+package recipe
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/metrix"
+)
+
+// lossShardRows is how many anchors a shard of the loss needs for its matrix products to outweigh the exact sum of its
+// gradient, which has a row for every candidate.
+const lossShardRows = 256
+
+// manyShards is above how many shards their exact sums are most of the cost of any loss.
+const manyShards = 256
+
+// fillLossShards: if the recipe leaves the shards to the default, and these are many or proxies are the candidates, the loss has
+// large shards of its own.
+func (r *Recipe) fillLossShards(given func(path string) bool) {
+	if given("loss.shards") || given("batch.shards") || r.Batch.Micro > 0 {
+		return
+	}
+	costly := r.Batch.Shards > manyShards || r.form().Candidates == metrix.Proxy
+	if shards := max(1, r.rows()/lossShardRows); costly && shards < r.Batch.Shards {
+		r.Loss.Shards = shards
+	}
+}
+
+// LossShards is the number of parts in which the loss is evaluated.
+func (r *Recipe) LossShards() int {
+	if r.Loss.Shards == 0 {
+		return r.Batch.Shards
+	}
+	return min(r.Loss.Shards, r.Batch.Shards)
+}
+
+// SampledClasses is how many of the classes of a training split have their proxies in a step: loss.sample_rate of them, and at
+// least as many as a batch has.
+func (r *Recipe) SampledClasses(classes int) int {
+	if r.Loss.SampleRate == 0 {
+		return classes
+	}
+	return min(classes, max(int(math.Round(r.Loss.SampleRate*float64(classes))), r.Batch.Classes))
+}
+
+func proxiesCanBeSampled(r *Recipe) *problem {
+	if r.Loss.SampleRate > 0 && !r.form().UsesProxies() {
+		return refuse("loss.sample_rate loss.form",
+			"loss.sample_rate is %s; it must be 0 for loss.form %s, which has no proxies to sample", number(r.Loss.SampleRate), r.Loss.Form)
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package step
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// sampledProxies is Partial FC. The proxies of all classes and their optimizer state stay on the host. The replica has room for
+// those of one step, Blocks.Proxies: they are gathered into it before the step and scattered back after the update. So every
+// engine computes, sums, sends, clips and updates a problem of Config.SampledClasses classes, and needs to know nothing of the others.
+type sampledProxies struct {
+	width   int       // floats of a class
+	weights []float32 // of all classes
+	state   []float32 // the optimizer's, one vector like weights for each moment
+	classes []int32   // of the step in progress, in ascending order
+}
+
+// newBlocks makes room for all that is trained, with the proxies that take part in a step.
+func (t *Trainer) newBlocks() *engine.Blocks {
+	cfg := &t.cfg
+	classes, width := cfg.Classes, cfg.Loss.NumProxies(1)*t.dim
+	if width > 0 && cfg.SampledClasses > 0 && cfg.SampledClasses < classes {
+		t.sampled = &sampledProxies{width: width, weights: make([]float32, classes*width)}
+		classes = cfg.SampledClasses
+	}
+	return engine.NewBlocks(cfg.Network, classes*width)
+}
+
+// proxies are those of all classes.
+func (t *Trainer) proxies() []float32 {
+	if t.sampled != nil {
+		return t.sampled.weights
+	}
+	return t.blocks.Proxies.Of(t.blocks.Weights)
+}
+
+// moments are the parts of the optimizer's state that belong to Blocks.Proxies.
+func moments(b *engine.Blocks) (parts [][]float32) {
+	state := b.Optimizer.State()
+	for _, moment := range state[:len(state)-1] { // the last counts updates
+		parts = append(parts, b.Proxies.Of(moment.Data))
+	}
+	return parts
+}
+
+// resetProxyState gives sampled proxies the optimizer state of a run that has not begun.
+func (t *Trainer) resetProxyState() {
+	switch p := t.sampled; {
+	case p == nil:
+	case p.state == nil:
+		p.state = make([]float32, len(moments(t.blocks))*len(p.weights))
+	default:
+		clear(p.state)
+	}
+}
+
+// proxyState returns the optimizer state of sampled proxies. It clears what the last step has left in the replica's room for them,
+// which is no part of the state: it depends on whether a worker has begun the next step, or was resumed.
+func (t *Trainer) proxyState(averages []float32) []float32 {
+	if t.sampled == nil {
+		return nil
+	}
+	for _, part := range moments(t.blocks) {
+		clear(part)
+	}
+	if len(averages) > 0 {
+		clear(t.blocks.Proxies.Of(averages))
+	}
+	return t.sampled.state
+}
+
+// gatherProxies draws the classes of a step and gives their rows to the replica.
+func (t *Trainer) gatherProxies(b *Batch) error {
+	p, cfg := t.sampled, &t.cfg
+	if p == nil {
+		return nil
+	}
+	if p.classes = sampler.SampleClasses(cfg.Seed, b.Step, b.Labels, cfg.Classes, cfg.SampledClasses); len(p.classes) > cfg.SampledClasses {
+		return fmt.Errorf("the batch has %d classes, and only %d are sampled; raise loss.sample_rate", len(p.classes), cfg.SampledClasses)
+	}
+	err := t.eachSampledRow(func(sampled, stored []float32) { copy(sampled, stored) })
+	t.blocks.Version++
+	return err
+}
+
+// scatterProxies stores the rows that a step has updated.
+func (t *Trainer) scatterProxies() error {
+	if t.sampled == nil {
+		return nil
+	}
+	return t.eachSampledRow(func(sampled, stored []float32) { copy(stored, sampled) })
+}
+
+// eachSampledRow calls do with both places of the weights, and of each moment, of every class of the step.
+func (t *Trainer) eachSampledRow(do func(sampled, stored []float32)) error {
+	if err := t.replica.Fetch(); err != nil {
+		return err
+	}
+	p, b := t.sampled, t.blocks
+	sampled := append(moments(b), b.Proxies.Of(b.Weights))
+	stored := append(slices.Collect(slices.Chunk(p.state, len(p.weights))), p.weights)
+	parallel.For(t.cfg.Threads, len(p.classes), func(_, i int) {
+		for k := range sampled {
+			do(sampled[k][i*p.width:][:p.width], stored[k][int(p.classes[i])*p.width:][:p.width])
+		}
+	})
+	return nil
+}
+
+// relabel numbers the classes of a batch by their positions in the sample. Rows of the memory can be of other classes, which
+// get numbers that no proxy has.
+func (p *sampledProxies) relabel(b metrix.Batch) metrix.Batch {
+	if p == nil {
+		return b
+	}
+	positions := func(labels []int32) []int32 {
+		out := slices.Clone(labels)
+		for i, class := range labels {
+			if at, found := slices.BinarySearch(p.classes, class); found {
+				out[i] = int32(at)
+			} else if class >= 0 {
+				out[i] += int32(len(p.classes))
+			}
+		}
+		return out
+	}
+	b.Labels, b.MemoryLabels, b.Sampled = positions(b.Labels), positions(b.MemoryLabels), p.classes
+	return b
+}
