@@ -76,7 +76,7 @@ func (l *lowering) wayBack(s model.Stage, y tensor, sections []section) (legs []
 		}
 		l.begin()
 		if i == 0 {
-			dy = l.as(y.kind, l.reshape(l.input("f32", y.size()), y.dims...))
+			dy = l.as(y.kind, l.channelsLast(l.reshape(l.input("f32", y.size()), y.dims[0], y.dims[3], y.dims[1], y.dims[2])))
 		}
 		clear(l.gradients)
 		dy = section.back(dy)
@@ -87,7 +87,7 @@ func (l *lowering) wayBack(s model.Stage, y tensor, sections []section) (legs []
 			out = append(out, block)
 		}
 		if s == model.Head {
-			out = append(out, l.flat(dy))
+			out = append(out, l.flat(l.channelsFirst(dy)))
 		}
 		functions, results, legs = append(functions, l.function), append(results, out), append(legs, leg{part: section.part})
 	}

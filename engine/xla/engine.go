@@ -7,6 +7,9 @@ import (
 	"github.com/metrixml/metrix/engine"
 )
 
+// revision is raised whenever the programs round differently than before. Version 0.1.0 has the first.
+const revision = 2
+
 // device is the engine on a device.
 type device struct {
 	*client
@@ -18,5 +21,5 @@ func (*device) Name() string { return "xla" }
 
 // Description implements engine.Engine.
 func (d *device) Description() string {
-	return fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v", d.kind, d.version, filepath.Base(d.path), d.minor, d.precision)
+	return fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v [revision %d]", d.kind, d.version, filepath.Base(d.path), d.minor, d.precision, revision)
 }

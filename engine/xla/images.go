@@ -55,7 +55,7 @@ func images(n, height, width int, levels [3][256]float32) program {
 			table = binary.LittleEndian.AppendUint32(table, math.Float32bits(v))
 		}
 	}
-	x := b.op("transpose", "{permutation = array<i64: 0, 3, 1, 2>}", "ui8", []int{n, 3, height, width}, b.reshape(pixels, n, height, width, 3))
+	x := b.channelsFirst(b.reshape(pixels, n, height, width, 3))
 	marked := b.spread(b.compare("NE", mirrored, b.fill(mirrored, "0")), x, 0)
 	x = b.as("i32", b.do("select", marked, b.op("reverse", "{dimensions = array<i64: 3>}", x.kind, x.dims, x), x))
 	channel := b.numbering(x, 1)

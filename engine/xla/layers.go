@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// lowering turns the layers of a stage into programs. Values between layers have the dimensions [rows]
-// [channels][height][width]. It has a method for each kind of layer, and hence many.
+// lowering turns the layers of a stage into programs. Values between layers are channels-last, [rows][height][width]
+// [channels], as cuDNN and cuBLAS take them; the input and the output of a stage are channels-first. It has a method for each kind of layer, and hence many.
 type lowering struct {
 	builder
 	network         *model.Network
@@ -96,9 +96,9 @@ func (l *lowering) layer(layer model.Layer, x tensor) (y tensor, b back, err err
 	case *model.Residual:
 		return l.residual(layer, x)
 	case *model.AvgMaxPool:
-		y, b = l.single(x, l.avgMaxPool)
+		y, b = l.planar(x, l.avgMaxPool)
 	case *model.GeM:
-		y, b = l.single(x, func(x tensor) (tensor, back) { return l.gem(layer, x) })
+		y, b = l.planar(x, func(x tensor) (tensor, back) { return l.gem(layer, x) })
 	case *model.Linear:
 		y, b = l.linear(layer, x)
 	case *model.L2Norm:
@@ -114,7 +114,7 @@ func (l *lowering) layer(layer model.Layer, x tensor) (y tensor, b back, err err
 	case *model.Rotary:
 		y, b = l.single(x, func(x tensor) (tensor, back) { return l.rotary(layer, x) })
 	case *model.AttentionPool:
-		y, b = l.single(x, func(x tensor) (tensor, back) { return l.attentionPool(layer, x) })
+		y, b = l.planar(x, func(x tensor) (tensor, back) { return l.attentionPool(layer, x) })
 	case *model.Attention:
 		y, b = l.attention(layer, x)
 	case *model.PoolTokens:
@@ -133,29 +133,44 @@ func (l *lowering) single(x tensor, layer func(x tensor) (tensor, back)) (tensor
 	return l.as(x.kind, y), func(dy tensor) tensor { return l.as(x.kind, b(l.as("f32", dy))) }
 }
 
+// planar is single for a pooling layer that takes and gives channels-first values.
+func (l *lowering) planar(x tensor, layer func(x tensor) (tensor, back)) (tensor, back) {
+	y, b := l.single(l.channelsFirst(x), layer)
+	return l.channelsLast(y), func(dy tensor) tensor { return l.channelsLast(b(l.channelsFirst(dy))) }
+}
+
+func (b *builder) channelsFirst(x tensor) tensor { return b.transpose(x, 0, 3, 1, 2) }
+func (b *builder) channelsLast(x tensor) tensor  { return b.transpose(x, 0, 2, 3, 1) }
+
+// shapeOf is that of a row of a channels-last value.
+func shapeOf(x tensor) model.Shape { return model.Shape{C: x.dims[3], H: x.dims[1], W: x.dims[2]} }
+
 // withBias adds a value for each channel, if the layer has them.
 func (l *lowering) withBias(y tensor, r model.Ref) tensor {
 	if r == model.None {
 		return y
 	}
-	return l.do("add", y, l.spread(l.as(y.kind, l.param(r)), y, 1))
+	return l.do("add", y, l.spread(l.as(y.kind, l.param(r)), y, len(y.dims)-1))
 }
 
 func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, back) {
-	const images = "[b, f, 0, 1]"
-	in := model.Shape{C: x.dims[1], H: x.dims[2], W: x.dims[3]}
+	const images = "[b, 0, 1, f]"
+	in := shapeOf(x)
 	out := layer.Output(in)
+	if k := layer.Kernel; k > 1 && k == layer.Stride && layer.Pad == 0 && in.H%k == 0 && in.W%k == 0 {
+		return l.patchEmbedding(layer, x)
+	}
 	weight := l.as(x.kind, l.param(layer.W))
 	// missed are the pixels behind a picture that no window reaches, less those that are padding.
 	missed := func(n, windows int) int { return n - (windows-1)*layer.Stride - layer.Kernel + layer.Pad }
 	h, w := missed(in.H, out.H), missed(in.W, out.W)
 	y := l.convolve(x, weight, images+"x[o, i, 0, 1]->"+images,
-		windows{layer.Stride, layer.Pad, layer.Pad, layer.Pad, 1, 1}, x.dims[0], out.C, out.H, out.W)
+		windows{layer.Stride, layer.Pad, layer.Pad, layer.Pad, 1, 1}, x.dims[0], out.H, out.W, out.C)
 	return l.withBias(y, layer.B), func(dy tensor) tensor {
 		if layer.B != model.None {
-			l.gradient(layer.B, l.sum(l.as("f32", dy), 0, 2, 3))
+			l.gradient(layer.B, l.sum(l.as("f32", dy), 0, 1, 2))
 		}
-		l.gradient(layer.W, l.convolve(x, dy, "[f, b, 0, 1]x[i, o, 0, 1]->[f, b, 0, 1]",
+		l.gradient(layer.W, l.convolve(x, dy, "[f, 0, 1, b]x[i, 0, 1, o]->[f, b, 0, 1]",
 			windows{1, layer.Pad, -h, -w, 1, layer.Stride}, l.network.Params[layer.W].Shape...))
 		turned := l.op("reverse", "{dimensions = array<i64: 2, 3>}", x.kind, l.network.Params[layer.W].Shape, weight)
 		end := layer.Kernel - 1
@@ -164,28 +179,38 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, back) {
 	}
 }
 
+// patchEmbedding is a convolution whose windows tile the image, as a matrix product. XLA does not recognise the gradient of its
+// weights as one of cuDNN's, and would compute it as a dilated convolution.
+func (l *lowering) patchEmbedding(layer *model.Conv, x tensor) (tensor, back) {
+	n, k, out := x.dims[0], layer.Kernel, layer.Output(shapeOf(x))
+	patches := l.transpose(l.reshape(x, n, out.H, k, out.W, k, layer.In), 0, 1, 3, 5, 2, 4)
+	each := &model.Linear{In: layer.In * k * k, Out: layer.Out, Each: true, W: layer.W, B: layer.B}
+	y, b := l.linear(each, l.reshape(patches, n, out.H, out.W, each.In))
+	return y, func(dy tensor) tensor {
+		return l.reshape(l.transpose(l.reshape(b(dy), patches.dims...), 0, 1, 4, 2, 5, 3), x.dims...)
+	}
+}
+
 // linear multiplies the channels of every pixel, or all values of a row, which are then one pixel.
 func (l *lowering) linear(layer *model.Linear, in tensor) (tensor, back) {
-	x := in
+	x, out := in, layer.Output(shapeOf(in))
 	if !layer.Each {
-		x = l.reshape(in, in.dims[0], layer.In, 1, 1)
+		x = l.channelsFirst(in)
 	}
-	n, area := x.dims[0], x.dims[2]*x.dims[3]
-	pixels := l.reshape(x, n, layer.In, area)
-	weight := l.as(x.kind, l.param(layer.W))
-	y := l.withBias(l.swap(l.dot(x.kind, 0, pixels, weight, 1, 1)), layer.B)
-	return l.reshape(y, n, layer.Out, x.dims[2], x.dims[3]), func(dy tensor) tensor {
-		dy = l.reshape(dy, n, layer.Out, area)
+	pixels := l.reshape(x, x.size()/layer.In, layer.In)
+	weight := l.as(x.kind, l.reshape(l.param(layer.W), layer.Out, layer.In))
+	y := l.withBias(l.product(pixels, weight, 1, 1), layer.B)
+	return l.reshape(y, x.dims[0], out.H, out.W, out.C), func(dy tensor) tensor {
+		dy = l.reshape(dy, y.dims...)
 		if layer.B != model.None {
-			l.gradient(layer.B, l.sum(l.as("f32", dy), 0, 2))
+			l.gradient(layer.B, l.sum(l.as("f32", dy), 0))
 		}
-		// [channels][rows x pixels], so that one product sums over all.
-		flat := func(v tensor) tensor {
-			order := l.op("transpose", "{permutation = array<i64: 1, 0, 2>}", v.kind, []int{v.dims[1], n, area}, v)
-			return l.reshape(order, v.dims[1], n*area)
+		l.gradient(layer.W, l.dot("f32", 0, dy, pixels, 0, 0))
+		dx := l.reshape(l.product(dy, weight, 1, 0), x.dims...)
+		if !layer.Each {
+			dx = l.channelsLast(dx)
 		}
-		l.gradient(layer.W, l.dot("f32", 0, flat(dy), flat(pixels), 1, 1))
-		return l.reshape(l.swap(l.dot(x.kind, 0, dy, weight, 1, 0)), in.dims...)
+		return dx
 	}
 }
 
@@ -231,16 +256,16 @@ func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, back, erro
 // where the largest was first, because a scatter would add in an order of its own.
 func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, back) {
 	k, s := layer.Kernel, layer.Stride
-	out := layer.Output(model.Shape{C: x.dims[1], H: x.dims[2], W: x.dims[3]})
+	out := layer.Output(shapeOf(x))
 	// reach is the extent of all windows' pixels at one place.
 	reachH, reachW := (out.H-1)*s+1, (out.W-1)*s+1
-	around := []int{0, 0, layer.Pad, layer.Pad}
+	around := []int{0, layer.Pad, layer.Pad, 0}
 	// seen calls do with what all windows see at a place.
 	seen := func(do func(v tensor, i, j int)) {
 		padded := l.pad(x, l.lowest(tensor{kind: x.kind}), around, around, make([]int, 4))
 		for i := range k {
 			for j := range k {
-				do(l.slice(padded, []int{0, 0, i, j}, []int{x.dims[0], out.C, i + reachH, j + reachW}, []int{1, 1, s, s}), i, j)
+				do(l.slice(padded, []int{0, i, j, 0}, []int{x.dims[0], i + reachH, j + reachW, out.C}, []int{1, s, s, 1}), i, j)
 			}
 		}
 	}
@@ -256,15 +281,15 @@ func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, back) {
 		zero := l.number(dy, 0)
 		seen(func(v tensor, i, j int) {
 			here := l.compare("EQ", v, y)
-			low, high := []int{0, 0, i - layer.Pad, j - layer.Pad}, []int{0, 0, 0, 0}
-			high[2], high[3] = x.dims[2]-low[2]-reachH, x.dims[3]-low[3]-reachW
+			low, high := []int{0, i - layer.Pad, j - layer.Pad, 0}, []int{0, 0, 0, 0}
+			high[1], high[2] = x.dims[1]-low[1]-reachH, x.dims[2]-low[2]-reachW
 			if i+j == 0 {
 				found = here
 			} else {
 				here = l.do("and", here, l.do("not", found))
 				found = l.do("or", found, here)
 			}
-			part := l.pad(l.do("select", here, dy, zero), l.number(tensor{kind: dy.kind}, 0), low, high, []int{0, 0, s - 1, s - 1})
+			part := l.pad(l.do("select", here, dy, zero), l.number(tensor{kind: dy.kind}, 0), low, high, []int{0, s - 1, s - 1, 0})
 			if i+j > 0 {
 				part = l.do("add", dx, part)
 			}

@@ -16,6 +16,8 @@ type tensor struct {
 	from *function // that has it
 	// again, for what costs next to nothing, gives it to another function as well.
 	again func() tensor
+	// stored says that every function can read it without saving anything: a view of the weights, or a constant.
+	stored bool
 }
 
 // String is its type as MLIR writes it.
@@ -114,8 +116,12 @@ func (b *builder) op(operation, attributes, kind string, dims []int, operands ..
 	}
 	out := b.value(kind, dims)
 	switch operation {
-	case "reshape", "convert", "slice", "broadcast_in_dim", "constant":
-		out.again = func() tensor { return b.op(operation, attributes, kind, dims, operands...) }
+	case "reshape", "convert", "slice", "transpose", "broadcast_in_dim", "constant":
+		out.stored = len(operands) == 0 || operands[0].stored
+		rounds := operation == "convert" && kind == "bf16"
+		if out.stored || !rounds && operation != "transpose" { // an activation is saved as its consumer reads it
+			out.again = func() tensor { return b.op(operation, attributes, kind, dims, operands...) }
+		}
 	}
 	full := "stablehlo." + operation
 	if strings.Contains(operation, ".") { // of another dialect
@@ -174,6 +180,15 @@ func (b *builder) reshape(x tensor, dims ...int) tensor {
 		return x
 	}
 	return b.op("reshape", "", x.kind, dims, x)
+}
+
+// transpose makes dimension order[i] of x the i-th.
+func (b *builder) transpose(x tensor, order ...int) tensor {
+	dims := make([]int, len(order))
+	for i, from := range order {
+		dims[i] = x.dims[from]
+	}
+	return b.op("transpose", "{permutation = "+integersText(order)+"}", x.kind, dims, x)
 }
 
 // spread repeats x to the shape of like; its own dimensions are those numbered at.
@@ -256,16 +271,16 @@ func (b *builder) lookup(table, at tensor) tensor {
 }
 
 // leading takes the first n of a dimension.
-func (b *builder) leading(n int, x tensor, dimension int) tensor {
-	if x.dims[dimension] == n {
+func (b *builder) leading(n int, x tensor, dimension int) tensor { return b.narrow(x, dimension, 0, n) }
+
+// narrow takes the elements [from, to) of a dimension.
+func (b *builder) narrow(x tensor, dimension, from, to int) tensor {
+	if to-from == x.dims[dimension] {
 		return x
 	}
-	hi, stride := slices.Clone(x.dims), make([]int, len(x.dims))
-	hi[dimension] = n
-	for i := range stride {
-		stride[i] = 1
-	}
-	return b.slice(x, make([]int, len(x.dims)), hi, stride)
+	lo, hi := make([]int, len(x.dims)), slices.Clone(x.dims)
+	lo[dimension], hi[dimension] = from, to
+	return b.slice(x, lo, hi, slices.Repeat([]int{1}, len(lo)))
 }
 
 // numbering numbers the elements of a dimension.

@@ -7,74 +7,83 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// norm is what batch norm and group norm have in common. They see values as [rows][groups][channels of a
-// group][pixels].
-type norm struct {
-	groups, channels int
-	w, b             model.Ref
-	over             []int // dimensions of what is normalised together
-	eps              float64
-	// running, if not nil, are the mean and the variance to take instead of those of the values.
-	running []tensor
-	// found hears the mean and the biased variance of the values.
-	found func(mean, variance tensor)
-}
-
 // batchNorm normalises each channel, live over the rows and pixels of the call.
 func (l *lowering) batchNorm(layer *model.BatchNorm, x tensor) (tensor, back, error) {
-	n := norm{groups: layer.Channels, channels: layer.Channels, w: layer.W, b: layer.B, over: []int{0, 2, 3}, eps: model.NormEps}
-	count := float64(x.size() / layer.Channels)
-	if l.mode != engine.Train || !l.network.Live(layer) {
-		n.running = []tensor{l.view(l.network.Buffers[layer.Mean], l.buffers), l.view(l.network.Buffers[layer.Var], l.buffers)}
-	} else if count < 2 {
+	live := l.mode == engine.Train && l.network.Live(layer)
+	if live && x.size() < 2*layer.Channels {
 		return x, nil, fmt.Errorf("batch norm %s sees one value per channel: use larger batches", layer.Name)
 	}
-	n.found = func(mean, variance tensor) {
+	y, b := l.single(x, func(x tensor) (tensor, back) { return l.normaliseChannels(layer, x, live) })
+	return y, b, nil
+}
+
+// normaliseChannels reads x once for both statistics, and the backward pass reads dy once for both of its sums, which are
+// the gradients of scale and shift: dx = w slope (dy - mean(dy) - xhat mean(dy xhat)).
+func (l *lowering) normaliseChannels(layer *model.BatchNorm, x tensor, live bool) (tensor, back) {
+	count := float64(x.size() / layer.Channels)
+	sum := func(v tensor) tensor { return l.sum(v, 0, 1, 2) }
+	all := func(v tensor) tensor { return l.spread(v, x, 3) }
+	mean, variance := l.view(l.network.Buffers[layer.Mean], l.buffers), l.view(l.network.Buffers[layer.Var], l.buffers)
+	if live {
+		// The moments are taken about one of the values. About zero, a large mean would cancel the digits of the variance.
+		h, w := x.dims[1]/2, x.dims[2]/2
+		pivot := l.reshape(l.slice(x, []int{0, h, w, 0}, []int{1, h + 1, w + 1, layer.Channels}, []int{1, 1, 1, 1}), layer.Channels)
+		away := l.do("subtract", x, all(pivot))
+		first, second := l.scale(sum(away), 1/count), l.scale(sum(l.do("multiply", away, away)), 1/count)
+		mean = l.do("add", pivot, first)
+		variance = l.do("maximum", l.do("subtract", second, l.do("multiply", first, first)), l.number(first, 0))
 		l.statistics[layer.Mean], l.statistics[layer.Var] = mean, l.scale(variance, count/(count-1))
 	}
-	y, b := l.single(x, func(x tensor) (tensor, back) { return l.normalise(n, x) })
-	return y, b, nil
+	slope := l.do("rsqrt", l.do("add", variance, l.number(variance, model.NormEps)))
+	factor := l.do("multiply", slope, l.param(layer.W))
+	centred := func() tensor { return l.do("subtract", x, all(mean)) }
+	return l.do("add", l.do("multiply", centred(), all(factor)), all(l.param(layer.B))), func(dy tensor) tensor {
+		dw, db := l.do("multiply", sum(l.do("multiply", dy, centred())), slope), sum(dy)
+		l.gradient(layer.W, dw)
+		l.gradient(layer.B, db)
+		if live {
+			along := l.do("multiply", centred(), all(l.scale(l.do("multiply", dw, slope), 1/count)))
+			dy = l.do("subtract", l.do("subtract", dy, all(l.scale(db, 1/count))), along)
+		}
+		return l.do("multiply", dy, all(factor))
+	}
 }
 
 // groupNorm normalises groups of channels of each row.
 func (l *lowering) groupNorm(layer *model.GroupNorm, x tensor) (tensor, back) {
-	n := norm{groups: layer.Groups, channels: layer.Channels, w: layer.W, b: layer.B, over: []int{2, 3}, eps: model.NormEps, found: func(_, _ tensor) {}}
-	return l.single(x, func(x tensor) (tensor, back) { return l.normalise(n, x) })
+	groups := []int{x.dims[0], x.dims[1] * x.dims[2], layer.Groups, layer.Channels / layer.Groups}
+	y, b := l.single(l.reshape(x, groups...), func(x tensor) (tensor, back) {
+		return l.normalise(x, layer.W, layer.B, model.NormEps, []int{1, 3}, []int{2, 3})
+	})
+	return l.reshape(y, x.dims...), func(dy tensor) tensor { return l.reshape(b(l.reshape(dy, groups...)), x.dims...) }
 }
 
-// normalise computes w (x - mean) / sqrt(variance + eps) + b. The gradient goes through the statistics if
-// they are of x: dx = (g - mean(g) - xhat mean(g xhat)) / sqrt(variance + eps) with g = w dy.
-func (l *lowering) normalise(n norm, in tensor) (tensor, back) {
-	x := l.reshape(in, in.dims[0], n.groups, n.channels/n.groups, in.dims[2]*in.dims[3])
-	sets, at := without(x, n.over)
-	share := 1 / float64(x.size()/tensor{dims: sets}.size())
-	mean := func(v tensor) tensor { return l.spread(l.scale(l.sum(v, n.over...), share), x, at...) }
-	perChannel := func(r model.Ref) tensor { return l.spread(l.reshape(l.param(r), x.dims[1], x.dims[2]), x, 1, 2) }
-	w, b := perChannel(n.w), perChannel(n.b)
-	var middle, variance tensor
-	if n.running != nil {
-		middle, variance = n.running[0], n.running[1]
-	} else {
-		middle = l.scale(l.sum(x, n.over...), share)
-		away := l.do("subtract", x, l.spread(middle, x, at...))
-		variance = l.scale(l.sum(l.do("multiply", away, away), n.over...), share)
-		n.found(middle, variance)
+// layerNorm normalises the channels of each pixel.
+func (l *lowering) layerNorm(layer *model.LayerNorm, x tensor) (tensor, back) {
+	return l.single(x, func(x tensor) (tensor, back) { return l.normalise(x, layer.W, layer.B, layer.Eps, []int{3}, []int{3}) })
+}
+
+// normalise computes w (x - mean) / sqrt(variance + eps) + b with statistics over some dimensions; others, channels, are those of
+// w and b. With g = w dy, dx = (g - mean(g) - xhat mean(g xhat)) / sqrt(variance + eps).
+func (l *lowering) normalise(x tensor, w, b model.Ref, eps float64, over, channels []int) (tensor, back) {
+	sets, at := without(x, over)
+	_, pixels := without(x, channels)
+	share := float64(tensor{dims: sets}.size()) / float64(x.size())
+	mean := func(v tensor) tensor { return l.scale(l.sum(v, over...), share) }
+	all := func(v tensor) tensor { return l.spread(v, x, at...) }
+	perChannel := func(r model.Ref) tensor {
+		return l.spread(l.reshape(l.param(r), x.dims[channels[0]:]...), x, channels...)
 	}
-	slope := l.do("rsqrt", l.do("add", variance, l.number(variance, n.eps)))
-	standard := func() tensor {
-		return l.do("multiply", l.do("subtract", x, l.spread(middle, x, at...)), l.spread(slope, x, at...))
-	}
-	y := l.do("add", l.do("multiply", standard(), w), b)
-	return l.reshape(y, in.dims...), func(dy tensor) tensor {
-		dy = l.reshape(dy, x.dims...)
-		xhat := standard()
-		l.gradient(n.w, l.sum(l.do("multiply", dy, xhat), 0, 3))
-		l.gradient(n.b, l.sum(dy, 0, 3))
-		dx := l.do("multiply", dy, w)
-		if n.running == nil {
-			through := l.do("add", mean(dx), l.do("multiply", xhat, mean(l.do("multiply", dx, xhat))))
-			dx = l.do("subtract", dx, through)
-		}
-		return l.reshape(l.do("multiply", dx, l.spread(slope, x, at...)), in.dims...)
+	scale, shift, middle := perChannel(w), perChannel(b), mean(x)
+	away := l.do("subtract", x, all(middle))
+	variance := mean(l.do("multiply", away, away))
+	slope := l.do("rsqrt", l.do("add", variance, l.number(variance, eps)))
+	return l.do("add", l.do("multiply", l.do("multiply", away, all(slope)), scale), shift), func(dy tensor) tensor {
+		xhat := l.do("multiply", l.do("subtract", x, all(middle)), all(slope))
+		l.gradient(w, l.sum(l.do("multiply", dy, xhat), pixels...))
+		l.gradient(b, l.sum(dy, pixels...))
+		g := l.do("multiply", dy, scale)
+		through := l.do("add", all(mean(g)), l.do("multiply", xhat, all(mean(l.do("multiply", g, xhat)))))
+		return l.do("multiply", l.do("subtract", g, through), all(slope))
 	}
 }

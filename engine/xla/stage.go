@@ -43,12 +43,12 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 	if drops := len(m.Drops); drops > 0 && k.mode != engine.Eval {
 		l.keep = l.input("f32", drops*k.rows)
 	}
-	y, sections, err := l.sections(k.stage, l.as(l.kind, l.reshape(x, k.rows, in.C, in.H, in.W)))
+	y, sections, err := l.sections(k.stage, l.as(l.kind, l.channelsLast(l.reshape(x, k.rows, in.C, in.H, in.W))))
 	if err != nil {
 		return nil, err
 	}
 	s := &stage{}
-	results := []tensor{l.flat(y)}
+	results := []tensor{l.flat(l.channelsFirst(y))}
 	if len(l.statistics) > 0 {
 		l.zeros(m.Buffers, l.statistics, func(p model.Param) bool { return p.Stage == k.stage })
 		var block tensor
@@ -80,6 +80,7 @@ func newLowering(m *model.Network, p engine.Precision, k key, weights int) *lowe
 func (l *lowering) begin() {
 	l.function = &function{}
 	l.params, l.buffers = l.input("f32", l.weights), l.input("f32", l.network.NumBuffers())
+	l.params.stored, l.buffers.stored = true, true
 	l.params.again = func() tensor { return l.params }
 	l.buffers.again = func() tensor { return l.buffers }
 }
