@@ -1,16 +1,15 @@
 package launch
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"sync"
 	"syscall"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/crash"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -66,26 +65,15 @@ func (p *process) code() int {
 func (p *process) stop() { _ = p.cmd.Process.Signal(syscall.SIGTERM) }
 func (p *process) kill() { _ = p.cmd.Process.Kill() }
 
-// tailWriter remembers the last line that passed through it.
+// tailWriter remembers what the output that passed through it says of the end of the process.
 type tailWriter struct {
-	mu   sync.Mutex
-	to   io.Writer
-	line []byte
+	to    io.Writer
+	cause crash.Cause
 }
 
 func (t *tailWriter) Write(b []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if s := bytes.TrimSpace(b); len(s) > 0 {
-		s = s[bytes.LastIndexByte(s, '\n')+1:]
-		t.line = append(t.line[:0], s[:min(len(s), 2000)]...)
-	}
 	_, _ = t.to.Write(b) // a full disk must not end the process, which a broken pipe would
-	return len(b), nil
+	return t.cause.Write(b)
 }
 
-func (t *tailWriter) last() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return string(t.line)
-}
+func (t *tailWriter) last() string { return t.cause.String() }
