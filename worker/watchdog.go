@@ -58,6 +58,7 @@ func (c counted) Err() error {
 type progress struct {
 	done atomic.Int64
 	ring atomic.Pointer[allreduce.Ring] // of the latest generation
+	hung int                            // how often the worker has left because it hung
 }
 
 // watch looks after one generation of a member.
@@ -96,14 +97,18 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 	m.mu.Unlock()
 	limit := m.cfg.patience
 	limit.lost <<= min(m.fruitless, 3) // a link may be so slow that a frame takes longer
+	if plan.World() == 1 {             // nobody takes its step over, so one that is merely very long must get through in the end
+		limit.hangs <<= min(w.progress.hung, 10)
+	}
 	switch {
-	case plan.World() == 1 || w.left || ctx.Err() != nil:
+	case w.left || ctx.Err() != nil:
 	case !waits && silence >= limit.hangs:
 		w.left = true
+		w.progress.hung++
 		m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
 		m.sendLeave(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
 		end(errHangs)
-	case waits && rank == 0 && silence >= limit.lost && m.allWait(ctx, plan, limit.lost):
+	case waits && plan.World() > 1 && rank == 0 && silence >= limit.lost && m.allWait(ctx, plan, limit.lost):
 		end(errLost)
 	}
 }

@@ -47,6 +47,24 @@ func TestAWorkerThatHangsLeavesUntilItGoesOn(t *testing.T) {
 	requireUndisturbed(t, r, out, a, b)
 }
 
+// A worker without others is watched, too.
+func TestALoneWorkerThatHangsSaysSo(t *testing.T) {
+	r := parse(t)
+	c, out := newCluster(t, 1, patient), t.TempDir()
+	c.create("run", r, 1)
+	cfg, goOn, forwards := c.config("run", "w0", r, out), make(chan struct{}), 0
+	cfg.patience = patience{hangs: 300 * time.Millisecond}
+	cfg.Engine = hooked{cfg.Engine, func(mode engine.Mode) {
+		if forwards++; forwards == 9 {
+			<-goOn
+		}
+	}}
+	alone := start(context.Background(), cfg)
+	waitFor(t, c, func(s api.RunStatus) bool { return strings.Contains(s.Reason, "w0 left: it made no progress") })
+	close(goOn)
+	requireUndisturbed(t, r, out, alone)
+}
+
 // lossy is a transport that loses everything from some frame on.
 type lossy struct {
 	allreduce.Transport
