@@ -3,6 +3,7 @@ package xla
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"unsafe"
 )
@@ -61,6 +62,7 @@ const usualDevices = 4
 // memory is then taken as it is needed, not three quarters of it at once. A CPU counts as so many devices. The first
 // client is closed for all.
 func openClients(from *Plugin, ordinals []int) ([]*client, error) {
+	ordinals = slices.Sorted(slices.Values(ordinals)) // as the plugin lists them
 	p, err := load(from.Path)
 	if err != nil {
 		return nil, err
@@ -95,7 +97,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	for i := range clients {
 		c := first
 		clients[i] = &c
-		if ids[i], err = c.describe(i, from); err != nil {
+		if ids[i], err = c.describe(i, ordinals[i], from); err != nil {
 			return nil, errors.Join(err, first.Close())
 		}
 	}
@@ -104,7 +106,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 }
 
 // describe asks for a device, its number for programs, and versions.
-func (c *client) describe(number int, from *Plugin) (own uint64, err error) {
+func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err error) {
 	ask := func(f entry, object handle) *question {
 		q := &question{object: object}
 		if err == nil {
@@ -120,6 +122,10 @@ func (c *client) describe(number int, from *Plugin) (own uint64, err error) {
 		return 0, err
 	}
 	c.device = unsafe.Slice((*handle)(devices.first), devices.second)[number]
+	// XLA ignores the choice of GPUs of all but the first client of a process.
+	if got := int32(uintptr(ask(deviceOrdinal, c.device).first)); err == nil && from.gpu() && int(got) != ordinal {
+		return 0, fmt.Errorf("xla: GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once", ordinal, got)
+	}
 	description := ask(deviceDescription, c.device).first
 	id := uintptr(ask(deviceID, description).first)
 	c.kind = ask(deviceKind, description).text()
@@ -250,6 +256,26 @@ func (c *client) await(event handle) error {
 	defer c.destroy(eventDestroy, event)
 	_, err := c.ask(eventAwait, event)
 	return err
+}
+
+// wait waits until a buffer has been computed.
+func (c *client) wait(buffer handle) error {
+	q, err := c.ask(bufferReady, buffer)
+	if err != nil {
+		return err
+	}
+	return c.await(q.first)
+}
+
+// receive starts to copy a buffer of another device to this one.
+func (c *client) receive(buffer handle) (handle, error) {
+	args := struct {
+		header
+		buffer, device, copied handle
+		_                      room
+	}{buffer: buffer, device: c.device}
+	err := call(c.plugin, bufferToDevice, &args)
+	return args.copied, err
 }
 
 // free gives buffers back; those in use by a program live until it has ended.

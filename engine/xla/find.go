@@ -128,9 +128,11 @@ func (p *Plugin) toolkit() string {
 	return ""
 }
 
-// preload loads NVIDIA's libraries from Python packages, where the plugin would not look for all of them.
-func (p *Plugin) preload() {
-	for _, name := range []string{"cudart", "nvrtc", "nvJitLink", "cublasLt", "cublas", "cusparse", "cusolver", "cufft", "cupti", "nccl", "cudnn"} {
+// Preload loads NVIDIA's libraries from the Python packages beside the plugin. It comes before anything else in the process
+// asks for them, because the first library of a name is the one that all get. That includes the parts of cuDNN on which its other
+// parts depend: the loader would prefer those in LD_LIBRARY_PATH.
+func (p *Plugin) Preload() {
+	for _, name := range []string{"cudart", "nvrtc", "nvJitLink", "cublasLt", "cublas", "cusparse", "cusolver", "cufft", "cupti", "nccl", "cudnn", "cudnn_graph", "cudnn_ops"} {
 		found, _ := filepath.Glob(filepath.Join(p.root, "nvidia", "*", "lib", "lib"+name+".so.*"))
 		for _, path := range found {
 			_, _ = purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL) // the plugin says what it misses
@@ -139,7 +141,7 @@ func (p *Plugin) preload() {
 }
 
 // Open takes a device into use, that numbered ordinal if there are several GPUs. The engine is closed with
-// io.Closer.
+// io.Closer. All engines of a process must be opened for the same GPUs.
 func (p *Plugin) Open(precision engine.Precision, ordinal int) (engine.Engine, error) {
 	return p.OpenSeveral(precision, ordinal)
 }
@@ -147,20 +149,42 @@ func (p *Plugin) Open(precision engine.Precision, ordinal int) (engine.Engine, e
 // OpenSeveral takes devices into use that compute the shards of one worker at the same time. A CPU takes the place of
 // any number of GPUs, for tests.
 func (p *Plugin) OpenSeveral(precision engine.Precision, ordinals ...int) (engine.Engine, error) {
-	if precision == engine.TF32 && !p.Accelerates() {
-		return nil, errors.New("xla: only GPUs compute in tf32: use f32 on the CPU")
-	}
-	p.preload()
-	clients, err := openClients(p, ordinals)
+	devices, err := p.open(precision, ordinals)
 	if err != nil {
 		return nil, err
 	}
-	if len(clients) == 1 {
-		return &device{clients[0], precision}, nil
+	if len(devices) == 1 {
+		return devices[0], nil
 	}
-	var devices []engine.Engine
+	all := make([]engine.Engine, len(devices))
+	for i, d := range devices {
+		all[i] = d
+	}
+	return multidevice.Of(all...), nil
+}
+
+// OpenEach returns an engine for each of some devices, in ascending order, for replicas that work independently. Closing the
+// first one closes all.
+func (p *Plugin) OpenEach(precision engine.Precision, ordinals ...int) ([]engine.Engine, error) {
+	devices, err := p.open(precision, ordinals)
+	if err != nil {
+		return nil, err
+	}
+	all := []engine.Engine{devices[0]}
+	for _, d := range devices[1:] {
+		all = append(all, struct{ engine.Engine }{d}) // without Close
+	}
+	return all, nil
+}
+
+func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*device, err error) {
+	if precision == engine.TF32 && !p.Accelerates() {
+		return nil, errors.New("xla: only GPUs compute in tf32: use f32 on the CPU")
+	}
+	p.Preload()
+	clients, err := openClients(p, ordinals)
 	for _, c := range clients {
 		devices = append(devices, &device{c, precision})
 	}
-	return multidevice.Of(devices...), nil
+	return devices, err
 }

@@ -3,6 +3,7 @@ package xla
 import (
 	"fmt"
 	"hash/crc32"
+	"math"
 	"os"
 	"regexp"
 	"strings"
@@ -20,19 +21,20 @@ func compileOptions(platform string, devices []uint64, toolkit string) []byte {
 		return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), m)
 	}
 	const (
-		build, portable, overrides        = 3, 4, 7 // of CompileOptionsProto
-		replicas, partitions, assignment  = 4, 5, 9 // of ExecutableBuildOptionsProto
-		replicaCount, partitionCount, ids = 1, 2, 3 // of DeviceAssignmentProto
-		text, truth, integer              = 1, 2, 3 // of OptionOverrideProto
+		build, portable, overrides                = 3, 4, 7    // of CompileOptionsProto
+		ordinal, replicas, partitions, assignment = 1, 4, 5, 9 // of ExecutableBuildOptionsProto
+		replicaCount, partitionCount, ids         = 1, 2, 3    // of DeviceAssignmentProto
+		text, truth, integer                      = 1, 2, 3    // of OptionOverrideProto
 	)
-	options := number(message(nil, build, number(number(nil, replicas, 1), partitions, 1)), portable, 1)
+	anyDevice := number(nil, ordinal, math.MaxUint64) // -1. Left out it means GPU 0, which the process need not have.
+	options := number(message(nil, build, number(number(anyDevice, replicas, 1), partitions, 1)), portable, 1)
 	if count := uint64(len(devices)); count > 0 {
 		var list []byte
 		for _, id := range devices {
 			list = number(list, 1, id)
 		}
 		assigned := message(number(number(nil, replicaCount, count), partitionCount, 1), ids, list)
-		options = message(nil, build, message(number(number(nil, replicas, count), partitions, 1), assignment, assigned))
+		options = message(nil, build, message(number(number(anyDevice, replicas, count), partitions, 1), assignment, assigned))
 	}
 	override := func(name string, value []byte) {
 		options = message(options, overrides, message(message(nil, 1, []byte(name)), 2, value))

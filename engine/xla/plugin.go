@@ -2,6 +2,7 @@ package xla
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"unsafe"
 
@@ -30,6 +31,8 @@ const (
 	deviceID          entry = 23
 	deviceKind        entry = 26
 	deviceDescription entry = 29
+	deviceOrdinal     entry = 31
+	deviceMemory      entry = 34
 	executableDestroy entry = 40
 	executableBytes   entry = 49
 	programDestroy    entry = 50
@@ -37,7 +40,9 @@ const (
 	programExecute    entry = 55
 	programLoad       entry = 56
 	bufferDestroy     entry = 58
+	bufferToDevice    entry = 69
 	bufferToHost      entry = 70
+	bufferReady       entry = 72
 	lockMemory        entry = 110 // since lockingMinor
 	unlockMemory      entry = 111
 )
@@ -64,8 +69,14 @@ type table struct {
 // for longer, but plugins of that time do not read today's StableHLO.
 const oldest = 54
 
+// envLogLevel names the variable with the least severity of what XLA logs.
+const envLogLevel = "TF_CPP_MIN_LOG_LEVEL"
+
 // load opens the library at path.
 func load(path string) (*plugin, error) {
+	if _, set := os.LookupEnv(envLogLevel); !set {
+		_ = os.Setenv(envLogLevel, "1") // warnings and errors, as JAX has it
+	}
 	library, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	if err != nil {
 		return nil, fmt.Errorf("xla: loading the plugin %s: %w", path, err)
@@ -80,7 +91,7 @@ func load(path string) (*plugin, error) {
 	if t.major != 0 || t.minor < oldest {
 		return nil, fmt.Errorf("xla: %s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, t.major, t.minor, oldest)
 	}
-	p := &plugin{path, t.minor, t.functions[:bufferToHost+1]}
+	p := &plugin{path, t.minor, t.functions[:bufferReady+1]}
 	if t.minor >= lockingMinor {
 		p.functions = t.functions[:]
 	}

@@ -2,17 +2,23 @@ package app
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/crash"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/recipe"
@@ -21,12 +27,13 @@ import (
 func newDoctor() *cobra.Command {
 	e := recipe.Engine{Name: "auto", Precision: "f32"}
 	var device int
-	var asJSON bool
+	var asJSON, trial bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Show the hardware and libraries of this machine, and which engine a recipe would use",
-		Long: `doctor examines the processor, memory, GPUs and libraries of this machine and tries every engine. It says which
-engine a recipe with these settings would use here, and why it would not use a faster one.
+		Long: `doctor examines the processor, memory, GPUs and libraries of this machine and tries every engine. It loads
+the libraries of xla as training does, and runs one convolution with them. It says which engine a recipe with these
+settings would use here, and why it would not use a faster one.
 
 Exit codes: 0 if an engine can be used; 1 if the engine or precision that was asked for cannot be used here; 64
 for wrong usage.`,
@@ -36,7 +43,10 @@ for wrong usage.`,
 			if err := checkEngineFlags(e); err != nil {
 				return cli.Usage(err)
 			}
-			r, err := engines.Examine(e, device)
+			if trial {
+				return engines.TryXLA(e.Precision, device)
+			}
+			r, err := engines.Examine(e, device, tryXLA)
 			r.Program.Revision = cli.Revision()
 			print := printDoctor
 			if asJSON {
@@ -50,7 +60,32 @@ for wrong usage.`,
 	f.StringVar(&e.Precision, "precision", e.Precision, "precision, as engine.precision in a recipe: f32, tf32 or bf16")
 	f.IntVar(&device, "device", engines.RankDevice, engines.DeviceUsage)
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
+	f.BoolVar(&trial, "trial", false, "only run the convolution")
+	f.Lookup("trial").Hidden = true
 	return cmd
+}
+
+// tryXLA tries a GPU in a child process, because libraries that do not fit together crash it.
+func tryXLA(precision string, device int) error {
+	exe, err := os.Executable()
+	if err != nil || !engines.Accelerated() {
+		return engines.TryXLA(precision, device)
+	}
+	const patience = 5 * time.Minute
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	var cause crash.Cause
+	child := exec.CommandContext(ctx, exe, "doctor", "--trial", "--precision", precision, "--device", strconv.Itoa(device))
+	child.Stderr = &cause
+	switch err := child.Run(); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("xla: one convolution did not end in %v; the GPU or its driver may hang, see nvidia-smi", patience)
+	default:
+		text := strings.TrimPrefix(strings.TrimSuffix(cmp.Or(cause.String(), err.Error()), "."), "metrix: ")
+		return fmt.Errorf(`%s; pip install "jax-cuda12-plugin[with-cuda]" brings libraries that fit the plugin`, text)
+	}
 }
 
 // checkEngineFlags refuses what no recipe could ask for.

@@ -208,12 +208,22 @@ func CloseAll(all []engine.Engine) error {
 // OpenAll opens an engine for each replica: one for each GPU. On the host two replicas take turns: while one
 // computes, the other's images are decoded.
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, error) {
-	first, err := Open(r, name, RankDevice, slog.Default())
+	if e, err := Of(r, name); err == nil && (e.Name == "xla" || e.Name == "auto") && Accelerated() && Visible() > 1 {
+		all, err := openEachGPU(e)
+		if err == nil || e.Name == "xla" {
+			return all, err
+		}
+	}
+	first, err := OpenToEmbed(r, name, slog.Default())
 	if err != nil {
 		return nil, err
 	}
 	all := []engine.Engine{first}
-	if first.Name() != "xla" && first.Name() != "cuda" {
+	switch first.Name() {
+	case "xla":
+		return all, nil
+	case "cuda":
+	default:
 		return slices.Repeat(all, min(2, threads)), nil
 	}
 	for device := 1; device < Visible(); device++ {
@@ -224,4 +234,38 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, error
 		all = append(all, next)
 	}
 	return all, nil
+}
+
+// openEachGPU opens all GPUs in one call, because XLA gives a process only those of its first.
+func openEachGPU(e recipe.Engine) ([]engine.Engine, error) {
+	p, err := xla.Look()
+	if err != nil {
+		return nil, Blame(err)
+	}
+	ordinals := make([]int, Visible())
+	for i := range ordinals {
+		ordinals[i] = i
+	}
+	all, err := p.OpenEach(engine.Precision(e.Precision), ordinals...)
+	if err != nil {
+		return nil, Blame(err)
+	}
+	return all, nil
+}
+
+// OpenToEmbed is Open for inference. Weights are float32 in every precision, so a model that was trained on tensor cores also
+// runs on a machine that has f32 alone.
+func OpenToEmbed(r *recipe.Recipe, name string, log *slog.Logger) (engine.Engine, error) {
+	eng, err := Open(r, name, RankDevice, log)
+	if err == nil || r.Engine.Precision == "f32" {
+		return eng, err
+	}
+	single := *r
+	single.Engine.Precision = "f32"
+	eng, failed := Open(&single, name, RankDevice, log)
+	if failed != nil {
+		return nil, err
+	}
+	log.Info(fmt.Sprintf("the model was trained in %s, which %s does not have here; computing in f32", r.Engine.Precision, eng.Name()))
+	return eng, nil
 }

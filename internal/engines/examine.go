@@ -1,15 +1,18 @@
 package engines
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"os"
 	"runtime"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/cuda"
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -47,9 +50,25 @@ type State struct {
 	Reason      string `json:"reason,omitempty"`
 }
 
-// Examine fills the report; the error says why the engine asked for cannot be used.
-func Examine(e recipe.Engine, device int) (*Report, error) {
+// TryXLA runs one convolution with the engine xla. It can crash the process.
+func TryXLA(precision string, device int) error {
+	p, err := xla.Look()
+	if err != nil {
+		return err
+	}
+	if device, err = deviceOf(device); err != nil {
+		return err
+	}
+	return p.Try(engine.Precision(precision), device)
+}
+
+// Examine fills the report; the error says why the engine asked for cannot be used. try is TryXLA, in this process or another.
+func Examine(e recipe.Engine, device int, try func(precision string, device int) error) (*Report, error) {
 	silent := slog.New(slog.DiscardHandler)
+	if p, err := xla.Look(); err == nil {
+		p.Preload() // as training does, so that the libraries in the report are the ones that it gets
+	}
+	tried := try(e.Precision, device)
 	r := &Report{
 		Program: Program{Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH},
 		Machine: ReadMachine(os.DirFS("/")), CUDA: probe.Look(), OpenBLAS: gorgonia.FindBLAS().String(),
@@ -62,6 +81,9 @@ func Examine(e recipe.Engine, device int) (*Report, error) {
 			s.Description = eng.Description()
 			err = Close(eng)
 		}
+		if name == "xla" {
+			err = cmp.Or(err, tried)
+		}
 		if s.Usable = err == nil; err != nil {
 			s.Reason = usererror.Sentence(err)
 		}
@@ -73,6 +95,9 @@ func Examine(e recipe.Engine, device int) (*Report, error) {
 	eng, _, err := Find(e, device, silent)
 	if err != nil {
 		return r, err
+	}
+	if eng.Name() == "xla" && tried != nil {
+		return r, errors.Join(tried, Close(eng))
 	}
 	r.Used = eng.Name()
 	return r, Close(eng)

@@ -32,7 +32,7 @@ func deviceOf(device int) (int, error) {
 
 // Visible counts the GPUs that this process sees: NVIDIA's, or else those of others.
 func Visible() int {
-	if n := len(probe.Look().Devices); n > 0 {
+	if n := len(probe.Devices()); n > 0 {
 		return n
 	}
 	nodes, _ := filepath.Glob("/dev/dri/renderD*")

@@ -49,6 +49,14 @@ func Look() *Machine {
 	return m
 }
 
+// Devices asks the driver alone. Unlike Look, it loads no cuDNN and no cuBLAS, which would then displace those of the same
+// name that an engine brings.
+func Devices() []Device {
+	var m Machine
+	m.lookAtDriver()
+	return m.Devices
+}
+
 // driver is the few functions that are asked here.
 type driver struct {
 	init      func(flags uint32) int32

@@ -1,0 +1,142 @@
+// Package standin lets tests run XLA's real plugin for NVIDIA GPUs on a machine without any. It builds stand-ins for the driver and
+// the libraries that pose as eight H100s, and reads their trace. Kernels do nothing: a test sees which GPU gets a launch and which
+// library is loaded, but neither results nor speed.
+package standin
+
+import (
+	"bytes"
+	"debug/elf"
+	"embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// EnvPackages names the variable with the folder of the Python packages in scripts/xla-nvidia.txt.
+const EnvPackages = "METRIX_XLA_NVIDIA"
+
+// Minor versions of cuDNN 9: one in the system that is too old for the plugin, and one beside the plugin, as pip installs it.
+const (
+	SystemCuDNN = 1
+	PipCuDNN    = 99
+)
+
+// Dim is the dimension in which the embeddings that the stand-in delivers have unit length.
+const Dim = 16
+
+//go:embed testdata/*.c
+var sources embed.FS
+
+// Packages returns the folder in METRIX_XLA_NVIDIA, or skips the test.
+func Packages(t testing.TB) string {
+	folder := os.Getenv(EnvPackages)
+	if folder == "" {
+		t.Skip("needs XLA's plugin for NVIDIA GPUs; run 'make xla-check'")
+	}
+	return folder
+}
+
+// Machine is a machine with stand-ins.
+type Machine struct {
+	// Env makes a process run on it.
+	Env []string
+	// PipCuDNN is the file of the cuDNN beside the plugin.
+	PipCuDNN string
+	trace    string
+}
+
+// New builds the stand-ins with the C compiler.
+func New(t testing.TB) *Machine {
+	from, dir := Packages(t), t.TempDir()
+	system, packages := filepath.Join(dir, "system"), filepath.Join(dir, "packages")
+	m := &Machine{trace: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
+	m.Env = []string{"LD_LIBRARY_PATH=" + system, "METRIX_XLA_PLUGIN=" + packages, "STANDIN_TRACE=" + m.trace, "XDG_CACHE_HOME=" + dir, "METRIX_CUDA_LIBS="}
+	plugins, _ := filepath.Glob(filepath.Join(from, "jax_plugins/*/*plugin*.so"))
+	require.NotEmpty(t, plugins, "%s has no plugin", from)
+	names := functionsOf(t, plugins[0])
+	build(t, filepath.Join(system, "libcuda.so.1"), "driver.c", names)
+	build(t, filepath.Join(system, "libcudnn.so.9"), "cudnn.c", names, fmt.Sprint("-DMINOR=", SystemCuDNN))
+	build(t, m.PipCuDNN, "cudnn.c", names, fmt.Sprint("-DMINOR=", PipCuDNN))
+	for _, name := range []string{"cudart.so.12", "cublas.so.12", "cublasLt.so.12", "nccl.so.2", "nvidia-ml.so.1"} {
+		require.NoError(t, os.Symlink("libcuda.so.1", filepath.Join(system, "lib"+name)))
+	}
+	for _, name := range []string{"jax_plugins", "nvidia/cuda_nvcc"} {
+		require.NoError(t, os.Symlink(filepath.Join(from, name), filepath.Join(packages, name)))
+	}
+	return m
+}
+
+var function = regexp.MustCompile(`^(cu|cuda|__cuda|cublas|cudnn|nccl|nvml)[A-Z]\w*$`)
+
+// functionsOf lists the functions of NVIDIA's libraries that a plugin looks up by name.
+func functionsOf(t testing.TB, plugin string) (names []string) {
+	file, err := elf.Open(plugin)
+	require.NoError(t, err)
+	defer file.Close()
+	constants, err := file.Section(".rodata").Data()
+	require.NoError(t, err)
+	for text := range bytes.SplitSeq(constants, []byte{0}) {
+		if len(text) > 4 && function.Match(text) {
+			names = append(names, string(text))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// build makes a library of a source. Those of its functions that the source lacks succeed and do nothing.
+func build(t testing.TB, library, source string, names []string, flags ...string) {
+	text, err := sources.ReadFile("testdata/" + source)
+	require.NoError(t, err)
+	var rest strings.Builder
+	rest.WriteString("static int succeed(void) { return 0; }\n")
+	for _, name := range names {
+		if strings.HasPrefix(name, "cudnn") == (source == "cudnn.c") {
+			fmt.Fprintf(&rest, "int %s(void) __attribute__((weak, alias(\"succeed\")));\n", name)
+		}
+	}
+	others := filepath.Join(t.TempDir(), "others.c")
+	require.NoError(t, os.WriteFile(others, []byte(rest.String()), 0o644))
+	require.NoError(t, os.MkdirAll(filepath.Dir(library), 0o755))
+	cc := exec.Command("cc", append(flags, "-shared", "-fPIC", "-pthread", "-Wl,-Bsymbolic,-soname,"+filepath.Base(library), "-o", library, others, "-xc", "-", "-ldl")...)
+	cc.Stdin = bytes.NewReader(text)
+	output, err := cc.CombinedOutput()
+	require.NoError(t, err, "%s", output)
+}
+
+// Trace is what has happened: for an event, the distinct values of each process, sorted. The values of "launch" are GPUs, those of
+// "cudnn" (loaded) and "convolution" minor versions of cuDNN.
+type Trace map[string][][]int
+
+// Trace returns what has happened since the last call.
+func (m *Machine) Trace(t testing.TB) Trace {
+	text, err := os.ReadFile(m.trace)
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(m.trace))
+	type source struct {
+		event   string
+		process int
+	}
+	values := map[source][]int{}
+	for line := range strings.Lines(string(text)) {
+		var s source
+		var value int
+		_, err := fmt.Sscan(line, &s.event, &s.process, &value)
+		require.NoError(t, err)
+		values[s] = append(values[s], value)
+	}
+	trace := Trace{}
+	for s, all := range values {
+		slices.Sort(all)
+		trace[s.event] = append(trace[s.event], slices.Compact(all))
+		slices.SortFunc(trace[s.event], slices.Compare)
+	}
+	return trace
+}

@@ -1,0 +1,33 @@
+// A stand-in for cuDNN 9.MINOR, which has one algorithm for every convolution and computes nothing. It writes the lines
+// "cudnn PID MINOR" when it is loaded and "convolution PID MINOR" to the file STANDIN_TRACE.
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+static int note(const char *event) {
+    int trace = open(getenv("STANDIN_TRACE"), O_WRONLY | O_APPEND | O_CREAT, 0600);
+    dprintf(trace, "%s %d %d\n", event, getpid(), MINOR);
+    return close(trace);
+}
+__attribute__((constructor)) static void loaded(void) { note("cudnn"); }
+int cudnnBackendExecute(void) {
+    int (*launch)(void) = (int (*)(void))dlsym(dlopen("libcuda.so.1", RTLD_NOW), "cuLaunchKernel");
+    return note("convolution") | launch();
+}
+
+size_t cudnnGetVersion(void) { return 90000 + 100 * MINOR; }
+int cudnnGetProperty(int part, int *value) { *value = part == 0 ? 9 : part == 1 ? MINOR : 0; return 0; }
+const char *cudnnGetErrorString(void) { return "stand-in"; }
+int cudnnCreate(void **handle) { *handle = calloc(1, 64); return 0; }
+int cudnnBackendCreateDescriptor(int type, void **descriptor) { return cudnnCreate(descriptor); }
+
+int cudnnBackendGetAttribute(void *descriptor, int name, int type, int64_t room, int64_t *count, void *values) {
+    enum { INT64 = 3, DESCRIPTOR = 15, KNOB_CHOICES = 302, KNOBS = 1302 }; // cudnnBackendAttributeType_t and cudnnBackendAttributeName_t
+    if (type == INT64 && values) *(int64_t *)values = 0;
+    if (count) *count = type == INT64 || (type == DESCRIPTOR && name != KNOB_CHOICES && name != KNOBS);
+    return 0;
+}

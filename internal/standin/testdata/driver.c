@@ -1,0 +1,201 @@
+// A stand-in for NVIDIA's driver, CUDA runtime, cuBLAS and NCCL on a machine with eight H100s. Kernels do nothing, and every
+// copy to the host delivers floats of 0.25. Each launch is a line "launch PID GPU" in the file STANDIN_TRACE.
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+enum { GPUS = 8, VERSION = 12090, INVALID = 1, UNSUPPORTED = 3, NOT_READY = 600 };
+static const size_t MEMORY = 80ul << 30, PAGE = 2 << 20;
+
+// A context is the number of its GPU plus one.
+static __thread uintptr_t context;
+
+static int launch(void) {
+    int trace = open(getenv("STANDIN_TRACE"), O_WRONLY | O_APPEND | O_CREAT, 0600);
+    dprintf(trace, "launch %d %d\n", getpid(), (int)context - 1);
+    return close(trace);
+}
+int cuLaunchKernel(void) { return launch(); }
+int cuLaunchKernelEx(void) { return launch(); }
+int cuGraphLaunch(void) { return launch(); }
+
+#define ANSWERS(function, type, value) int function(type *answer) { *answer = (value); return 0; }
+#define CREATES(function) ANSWERS(function, void *, calloc(1, 64))
+
+// Devices and contexts.
+ANSWERS(cuDriverGetVersion, int, VERSION)
+ANSWERS(cudaDriverGetVersion, int, VERSION)
+ANSWERS(cudaRuntimeGetVersion, int, VERSION)
+ANSWERS(cuDeviceGetCount, int, GPUS)
+ANSWERS(cudaGetDeviceCount, int, GPUS)
+ANSWERS(cuDeviceTotalMem_v2, size_t, MEMORY)
+ANSWERS(cuDeviceCanAccessPeer, int, 1)
+ANSWERS(cuCtxGetCurrent, uintptr_t, context)
+ANSWERS(cuCtxGetDevice, int, context - 1)
+int cuCtxSetCurrent(uintptr_t to) { context = to; return 0; }
+int cuDeviceGet(int *device, int ordinal) { *device = ordinal; return 0; }
+int cuDeviceGetName(char *name, int size) { snprintf(name, size, "NVIDIA H100 80GB HBM3"); return 0; }
+int cuDeviceGetPCIBusId(char *id, int size, int device) { snprintf(id, size, "ffff:f%d:00.0", device); return 0; }
+int cuDevicePrimaryCtxRetain(uintptr_t *own, int device) { *own = device + 1; return 0; }
+int cuDevicePrimaryCtxGetState(int device, unsigned *flags, int *active) { *flags = *active = 0; return 0; }
+int cuCtxGetStreamPriorityRange(int *least, int *greatest) { *least = 0, *greatest = -1; return 0; }
+int cuGetErrorName(int code, const char **name) { *name = "stand-in"; return 0; }
+int cuGetErrorString(int code, const char **text) { return cuGetErrorName(code, text); }
+int nvmlDeviceGetHandleByPciBusId_v2(void) { return UNSUPPORTED; }
+int nvmlSystemGetDriverVersion(void) { return UNSUPPORTED; }
+
+int cuDeviceGetAttribute(int *value, int attribute) {
+    switch (attribute) { // CUdevice_attribute
+    case 1: case 2: case 3: case 111: *value = 1024; break; // threads of a block; reserved shared memory
+    case 4: *value = 64; break;
+    case 5: *value = INT32_MAX; break; // blocks of a grid
+    case 6: case 7: *value = 65535; break;
+    case 8: *value = 48 << 10; break;       // shared memory of a block
+    case 81: *value = 228 << 10; break;     // of a multiprocessor
+    case 97: *value = 227 << 10; break;     // of a block that opts in
+    case 10: case 106: *value = 32; break;  // threads of a warp; blocks of a multiprocessor
+    case 12: case 82: *value = 65536; break; // registers
+    case 13: *value = 1980000; break;       // clock, kHz
+    case 16: *value = 132; break;           // multiprocessors
+    case 36: *value = 2619000; break;       // clock of the memory, kHz
+    case 37: *value = 5120; break;          // width of its bus
+    case 38: *value = 50 << 20; break;      // L2 cache
+    case 39: *value = 2048; break;          // threads of a multiprocessor
+    case 41: case 102: *value = 1; break;   // unified addresses; virtual memory management
+    case 75: *value = 9; break;             // compute capability
+    default: *value = 0;
+    }
+    return 0;
+}
+
+// Memory. Each GPU has a range of addresses, and the host has the first. Nothing is freed.
+static const size_t RANGE = 1ul << 38;
+static char *ranges;
+static size_t used[GPUS + 1];
+
+__attribute__((constructor)) static void map(void) {
+    ranges = mmap(0, (GPUS + 1) * RANGE + PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    ranges += -(uintptr_t)ranges % PAGE;
+}
+static void *allocate(uintptr_t owner, size_t size) {
+    return ranges + owner * RANGE + __sync_fetch_and_add(&used[owner], size + -size % PAGE);
+}
+static uintptr_t ownerOf(void *address) {
+    uintptr_t owner = ((char *)address - ranges) / RANGE;
+    return owner <= GPUS ? owner : 0;
+}
+ANSWERS(cuMemGetAllocationGranularity, size_t, PAGE)
+CREATES(cuMemCreate)
+int cuMemGetInfo_v2(size_t *unused, size_t *total) { *unused = *total = MEMORY; return 0; }
+int cuMemAlloc_v2(void **address, size_t size) { *address = allocate(context, size); return 0; }
+int cuMemAddressReserve(void **address, size_t size) { return cuMemAlloc_v2(address, size); }
+int cuMemHostAlloc(void **address, size_t size) { *address = allocate(0, size); return 0; }
+int cuModuleGetGlobal_v2(void **address, size_t *size) {
+    if (size) *size = PAGE;
+    return cuMemAlloc_v2(address, PAGE);
+}
+int cuPointerGetAttribute(void *value, int attribute, void *address) {
+    uintptr_t owner = ownerOf(address);
+    if (!owner) return INVALID;
+    switch (attribute) { // CUpointer_attribute
+    case 1: *(uintptr_t *)value = owner; break;
+    case 2: *(int *)value = 2; break; // memory of a device
+    case 9: *(int *)value = owner - 1; break;
+    default: *(int *)value = 0;
+    }
+    return 0;
+}
+static int deliver(char *to, size_t size) {
+    const float quarter = 0.25f;
+    for (size_t at = 0; at + sizeof quarter <= size; at += sizeof quarter) memcpy(to + at, &quarter, sizeof quarter);
+    return 0;
+}
+int cuMemcpyDtoHAsync_v2(void *to, void *from, size_t size) { return deliver(to, size); }
+int cuMemcpyAsync(void *to, void *from, size_t size) { return ownerOf(to) ? 0 : deliver(to, size); }
+
+// Streams. All work is complete when it has been queued, but for host functions: those run in order on another thread, because the
+// caller may hold locks that they take.
+struct call { void (*function)(void *); void *argument; };
+static int calls[2], pending;
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+static void *serve(void *unused) {
+    for (struct call c; read(calls[0], &c, sizeof c) == sizeof c; __sync_fetch_and_sub(&pending, 1)) c.function(c.argument);
+    return 0;
+}
+static void start(void) {
+    pthread_t server;
+    if (pipe2(calls, O_CLOEXEC) || pthread_create(&server, 0, serve, 0)) abort();
+}
+int cuLaunchHostFunc(void *stream, void (*function)(void *), void *argument) {
+    pthread_once(&once, start);
+    __sync_fetch_and_add(&pending, 1);
+    return write(calls[1], &(struct call){function, argument}, sizeof(struct call)) < 0;
+}
+int cuEventQuery(void) { return __sync_fetch_and_add(&pending, 0) ? NOT_READY : 0; }
+int cuCtxSynchronize(void) {
+    while (cuEventQuery()) usleep(50);
+    return 0;
+}
+int cuStreamSynchronize(void) { return cuCtxSynchronize(); }
+int cuEventSynchronize(void) { return cuCtxSynchronize(); }
+CREATES(cuStreamCreate)
+CREATES(cuStreamCreateWithPriority)
+CREATES(cuEventCreate)
+
+// Kernels and graphs.
+CREATES(cuModuleLoadData)
+CREATES(cuModuleLoadDataEx)
+CREATES(cuModuleLoadFatBinary)
+CREATES(cuModuleGetFunction)
+CREATES(cuLibraryLoadData)
+CREATES(cuLibraryGetKernel)
+CREATES(cudaGetFuncBySymbol)
+CREATES(cuGraphCreate)
+CREATES(cuGraphInstantiateWithFlags)
+CREATES(cuGraphAddKernelNode_v2)
+CREATES(cuGraphAddChildGraphNode)
+CREATES(cuGraphAddMemcpyNode)
+CREATES(cuGraphAddMemsetNode)
+CREATES(cuGraphAddEmptyNode)
+ANSWERS(cuFuncGetAttribute, int, 0)
+ANSWERS(cuOccupancyMaxActiveBlocksPerMultiprocessor, int, 1)
+ANSWERS(cuOccupancyMaxActiveBlocksPerMultiprocessorWithFlags, int, 1)
+void *__cudaRegisterFatBinary(void) { return calloc(1, 64); }
+int cuStreamIsCapturing(void *stream, int *capturing) { *capturing = 0; return 0; }
+static __thread void *captured;
+int cuStreamBeginCaptureToGraph(void *stream, void *graph) { captured = graph; return 0; }
+int cuStreamEndCapture(void *stream, void **graph) { *graph = captured; return 0; }
+int cuGraphGetNodes(void *graph, void **nodes, size_t *count) { *count = 1; return 0; }
+int cuGraphGetRootNodes(void *graph, void **nodes, size_t *count) { *count = 1; return 0; }
+
+// cuBLAS.
+CREATES(cublasCreate_v2)
+CREATES(cublasLtCreate)
+CREATES(cublasLtMatmulDescCreate)
+CREATES(cublasLtMatrixLayoutCreate)
+CREATES(cublasLtMatmulPreferenceCreate)
+int cublasLtMatmulAlgoGetHeuristic(void *lt, void *matmul, void *a, void *b, void *c, void *d, void *preference, int most, void *found, int *count) {
+    memset(found, 0, 96); // one cublasLtMatmulHeuristicResult_t
+    *count = 1;
+    return 0;
+}
+
+// NCCL.
+struct id { char bytes[128]; };
+struct communicator { int ranks, rank; };
+ANSWERS(ncclGetVersion, int, 22907)
+ANSWERS(ncclGetUniqueId, struct id, (struct id){{1}})
+int ncclCommInitRankConfig(struct communicator **c, int ranks, struct id id, int rank) {
+    *(*c = malloc(sizeof **c)) = (struct communicator){ranks, rank};
+    return 0;
+}
+int ncclCommCount(struct communicator *c, int *ranks) { *ranks = c->ranks; return 0; }
+int ncclCommUserRank(struct communicator *c, int *rank) { *rank = c->rank; return 0; }
+int ncclCommGetAsyncError(struct communicator *c, int *error) { *error = 0; return 0; }
