@@ -31,6 +31,11 @@ type Blocks struct {
 	Live    [2][]Part
 	Version uint64 // raised whenever Weights, Buffers or the optimizer's state have been written
 
+	// Averages, if not empty, are the EMA of Weights, which a replica with Accelerators updates with them and Fetch brings:
+	// average += AverageRate x (weight - average).
+	Averages    []float32
+	AverageRate float32
+
 	// Sums are what one step sums over all workers; nil where nothing is trained. Exact are the sums over own
 	// shards of Layout.Rest, in units of exact.Unit.
 	Sums  []float32

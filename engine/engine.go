@@ -194,6 +194,8 @@ type Forward struct {
 	Stages Stages // Both or HeadOnly
 	Mode   Mode
 	Maps   bool // the tape gives feature maps out
+	// DeviceMaps, if not nil, receives the feature maps in the memory of the Accelerator; the caller releases them.
+	DeviceMaps *DeviceRows
 	// Repeat says that the same rows have gone forward in this step: their statistics are not counted again.
 	// Those of a forward through the head alone never are.
 	Repeat bool
@@ -232,6 +234,10 @@ type Backward struct {
 	// Ready, for the last own shard, is called as soon as the gradients [lo, hi) of the trunk are complete
 	// sums over own shards, each exactly once; those of frozen parameters may be left out. It must not block.
 	Ready func(lo, hi int)
+	// DeviceOut, if not nil, is dOut in the memory of the Accelerator. DeviceMaps, if not nil, receives dMaps there instead of the host;
+	// the caller releases both.
+	DeviceOut  DeviceRows
+	DeviceMaps *DeviceRows
 }
 
 // Comparison is the loss of a step as one worker evaluates it.

@@ -16,6 +16,9 @@ type Input struct {
 	Pixels          []byte
 	Mirrored        []bool
 	Mean, Deviation [3]float32
+	// Device, if not nil, is the rows in the memory of an Accelerator, in place of all of the above. Only Forward takes it, and not in
+	// the mode Eval.
+	Device DeviceRows
 }
 
 // Check refuses what is not n rows of a shape.

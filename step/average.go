@@ -21,10 +21,15 @@ func newAverages(decay float64, weights, statistics int) averages {
 }
 
 // beginAverages sets them to what a run begins with.
-func (t *Trainer) beginAverages() {
-	if a := &t.average; a.decay > 0 {
-		copy(a.values[copy(a.values, t.blocks.Weights):], t.blocks.Buffers)
+func (t *Trainer) beginAverages() error {
+	a := &t.average
+	if a.decay == 0 {
+		return nil
 	}
+	err := t.replica.Fetch()
+	copy(a.values[copy(a.values, t.blocks.Weights):], t.blocks.Buffers)
+	t.blocks.Version++
+	return err
 }
 
 // takeAverages takes what a step has made into the averages.
@@ -33,10 +38,12 @@ func (t *Trainer) takeAverages() error {
 	if a.decay == 0 {
 		return nil
 	}
-	if err := t.replica.Fetch(); err != nil {
-		return err
+	if len(b.Averages) == 0 { // otherwise the replica has done it
+		if err := t.replica.Fetch(); err != nil {
+			return err
+		}
+		follow(a.values[:len(b.Weights)], b.Weights, a.decay, t.cfg.Threads)
 	}
-	follow(a.values[:len(b.Weights)], b.Weights, a.decay, t.cfg.Threads)
 	follow(a.values[len(b.Weights):], b.Buffers, a.decay, t.cfg.Threads)
 	return nil
 }

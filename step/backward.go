@@ -61,7 +61,7 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 // backward propagates the gradient with respect to own shard i's mixed embeddings.
 func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err error) {
 	t := m.tapes[i]
-	if m.cfg.GradientCache {
+	if m.cache {
 		if t, err = m.forward(i, true); err != nil {
 			return nil, err
 		}
@@ -80,15 +80,19 @@ func (m *mixing) backwardHeads(ctx context.Context) error {
 	for rank := range g.World {
 		m.returned = append(m.returned, ids[rank][g.Rank]...)
 	}
+	tr := trade{
+		what: "feature gradients", wire: m.cfg.Mix.Wire, ids: ids, from: m.stores.mixGrads.Get, first: g.lo * m.k,
+		to: &m.stores.mixGrads, at: (g.hi - g.lo) * m.k,
+	}
+	if m.onDevice {
+		return m.backwardHeadsOnDevice(ctx, tr)
+	}
 	m.stores.mapGrads.Reset(width, g.hi-g.lo)
 	m.stores.mixGrads.Reset(width, (g.hi-g.lo)*m.k+len(m.returned))
 	if err := m.each(ctx, m.backwardHead, func(int) error { return nil }); err != nil {
 		return err
 	}
-	return m.trade(ctx, trade{
-		what: "feature gradients", wire: m.cfg.Mix.Wire, ids: ids, from: m.stores.mixGrads.Get, first: g.lo * m.k,
-		to: &m.stores.mixGrads, at: (g.hi - g.lo) * m.k,
-	})
+	return m.trade(ctx, tr)
 }
 
 // backwardHead propagates the gradients of own shard i.
@@ -120,29 +124,38 @@ func (m *mixing) put(to *rowstore.Store, at int, rows []float32) error {
 // headAgain returns the forward of own shard i through the head: the one that was kept, or with the
 // gradient cache a new one from the feature maps that were.
 func (s *step) headAgain(i int) (engine.Tape, error) {
-	if !s.cfg.GradientCache {
+	if !s.cache {
 		return s.clean[i], nil
 	}
-	n := s.place.shardRows
-	maps := make([]float32, n*s.cfg.Network.Features.Size())
-	if err := s.stores.own.Get(maps, i*n); err != nil {
-		return nil, err
+	n, maps := s.place.shardRows, engine.Input{Device: s.maps[i]}
+	if !s.onDevice {
+		maps.Floats = make([]float32, n*s.cfg.Network.Features.Size())
+		if err := s.stores.own.Get(maps.Floats, i*n); err != nil {
+			return nil, err
+		}
 	}
-	return s.replica.Forward(engine.Input{Floats: maps}, n, engine.Forward{Shard: i, Stages: engine.HeadOnly, Mode: s.mode, Repeat: true, Keep: s.keepShard(i)})
+	return s.replica.Forward(maps, n, engine.Forward{Shard: i, Stages: engine.HeadOnly, Mode: s.mode, Repeat: true, Keep: s.keepShard(i)})
 }
 
 // backwardTrunk propagates the gradient with respect to the feature maps of own shard i.
-func (s *step) backwardTrunk(i int, ready func(lo, hi int)) error {
-	dMaps, err := s.mixed.mapGradient(i)
+func (s *step) backwardTrunk(i int, ready func(lo, hi int)) (err error) {
+	var dMaps []float32
+	opt := engine.Backward{Stages: engine.TrunkOnly, Whole: true, Ready: ready}
+	if s.onDevice {
+		opt.DeviceOut, err = s.mixed.mapGradientOnDevice(i)
+	} else {
+		dMaps, err = s.mixed.mapGradient(i)
+	}
 	if err != nil {
 		return err
 	}
+	defer release([]engine.DeviceRows{opt.DeviceOut})
 	t, err := s.again(i)
 	if err != nil {
 		return err
 	}
 	defer t.Release()
-	_, err = s.replica.Backward(t, dMaps, engine.Backward{Stages: engine.TrunkOnly, Whole: true, Ready: ready})
+	_, err = s.replica.Backward(t, dMaps, opt)
 	return err
 }
 
@@ -178,14 +191,16 @@ func (m *mixing) mapGradient(i int) ([]float32, error) {
 // again returns the forward of own shard i: the one that was kept, or with the gradient cache a new
 // one, which has the same bits. It goes through the head alone if that is all that is trained.
 func (s *step) again(i int) (engine.Tape, error) {
-	if !s.cfg.GradientCache || s.headOnly && s.keepsMaps() {
+	if !s.cache || s.headOnly && s.keepsMaps() {
 		return s.headAgain(i)
 	}
 	images, err := s.ownImages(i)
 	if err != nil {
 		return nil, err
 	}
-	return s.replica.Forward(images, s.place.shardRows, engine.Forward{Shard: i, Mode: s.mode, Maps: s.keepsMaps(), Repeat: true, Still: s.headOnly, Keep: s.keepShard(i)})
+	opt := s.cleanForward(i)
+	opt.Repeat = true
+	return s.replica.Forward(images, s.place.shardRows, opt)
 }
 
 // shardGrads is the gradient with respect to the embeddings of own shard i.

@@ -23,7 +23,7 @@ type Config struct {
 
 	Rows          int    // of the global batch
 	Shards        int    // that it is cut into
-	GradientCache bool   // tapes are made again for the backward, one shard at a time
+	GradientCache bool   // tapes are made again for the backward, one shard at a time, unless accelerators have memory for all
 	Scratch       string // folder for what the gradient cache keeps of a mixed step
 
 	Loss    metrix.Form
@@ -85,6 +85,12 @@ type Batch struct {
 	Images func(lo, hi int) (engine.Input, error)
 	// Load writes the images of any items to dst, which belongs to the step, augmented as their owners see them.
 	Load func(ctx context.Context, dst []float32, items []sampler.Item) error
+	// LoadInput, if not nil, is Load into new memory, as bytes if Images gives those.
+	LoadInput func(ctx context.Context, items []sampler.Item) (engine.Input, error)
+	// Loaded says that all own images are in memory until the step is done, also with the gradient cache.
+	Loaded bool
+	// Next, if not nil, returns the batch of the next step if that has been loaded, and nil otherwise. It does not wait.
+	Next func() *Batch
 	// Replaced is how many own images have taken the place of broken ones, once all have been asked for.
 	Replaced func() int
 }

@@ -57,7 +57,7 @@ func together(shards []int, do func(i int) error) error {
 // images returns own images [lo, hi). With the gradient cache they come one shard at a time, in the same memory, and several
 // devices get copies.
 func (s *step) images(lo, hi int) (engine.Input, error) {
-	if !s.cfg.GradientCache || engine.Devices(s.replica) == 1 {
+	if !s.cache || s.batch.Loaded || engine.Devices(s.replica) == 1 {
 		return s.batch.Images(lo, hi)
 	}
 	s.loading.Lock()

@@ -16,8 +16,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Workers with several devices of XLA's plugin for CPUs take the steps of one with one device, to the bit.
-func TestDevicesOfXLA(t *testing.T) {
+// onXLA opens so many devices of XLA's plugin for CPUs.
+func onXLA(t *testing.T, devices int) engine.Engine {
 	if os.Getenv(xla.EnvPlugin) == "" {
 		const folder = "../.gpu/xla"
 		if _, err := os.Stat(folder); err != nil {
@@ -27,17 +27,19 @@ func TestDevicesOfXLA(t *testing.T) {
 	}
 	plugin, err := xla.Look()
 	require.NoError(t, err)
-	on := func(devices int) engine.Engine {
-		numbers := make([]int, devices)
-		for i := range numbers {
-			numbers[i] = i
-		}
-		e, err := plugin.OpenSeveral(engine.F32, numbers...)
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, e.(io.Closer).Close()) })
-		return e
+	numbers := make([]int, devices)
+	for i := range numbers {
+		numbers[i] = i
 	}
-	one, three := on(1), on(3)
+	e, err := plugin.OpenSeveral(engine.F32, numbers...)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, e.(io.Closer).Close()) })
+	return e
+}
+
+// Workers with several devices of XLA's plugin for CPUs take the steps of one with one device, to the bit.
+func TestDevicesOfXLA(t *testing.T) {
+	one, three := onXLA(t, 1), onXLA(t, 3)
 	require.Equal(t, one.Description(), three.Description())
 
 	// train takes two steps with workers that own so many shards each.

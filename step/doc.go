@@ -19,6 +19,9 @@
 //	reduce      sum the other gradients over all workers
 //	update      change the weights
 //
+// On accelerators, own images and feature maps stay in device memory from the upload to the backward pass (residence.go), and only
+// the partners of mixes that are on another device or worker travel (devicemixing.go).
+//
 // # Invariants
 //
 //   - The result does not depend on the number of workers: random numbers are functions of (seed, step), each

@@ -23,6 +23,10 @@ type mixing struct {
 	grads         []float32     // that with respect to own mixed rows, as floats
 	tapes         []engine.Tape // forwards of own mixed rows, by shard; released already with the gradient cache
 	returned      []int32       // mixed rows of other workers with an own second row, ascending
+
+	// On accelerators (devicemixing.go):
+	pool     pool                // what is mixed, and later the gradients with respect to mixed feature maps
+	mapGrads []engine.DeviceRows // gradients with respect to own feature maps, of the clean rows, by shard
 }
 
 // mixes reports whether this step mixes images (metrix.LevelInput) or feature maps (metrix.LevelFeature).
@@ -40,7 +44,12 @@ func (s *step) mixRows(ctx context.Context) (err error) {
 		return err
 	}
 	m.lambda = s.mix.Lambdas(len(s.batch.Labels), m.first, m.second)
-	if m.partners, err = m.find(ctx); err != nil {
+	if s.onDevice {
+		err = m.shareRows(ctx)
+	} else {
+		m.partners, err = m.find(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	m.rows, m.exact = make([]float32, len(m.first)*s.dim), make([]int64, len(m.first)*s.dim)
@@ -51,7 +60,7 @@ func (s *step) mixRows(ctx context.Context) (err error) {
 		return err
 	}, func(i int) error {
 		copy(m.rows[s.place.lo*m.k*s.dim+i*n:], m.tapes[i].Embeddings())
-		if s.cfg.GradientCache {
+		if s.cache {
 			m.tapes[i].Release()
 		}
 		return nil
@@ -87,17 +96,23 @@ func (m *mixing) choose(ctx context.Context) error {
 }
 
 // forward mixes and embeds the mixed rows of own shard i.
-func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
-	rows, err := m.shard(i)
+func (m *mixing) forward(i int, repeat bool) (_ engine.Tape, err error) {
+	var x engine.Input
+	if m.onDevice {
+		x.Device, err = m.mixOnDevice(i)
+	} else {
+		x.Floats, err = m.shard(i)
+	}
 	if err != nil {
 		return nil, err
 	}
+	defer release([]engine.DeviceRows{x.Device})
 	n := m.place.shardRows * m.k
 	opt := engine.Forward{Shard: i, Mode: m.mode, Repeat: repeat, Still: m.headOnly, Keep: m.keep(m.cfg.Rows+m.place.lo*m.k+i*n, n)}
 	if m.mixes(metrix.LevelFeature) {
 		opt.Stages = engine.HeadOnly
 	}
-	return m.replica.Forward(engine.Input{Floats: rows}, n, opt)
+	return m.replica.Forward(x, n, opt)
 }
 
 // shard makes the mixed images or feature maps of own shard i: of n rows, n x k.

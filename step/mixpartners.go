@@ -66,7 +66,7 @@ func (s *step) fetchesImages() bool { return s.mixes(metrix.LevelInput) && s.cfg
 // keepsMaps reports whether feature maps of own rows are stored: to be mixed, or because the gradient cache needs them
 // again while the trunk, whose work is the same, is not trained.
 func (s *step) keepsMaps() bool {
-	return s.mixes(metrix.LevelFeature) || s.headOnly && s.cfg.GradientCache && !s.fetchesImages()
+	return s.mixes(metrix.LevelFeature) || s.headOnly && s.cache && !s.fetchesImages()
 }
 
 // keepMixable stores what is mixed or needed again of own shard i, unless its images are held or loaded again.
@@ -74,9 +74,11 @@ func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 	var x []float32
 	width := s.width()
 	switch {
+	case s.onDevice:
+		return nil
 	case s.keepsMaps():
 		x, width = t.Maps(), s.cfg.Network.Features.Size()
-	case s.fetchesImages() && s.cfg.GradientCache:
+	case s.fetchesImages() && s.cache:
 		x = make([]float32, s.place.shardRows*s.width())
 		images.Write(x, s.cfg.Network.Input.W)
 	default:
@@ -93,7 +95,7 @@ func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 // their owners.
 func (m *mixing) find(ctx context.Context) (func(shard int) (partners, error), error) {
 	loads := m.mixes(metrix.LevelInput) && !m.fetchesImages()
-	if loads && m.cfg.GradientCache {
+	if loads && m.cache {
 		n := m.place.shardRows
 		return func(i int) (partners, error) { return m.load(ctx, i*n, (i+1)*n) }, nil
 	}
@@ -129,25 +131,32 @@ func (m *mixing) load(ctx context.Context, lo, hi int) (partners, error) {
 func (m *mixing) fetch(ctx context.Context) (partners, error) {
 	g := m.place
 	p := partners{lo: g.lo, hi: g.hi, own: m.stores.own.Get, ids: m.needs(g.lo, g.hi), others: m.stores.others.Get}
-	what, wire := "feature maps", m.cfg.Mix.Wire
-	if m.mixes(metrix.LevelInput) {
-		what, wire = "images", allreduce.Float32
-		if !m.cfg.GradientCache {
-			own, err := m.batch.Images(0, g.hi-g.lo)
-			if err != nil {
-				return p, err
-			}
-			p.own = m.imageReader(own)
+	if m.mixes(metrix.LevelInput) && !m.cache {
+		own, err := m.batch.Images(0, g.hi-g.lo)
+		if err != nil {
+			return p, err
 		}
+		p.own = m.imageReader(own)
 	}
 	m.stores.others.Reset(m.width(), len(p.ids))
+	tr := m.partnerTrade()
+	tr.from, tr.first, tr.to = p.own, g.lo, &m.stores.others
+	return p, m.trade(ctx, tr)
+}
+
+// partnerTrade says which feature maps or images go from which rank to which, and in what format.
+func (m *mixing) partnerTrade() trade {
+	g, tr := m.place, trade{what: "feature maps", wire: m.cfg.Mix.Wire}
+	if m.mixes(metrix.LevelInput) {
+		tr.what, tr.wire = "images", allreduce.Float32
+	}
 	needs := make([][]int32, g.World)
 	for rank := range needs {
 		needs[rank] = m.needs(g.span(rank))
 	}
-	ids := g.pairwise(func(from, to int) []int32 {
+	tr.ids = g.pairwise(func(from, to int) []int32 {
 		lo, hi := g.span(from)
 		return between(needs[to], lo, hi)
 	})
-	return p, m.trade(ctx, trade{what: what, wire: wire, ids: ids, from: p.own, first: g.lo, to: &m.stores.others})
+	return tr
 }

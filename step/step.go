@@ -29,15 +29,18 @@ type Outcome struct {
 func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, error) {
 	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
 	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
+	s.residence = t.reside(place, b)
 	defer s.release()
 	if err := t.gatherProxies(b); err != nil {
 		return Outcome{}, err
 	}
+	if b.Step == 0 {
+		if err := t.beginAverages(); err != nil {
+			return Outcome{}, err
+		}
+	}
 	out, err := s.gradient(ctx)
 	if err == nil {
-		if b.Step == 0 {
-			t.beginAverages()
-		}
 		err = t.replica.Update(t.cfg.Schedule.LR(int64(b.Step), t.cfg.PerEpoch), s.headOnly)
 		if err == nil {
 			err = t.scatterProxies()
@@ -60,6 +63,9 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 // batch, tapes and sums; the files follow the order of the stages.
 type step struct {
 	*Trainer
+	residence
+	own      uploaded            // images, if they are on accelerators
+	maps     []engine.DeviceRows // and the feature maps of own shards, if they are kept
 	place    *Place
 	batch    *Batch
 	mix      metrix.Mix
@@ -104,6 +110,9 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	}
 	s.cfg.Phase("scatter")
 
+	if err := s.uploadNext(); err != nil {
+		return out, fmt.Errorf("uploading the next batch: %w", err)
+	}
 	if err := s.backward(ctx); err != nil {
 		return out, fmt.Errorf("backward: %w", err)
 	}
@@ -146,12 +155,15 @@ func inBlocks[T any](threads int, x []T, do func(block []T)) {
 	parallel.For(threads, (len(x)+size-1)/size, func(_, i int) { do(x[i*size : min((i+1)*size, len(x))]) })
 }
 
-// release gives all tapes back.
+// release gives all tapes and rows back.
 func (s *step) release() {
 	tapes := s.clean
 	if s.mixed != nil {
 		tapes = append(tapes, s.mixed.tapes...)
+		s.mixed.pool.release()
+		release(s.mixed.mapGrads)
 	}
+	release(s.own.shards, s.maps)
 	for _, t := range tapes {
 		if t != nil {
 			t.Release()
@@ -161,6 +173,9 @@ func (s *step) release() {
 
 // ownImages returns the images of own shard i.
 func (s *step) ownImages(i int) (engine.Input, error) {
+	if s.onDevice {
+		return engine.Input{Device: s.own.shards[i]}, nil
+	}
 	n := s.place.shardRows
 	return s.images(i*n, (i+1)*n)
 }
@@ -170,22 +185,34 @@ func (s *step) ownImages(i int) (engine.Input, error) {
 // cache tapes are not kept: backward makes them again.
 func (s *step) embed(ctx context.Context) error {
 	n := s.place.shardRows
-	s.clean = make([]engine.Tape, s.place.Own.Count)
+	if err := s.takeImages(); err != nil {
+		return err
+	}
+	s.clean, s.maps = make([]engine.Tape, s.place.Own.Count), make([]engine.DeviceRows, s.place.Own.Count)
 	images := make([]engine.Input, s.place.Own.Count)
 	return s.each(ctx, func(i int) (err error) {
 		if images[i], err = s.ownImages(i); err != nil {
 			return err
 		}
-		s.clean[i], err = s.replica.Forward(images[i], n, engine.Forward{Shard: i, Mode: s.mode, Maps: s.keepsMaps(), Still: s.headOnly, Keep: s.keepShard(i)})
+		opt := s.cleanForward(i)
+		if s.onDevice && s.keepsMaps() {
+			opt.DeviceMaps = &s.maps[i]
+		}
+		s.clean[i], err = s.replica.Forward(images[i], n, opt)
 		return err
 	}, func(i int) error {
 		copy(s.rows[(s.place.lo+i*n)*s.dim:], s.clean[i].Embeddings())
 		err := s.keepMixable(i, images[i], s.clean[i])
-		if s.cfg.GradientCache {
+		if s.cache {
 			s.clean[i].Release()
 		}
 		return err
 	})
+}
+
+// cleanForward describes the forward pass of own shard i.
+func (s *step) cleanForward(i int) engine.Forward {
+	return engine.Forward{Shard: i, Mode: s.mode, Maps: s.keepsMaps() && !s.onDevice, Still: s.headOnly, Keep: s.keepShard(i)}
 }
 
 // lossBatch is the global batch as the loss sees it.

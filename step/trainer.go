@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/engine/host"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/training/rowstore"
@@ -29,6 +30,10 @@ type Trainer struct {
 	stores  stores
 	trained []engine.Part // of the trunk's weights
 	average averages
+
+	devices    []engine.Accelerator // of the replica, if it has any
+	residences map[int]residence    // by the number of own shards
+	ahead      uploaded             // images of the next step
 
 	asReleased *bool
 
@@ -81,6 +86,10 @@ func New(cfg Config) (*Trainer, error) {
 	})
 	if err != nil {
 		return nil, fmt.Errorf("engine %s: %w", cfg.Engine.Name(), err)
+	}
+	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
+	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
+		t.blocks.Averages, t.blocks.AverageRate = t.average.values[:len(t.blocks.Weights)], float32(1-cfg.Average)
 	}
 	return t, nil
 }
@@ -211,7 +220,10 @@ func (t *Trainer) Written() { t.blocks.Version++ }
 func (t *Trainer) Replica() engine.Replica { return t.replica }
 
 // Close frees what the Trainer holds.
-func (t *Trainer) Close() error { return errors.Join(t.replica.Close(), t.stores.close()) }
+func (t *Trainer) Close() error {
+	release(t.ahead.shards)
+	return errors.Join(t.replica.Close(), t.stores.close())
+}
 
 // stores hold what a step that mixes images or feature maps needs of all own rows at once. With the
 // gradient cache, which is there to save memory, they are files.
@@ -220,6 +232,7 @@ type stores struct {
 	others   rowstore.Store // those of other workers that are mixed here, in the order of partners.ids
 	mapGrads rowstore.Store // gradients with respect to own feature maps, of the clean rows
 	mixGrads rowstore.Store // gradients with respect to mixed feature maps: own mixes, then those of mixing.returned
+	incoming rowstore.Store // rows of other workers on their way to the accelerators, in place of all of the above; never a file
 }
 
 func storesIn(dir string) stores {

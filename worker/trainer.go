@@ -8,6 +8,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/optim"
@@ -72,6 +73,7 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 	if t.steps, err = step.New(c); err != nil {
 		return nil, err
 	}
+	t.source.Accelerated = len(engine.Accelerators(t.steps.Replica())) > 0
 	return t, t.restore()
 }
 

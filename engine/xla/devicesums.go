@@ -155,9 +155,6 @@ func (g *gradients) Spread(headOnly bool) error {
 		}
 		return nil
 	}
-	if err := host.ClipNorm(b, t, active); err != nil {
-		return err
-	}
 	if !g.alone {
 		all, err := g.send(active.Of(b.Sums))
 		for d := range all {

@@ -7,11 +7,13 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/model"
 )
 
 // fill adds n rows of zeros.
 func fill(x engine.Input, n, size int) engine.Input {
+	if n <= 0 {
+		return x
+	}
 	if x.Floats != nil {
 		x.Floats = append(slices.Clip(x.Floats), make([]float32, n*size)...)
 		return x
@@ -20,28 +22,15 @@ func fill(x engine.Input, n, size int) engine.Input {
 	return x
 }
 
-// input brings n rows to the device. Images come as bytes and become floats there.
-func (c *client) input(x engine.Input, n int, row model.Shape) (handle, error) {
-	if x.Floats != nil {
-		return upload(c, x.Floats)
-	}
-	mirrored := make([]byte, n)
-	for i, m := range x.Mirrored {
-		if m {
-			mirrored[i] = 1
+// marks are flags as the program images takes them.
+func marks(flags []bool) []byte {
+	out := make([]byte, len(flags))
+	for i, set := range flags {
+		if set {
+			out[i] = 1
 		}
 	}
-	pixels, err := upload(c, x.Pixels)
-	if err != nil {
-		return nil, err
-	}
-	defer c.free(pixels)
-	marks, err := upload(c, mirrored)
-	if err != nil {
-		return nil, err
-	}
-	defer c.free(marks)
-	return c.one(images(n, row.H, row.W, x.Levels()), pixels, marks)
+	return out
 }
 
 // images is the program that makes floats of n images, as engine.Input.Write does. The levels are a table in it:

@@ -7,6 +7,7 @@ type invocation struct {
 	builder
 	device         *client
 	arguments, own []handle // own are those of this invocation alone
+	zero           tensor   // see rounded
 	err            error
 }
 
@@ -26,6 +27,20 @@ func send[E element](v *invocation, x []E) tensor {
 	v.err, v.own = errors.Join(v.err, err), append(v.own, sent)
 	kind, _ := kindOf[E]()
 	return v.argument(kind, len(x), sent)
+}
+
+// times multiplies and rounds before anything is added.
+func (v *invocation) times(x, y tensor) tensor { return v.rounded(v.do("multiply", x, y)) }
+
+// rounded keeps the compiler from computing x together with what follows, which rounds once instead of twice: it
+// applies an exclusive or with zeros that the compiler does not know.
+func (v *invocation) rounded(x tensor) tensor {
+	if v.zero.from == nil {
+		v.zero = send(v, []int32{0})
+	}
+	bits := v.op("bitcast_convert", "", "i"+x.kind[1:], x.dims, x)
+	bits = v.do("xor", bits, v.spread(v.as(bits.kind, v.reshape(v.zero)), bits))
+	return v.op("bitcast_convert", "", x.kind, x.dims, bits)
 }
 
 // run starts the program, which returns results, and frees what is of this invocation alone.

@@ -3,6 +3,7 @@ package xla
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/metrixml/metrix/engine"
@@ -36,6 +37,11 @@ func (t tensor) size() int {
 		size *= d
 	}
 	return size
+}
+
+func (t tensor) bytes() int64 {
+	bits, _ := strconv.Atoi(strings.TrimLeft(t.kind, "bfui"))
+	return int64(t.size()) * int64(max(1, bits/8))
 }
 
 // function is a program in the making. What it uses of an earlier one comes in as further arguments.

@@ -14,11 +14,11 @@ import (
 // tape is a forward whose intermediate values are on the device.
 type tape struct {
 	*replica
-	mode   engine.Mode
-	rows   int
-	head   bool      // it went through the head alone
-	stages [2]passed // by model.Stage
-	out    [2][]float32
+	mode     engine.Mode
+	rows     int
+	hostMaps bool      // it took feature maps from the host, or gave them to it
+	stages   [2]passed // by model.Stage
+	out      [2][]float32
 }
 
 // passed is what a forward through a stage has left besides its output; stage is nil where there is nothing.
@@ -52,15 +52,22 @@ const together = 32
 
 // Forward implements engine.Replica.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
-	t := &tape{replica: r, mode: opt.Mode, rows: n, head: opt.Stages == engine.HeadOnly}
+	t := &tape{replica: r, mode: opt.Mode, rows: n, hostMaps: x.Device == nil && opt.Stages == engine.HeadOnly || opt.Maps}
 	row := r.network.StageInput(opt.Stages.List()[0])
-	err := x.Check(n, row)
-	if err == nil && opt.Mode == engine.Eval {
-		t.rows = (n + together - 1) / together * together
-		x = fill(x, t.rows-n, row.Size())
+	var err error
+	if x.Device == nil {
+		if opt.Mode == engine.Eval {
+			t.rows = (n + together - 1) / together * together
+		}
+		if err = x.Check(n, row); err == nil {
+			x.Device, err = accelerator{r}.Upload(x, t.rows, row)
+		}
+		if err == nil {
+			defer x.Device.Release()
+		}
 	}
 	if err == nil {
-		err = t.forward(x, opt)
+		err = t.forward(x.Device.(*rows), opt)
 	}
 	if err != nil {
 		t.Release()
@@ -73,39 +80,41 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 }
 
 // forward starts the stages one after the other, each on what the one before gives.
-func (t *tape) forward(x engine.Input, opt engine.Forward) error {
+func (t *tape) forward(x *rows, opt engine.Forward) error {
 	if err := t.take(); err != nil {
 		return err
 	}
-	stages := opt.Stages.List()
-	rows, err := t.input(x, t.rows, t.network.StageInput(stages[0]))
+	values, temporary, err := x.floats()
 	if err != nil {
 		return err
 	}
-	defer func() { t.free(rows) }()
+	defer func() { t.free(temporary) }()
 	keep, err := t.keep(opt)
 	if err != nil {
 		return err
 	}
 	defer t.free(keep...)
-	for _, s := range stages {
+	for _, s := range opt.Stages.List() {
 		p, err := t.stage(key{s, opt.In(s), t.rows})
 		if err != nil {
 			return err
 		}
-		results, err := t.run(p.forward, append([]handle{t.weights, t.buffers, rows}, keep...)...)
+		results, err := t.run(p.forward, append([]handle{t.weights, t.buffers, values}, keep...)...)
 		if err != nil {
 			return err
 		}
-		t.free(rows)
-		rows, t.stages[s] = results[0], passed{stage: p, values: map[string]handle{}}
+		t.free(temporary)
+		values, temporary, t.stages[s] = results[0], results[0], passed{stage: p, values: map[string]handle{}}
+		if s == model.Trunk && opt.DeviceMaps != nil {
+			*opt.DeviceMaps, temporary = t.maps(values), nil
+		}
 		if p.statistics.Len() > 0 {
 			t.stages[s].counted, results = results[1], results[1:]
 		}
 		keepAs(t.stages[s].values, p.left, results[1:])
 		if s == model.Head || opt.Maps {
 			t.out[s] = make([]float32, t.rows*t.network.StageOutput(s).Size())
-			if err := download(t.client, t.out[s], rows); err != nil {
+			if err := download(t.client, t.out[s], values); err != nil {
 				return err
 			}
 		}
@@ -117,6 +126,11 @@ func (t *tape) forward(x engine.Input, opt engine.Forward) error {
 		t.release(model.Trunk)
 	}
 	return err
+}
+
+// maps makes rows of feature maps, or of the gradient with respect to them.
+func (t *tape) maps(values handle) *rows {
+	return &rows{on: t.client, n: t.rows, shape: t.network.Features, values: values}
 }
 
 // keepAs gives results their names.
@@ -166,7 +180,7 @@ func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) (
 		}
 	}
 	last := stages[len(stages)-1]
-	if want := t.rows * t.network.StageOutput(last).Size(); len(dOut) != want {
+	if want := t.rows * t.network.StageOutput(last).Size(); opt.DeviceOut == nil && len(dOut) != want {
 		return nil, fmt.Errorf("xla: backward: the gradient has %d floats, the output of the %v %d", len(dOut), last, want)
 	}
 	dMaps, err := t.backward(stages, dOut, opt)
@@ -177,42 +191,50 @@ func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) (
 }
 
 // backward goes through stages, the last one first, and releases them. It starts programs, but does not wait for them.
-func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backward) ([]float32, error) {
-	d, err := upload(t.client, dOut)
+func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backward) (dMaps []float32, err error) {
+	var d, temporary handle
+	if opt.DeviceOut != nil {
+		d, temporary, err = opt.DeviceOut.(*rows).floats()
+	} else {
+		d, err = upload(t.client, dOut)
+		temporary = d
+	}
 	if err != nil {
 		return nil, err
 	}
-	defer func() { t.free(d) }()
+	defer func() { t.free(temporary) }()
 	for _, s := range slices.Backward(stages) {
-		if d, err = t.backwardStage(s, d, opt); err != nil {
+		d, err = t.backwardStage(s, d, opt)
+		t.free(temporary)
+		if temporary = d; err != nil {
 			return nil, err
 		}
 		t.release(s)
 	}
-	if opt.Stages != engine.HeadOnly || !t.head && t.Maps() == nil {
-		return nil, nil
+	switch {
+	case opt.Stages != engine.HeadOnly:
+	case opt.DeviceMaps != nil:
+		*opt.DeviceMaps, temporary = t.maps(d), nil
+	case t.hostMaps:
+		dMaps = make([]float32, t.rows*t.network.Features.Size())
+		err = download(t.client, dMaps, d)
 	}
-	dMaps := make([]float32, t.rows*t.network.Features.Size())
-	return dMaps, download(t.client, dMaps, d)
+	return dMaps, err
 }
 
-// backwardStage consumes d, the gradient with respect to the stage's output. It returns that with respect to the input of
+// backwardStage takes dOut, the gradient with respect to the stage's output. It returns that with respect to the input of
 // a head.
-func (t *tape) backwardStage(s model.Stage, d handle, opt engine.Backward) (handle, error) {
+func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d handle, err error) {
 	p := t.stages[s]
 	for i, leg := range p.legs {
 		arguments := []handle{t.weights, t.buffers}
 		if i == 0 {
-			arguments = append(arguments, d)
+			arguments = append(arguments, dOut)
 		}
 		for _, name := range leg.takes {
 			arguments = append(arguments, p.values[name])
 		}
 		results, err := t.run(leg.program, arguments...)
-		if i == 0 {
-			t.free(d)
-			d = nil
-		}
 		for _, name := range leg.ends {
 			t.free(p.values[name])
 			delete(p.values, name)

@@ -22,6 +22,7 @@ type replica struct {
 
 	weights, buffers handle   // as of version
 	moments          []handle // of the optimizer; none where the host updates the weights
+	averages         handle   // see engine.Blocks
 	groups           handle   // the number of each weight's group
 	version          uint64
 	ahead            bool // the device has newer weights than Blocks
@@ -81,6 +82,9 @@ func (r *replica) take() (err error) {
 			r.moments = append(r.moments, send(state))
 		}
 	}
+	if len(b.Averages) > 0 {
+		r.averages = send(b.Averages)
+	}
 	r.weights = send(b.Weights)
 	r.version, r.ahead = b.Version, false
 	return err
@@ -88,8 +92,8 @@ func (r *replica) take() (err error) {
 
 // drop frees what take has brought.
 func (r *replica) drop() {
-	r.free(append(r.moments, r.weights, r.buffers)...)
-	r.weights, r.buffers, r.moments = nil, nil, nil
+	r.free(append(r.moments, r.weights, r.buffers, r.averages)...)
+	r.weights, r.buffers, r.averages, r.moments = nil, nil, nil, nil
 }
 
 // Fetch implements engine.Replica.
@@ -101,6 +105,9 @@ func (r *replica) Fetch() error {
 	err := download(r.client, b.Weights, r.weights)
 	for i, state := range r.moments {
 		err = errors.Join(err, download(r.client, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
+	}
+	if r.averages != nil {
+		err = errors.Join(err, download(r.client, b.Averages, r.averages))
 	}
 	r.ahead = err != nil
 	return err

@@ -18,6 +18,7 @@ type stage struct {
 	// of live batch norms if there are any, and what legs take.
 	forward program
 	left    []string // names of the latter
+	saved   int64    // and their bytes
 	// statistics is the range of those in the block.
 	statistics engine.Part
 	legs       []leg // the way back, in the order in which they run
@@ -60,6 +61,9 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 		s.legs = l.wayBack(k.stage, y, sections)
 	}
 	s.forward, s.left = forward.program(append(results, forward.left...)...), names(forward.left)
+	for _, t := range forward.left {
+		s.saved += t.bytes()
+	}
 	return s, nil
 }
 

@@ -17,7 +17,7 @@ import (
 func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b, t := g.blocks, g.training
 	if part.Lo < b.Proxies.Hi {
-		g.alone = sum == nil && host.Moves(t) && t.ClipNorm == 0
+		g.alone = sum == nil && host.Moves(t)
 	}
 	if g.alone { // the gradients stay where they are
 		part.Lo = max(part.Lo, b.Proxies.Lo)

@@ -17,11 +17,6 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		return host.Update(b, t, lr, headOnly)
 	}
 	active := host.Active(b, headOnly)
-	if !r.joined { // otherwise Spread has done so for all
-		if err := host.ClipNorm(b, t, active); err != nil {
-			return err
-		}
-	}
 	if err := errors.Join(r.take(), r.stay()); err != nil {
 		return err
 	}
@@ -31,16 +26,23 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 			return err
 		}
 	}
+	clip, err := r.clipFactor(active)
+	if err != nil {
+		return err
+	}
 	first, moves, err := host.NextMoves(b, t, lr, active)
 	if err != nil {
 		return err
 	}
-	u := &update{invocation: newInvocation(r.client), replica: r, first: first, moves: moves}
+	u := &update{invocation: newInvocation(r.client), replica: r, first: first, moves: moves, clip: clip}
 	results, err := u.invocation.run(u.update(active)...)
 	if err != nil {
 		return err
 	}
-	r.free(append(r.moments, r.weights, r.buffers, r.given)...)
+	r.free(append(r.moments, r.weights, r.buffers, r.given, r.averages)...)
+	if r.averages != nil {
+		r.averages, results = results[len(results)-1], results[:len(results)-1]
+	}
 	r.given, r.weights, r.moments, r.ahead = nil, results[0], results[1:], true
 	host.TakeTrained(b, headOnly)
 	r.buffers, err = upload(r.client, b.Buffers)
@@ -51,15 +53,16 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 type update struct {
 	*invocation
 	*replica
-	first       int          // group that moves
-	moves       []optim.Move // of the groups from first on
-	group, zero tensor       // the number of each weight's group; a 0 that the compiler does not know
+	first int          // group that moves
+	moves []optim.Move // of the groups from first on
+	clip  float32      // factor of the gradients, if they are clipped by norm
+	group tensor       // the number of each weight's group
 }
 
-// update writes the program. It returns the weights and the moments.
+// update writes the program. It returns the weights, the moments, and the EMA if there is one.
 func (u *update) update(active engine.Part) []tensor {
 	all := len(u.blocks.Weights)
-	u.group, u.zero = u.part(u.argument("i32", all, u.groups), active), send(u.invocation, []int32{0})
+	u.group = u.part(u.argument("i32", all, u.groups), active)
 	blocks := []tensor{u.argument("f32", all, u.weights)}
 	for _, moment := range u.moments {
 		blocks = append(blocks, u.argument("f32", all, moment))
@@ -72,12 +75,20 @@ func (u *update) update(active engine.Part) []tensor {
 	if u.training.Optimizer.Name == "sgd" {
 		rule = u.sgd
 	}
-	for i, moved := range rule(u.gradients(active), moving[0], moving[1:]) {
+	gradients := u.gradients(active)
+	if u.training.ClipNorm > 0 {
+		gradients = u.times(gradients, u.spread(u.reshape(send(u.invocation, []float32{u.clip})), gradients))
+	}
+	for i, moved := range rule(gradients, moving[0], moving[1:]) {
 		moved = u.unlessStill(moved, moving[i])
 		if active.Lo > 0 {
 			moved = u.join(0, u.part(blocks[i], engine.Part{Hi: active.Lo}), moved)
 		}
 		blocks[i] = moved
+	}
+	if u.averages != nil {
+		a := u.argument("f32", all, u.averages)
+		blocks = append(blocks, u.do("add", a, u.times(u.single(a, float64(u.blocks.AverageRate)), u.do("subtract", blocks[0], a))))
 	}
 	return blocks
 }
@@ -162,9 +173,6 @@ func (u *update) byGroup(number func(optim.Move) float32) tensor {
 	return u.lookup(send(u.invocation, table), u.group)
 }
 
-// times multiplies and rounds before anything is added.
-func (u *update) times(x, y tensor) tensor { return u.rounded(u.do("multiply", x, y)) }
-
 // precisely computes in double precision and rounds, which gives the nearest number in single precision. GPUs have
 // only approximations of divisions and roots in single precision.
 func (u *update) precisely(operation string, x ...tensor) tensor {
@@ -173,12 +181,4 @@ func (u *update) precisely(operation string, x ...tensor) tensor {
 		wide[i] = u.as("f64", x[i])
 	}
 	return u.rounded(u.as("f32", u.rounded(u.do(operation, wide...))))
-}
-
-// rounded keeps the compiler from computing x together with what follows, which rounds once instead of twice: it
-// applies an exclusive or with zeros that the compiler does not know.
-func (u *update) rounded(x tensor) tensor {
-	bits := u.op("bitcast_convert", "", "i"+x.kind[1:], x.dims, x)
-	bits = u.do("xor", bits, u.spread(u.as(bits.kind, u.reshape(u.zero)), bits))
-	return u.op("bitcast_convert", "", x.kind, x.dims, bits)
 }

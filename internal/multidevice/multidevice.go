@@ -109,6 +109,14 @@ type tape struct {
 // Devices implements engine.Several.
 func (r *replica) Devices() int { return len(r.members) }
 
+// Accelerators is for engine.Accelerators.
+func (r *replica) Accelerators() (all []engine.Accelerator) {
+	for _, m := range r.members {
+		all = append(all, engine.Accelerators(m.Replica)...)
+	}
+	return all
+}
+
 // each calls do for all members at the same time.
 func (r *replica) each(do func(m *member) error) error {
 	errs := make([]error, len(r.members))

@@ -25,6 +25,9 @@ const CacheBytes = 256 << 20
 // prefetch is the number of batches that wait decoded ahead of the step, beside the one in use.
 const prefetch = 2
 
+// prefetchBytes is the memory of the host that batches may take although the gradient cache is on.
+const prefetchBytes = 8 << 30
+
 // announced is the number of batches ahead whose images are announced to the data set, which may be far away.
 const announced = 8
 
@@ -41,6 +44,9 @@ type Source struct {
 	// ByShard loads the images of one shard at a time, when the step asks for them: for the gradient cache,
 	// which is there to save memory.
 	ByShard bool
+	// Accelerated says that the network runs on accelerators, which would wait for images that are loaded within a step. It turns
+	// ByShard off, as far as the batches that wait take at most prefetchBytes.
+	Accelerated bool
 	// Features, if not nil, are the rows that enter the network in place of the images of Split: Width values of each.
 	Features []float32
 	Width    int
@@ -52,10 +58,21 @@ type Source struct {
 // side, a quarter of what floats take.
 func (s *Source) newBuffer(rows int) engine.Input {
 	size := s.rowSize()
-	if s.Features != nil || !s.Transform.TakesBytes() {
+	if !s.takesBytes() {
 		return engine.Input{Floats: make([]float32, rows*size)}
 	}
 	return engine.Input{Pixels: make([]byte, rows*size), Mirrored: make([]bool, rows), Mean: s.Transform.Mean, Deviation: s.Transform.Std}
+}
+
+func (s *Source) takesBytes() bool { return s.Features == nil && s.Transform.TakesBytes() }
+
+// byShard reports whether a worker with so many rows loads one shard at a time.
+func (s *Source) byShard(rows int) bool {
+	bytes := int64(prefetch+1) * int64(rows) * int64(s.rowSize())
+	if !s.takesBytes() {
+		bytes *= 4
+	}
+	return s.ByShard && (!s.Accelerated || bytes > prefetchBytes)
 }
 
 // rowSize is the number of values of an image.
@@ -115,6 +132,12 @@ func (s *Source) load(ctx context.Context, dst []float32, items []sampler.Item) 
 	return s.fill(ctx, engine.Input{Floats: dst}, items)
 }
 
+// loadInput returns the images of any items in new memory.
+func (s *Source) loadInput(ctx context.Context, items []sampler.Item) (engine.Input, error) {
+	x := s.newBuffer(len(items))
+	return x, s.fill(ctx, x, items)
+}
+
 // batch is one that has been prepared, and what the step calls of it. Its images lie in memory of the loader, which another batch
 // gets once the step is done.
 type batch struct {
@@ -138,7 +161,7 @@ func (b *batch) fill(lo, hi int) error {
 
 // images are own rows [lo, hi): all are there, or one shard at a time, which takes the place of the one before.
 func (b *batch) images(lo, hi int) (engine.Input, error) {
-	if b.src.ByShard && lo != b.first {
+	if !b.Loaded && lo != b.first {
 		if err := b.fill(lo, hi); err != nil {
 			return engine.Input{}, err
 		}
@@ -168,6 +191,8 @@ func (b *batch) replaced() (n int) {
 type Loader struct {
 	src     *Source
 	lo, hi  int // own rows of the global batch
+	byShard bool
+	next    *batch // has been taken from batches for the step before, to look ahead
 	batches chan *batch
 	free    chan engine.Input
 	done    chan struct{}
@@ -179,13 +204,13 @@ type Loader struct {
 func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end run.Step) *Loader {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Loader{
-		src: src, lo: lo, hi: hi,
+		src: src, lo: lo, hi: hi, byShard: src.byShard(hi - lo),
 		batches: make(chan *batch, prefetch),
 		free:    make(chan engine.Input, prefetch+1),
 		done:    make(chan struct{}),
 		cancel:  cancel,
 	}
-	if src.ByShard {
+	if l.byShard {
 		l.free <- src.newBuffer(shardRows)
 	} else {
 		for range prefetch + 1 {
@@ -211,7 +236,7 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 			return
 		}
 		b := l.plan(ctx, at, r)
-		if !l.src.ByShard {
+		if !l.byShard {
 			if l.err = b.fill(0, l.hi-l.lo); l.err != nil {
 				return
 			}
@@ -229,14 +254,33 @@ func (l *Loader) plan(ctx context.Context, at run.Step, r engine.Input) *batch {
 	items := l.src.Sampler.Batch(at)
 	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: r, first: -1}
 	b.Batch = step.Batch{Step: at, Items: items, Labels: make([]int32, len(items)), Images: b.images, Load: l.src.load, Replaced: b.replaced}
+	b.LoadInput, b.Loaded, b.Next = l.src.loadInput, !l.byShard, l.peek
 	for i, it := range items {
 		b.Labels[i] = int32(it.Class)
 	}
 	return b
 }
 
+// peek returns what Next will return, if that has been loaded.
+func (l *Loader) peek() *step.Batch {
+	if l.next == nil && !l.byShard {
+		select {
+		case l.next = <-l.batches:
+		default:
+		}
+	}
+	if l.next == nil {
+		return nil
+	}
+	return &l.next.Batch
+}
+
 // Next returns the next batch, and what gives its memory back once the step is done.
 func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err error) {
+	if x := l.next; x != nil {
+		l.next = nil
+		return &x.Batch, func() { l.free <- x.buffer }, nil
+	}
 	select {
 	case x, ok := <-l.batches:
 		if ok {

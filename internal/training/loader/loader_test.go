@@ -32,6 +32,29 @@ func source(t *testing.T, byShard bool) *Source {
 	}
 }
 
+// For accelerators, batches are loaded ahead with the gradient cache, too, each image once, and a step can look at the next one.
+func TestAcceleratorsGetBatchesAhead(t *testing.T) {
+	src := source(t, true)
+	src.Accelerated = true
+	l := Start(t.Context(), src, 0, 24, 6, 0, 2)
+	defer l.Close()
+	<-l.done
+	first, _, err := l.Next(t.Context())
+	require.NoError(t, err)
+	require.True(t, first.Loaded)
+	for lo := 0; lo < 48; lo += 6 {
+		_, err := first.Images(lo%24, lo%24+6)
+		require.NoError(t, err)
+	}
+	require.EqualValues(t, 48, src.Loaded.Load())
+	ahead := first.Next()
+	second, _, err := l.Next(t.Context())
+	require.NoError(t, err)
+	require.Same(t, ahead, second)
+	require.Nil(t, second.Next())
+	require.True(t, src.byShard(prefetchBytes/src.rowSize()), "too large to load ahead")
+}
+
 // Images that wait as bytes have the bits of those that are floats at once, whether they are loaded ahead or
 // shard by shard, and mirrored or not.
 func TestBytesBecomeTheSameFloats(t *testing.T) {

@@ -1,0 +1,46 @@
+package xla
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/optim"
+)
+
+// clipFactor returns what clipping by norm multiplies the active gradients by, as optim.ClipNormOf does. The norm is one program of
+// the gradients as floats, wherever they were summed, so that its rounding does not depend on the number of workers.
+func (r *replica) clipFactor(active engine.Part) (float32, error) {
+	limit := r.training.ClipNorm
+	if limit == 0 {
+		return 1, nil
+	}
+	if r.given == nil {
+		u := &update{invocation: newInvocation(r.client), replica: r}
+		results, err := u.invocation.run(u.gradients(active))
+		if err != nil {
+			return 0, err
+		}
+		r.given = results[0]
+	}
+	v := newInvocation(r.client)
+	gradients, sum := v.argument("f32", active.Len(), r.given), v.number(tensor{kind: "f64"}, 0)
+	for _, p := range optim.Trained(r.training.Groups, active) {
+		x := v.as("f64", v.narrow(gradients, 0, p.Lo-active.Lo, p.Hi-active.Lo))
+		sum = v.do("add", sum, v.sum(v.do("multiply", x, x), 0))
+	}
+	results, err := v.run(sum)
+	if err != nil {
+		return 0, err
+	}
+	defer r.free(results...)
+	squares := make([]float64, 1)
+	if err := download(r.client, squares, results[0]); err != nil {
+		return 0, err
+	}
+	norm := math.Sqrt(squares[0])
+	if math.IsNaN(norm) || math.IsInf(norm, 0) {
+		return 0, exact.ErrRange
+	}
+	return float32(min(1, limit/norm)), nil
+}

@@ -1,0 +1,58 @@
+package xla
+
+import (
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// bytesPerWeight is what training keeps on the device for a weight during an update: the weight, two moments and the EMA, old and
+// new, the gradient as a float and as two integers, and the number of its group.
+const bytesPerWeight = 2*4*4 + 4 + 2*8 + 4
+
+// Reserve implements engine.Accelerator. It allocates the memory once, because others may be using the GPU; the allocator then keeps it
+// for this process. A quarter of the limit is left for fragmentation, workspaces and the loss.
+func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
+	limit := a.memoryLimit()
+	if limit == 0 {
+		return false
+	}
+	for _, s := range []model.Stage{model.Trunk, model.Head} {
+		programs, err := newStage(a.network, a.precision, key{s, engine.Frozen, rows}, len(a.blocks.Weights))
+		if err != nil {
+			return false
+		}
+		bytes += programs.saved * int64(2*passes+1) / 2 // half as much again as a pass saves is alive while it runs
+	}
+	if bytes += bytesPerWeight * int64(len(a.blocks.Weights)); bytes > limit/4*3 {
+		return false
+	}
+	const piece = 1 << 28 // bytes
+	var pieces []handle
+	defer func() { a.free(pieces...) }()
+	for ; bytes > 0; bytes -= piece {
+		v := newInvocation(a.client)
+		results, err := v.run(v.spread(send(v, []float32{0}), tensor{dims: []int{piece / 4, 1}}, 1))
+		if pieces = append(pieces, results...); err != nil || a.wait(results[0]) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// memoryLimit is how many bytes the device gives this process at most; 0 if it does not say, like a CPU.
+func (c *client) memoryLimit() int64 {
+	const limit = 3 // after the peak, the number of allocations and the largest one
+	args := struct {
+		header
+		device  handle
+		inUse   int64
+		figures [16]struct {
+			value int64
+			known bool
+		}
+	}{device: c.device}
+	if call(c.plugin, deviceMemory, &args) != nil || !args.figures[limit].known {
+		return 0
+	}
+	return args.figures[limit].value
+}

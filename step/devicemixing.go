@@ -1,0 +1,152 @@
+package step
+
+import (
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// On accelerators, images and feature maps are mixed where they are, and so are the gradients of mixed feature maps taken back to
+// their sources. Both are weighted sums of rows of a pool, with the order and the rounding of the host (mixing.go, backward.go).
+
+// shareRows gives each device the images or feature maps that its shards are mixed with.
+func (m *mixing) shareRows(ctx context.Context) error {
+	g, n := m.place, m.place.shardRows
+	own, shape := m.own.shards, m.cfg.Network.Input
+	if m.mixes(metrix.LevelFeature) {
+		own, shape = m.maps, m.cfg.Network.Features
+	}
+	if err := m.pool.fill(m.step, own, g.lo, n, shape); err != nil {
+		return err
+	}
+	needs := make([][]int32, len(m.pool.rows))
+	for i := range g.Own.Count {
+		d, lo := i%len(needs), (g.lo+i*n)*m.k
+		needs[d] = append(needs[d], m.second[lo:lo+n*m.k]...)
+	}
+	if m.mixes(metrix.LevelInput) && !m.fetchesImages() {
+		return m.pool.complete(needs, func(ids []int32) (engine.Input, error) { return m.loadImages(ctx, ids) })
+	}
+	tr := m.partnerTrade()
+	received := m.needs(g.lo, g.hi)
+	if err := m.tradeFromPool(ctx, tr, len(received)); err != nil {
+		return err
+	}
+	return m.pool.complete(needs, m.incomingRows(received))
+}
+
+// loadImages loads those of other workers' rows.
+func (m *mixing) loadImages(ctx context.Context, rows []int32) (engine.Input, error) {
+	items := make([]sampler.Item, len(rows))
+	for i, row := range rows {
+		items[i] = m.batch.Items[row]
+	}
+	if m.batch.LoadInput != nil {
+		return m.batch.LoadInput(ctx, items)
+	}
+	x := engine.Input{Floats: make([]float32, len(rows)*m.width())}
+	return x, m.batch.Load(ctx, x.Floats, items)
+}
+
+// tradeFromPool brings the rows that other workers need to the host and exchanges them. So many come in, to stores.incoming.
+func (m *mixing) tradeFromPool(ctx context.Context, tr trade, incoming int) (err error) {
+	m.stores.incoming.Reset(m.width(), incoming)
+	if tr.from, err = m.pool.download(slices.Concat(tr.ids[m.place.Rank]...)); err != nil {
+		return err
+	}
+	tr.first, tr.to, tr.at = 0, &m.stores.incoming, 0
+	return m.trade(ctx, tr)
+}
+
+// incomingRows reads rows of stores.incoming, which has those with the ids received.
+func (m *mixing) incomingRows(received []int32) func(ids []int32) (engine.Input, error) {
+	return func(ids []int32) (engine.Input, error) {
+		width := m.width()
+		x := make([]float32, bucket(len(ids))*width)
+		for i, id := range ids {
+			at, _ := slices.BinarySearch(received, id)
+			if err := m.stores.incoming.Get(x[i*width:][:width], at); err != nil {
+				return engine.Input{}, err
+			}
+		}
+		return engine.Input{Floats: x}, nil
+	}
+}
+
+// combine computes weighted sums of rows of the pool on the device of own shard i.
+func (m *mixing) combine(i int, base engine.DeviceRows, terms [][]engine.Term) (engine.DeviceRows, error) {
+	d := i % len(m.pool.rows)
+	for _, row := range terms {
+		for j := range row {
+			row[j].Row = m.pool.find(d, row[j].Row)
+		}
+	}
+	rounds := m.mixes(metrix.LevelFeature) && m.cfg.Mix.Wire == allreduce.BFloat16
+	return m.devices[d].Combine(engine.Combination{Base: base, From: m.pool.rows[d], Terms: terms, BFloat16: rounds})
+}
+
+// mixOnDevice makes the mixed images or feature maps of own shard i.
+func (m *mixing) mixOnDevice(i int) (engine.DeviceRows, error) {
+	terms := make([][]engine.Term, m.place.shardRows*m.k)
+	for at := range terms {
+		v := m.place.lo*m.k + i*len(terms) + at
+		terms[at] = []engine.Term{{Row: m.first[v], Weight: m.lambda[v]}, {Row: m.second[v], Weight: 1 - m.lambda[v]}}
+	}
+	return m.combine(i, nil, terms)
+}
+
+// backwardHeadsOnDevice is backwardHeads. Afterwards the pool of each device has the gradients with respect to all mixes with its
+// feature maps.
+func (m *mixing) backwardHeadsOnDevice(ctx context.Context, tr trade) error {
+	g, n := m.place, m.place.shardRows
+	m.mapGrads = make([]engine.DeviceRows, g.Own.Count)
+	mixGrads := make([]engine.DeviceRows, g.Own.Count)
+	defer release(mixGrads)
+	if err := m.each(ctx, func(i int) error {
+		head, err := m.headAgain(i)
+		if err == nil {
+			_, err = m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly, DeviceMaps: &m.mapGrads[i]})
+		}
+		if err == nil {
+			_, err = m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceMaps: &mixGrads[i]})
+		}
+		return err
+	}, func(int) error { return nil }); err != nil {
+		return err
+	}
+	release(m.maps)
+	if err := m.pool.fill(m.step, mixGrads, g.lo*m.k, n*m.k, m.cfg.Network.Features); err != nil {
+		return err
+	}
+	if err := m.tradeFromPool(ctx, tr, len(m.returned)); err != nil {
+		return err
+	}
+	needs := make([][]int32, len(m.pool.rows))
+	for v, row := range m.second {
+		if int(row) >= g.lo && int(row) < g.hi {
+			d := (int(row) - g.lo) / n % len(needs)
+			needs[d] = append(needs[d], int32(v))
+		}
+	}
+	return m.pool.complete(needs, m.incomingRows(m.returned))
+}
+
+// mapGradientOnDevice is mapGradient.
+func (m *mixing) mapGradientOnDevice(i int) (engine.DeviceRows, error) {
+	terms := make([][]engine.Term, m.place.shardRows)
+	add := func(row int32, v int, weight float32) {
+		if at := int(row) - m.place.lo - i*len(terms); at >= 0 && at < len(terms) {
+			terms[at] = append(terms[at], engine.Term{Row: int32(v), Weight: weight})
+		}
+	}
+	for v, lambda := range m.lambda {
+		add(m.first[v], v, lambda)
+		add(m.second[v], v, 1-lambda)
+	}
+	defer release(m.mapGrads[i : i+1])
+	return m.combine(i, m.mapGrads[i], terms)
+}

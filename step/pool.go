@@ -1,0 +1,161 @@
+package step
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// pool is numbered rows of all workers, of which each accelerator has those of its own shards, followed by copies of the others that
+// it needs.
+type pool struct {
+	step         *step
+	shape        model.Shape
+	first, shard int                 // number of the first own row; rows of a shard
+	rows         []engine.DeviceRows // by device
+	copies       []map[int32]int32   // by device: where a row of another device or worker is
+	uploads      []engine.DeviceRows // kept to the end, because releasing one waits for its copy
+}
+
+// fill begins the pool anew with the rows of own shards.
+func (p *pool) fill(s *step, shards []engine.DeviceRows, first, shardRows int, shape model.Shape) error {
+	p.release()
+	devices := min(len(s.devices), len(shards))
+	*p = pool{s, shape, first, shardRows, make([]engine.DeviceRows, devices), make([]map[int32]int32, devices), make([]engine.DeviceRows, devices)}
+	return s.eachDevice(func(d int) (err error) {
+		var own []engine.DeviceRows
+		for i := d; i < len(shards); i += devices {
+			own = append(own, shards[i])
+		}
+		p.rows[d], err = s.devices[d].Gather(own, nil)
+		return err
+	})
+}
+
+func (p *pool) release() { release(p.rows, p.uploads) }
+
+// home returns the device whose shard a row is of, and its place there. The device of other workers' rows is one past the last.
+func (p *pool) home(id int32) (device int, at int32) {
+	row, devices := int(id)-p.first, len(p.rows)
+	if row < 0 || row >= p.shard*p.step.place.Own.Count {
+		return devices, 0
+	}
+	return row / p.shard % devices, int32(row/p.shard/devices*p.shard + row%p.shard)
+}
+
+// find returns the place of a row on a device that has it.
+func (p *pool) find(d int, id int32) int32 {
+	if device, at := p.home(id); device == d {
+		return at
+	}
+	return p.copies[d][id]
+}
+
+// byHome sorts rows by their device, each once and in ascending order.
+func (p *pool) byHome(ids []int32) [][]int32 {
+	out := make([][]int32, len(p.rows)+1)
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		d, _ := p.home(id)
+		out[d] = append(out[d], id)
+	}
+	return out
+}
+
+// gather copies rows of device from to device to, filled up to n rows.
+func (p *pool) gather(to, from int, ids []int32, n int) (engine.DeviceRows, error) {
+	at := make([]int32, n)
+	for i, id := range ids {
+		_, at[i] = p.home(id)
+	}
+	return p.step.devices[to].Gather(p.rows[from:from+1], at)
+}
+
+// bucket rounds a number of rows up by less than half, to 8, 12, 16, 24, 32 and so on: engines compile a program for each size.
+func bucket(n int) int {
+	unit := max(4, 1<<bits.Len(uint(n))/4)
+	return max(8, (n+unit-1)/unit*unit)
+}
+
+// complete gives each device the rows that it needs. Those of other devices come from there; foreign returns those of other workers,
+// which it may fill up to their bucket.
+func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input, error)) error {
+	devices, most := len(p.rows), 0
+	sources := make([][][]int32, devices)
+	for d := range sources {
+		sources[d] = p.byHome(needs[d])
+		sources[d][d] = nil
+		for _, ids := range sources[d][:devices] {
+			most = max(most, len(ids))
+		}
+	}
+	whole := make([]engine.DeviceRows, devices)
+	err := p.step.eachDevice(func(d int) (err error) {
+		parts := make([]engine.DeviceRows, 0, devices)
+		defer func() { release(parts) }()
+		p.copies[d] = map[int32]int32{}
+		end := (p.step.place.Own.Count - d + devices - 1) / devices * p.shard
+		note := func(ids []int32, n int) int {
+			for i, id := range ids {
+				p.copies[d][id] = int32(end + i)
+			}
+			end += n
+			return n
+		}
+		for from, ids := range sources[d][:devices] {
+			if from == d || most == 0 {
+				continue
+			}
+			x, err := p.gather(d, from, ids, note(ids, bucket(most))) // one size for all pairs of devices
+			if parts = append(parts, x); err != nil {
+				return err
+			}
+		}
+		all := slices.Concat(p.rows[d:d+1], parts)
+		if ids := sources[d][devices]; len(ids) > 0 {
+			x, err := foreign(ids)
+			if err == nil {
+				p.uploads[d], err = p.step.devices[d].Upload(x, note(ids, bucket(len(ids))), p.shape)
+			}
+			if all = append(all, p.uploads[d]); err != nil {
+				return err
+			}
+		}
+		if len(all) > 1 {
+			whole[d], err = p.step.devices[d].Gather(all, nil)
+		}
+		return err
+	})
+	for d, x := range whole {
+		if x != nil {
+			p.rows[d].Release()
+			p.rows[d] = x
+		}
+	}
+	return err
+}
+
+// download brings own rows to the host, and returns what reads one of them by its number.
+func (p *pool) download(ids []int32) (reader, error) {
+	lists, values, width := p.byHome(ids), make([][]float32, len(p.rows)), p.shape.Size()
+	err := p.step.eachDevice(func(d int) error {
+		if len(lists[d]) == 0 {
+			return nil
+		}
+		n := bucket(len(lists[d]))
+		x, err := p.gather(d, d, lists[d], n)
+		if err != nil {
+			return err
+		}
+		defer x.Release()
+		values[d] = make([]float32, n*width)
+		return p.step.devices[d].Download(values[d], x)
+	})
+	return func(dst []float32, id int) error {
+		d, _ := p.home(int32(id))
+		at, _ := slices.BinarySearch(lists[d], int32(id))
+		copy(dst, values[d][at*width:][:width])
+		return nil
+	}, err
+}
