@@ -10,11 +10,14 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
+// NMIPasses is how many passes over the rows NMI reports at most: one that draws the centroids, and the iterations.
+const NMIPasses = 1 + maxIterations
+
 // Lloyd iterations stop when no row changes its cluster, or after this many.
 const maxIterations = 25
 
 // NMI returns the normalised mutual information, in [0, 1], of the classes and of as many k-means
-// clusters as there are classes. Of opt only Threads counts.
+// clusters as there are classes. Of opt only Threads and Progress count.
 func NMI(ctx context.Context, rows Rows, seed uint64, opt Options) (float64, error) {
 	classes := slices.Compact(slices.Sorted(slices.Values(rows.Labels)))
 	clusters, err := cluster(ctx, rows, len(classes), seed, opt)
@@ -99,6 +102,8 @@ func (c *clusterer) seed(ctx context.Context, seed uint64) error {
 	chosen := r.IntN(n)
 	for {
 		c.centroids = append(c.centroids, c.rows.row(chosen)...)
+		drawn := len(c.centroids) / dim
+		c.opt.Progress(n*drawn/c.k - n*(drawn-1)/c.k)
 		if len(c.centroids) == c.k*dim {
 			return ctx.Err()
 		}

@@ -47,6 +47,7 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 		for q, i := range r.block {
 			out[int(i)-lo] = r.tracks[q].result()
 		}
+		opt.Progress(n)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("retrieval: evaluate queries [%d, %d): %w", lo, hi, err)
@@ -196,11 +197,7 @@ func (r *ranker) run(ctx context.Context, classes map[int32][]int32) {
 // findMatches scores the rows of a class for the queries [first, last) of the block.
 func (r *ranker) findMatches(first, last int, rows []int32) {
 	for chunk := range slices.Chunk(rows, r.scorer.opt.galleryBlock) {
-		var x []float32
-		for _, row := range chunk {
-			x = append(x, r.gallery.row(int(row))...)
-		}
-		scores := r.scorer.score(x)
+		scores := r.scorer.scoreRows(r.gallery, chunk)
 		for j, row := range chunk {
 			for q := first; q < last; q++ {
 				if !excluded(r.queries, r.gallery, r.block[q], row) {

@@ -21,6 +21,8 @@ type Metrics struct {
 	ReciprocalRank float64    `json:"mean_reciprocal_rank"`
 	Queries        int        `json:"queries"` // counted in the means
 	Skipped        int        `json:"skipped"` // without a possible match
+	// SampledFrom, if not 0, says that the queries are a random sample of so many.
+	SampledFrom int `json:"sampled_from,omitempty"`
 }
 
 // Measure evaluates all queries and summarizes them for opt.Recall.

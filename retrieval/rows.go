@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/run"
@@ -31,6 +32,31 @@ func (r Rows) Len() int { return len(r.X) / max(r.Dim, 1) }
 // row returns embedding i.
 func (r Rows) row(i int) []float32 { return r.X[i*r.Dim : (i+1)*r.Dim] }
 
+// Select returns a copy of some rows.
+func (r Rows) Select(rows []int32) Rows {
+	out := Rows{X: r.gather(nil, rows), Dim: r.Dim}
+	out.Labels, out.IDs, out.Episodes = pick(r.Labels, rows), pick(r.IDs, rows), pick(r.Episodes, rows)
+	return out
+}
+
+// gather copies some rows to dst, which it grows if it must.
+func (r Rows) gather(dst []float32, rows []int32) []float32 {
+	dst = slices.Grow(dst[:0], len(rows)*r.Dim)
+	for _, i := range rows {
+		dst = append(dst, r.row(int(i))...)
+	}
+	return dst
+}
+
+func pick[T any](column []T, rows []int32) (out []T) {
+	if column != nil {
+		for _, i := range rows {
+			out = append(out, column[i])
+		}
+	}
+	return out
+}
+
 // checkFinite names the first row that holds NaN or an infinity.
 func (r Rows) checkFinite(name string) error {
 	for i, v := range r.X {
@@ -51,6 +77,9 @@ type Options struct {
 	MAP bool
 	// Threads is the number of goroutines, 0 for one per core.
 	Threads int
+	// Progress, if not nil, is called with the number of queries of each finished block of Evaluate, Verify, Search and NMI, from
+	// several goroutines.
+	Progress func(queries int)
 
 	queryBlock, galleryBlock int    // rows; 0 means the defaults. For tests.
 	kernel                   kernel // inner product; nil means the fastest. For tests.
@@ -68,6 +97,9 @@ func (o Options) fill(queries int) Options {
 	}
 	if o.galleryBlock == 0 {
 		o.galleryBlock = 192
+	}
+	if o.Progress == nil {
+		o.Progress = func(int) {}
 	}
 	if o.kernel == nil {
 		o.kernel = dotKernel()

@@ -1,6 +1,9 @@
 package retrieval
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // scorer computes the inner products of a block of queries with rows of the gallery. It belongs to one
 // goroutine.
@@ -11,6 +14,7 @@ type scorer struct {
 	width  int // scores per gallery row: n rounded up to whole panels
 	panels []float32
 	scores []float32
+	rows   []float32 // see scoreRows
 }
 
 // newScorer makes the given rows the block of queries.
@@ -37,6 +41,25 @@ func (s *scorer) score(rows []float32) []float32 {
 		s.opt.kernel(s.scores[q:], s.width, rows, s.panels[q*s.dim:(q+lanes)*s.dim], s.dim)
 	}
 	return s.scores
+}
+
+// scoreRows is score of rows that do not lie side by side.
+func (s *scorer) scoreRows(gallery Rows, rows []int32) []float32 {
+	s.rows = gallery.gather(s.rows, rows)
+	return s.score(s.rows)
+}
+
+// sweepRows is sweep of some rows, in their order.
+func (s *scorer) sweepRows(ctx context.Context, gallery Rows, rows []int32, visit func(row int, scores []float32)) {
+	for chunk := range slices.Chunk(rows, s.opt.galleryBlock) {
+		if ctx.Err() != nil {
+			return
+		}
+		scores := s.scoreRows(gallery, chunk)
+		for j, row := range chunk {
+			visit(int(row), scores[j*s.width:][:s.n])
+		}
+	}
 }
 
 // sweep passes the scores of every gallery row to visit, in the order of the gallery, until ctx is

@@ -20,6 +20,42 @@ type Neighbor struct {
 // Where there are fewer blocks of queries than threads, each searches a part of the gallery, so that a single
 // query, too, is answered as fast as all threads together read memory.
 func Search(ctx context.Context, queries, gallery Rows, lo, hi, k int, opt Options) ([][]Neighbor, error) {
+	return search(ctx, queries, subset{Rows: gallery}, lo, hi, k, opt)
+}
+
+// SearchAmong is Search of all queries in some rows of the gallery, given in ascending order. It costs no more than a search in
+// all rows, and copies only a block of them at a time.
+func SearchAmong(ctx context.Context, queries, gallery Rows, rows []int32, k int, opt Options) ([][]Neighbor, error) {
+	if len(rows) == 0 {
+		return make([][]Neighbor, queries.Len()), nil
+	}
+	return search(ctx, queries, subset{gallery, rows}, 0, queries.Len(), k, opt)
+}
+
+// subset is the rows of a gallery that are searched.
+type subset struct {
+	Rows
+	rows []int32 // nil for all
+}
+
+// sweep is scorer.sweep of one of so many parts. If most rows belong to the subset, it is faster to score all of them in place, so
+// that others are visited, too.
+func (g subset) sweep(ctx context.Context, s *scorer, part, parts int, visit func(row int, scores []float32)) {
+	if g.rows != nil && 2*len(g.rows) < g.Len() {
+		from, to := run.Part(len(g.rows), run.Rank(part), parts)
+		s.sweepRows(ctx, g.Rows, g.rows[from:to], visit)
+		return
+	}
+	from, to := run.Part(g.Len(), run.Rank(part), parts)
+	s.sweep(ctx, g.X[from*g.Dim:to*g.Dim], func(row int, scores []float32) { visit(from+row, scores) })
+}
+
+func (g subset) has(row int32) bool {
+	_, found := slices.BinarySearch(g.rows, row)
+	return found || g.rows == nil
+}
+
+func search(ctx context.Context, queries Rows, gallery subset, lo, hi, k int, opt Options) ([][]Neighbor, error) {
 	opt = opt.fill(hi - lo)
 	blocks := (hi - lo + opt.queryBlock - 1) / opt.queryBlock
 	parts := 1
@@ -33,8 +69,10 @@ func Search(ctx context.Context, queries, gallery Rows, lo, hi, k int, opt Optio
 	err := opt.blocks(ctx, blocks*parts, 1, func(i, _ int) {
 		block, part := i/parts, i%parts
 		first, last := block*opt.queryBlock, min((block+1)*opt.queryBlock, hi-lo)
-		from, to := run.Part(gallery.Len(), run.Rank(part), parts)
-		searchPart(ctx, found[part][first:last], queries, gallery, consecutive(lo+first, lo+last), from, to, k, opt)
+		searchPart(ctx, found[part][first:last], queries, gallery, consecutive(lo+first, lo+last), part, parts, k, opt)
+		if part == 0 {
+			opt.Progress(last - first)
+		}
 	})
 	if err != nil {
 		return nil, fmt.Errorf("retrieval: search for queries [%d, %d): %w", lo, hi, err)
@@ -49,16 +87,16 @@ func Search(ctx context.Context, queries, gallery Rows, lo, hi, k int, opt Optio
 	return found[0], nil
 }
 
-// searchPart finds the nearest of the gallery rows [from, to) for each query of a block.
-func searchPart(ctx context.Context, found [][]Neighbor, queries, gallery Rows, block []int32, from, to, k int, opt Options) {
+// searchPart finds the nearest rows of one part of the gallery for each query of a block.
+func searchPart(ctx context.Context, found [][]Neighbor, queries Rows, gallery subset, block []int32, part, parts, k int, opt Options) {
 	floors := make([]float32, len(block)) // what a row must beat
 	for q := range floors {
 		floors[q] = float32(math.Inf(-1))
 	}
-	newScorer(opt, queries, block).sweep(ctx, gallery.X[from*gallery.Dim:to*gallery.Dim], func(row int, scores []float32) {
+	gallery.sweep(ctx, newScorer(opt, queries, block), part, parts, func(row int, scores []float32) {
 		for q, floor := range floors {
-			if scores[q] > floor && !excluded(queries, gallery, block[q], int32(from+row)) {
-				found[q] = insert(found[q], Neighbor{int32(from + row), scores[q]}, k)
+			if scores[q] > floor && !excluded(queries, gallery.Rows, block[q], int32(row)) && gallery.has(int32(row)) {
+				found[q] = insert(found[q], Neighbor{int32(row), scores[q]}, k)
 				if len(found[q]) == k {
 					floors[q] = found[q][k-1].Score
 				}

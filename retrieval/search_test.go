@@ -34,3 +34,28 @@ func TestSearchEqualsBruteForce(t *testing.T) {
 		}
 	}
 }
+
+// Few rows are gathered and many are filtered.
+func TestSearchAmongEqualsASearchInACopy(t *testing.T) {
+	r := random.Of(1, random.Test)
+	queries, gallery := coarse(r, 20, 5, 3), coarse(r, 300, 5, 3)
+	for _, share := range []float64{0, 0.1, 0.8, 1} {
+		var rows []int32
+		for i := range int32(gallery.Len()) {
+			if r.Float64() < share {
+				rows = append(rows, i)
+			}
+		}
+		opt := Options{Threads: 7, galleryBlock: 11}
+		want, err := Search(t.Context(), queries, gallery.Select(rows), 0, queries.Len(), 9, opt)
+		require.NoError(t, err)
+		for _, list := range want {
+			for i, n := range list {
+				list[i].Index = rows[n.Index]
+			}
+		}
+		got, err := SearchAmong(t.Context(), queries, gallery, rows, 9, opt)
+		require.NoError(t, err)
+		require.Equal(t, want, got, share)
+	}
+}

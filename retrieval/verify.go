@@ -55,6 +55,7 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 				}
 			}
 		})
+		opt.Progress(hi - lo)
 		adding.Lock()
 		defer adding.Unlock()
 		for bin := range bins {
