@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -140,11 +141,13 @@ func describeSplit(ctx context.Context, s *Split) (SplitInfo, error) {
 		bytes int64 // -1: missing
 		w, h  int   // 0: not sampled
 	}, len(s.Images))
+	measured := progress.Begin(ctx, "files measured", len(files))
 	err := parallel.Each(ctx, runtime.GOMAXPROCS(0), len(files), func(i int) error {
+		defer measured(1)
 		f := &files[i]
 		if s.pack != nil {
 			im := s.pack.images[i]
-			f.bytes, f.w, f.h = im.bytes(), im.Width, im.Height
+			f.bytes, f.w, f.h = im.bytes(), int(im.width), int(im.height)
 			return nil
 		}
 		f.bytes = fileSize(s.File(i))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -61,7 +61,9 @@ func (c *Files) Refresh(ctx context.Context) error {
 			continue
 		}
 		p.marks = make([]mark, len(p.split.Images))
+		found := progress.Begin(ctx, "files found", len(p.marks))
 		err := parallel.Each(ctx, lookers, len(p.marks), func(i int) error {
+			defer found(1)
 			if info, err := os.Stat(p.split.File(i)); err == nil {
 				p.marks[i] = markOf(info)
 			}
@@ -116,6 +118,9 @@ func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
 	return all, nil
 }
 
+// Len is the number of images.
+func (c *Files) Len() int { return len(c.parts[0].split.Images) + len(c.parts[1].split.Images) }
+
 // Adopt takes the sums that another process has read from the same files.
 func (c *Files) Adopt(sums []uint64) {
 	for _, p := range c.parts {
@@ -152,11 +157,11 @@ func (c *Files) Usable(i int) error {
 // sum reads image i.
 func (p *splitFiles) sum(i int) (uint64, error) {
 	if p.split.pack != nil {
-		b, err := hex.DecodeString(p.split.pack.images[i].SHA256)
-		if err != nil || len(b) != sha256.Size {
+		sum := p.split.pack.images[i].sha256
+		if sum == [sha256.Size]byte{} {
 			return 0, errDamaged
 		}
-		return short(b), nil
+		return short(sum[:]), nil
 	}
 	f, _, err := disk.Open(p.split.File(i))
 	if err != nil {
@@ -216,7 +221,7 @@ func (e *FileError) Mended() bool {
 func (s *Split) Sum(i int) (string, error) {
 	file, d := "", s.decoder.delivery
 	if s.pack != nil {
-		file, d = s.pack.images[i].SHA256, s.pack.delivery()
+		file, d = s.pack.images[i].sum(), s.pack.delivery()
 	} else {
 		data, err := readFile(s.File(i))
 		if err != nil {

@@ -1,11 +1,9 @@
 package dataset
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,8 +16,8 @@ import (
 )
 
 // A pack is a folder with two files: packPixels has the pixels of all images, those for training first, height rows of
-// width R, G, B bytes each and nothing between them; packAbout is a JSON object that lists the images. It is written last
-// and checked whole when a pack is opened. The pixels are read image by image and compared with their checksums.
+// width R, G, B bytes each and nothing between them; packAbout is a JSON object that lists the images. It is
+// checked whole when a pack is opened. The pixels are read image by image and compared with their checksums.
 const (
 	packPixels = "images.pack"
 	packAbout  = "pack.json"
@@ -41,80 +39,16 @@ const packVersion = 2
 // storeVersion is raised whenever fit would give other pixels.
 const storeVersion = 1
 
-// maxPackIndex bounds packAbout, in bytes: five million images.
-const maxPackIndex = 1 << 30
-
-// packIndex says what a pack holds and how it was made.
-type packIndex struct {
-	Version        int // packVersion
-	Name           string
-	Digest         string // see Set.Digest
-	Layout         string // of the files
-	Store          int    // see Delivery, as the other two
-	Decoder        string
-	ExifRotation   string
-	DecoderVersion string   // for information only
-	Resampling     int      // storeVersion
-	Corrections    []string `json:",omitempty"` // see Set.Corrections
-	Halved         bool     `json:",omitempty"` // see Set.Halved; earlier releases did not record it
-	Train, Test    packSplit
-}
-
-type packSplit struct {
-	Classes     []string
-	Validation  int `json:",omitempty"` // classes, the last ones
-	QueryImages int
-	Images      []packed
-}
-
-// packed is an image of a pack.
-type packed struct {
-	Image
-	Width, Height int
-	CRC           uint32 // CRC-32C of the pixels
-	SHA256        string // of the file that it came from, in hexadecimal
-
-	offset int64 // of its pixels
-}
-
-func (p packed) bytes() int64 { return 3 * int64(p.Width) * int64(p.Height) }
+// maxPackImages is the most images that Pack takes. An open pack needs about 200 bytes of memory for each.
+const maxPackImages = 100_000_000
 
 // checksum is the CRC-32C, whose polynomial processors compute.
 func checksum(pix []byte) uint32 { return crc32.Checksum(pix, crc32.MakeTable(crc32.Castagnoli)) }
 
-func (x *packIndex) delivery() Delivery {
-	return Delivery{Store: x.Store, Decoder: x.Decoder, ExifRotation: x.ExifRotation}
-}
-
-// readPackIndex reads what can be said of a pack without its pixels.
-func readPackIndex(dir string) (*packIndex, error) {
-	src, size, err := openSource(dir, packAbout)
-	if err != nil {
-		return nil, err
-	}
-	defer src.Close() //nolint:errcheck // nothing was written
-	text, err := io.ReadAll(io.NewSectionReader(src, 0, min(size, maxPackIndex)))
-	if err != nil {
-		return nil, err
-	}
-	x := &packIndex{}
-	if err := json.Unmarshal(text, x); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; copy it again, or pack the files again", packAbout, err)
-	}
-	if x.Version > packVersion {
-		return nil, fmt.Errorf("it was written by a newer metrix (its version is %d, and this program reads up to %d); it is whole, so open it with that metrix", x.Version, packVersion)
-	}
-	if x.Resampling != storeVersion {
-		return nil, fmt.Errorf("its images were resized by version %d of the filter, and this program has version %d; pack the files again",
-			x.Resampling, storeVersion)
-	}
-	return x, x.delivery().Validate()
-}
-
 // pack is the images of a split in an open pack. It is safe for concurrent use until it is closed.
 type pack struct {
 	*packIndex
-	images  []packed
+	images  []stored
 	reader  packFile
 	buffers sync.Pool // of *[]byte, for the pixels of an image
 }
@@ -158,24 +92,23 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		packSplit
 		dst **Split
 	}{{x.Train, &set.Train}, {x.Test, &set.Test}} {
-		s := &Split{Root: path, Classes: part.Classes, validation: part.Validation, QueryImages: part.QueryImages}
-		s.pack = &pack{packIndex: x, images: part.Images, reader: src}
-		if n := len(part.Images); n == 0 || s.QueryImages < 0 || s.QueryImages >= n {
+		s := &Split{Root: path, Images: part.images, Classes: part.Classes, validation: part.Validation, QueryImages: part.QueryImages}
+		s.pack = &pack{packIndex: x, images: part.stored, reader: src}
+		if n := len(s.Images); n == 0 || s.QueryImages < 0 || s.QueryImages >= n {
 			return nil, fmt.Errorf("it has a split of %d images, of which %d are queries", n, s.QueryImages)
 		}
-		for i := range part.Images {
-			im := &part.Images[i]
-			if im.Class < 0 || im.Class >= len(s.Classes) || min(im.Width, im.Height) < 1 || max(im.Width, im.Height) > 1<<24 {
-				return nil, fmt.Errorf("image %q has %dx%d pixels and class %d of %d", im.Path, im.Width, im.Height, im.Class, len(s.Classes))
+		for i, im := range s.Images {
+			pixels := &part.stored[i]
+			if im.Class < 0 || im.Class >= len(s.Classes) {
+				return nil, fmt.Errorf("image %q has %dx%d pixels and class %d of %d", im.Path, pixels.width, pixels.height, im.Class, len(s.Classes))
 			}
-			if im.bytes() > size-next {
+			if pixels.bytes() > size-next {
 				return nil, fmt.Errorf("%s has %d bytes, too few for its images", packPixels, size)
 			}
 			if err := checkPath(im.Path); err != nil {
 				return nil, err
 			}
-			im.offset, next = next, next+im.bytes()
-			s.Images = append(s.Images, im.Image)
+			pixels.offset, next = next, next+pixels.bytes()
 		}
 		*part.dst = s
 	}
@@ -223,15 +156,15 @@ func (p *pack) view(i int, use func(pixels)) error {
 	if err := p.read(*buf, im); err != nil {
 		return &FileError{File: p.reader.Name(), Err: fmt.Errorf("image %d: %w", i, err)}
 	}
-	use(pixels{pix: *buf, stride: 3 * im.Width, step: 3, w: im.Width, h: im.Height})
+	use(pixels{pix: *buf, stride: 3 * int(im.width), step: 3, w: int(im.width), h: int(im.height)})
 	return nil
 }
 
 var errDamaged = errors.New("its pixels are damaged; copy the pack again, or pack the files again")
 
 // read reads the pixels of an image and compares them with their checksum.
-func (p *pack) read(dst []byte, im packed) error {
-	whole := func(pix []byte) bool { return checksum(pix) == im.CRC }
+func (p *pack) read(dst []byte, im stored) error {
+	whole := func(pix []byte) bool { return checksum(pix) == im.crc }
 	if remote, ok := p.reader.(*bucket.Reader); ok {
 		return remote.Read(dst, im.offset, whole)
 	}
@@ -250,5 +183,5 @@ func (p *pack) check(i int) check {
 	if err := p.read(make([]byte, im.bytes()), im); err != nil {
 		return check{reason: err.Error()}
 	}
-	return check{bytes: im.bytes(), sum: im.SHA256}
+	return check{bytes: im.bytes(), sum: im.sum()}
 }

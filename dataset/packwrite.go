@@ -2,8 +2,8 @@ package dataset
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"image"
@@ -37,6 +37,9 @@ func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
 	if from, packed := set.Packed(); packed {
 		return fmt.Errorf("dataset: pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
 	}
+	if n := len(set.Train.Images) + len(set.Test.Images); n > maxPackImages {
+		return fmt.Errorf("dataset: pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", set.Root, n, maxPackImages)
+	}
 	set, err := set.With(opt.Delivery)
 	if err != nil {
 		return err
@@ -62,7 +65,7 @@ func writePack(ctx context.Context, temp string, set *Set, opt PackOptions) erro
 		Version: packVersion, Name: set.Name, Digest: text.Digest(), Layout: set.Layout, Store: d.Store, Decoder: d.Decoder, ExifRotation: d.ExifRotation,
 		DecoderVersion: set.Train.decoderVersion(), Resampling: storeVersion, Corrections: set.Corrections(), Halved: set.Halved,
 	}
-	if !slices.ContainsFunc(slices.Concat(set.Train.Images, set.Test.Images), Image.annotated) {
+	if !slices.ContainsFunc(set.Train.Images, Image.annotated) && !slices.ContainsFunc(set.Test.Images, Image.annotated) {
 		x.Version = 1 // which earlier releases read, too
 	}
 	total, done := len(set.Train.Images)+len(set.Test.Images), 0
@@ -72,16 +75,21 @@ func writePack(ctx context.Context, temp string, set *Set, opt PackOptions) erro
 			opt.Progress(done, total)
 		}
 	}
-	err := writeSynced(filepath.Join(temp, packPixels), func(out io.Writer) (err error) {
-		if x.Train, err = set.Train.packTo(ctx, out, opt.Threads, tell); err == nil {
-			x.Test, err = set.Test.packTo(ctx, out, opt.Threads, tell)
-		}
-		return err
+	err := writeSynced(filepath.Join(temp, packAbout), func(about io.Writer) error {
+		return writeSynced(filepath.Join(temp, packPixels), func(out io.Writer) error {
+			index := &indexWriter{out: about}
+			index.write("", x, true)
+			index.write(`,"Train":`, nil, false)
+			if err := set.Train.packTo(ctx, out, index, text.Train, opt.Threads, tell); err != nil {
+				return err
+			}
+			index.write(`,"Test":`, nil, false)
+			err := set.Test.packTo(ctx, out, index, text.Test, opt.Threads, tell)
+			index.write("}\n", nil, false)
+			return cmp.Or(err, index.err)
+		})
 	})
 	if err != nil {
-		return err
-	}
-	if err := writeSynced(filepath.Join(temp, packAbout), func(out io.Writer) error { return json.NewEncoder(out).Encode(x) }); err != nil {
 		return err
 	}
 	return disk.Sync(temp)
@@ -98,15 +106,17 @@ func writeSynced(file string, write func(io.Writer) error) error {
 	return errors.Join(err, out.Flush(), f.Sync(), f.Close())
 }
 
-// packTo writes the pixels of all images in order. Threads of them are decoded at a time, 0 for all cores.
-func (s *Split) packTo(ctx context.Context, out io.Writer, threads int, tell func()) (packSplit, error) {
+// packTo writes the pixels of all images in order, and their part of the index with the names of text. Threads of them are
+// decoded at a time, 0 for all cores.
+func (s *Split) packTo(ctx context.Context, out io.Writer, index *indexWriter, text *Split, threads int, tell func()) error {
 	if threads <= 0 {
 		threads = runtime.GOMAXPROCS(0)
 	}
-	text := s.inText()
-	x := packSplit{Classes: text.Classes, Validation: s.validation, QueryImages: s.QueryImages, Images: make([]packed, len(s.Images))}
+	index.write("", packSplit{Classes: text.Classes, Validation: s.validation, QueryImages: s.QueryImages, Count: len(s.Images)}, true)
+	index.write(`,"Images":[`, nil, false)
 	pix := make([][]byte, 8*threads) // few enough for the memory, and enough to keep all threads busy
-	for lo := 0; lo < len(s.Images); lo += len(pix) {
+	entries, separator := make([]packed, len(pix)), ""
+	for lo := 0; lo < len(s.Images) && index.err == nil; lo += len(pix) {
 		part := pix[:min(len(pix), len(s.Images)-lo)]
 		err := parallel.Each(ctx, threads, len(part), func(i int) error {
 			img, data, err := s.decodeFile(lo + i)
@@ -114,20 +124,23 @@ func (s *Split) packTo(ctx context.Context, out io.Writer, threads int, tell fun
 				return err
 			}
 			part[i] = packedPixels(img)
-			x.Images[lo+i] = packed{Image: text.Images[lo+i], Width: img.Rect.Dx(), Height: img.Rect.Dy(), CRC: checksum(part[i]), SHA256: hexSum(data)}
+			entries[i] = packed{Image: text.Images[lo+i], Width: img.Rect.Dx(), Height: img.Rect.Dy(), CRC: checksum(part[i]), SHA256: hexSum(data)}
 			return nil
 		})
 		if err != nil {
-			return x, err
+			return err
 		}
-		for _, b := range part {
+		for i, b := range part {
 			if _, err := out.Write(b); err != nil {
-				return x, err
+				return err
 			}
+			index.write(separator, entries[i], false)
+			separator = ","
 			tell()
 		}
 	}
-	return x, nil
+	index.write("]}", nil, false)
+	return index.err
 }
 
 // inText returns the split with names that JSON can hold.

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/synth/script"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/progress"
 )
 
 // SynthConfig says what Synth makes. The same config gives the same set.
@@ -181,7 +182,9 @@ func writeSynth(ctx context.Context, root string, m manifest) error {
 		}
 		return os.WriteFile(file, data, 0o644)
 	}
+	generated := progress.Begin(ctx, "images generated", len(images))
 	err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(images), func(i int) error {
+		defer generated(1)
 		im := images[i]
 		b, err := photograph(products[im.class-1], im, cfg)
 		if err != nil {

@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"cmp"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
@@ -105,7 +104,7 @@ func (r Reading) parseTable(text io.Reader, name string) ([]item, columns, error
 }
 
 // parseLines reads the lines of a table after its first.
-func (c columns) parseLines(lines *csv.Reader, name string) (items []item, err error) {
+func (c columns) parseLines(lines *tableLines, name string) (items []item, err error) {
 	var cameras, supers numbering
 	seen := map[Image]bool{}
 	for {
@@ -116,7 +115,7 @@ func (c columns) parseLines(lines *csv.Reader, name string) (items []item, err e
 		if err != nil {
 			return nil, fmt.Errorf("dataset: %s: %w", name, err)
 		}
-		line, _ := lines.FieldPos(0)
+		line := lines.line
 		if strings.TrimSpace(strings.Join(fields, "")) == "" {
 			continue // as spreadsheets write below the last row
 		}
@@ -146,6 +145,9 @@ func (c columns) parseLines(lines *csv.Reader, name string) (items []item, err e
 		switch {
 		case it.path == "" || strings.ContainsRune(it.path, 0):
 			return nil, fmt.Errorf("%s:%d: the path is missing", name, line)
+		case max(len(it.path), len(it.class.name)) > maxTableCell:
+			return nil, fmt.Errorf("%s:%d: the path has %d bytes and the label %d, and the limit of each is %d; check that these are the right columns",
+				name, line, len(it.path), len(it.class.name), maxTableCell)
 		case !utf8.ValidString(it.class.name):
 			return nil, fmt.Errorf("%s:%d: the label %q %s", name, line, clip(it.class.name), notUTF8)
 		case seen[key]:

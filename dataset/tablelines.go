@@ -4,19 +4,51 @@ import (
 	"bufio"
 	"encoding/csv"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 )
 
+// The limits of a table, in bytes.
+const (
+	maxTableLine = 1 << 20 // with the line ends in its quoted cells
+	maxTableCell = 4096    // of a path or a label
+)
+
+// tableLines reads the lines of a table, and stops reading at one that is too long.
+type tableLines struct {
+	*csv.Reader
+	text *io.LimitedReader
+	line int // on which the last one began
+}
+
+// readAhead is the size of the buffer below the CSV reader.
+const readAhead = 1 << 16
+
+func (t *tableLines) Read() ([]string, error) {
+	t.text.N = maxTableLine + 2*readAhead
+	begin := t.InputOffset()
+	fields, err := t.Reader.Read()
+	if t.InputOffset()-begin > maxTableLine {
+		return nil, fmt.Errorf("the line after line %d is longer than the limit of %d MiB; look for a quote that is not closed, or remove "+
+			"large columns", t.line, maxTableLine>>20)
+	}
+	if err == nil {
+		t.line, _ = t.FieldPos(0)
+	}
+	return fields, err
+}
+
 // openLines finds out what separates the columns of a table, and returns them and what reads the other lines.
-func openLines(r io.Reader) (lines *csv.Reader, header []string, err error) {
-	all := bufio.NewReaderSize(r, 1<<16)
+func openLines(r io.Reader) (lines *tableLines, header []string, err error) {
+	text := &io.LimitedReader{R: r, N: readAhead}
+	all := bufio.NewReaderSize(text, readAhead)
 	begin, err := all.Peek(all.Size())
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
 	first, _, _ := strings.Cut(string(begin), "\n")
-	lines = csv.NewReader(all)
+	lines = &tableLines{Reader: csv.NewReader(all), text: text}
 	lines.FieldsPerRecord = -1
 	if said, ok := strings.CutPrefix(strings.TrimSpace(first), "sep="); ok && len(said) == 1 { // as Excel understands it
 		lines.Comma = rune(said[0])

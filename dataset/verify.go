@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
 )
 
 // Report is what Verify found. Its zero lists mean that nothing was.
@@ -81,6 +82,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	}
 	var sums []string // of contents, in the order of the first file
 	bySum := map[string][]FileRef{}
+	checked := progress.Begin(ctx, "images checked", len(set.Train.Images)+len(set.Test.Images))
 	for _, part := range []struct {
 		name   string
 		split  *Split
@@ -89,6 +91,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		s := part.split
 		checks := make([]check, len(s.Images))
 		err := parallel.Each(ctx, runtime.GOMAXPROCS(0), len(checks), func(i int) error {
+			defer checked(1)
 			if s.pack != nil {
 				checks[i] = s.pack.check(i)
 			} else {

@@ -1,0 +1,192 @@
+package dataset
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// The index of a pack is written and read as a stream: its text is never in memory as a whole.
+
+// packIndex says what a pack holds and how it was made.
+type packIndex struct {
+	Version        int // packVersion
+	Name           string
+	Digest         string // see Set.Digest
+	Layout         string // of the files
+	Store          int    // see Delivery, as the other two
+	Decoder        string
+	ExifRotation   string
+	DecoderVersion string    // for information only
+	Resampling     int       // storeVersion
+	Corrections    []string  `json:",omitempty"` // see Set.Corrections
+	Halved         bool      `json:",omitempty"` // see Set.Halved; earlier releases did not record it
+	Train, Test    packSplit `json:",omitzero"`
+}
+
+type packSplit struct {
+	Classes     []string
+	Validation  int `json:",omitempty"` // classes, the last ones
+	QueryImages int
+	Count       int      `json:",omitempty"` // of Images, for which a reader makes room; earlier releases did not record it
+	Images      []packed `json:",omitzero"`  // a reader fills the next two instead
+
+	images []Image
+	stored []stored
+}
+
+// packed is an image in the index.
+type packed struct {
+	Image
+	Width, Height int
+	CRC           uint32 // CRC-32C of the pixels
+	SHA256        string // of the file that it came from, in hexadecimal
+}
+
+// stored is what an open pack keeps of the pixels of an image.
+type stored struct {
+	offset        int64
+	width, height int32
+	crc           uint32
+	sha256        [sha256.Size]byte // zeros if the index has none
+}
+
+func (s stored) bytes() int64 { return 3 * int64(s.width) * int64(s.height) }
+
+func (s stored) sum() string { return hex.EncodeToString(s.sha256[:]) }
+
+func (x *packIndex) delivery() Delivery {
+	return Delivery{Store: x.Store, Decoder: x.Decoder, ExifRotation: x.ExifRotation}
+}
+
+// readPackIndex reads what can be said of a pack without its pixels.
+func readPackIndex(dir string) (*packIndex, error) {
+	src, size, err := openSource(dir, packAbout)
+	if err != nil {
+		return nil, err
+	}
+	defer src.Close() //nolint:errcheck // nothing was written
+	x, in := &packIndex{}, &failingReader{Reader: io.NewSectionReader(src, 0, size)}
+	d := json.NewDecoder(bufio.NewReaderSize(in, 1<<20))
+	err = decodeObject(d, x, map[string]func() error{
+		"Train": func() error { return x.Train.decode(d, size) },
+		"Test":  func() error { return x.Test.decode(d, size) },
+	})
+	if err == nil && d.More() {
+		err = errors.New("there is more after its end")
+	}
+	switch {
+	case in.err != nil:
+		return nil, in.err
+	case x.Version > packVersion:
+		return nil, fmt.Errorf("it was written by a newer metrix (its version is %d, and this program reads up to %d); it is whole, so open it with that metrix", x.Version, packVersion)
+	case err != nil:
+		return nil, fmt.Errorf("%s is damaged: %w; copy it again, or pack the files again", packAbout, err)
+	case x.Resampling != storeVersion:
+		return nil, fmt.Errorf("its images were resized by version %d of the filter, and this program has version %d; pack the files again",
+			x.Resampling, storeVersion)
+	}
+	return x, x.delivery().Validate()
+}
+
+// failingReader remembers a failure of the disk or the network, which says nothing about the text.
+type failingReader struct {
+	io.Reader
+	err error
+}
+
+func (r *failingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		r.err = err
+	}
+	return n, err
+}
+
+// decodeObject decodes a JSON object into v, member by member, but leaves the values of some keys to functions that stream them.
+func decodeObject(d *json.Decoder, v any, streamed map[string]func() error) error {
+	return decodeEach(d, '{', func() error {
+		token, err := d.Token()
+		if err != nil {
+			return err
+		}
+		key, _ := token.(string)
+		if stream := streamed[key]; stream != nil {
+			return stream()
+		}
+		var value json.RawMessage
+		if err := d.Decode(&value); err != nil {
+			return err
+		}
+		name, _ := json.Marshal(key) // a string
+		return json.Unmarshal(fmt.Appendf(nil, "{%s:%s}", name, value), v)
+	})
+}
+
+// decodeEach calls next for each member of an object or element of an array. null has none.
+func decodeEach(d *json.Decoder, open json.Delim, next func() error) error {
+	switch token, err := d.Token(); {
+	case err != nil || token == nil:
+		return err
+	case token != open:
+		return fmt.Errorf("%v is expected before byte %d", open, d.InputOffset())
+	}
+	for d.More() {
+		if err := next(); err != nil {
+			return err
+		}
+	}
+	_, err := d.Token()
+	return err
+}
+
+// decode reads a split of an index of size bytes.
+func (s *packSplit) decode(d *json.Decoder, size int64) error {
+	const shortest = 128 // bytes of an image
+	var im packed
+	return decodeObject(d, s, map[string]func() error{"Images": func() error {
+		room := max(0, min(s.Count, int(size/shortest)))
+		s.images, s.stored = slices.Grow(s.images[:0], room), slices.Grow(s.stored[:0], room)
+		return decodeEach(d, '[', func() error {
+			im = packed{}
+			if err := d.Decode(&im); err != nil {
+				return err
+			}
+			if min(im.Width, im.Height) < 1 || max(im.Width, im.Height) > 1<<24 {
+				return fmt.Errorf("image %q has %dx%d pixels", clip(im.Path), im.Width, im.Height)
+			}
+			pixels := stored{width: int32(im.Width), height: int32(im.Height), crc: im.CRC}
+			if sum, err := hex.DecodeString(im.SHA256); err == nil && len(sum) == sha256.Size {
+				pixels.sha256 = [sha256.Size]byte(sum)
+			}
+			s.images, s.stored = append(s.images, im.Image), append(s.stored, pixels)
+			return nil
+		})
+	}})
+}
+
+// indexWriter writes an index piece by piece. After an error it writes nothing.
+type indexWriter struct {
+	out io.Writer
+	err error
+}
+
+// write writes text, and then v as JSON unless it is nil. With open, the object v is left without its closing brace.
+func (w *indexWriter) write(text string, v any, open bool) {
+	var b []byte
+	if v != nil && w.err == nil {
+		b, w.err = json.Marshal(v)
+	}
+	if w.err != nil {
+		return
+	}
+	if open {
+		b = b[:len(b)-1]
+	}
+	_, w.err = fmt.Fprintf(w.out, "%s%s", text, b)
+}
