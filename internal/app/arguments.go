@@ -77,7 +77,7 @@ func networkFirst(c *cobra.Command, args []string) error {
 	switch extension := filepath.Ext(args[0]); {
 	case extension == ".npy" || extension == ".parquet":
 		network := exampleNetwork
-		if index, err := vectors.Read(args[0]); err == nil {
+		if index, err := vectors.ReadTable(args[0]); err == nil {
 			network = index.Checkpoint
 		}
 		if c.Flag("index") != nil {

@@ -134,8 +134,8 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if err := o.checkOut(); err != nil { // another audit may have ended since
 		return err
 	}
-	progress := &counter{say: say, what: "images"}
-	if err := e.WriteIndex(ctx, progress, set, data, file, nil); err != nil {
+	progress := &counter{say: say}
+	if err := e.WriteIndex(progress.watch(ctx), progress, set, data, file, nil); err != nil {
 		return progress.interrupted(err)
 	}
 	index, err := vectors.Read(file)
@@ -147,7 +147,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	defer pics.Close()
-	r, err := audit.Examine(ctx, index, pics, halved || len(set.ClassesInBoth()) > 0, o.worst, o.threads)
+	r, err := audit.Examine(progress.watch(ctx), index, pics, halved || len(set.ClassesInBoth()) > 0, o.worst, o.threads)
 	if err != nil {
 		return progress.interrupted(err)
 	}

@@ -61,7 +61,7 @@ func newDataSynth() *cobra.Command {
 			"  metrix data synth cars-fixture --layout cars --classes 8 --images 6 --side 64",
 		Args: cobra.ExactArgs(1),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
-			if err := dataset.Synth(cmd.Context(), args[0], cfg); err != nil {
+			if err := dataset.Synth(watching(cmd), args[0], cfg); err != nil {
 				return cli.Usage(err)
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; describe it with: metrix data info %s\n", args[0], quote(args[0]))
@@ -117,7 +117,7 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 		return cli.Usage(err)
 	}
 	defer set.Close()
-	report, err := dataset.Verify(cmd.Context(), set, as)
+	report, err := dataset.Verify(watching(cmd), set, as)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func newDataInfo() *cobra.Command {
 			return cli.Usage(err)
 		}
 		defer set.Close()
-		info, err := dataset.Describe(cmd.Context(), set)
+		info, err := dataset.Describe(watching(cmd), set)
 		if err != nil {
 			return err
 		}

@@ -88,8 +88,8 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	if text := set.LeftOut(); text != "" {
 		say.line("%s", text)
 	}
-	progress := &counter{say: say, what: "images"}
-	if err := e.WriteIndex(ctx, progress, set, images, o.out, update); err != nil {
+	progress := &counter{say: say}
+	if err := e.WriteIndex(progress.watch(ctx), progress, set, images, o.out, update); err != nil {
 		return progress.interrupted(err)
 	}
 	say.next("serve", folder, "--index", o.out)
@@ -97,12 +97,12 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 }
 
 // known reads the file that is to be brought up to date; nil: there is none.
-func (o *embedOptions) known() (*vectors.Set, error) {
+func (o *embedOptions) known() (*vectors.Table, error) {
 	switch _, err := os.Lstat(o.out); {
 	case err != nil || o.force && !o.update:
 		return nil, nil
 	case !o.update:
 		return nil, fmt.Errorf("%s exists; --update brings it up to date with the same folder, and --force replaces it", o.out)
 	}
-	return vectors.Read(o.out)
+	return vectors.ReadTable(o.out)
 }

@@ -112,7 +112,7 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 }
 
 func (o *evalOptions) evaluate(cmd *cobra.Command) error {
-	ctx := cmd.Context()
+	ctx := watching(cmd)
 	if err := o.check(cmd); err != nil {
 		return cli.Usage(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/retrieval"
@@ -43,6 +44,7 @@ type scored struct {
 // measure fills the scores.
 func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err error) {
 	start, opt := time.Now(), retrieval.Options{Threads: o.threads, MAP: o.mAP}
+	opt.Progress = progress.Begin(ctx, "queries ranked", rows.queries.Len())
 	results, err := retrieval.Evaluate(ctx, rows.queries, rows.gallery, 0, rows.queries.Len(), opt)
 	if err != nil {
 		return s, err
@@ -51,9 +53,12 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 	s = scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, SearchSeconds: time.Since(start).Seconds()}
 	if o.nmi {
 		s.NMI = new(float64)
+		most := retrieval.NMIPasses * rows.all.Len()
+		opt.Progress = progress.Begin(ctx, "assignments of k-means at most", most)
 		if *s.NMI, err = retrieval.NMI(ctx, rows.all, rows.seed, opt); err != nil {
 			return s, err
 		}
+		opt.Progress(most)
 	}
 	fars := o.far
 	if len(fars) == 0 && rows.threshold == nil {
@@ -61,6 +66,7 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 	} else if len(fars) == 0 {
 		fars = []float64{0.001, 0.01, 0.1}
 	}
+	opt.Progress = progress.Begin(ctx, "queries verified", rows.queries.Len())
 	v, err := retrieval.Verify(ctx, rows.queries, rows.gallery, opt)
 	if err != nil {
 		return s, err

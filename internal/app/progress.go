@@ -2,19 +2,24 @@ package app
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
+	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/retrieval"
 )
 
 // lineInterval is how often progress is written where it cannot be drawn in place.
@@ -54,6 +59,10 @@ func (b *bar) Update(s *api.RunStatus, total int64) {
 	step := int64(s.Step)
 	if s.Last != nil && total > 1 { // the one step of a search has tables of its own
 		score := fmt.Sprintf("R@1 %.1f%%", 100*s.Last.RecallAt1)
+		var m retrieval.Metrics
+		if json.Unmarshal(s.Last.Metrics, &m) == nil && m.SampledFrom > 0 {
+			score += fmt.Sprintf(", standard error %.1f (%d of %d queries)", 100*m.StandardError(), m.Queries+m.Skipped, m.SampledFrom)
+		}
 		if score != b.score {
 			b.score = score
 			b.Note(fmt.Sprintf("step %d: %s", s.Last.Step, score))
@@ -130,23 +139,46 @@ func (b *bar) close() {
 type counter struct {
 	say  *printer
 	what string // is counted, such as "images"
-	bar  *progressbar.ProgressBar
-	last time.Time
+
+	mu          sync.Mutex
+	bar         *progressbar.ProgressBar // nil between two phases
+	began, last time.Time
 }
 
-// Count implements serve.Progress.
+// watch returns a context whose phases c shows.
+func (c *counter) watch(ctx context.Context) context.Context { return progress.With(ctx, c.show) }
+
+// watching is the context of a command, whose phases are shown on standard error.
+func watching(cmd *cobra.Command) context.Context {
+	return (&counter{say: newPrinter(cmd, true)}).watch(cmd.Context())
+}
+
+// Count shows work that does not report through a context.
 func (c *counter) Count(done, total int) {
-	if c.bar == nil {
-		c.bar, c.last = newBar(c.say, int64(total), c.what), time.Now()
+	if c.began.IsZero() {
+		c.began = time.Now()
 	}
-	if _ = c.bar.Set(done); !c.say.terminal && time.Since(c.last) >= lineInterval {
+	c.show(progress.Status{What: c.what, Done: done, Total: total, Elapsed: time.Since(c.began)})
+}
+
+func (c *counter) show(s progress.Status) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bar == nil || s.What != c.what {
+		c.what, c.bar, c.last = s.What, newBar(c.say, int64(s.Total), s.What), time.Now().Add(-s.Elapsed)
+	}
+	if _ = c.bar.Set(s.Done); s.Finished() {
+		c.bar = nil
+	} else if !c.say.terminal && time.Since(c.last) >= lineInterval {
 		c.last = time.Now()
-		c.say.line("  %d of %d %s", done, total, c.what)
+		c.say.line("  %v", s)
 	}
 }
 
 // Line implements serve.Progress.
 func (c *counter) Line(format string, args ...any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.bar != nil && c.say.terminal {
 		_ = c.bar.Clear()
 	}

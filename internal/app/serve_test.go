@@ -131,7 +131,7 @@ func TestServe(t *testing.T) {
 		require.Equal(t, http.StatusBadRequest, s.call(t, "POST", "/v1/search", []byte(body), &e), want)
 		require.Contains(t, e.Error.Message, want)
 	}
-	require.Equal(t, http.StatusBadRequest, s.call(t, "POST", "/v1/search", bytes.Repeat([]byte("x"), serve.MaxBody+1), &e))
+	require.Equal(t, http.StatusRequestEntityTooLarge, s.call(t, "POST", "/v1/search", bytes.Repeat([]byte("x"), serve.MaxBody+1), &e))
 	require.Contains(t, e.Error.Message, "larger than 64 MB")
 	require.Equal(t, http.StatusBadRequest, s.call(t, "POST", "/v1/embeddings?dimensions=4", read(0), &e))
 	require.Contains(t, e.Error.Message, "have 8 values")

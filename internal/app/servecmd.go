@@ -86,7 +86,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, folder string) (err error) {
 	computing.Go(func() { s.Compute(ctx) })
 	defer computing.Wait()
 	defer cancel()
-	return o.answer(cmd, listener, s.Handler(), e.Name, stop)
+	return o.answer(cmd, listener, s.HTTPServer(), e.Name, stop)
 }
 
 // listener listens, on other machines' requests only if a token or a certificate is given.
@@ -122,8 +122,7 @@ func (o *serveOptions) listener() (net.Listener, error) {
 // shutdownTime is how long requests in progress may take when the server is stopped.
 const shutdownTime = 10 * time.Second
 
-func (o *serveOptions) answer(cmd *cobra.Command, listener net.Listener, handler http.Handler, name string, stop <-chan struct{}) error {
-	web := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
+func (o *serveOptions) answer(cmd *cobra.Command, listener net.Listener, web *http.Server, name string, stop <-chan struct{}) error {
 	ended := make(chan error, 1)
 	scheme := "http"
 	if o.cert != "" {

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -72,6 +73,11 @@ func New(set *vectors.Set, together bool, threads int) (*Audit, error) {
 
 func (a *Audit) row(i int) []float32 { return a.set.X[i*a.set.Dim : (i+1)*a.set.Dim] }
 
+// options are those of a search that shows its progress.
+func (a *Audit) options(ctx context.Context, what string, queries int) retrieval.Options {
+	return retrieval.Options{Threads: a.threads, Progress: progress.Begin(ctx, what, queries)}
+}
+
 // Suspect is an image that is more similar to another class of its half than to its own.
 type Suspect struct {
 	Image int     `json:"image"`
@@ -94,7 +100,7 @@ func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, e
 			means.X = append(means.X, unit(a.classes[c].sum)...)
 		}
 		images := retrieval.Rows{Dim: a.set.Dim, X: a.set.X[h.images[0]*a.set.Dim : h.images[1]*a.set.Dim]}
-		near, err := retrieval.Search(ctx, images, means, 0, images.Len(), 2, retrieval.Options{Threads: a.threads})
+		near, err := retrieval.Search(ctx, images, means, 0, images.Len(), 2, a.options(ctx, "images compared with classes", images.Len()))
 		if err != nil {
 			return nil, err
 		}
@@ -146,9 +152,7 @@ func surer(margins []float64) float64 {
 
 // nearest returns the n of some images that are most similar to image i, without itself.
 func (a *Audit) nearest(i int, images []int, n int) []int {
-	out := slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i })
-	slices.SortStableFunc(out, func(x, y int) int { return cmp.Compare(dot(a.row(i), a.row(y)), dot(a.row(i), a.row(x))) })
-	return out[:min(n, len(out))]
+	return a.towards(slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i }), a.row(i), n)
 }
 
 // Pair are two classes whose images are as similar to each other as those of one class.
@@ -159,6 +163,8 @@ type Pair struct {
 	// ImagesA and ImagesB are those most similar to the other class.
 	ImagesA []int `json:"images_a"`
 	ImagesB []int `json:"images_b"`
+
+	classes [2]int
 }
 
 // candidates is how many classes each class is compared with.
@@ -170,7 +176,7 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 	for i, c := range a.classes {
 		sums.X, sums.IDs = append(sums.X, unit(c.sum)...), append(sums.IDs, int64(i))
 	}
-	near, err := retrieval.Search(ctx, sums, sums, 0, len(a.classes), candidates, retrieval.Options{Threads: a.threads})
+	near, err := retrieval.Search(ctx, sums, sums, 0, len(a.classes), candidates, a.options(ctx, "classes compared", len(a.classes)))
 	if err != nil {
 		return nil, err
 	}
@@ -186,12 +192,17 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 			seen[key] = true
 			between := dot(x.sum, y.sum) / float64(len(x.images)*len(y.images))
 			if score := between - (x.cohesion()+y.cohesion())/2; score >= 0 {
-				all = append(all, Pair{A: x.name, B: y.name, Score: score, ImagesA: a.towards(x, y, evidence), ImagesB: a.towards(y, x, evidence)})
+				all = append(all, Pair{A: x.name, B: y.name, Score: score, classes: key})
 			}
 		}
 	}
 	slices.SortStableFunc(all, func(x, y Pair) int { return cmp.Compare(y.Score, x.Score) })
-	return all[:min(worst, len(all))], nil
+	all = all[:min(worst, len(all))]
+	for k, p := range all {
+		x, y := a.classes[p.classes[0]], a.classes[p.classes[1]]
+		all[k].ImagesA, all[k].ImagesB = a.towards(x.images, y.sum, evidence), a.towards(y.images, x.sum, evidence)
+	}
+	return all, nil
 }
 
 // cohesion is the mean cosine between two images of a class.
@@ -200,11 +211,18 @@ func (c class) cohesion() float64 {
 	return (dot(c.sum, c.sum) - n) / (n * (n - 1))
 }
 
-// towards returns the n images of a class that are most similar to another class.
-func (a *Audit) towards(c, other class, n int) []int {
-	out := slices.Clone(c.images)
-	slices.SortStableFunc(out, func(x, y int) int { return cmp.Compare(dot(a.row(y), other.sum), dot(a.row(x), other.sum)) })
-	return out[:min(n, len(out))]
+// towards returns the n of some images that are most similar to a vector; of equals, the earlier ones.
+func (a *Audit) towards(images []int, x []float32, n int) []int {
+	best, scores := []int{}, []float64{}
+	for _, i := range images {
+		score, at := dot(a.row(i), x), len(best)
+		for at > 0 && score > scores[at-1] {
+			at--
+		}
+		keep := min(n, len(best)+1)
+		best, scores = slices.Insert(best, at, i)[:keep], slices.Insert(scores, at, score)[:keep]
+	}
+	return best
 }
 
 func dot(x, y []float32) (sum float64) {

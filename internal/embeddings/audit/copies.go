@@ -9,7 +9,7 @@ import (
 	imagedraw "golang.org/x/image/draw"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/internal/progress"
 )
 
 // Copy are two images that look the same although they are of different classes, or one is for training and
@@ -29,16 +29,12 @@ const (
 
 // Copies returns the copies, the most equal first. load decodes image i; images that it cannot are left out.
 func (a *Audit) Copies(ctx context.Context, worst int, load func(i int) (*image.RGBA, error)) ([]Copy, error) {
-	rows := retrieval.Rows{X: a.set.X, Dim: a.set.Dim, IDs: make([]int64, a.set.Len())}
-	for i := range rows.IDs {
-		rows.IDs[i] = int64(i)
-	}
-	near, err := retrieval.Search(ctx, rows, rows, 0, rows.Len(), copyNear, retrieval.Options{Threads: a.threads})
+	near, err := a.neighbours(ctx, copyNear, a.set.Len() <= exactImages)
 	if err != nil {
 		return nil, err
 	}
 	found := map[Copy]bool{}
-	small := map[int][]float64{}
+	small := map[int][]uint8{}
 	for i, list := range near {
 		for _, n := range list {
 			k := int(n.Index)
@@ -64,13 +60,15 @@ func (a *Audit) Copies(ctx context.Context, worst int, load func(i int) (*image.
 }
 
 // thumbnails fills in the samples of small copies of the images that are keys.
-func thumbnails(ctx context.Context, threads int, small map[int][]float64, load func(i int) (*image.RGBA, error)) error {
+func thumbnails(ctx context.Context, threads int, small map[int][]uint8, load func(i int) (*image.RGBA, error)) error {
 	var images []int
 	for i := range small {
 		images = append(images, i)
 	}
-	samples := make([][]float64, len(images))
+	samples := make([][]uint8, len(images))
+	loaded := progress.Begin(ctx, "possible duplicates loaded", len(images))
 	err := parallel.Each(ctx, threads, len(images), func(at int) error {
+		defer loaded(1)
 		img, err := load(images[at])
 		if err != nil {
 			return nil // it was there a moment ago, or is in a pack that is gone: no evidence
@@ -79,7 +77,7 @@ func thumbnails(ctx context.Context, threads int, small map[int][]float64, load 
 		imagedraw.BiLinear.Scale(tiny, tiny.Rect, img, img.Rect, imagedraw.Src, nil)
 		for p, v := range tiny.Pix {
 			if p%4 != 3 {
-				samples[at] = append(samples[at], float64(v))
+				samples[at] = append(samples[at], v)
 			}
 		}
 		return nil
@@ -92,23 +90,24 @@ func thumbnails(ctx context.Context, threads int, small map[int][]float64, load 
 
 // difference is the mean squared difference of two thumbnails as a share of the smaller variance of the two: 0 for
 // equal images, about 2 for unrelated ones.
-func difference(x, y []float64) float64 {
+func difference(x, y []uint8) float64 {
 	if x == nil || y == nil {
 		return 2
 	}
-	variance := func(x []float64) (sum float64) {
+	variance := func(x []uint8) (sum float64) {
 		mean := 0.0
 		for _, v := range x {
-			mean += v / float64(len(x))
+			mean += float64(v) / float64(len(x))
 		}
 		for _, v := range x {
-			sum += (v - mean) * (v - mean)
+			sum += (float64(v) - mean) * (float64(v) - mean)
 		}
 		return sum
 	}
 	squares := 0.0
 	for i, v := range x {
-		squares += (v - y[i]) * (v - y[i])
+		d := float64(v) - float64(y[i])
+		squares += d * d
 	}
 	return squares / max(1, min(variance(x), variance(y)))
 }

@@ -1,11 +1,16 @@
 package serve
 
 import (
+	"context"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
+	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
@@ -14,10 +19,12 @@ import (
 type collection struct {
 	*vectors.Set
 	pictures *Pictures
+	classes  map[string][]int32 // rows by label
+	names    []string           // of the classes, sorted
 }
 
-// Shelf has the collection that a server searches. A file that was replaced, such as by embed --update, is taken up by
-// the next request.
+// Shelf has the collection that a server searches. A file that was replaced, such as by embed --update, is loaded in the
+// background while the old one is searched.
 type Shelf struct {
 	path  string
 	maker vectors.Maker
@@ -26,6 +33,12 @@ type Shelf struct {
 	mu   sync.Mutex // held while a file is read; others go on with the last one
 	seen fs.FileInfo
 }
+
+// A file of up to smallIndex bytes takes milliseconds to load, so the next request does that and never sees the old one.
+const (
+	smallIndex   = 16 << 20
+	pollInterval = time.Second
+)
 
 // NewShelf begins with vectors that were read from a file as it was seen.
 func NewShelf(path string, index *vectors.Set, seen fs.FileInfo) (*Shelf, error) {
@@ -37,33 +50,65 @@ func NewShelf(path string, index *vectors.Set, seen fs.FileInfo) (*Shelf, error)
 // the file of its pack.
 func (s *Shelf) put(index *vectors.Set) error {
 	p, err := OpenPictures(&index.Table)
-	if err == nil {
-		s.now.Store(&collection{index, p})
+	if err != nil {
+		return err
 	}
-	return err
+	c := &collection{Set: index, pictures: p, classes: map[string][]int32{}}
+	for i, label := range index.Labels {
+		c.classes[label] = append(c.classes[label], int32(i))
+	}
+	c.names = slices.DeleteFunc(slices.Sorted(maps.Keys(c.classes)), func(name string) bool { return name == "" })
+	s.now.Store(c)
+	return nil
 }
 
 // current returns the collection, after a look at its file.
 func (s *Shelf) current() *collection {
-	if info, err := os.Stat(s.path); err == nil && s.mu.TryLock() {
+	if info, err := os.Stat(s.path); err == nil && info.Size() <= smallIndex && s.mu.TryLock() {
 		defer s.mu.Unlock()
-		if s.seen == nil || !os.SameFile(s.seen, info) || s.seen.Size() != info.Size() || !s.seen.ModTime().Equal(info.ModTime()) {
-			s.seen = info
-			index, err := vectors.Read(s.path)
-			if err == nil {
-				err = s.maker.Check(s.path, index.Maker)
-			}
-			if err == nil {
-				err = s.put(index)
-			}
-			if err != nil {
-				slog.Warn("the new file of vectors is not used", "err", err)
-			} else {
-				slog.Info("new vectors are searched", "file", s.path, "images", index.Len())
+		s.reload(info)
+	}
+	return s.now.Load()
+}
+
+// watch loads large files until ctx ends.
+func (s *Shelf) watch(ctx context.Context) {
+	for tick := time.Tick(pollInterval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		if info, err := os.Stat(s.path); err == nil && info.Size() > smallIndex {
+			s.mu.Lock()
+			replaced := s.reload(info)
+			s.mu.Unlock()
+			if replaced {
+				debug.FreeOSMemory()
 			}
 		}
 	}
-	return s.now.Load()
+}
+
+// reload reads the file unless it has been seen, and reports whether it did.
+func (s *Shelf) reload(info fs.FileInfo) bool {
+	if s.seen != nil && os.SameFile(s.seen, info) && s.seen.Size() == info.Size() && s.seen.ModTime().Equal(info.ModTime()) {
+		return false
+	}
+	s.seen = info
+	index, err := vectors.Read(s.path)
+	if err == nil {
+		err = s.maker.Check(s.path, index.Maker)
+	}
+	if err == nil {
+		err = s.put(index)
+	}
+	if err != nil {
+		slog.Warn("the new file of vectors is not used", "err", err)
+	} else {
+		slog.Info("new vectors are searched", "file", s.path, "images", index.Len())
+	}
+	return true
 }
 
 // Close closes the pack that the images are in.

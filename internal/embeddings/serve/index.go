@@ -14,13 +14,13 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/usererror"
 )
 
-// Progress is told how far the work is, and what a user should know, by one goroutine at a time.
+// Progress is told what a user should know, by one goroutine at a time. How far the work is goes through the context (package progress).
 type Progress interface {
-	Count(done, total int)
 	Line(format string, args ...any)
 }
 
@@ -36,11 +36,11 @@ type indexing struct {
 	partial *vectors.Partial
 	threads int
 
-	mu        sync.Mutex // guards show and the following
-	done, all int
-	unread    []int            // images that are there but cannot be read now
-	faults    int              // those of them that are not for want of permission
-	faint     map[string][]int // images of which next to nothing is left, by the reason
+	mu     sync.Mutex // guards show and the following
+	all    int
+	unread []int            // images that are there but cannot be read now
+	faults int              // those of them that are not for want of permission
+	faint  map[string][]int // images of which next to nothing is left, by the reason
 }
 
 // WriteIndex embeds all images of a set and writes the file, which the caller has claimed (disk.Claim). Vectors that an
@@ -65,7 +65,7 @@ func (e *Encoder) WriteIndex(ctx context.Context, show Progress, set *dataset.Se
 	}
 	show.Line("%s: %d vectors of %d values, %.0f images/s", out, w.table.Len()-len(missing), e.Dim, float64(w.all)/time.Since(start).Seconds())
 	if update != nil {
-		show.Line("%v", vectors.Compare(&update.Old.Table, &w.table))
+		show.Line("%v", vectors.Compare(update.Old, &w.table))
 	}
 	if len(missing) > 0 {
 		show.Line("%d images cannot be read and are left out, such as %s", len(missing), missing[0])
@@ -80,7 +80,12 @@ func (e *Encoder) WriteIndex(ctx context.Context, show Progress, set *dataset.Se
 func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, update *Update) error {
 	keysFirst := update != nil || w.partial.Len() > 0 // there are vectors to know images by
 	if keysFirst {
-		if err := parallel.Each(ctx, w.threads, len(w.images), func(i int) error { return w.readKey(ctx, i) }); err != nil {
+		hashed := progress.Begin(ctx, "images hashed", len(w.images))
+		err := parallel.Each(ctx, w.threads, len(w.images), func(i int) error {
+			defer hashed(1)
+			return w.readKey(ctx, i)
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -97,7 +102,7 @@ func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, upda
 		return err
 	}
 	if update != nil {
-		if err := w.partial.Add(update.Old.Contents, update.Old.X); err != nil {
+		if err := w.partial.AddOld(progress.Begin(ctx, "embeddings kept", len(update.Old.Contents))); err != nil {
 			return err
 		}
 	}
@@ -106,7 +111,9 @@ func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, upda
 	if w.all = len(todo); w.all < readable {
 		w.show.Line("%d of %d images are embedded already.", readable-w.all, len(w.images))
 	}
+	embedded := progress.Begin(ctx, "images embedded", len(todo))
 	err := w.encoder.Blocks(ctx, len(todo), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
+		defer embedded(hi - lo)
 		return w.embedBlock(ctx, e, todo[lo:hi])
 	})
 	if err != nil {
@@ -133,10 +140,6 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []
 			keys, rows = append(keys, key), append(rows, x[k*dim:(k+1)*dim]...)
 		}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.done += len(part)
-	w.show.Count(w.done, w.all)
 	return w.partial.Add(keys, rows)
 }
 

@@ -31,6 +31,20 @@ type Found struct {
 func Nearest(ctx context.Context, index *vectors.Set, x []float32, top, threads int) ([][]Hit, error) {
 	queries, gallery := retrieval.Rows{X: x, Dim: index.Dim}, retrieval.Rows{X: index.X, Dim: index.Dim}
 	near, err := retrieval.Search(ctx, queries, gallery, 0, queries.Len(), top, retrieval.Options{Threads: threads})
+	return hitsOf(index, near), err
+}
+
+// nearestOf is Nearest among the images of a class, or among all if that is empty.
+func (c *collection) nearestOf(ctx context.Context, class string, x []float32, top, threads int) ([][]Hit, error) {
+	if class == "" {
+		return Nearest(ctx, c.Set, x, top, threads)
+	}
+	queries, gallery := retrieval.Rows{X: x, Dim: c.Dim}, retrieval.Rows{X: c.X, Dim: c.Dim}
+	near, err := retrieval.SearchAmong(ctx, queries, gallery, c.classes[class], top, retrieval.Options{Threads: threads})
+	return hitsOf(c.Set, near), err
+}
+
+func hitsOf(index *vectors.Set, near [][]retrieval.Neighbor) [][]Hit {
 	hits := make([][]Hit, len(near))
 	for q, list := range near {
 		for _, n := range list {
@@ -38,5 +52,5 @@ func Nearest(ctx context.Context, index *vectors.Set, x []float32, top, threads 
 			hits[q] = append(hits[q], Hit{index.Paths[i], index.Labels[i], index.Splits[i], n.Score, i})
 		}
 	}
-	return hits, err
+	return hits
 }

@@ -4,7 +4,6 @@ import (
 	_ "embed"
 	"html/template"
 	"net/http"
-	"slices"
 )
 
 //go:embed serve.tmpl.html
@@ -28,8 +27,7 @@ type example struct {
 // page answers with the page for visitors. It loads nothing from other hosts.
 func (s *Server) page(w http.ResponseWriter, _ *http.Request) {
 	index := s.shelf.current()
-	classes := slices.Compact(slices.Sorted(slices.Values(index.Labels)))
-	classes = slices.DeleteFunc(classes, func(name string) bool { return name == "" })
+	classes := index.names
 	var examples []example
 	for k := range min(examplesShown, index.Len()) { // of classes that are far apart
 		i := k * index.Len() / min(examplesShown, index.Len())

@@ -24,6 +24,8 @@ const (
 // badRequest is an error that the client must mend.
 type badRequest struct{ error }
 
+func (b badRequest) Unwrap() error { return b.error }
+
 // inputs are the pictures of a request: a string or a list of strings, each a data URL or base64.
 type inputs [][]byte
 
@@ -80,10 +82,7 @@ func (s *Server) readQuestion(r *http.Request) (q question, err error) {
 			err = q.set(name, values[0])
 		}
 	}
-	var large *http.MaxBytesError
 	switch {
-	case errors.As(err, &large):
-		err = fmt.Errorf("the request is larger than %d MB", large.Limit>>20)
 	case err != nil:
 	case len(q.Input) == 0 || len(q.Input) > maxPictures:
 		err = fmt.Errorf("the request has %d pictures; it must have 1 to %d", len(q.Input), maxPictures)
@@ -111,7 +110,9 @@ func (q *question) readForm(form *multipart.Reader) error {
 			return err
 		}
 		if part.FileName() != "" {
-			q.Input = append(q.Input, data)
+			if q.Input = append(q.Input, data); len(q.Input) > maxPictures {
+				return fmt.Errorf("the request has more than %d pictures; it must have 1 to %[1]d", maxPictures)
+			}
 		} else if err := q.set(part.FormName(), string(data)); err != nil {
 			return err
 		}

@@ -1,17 +1,19 @@
 package serve
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"image/jpeg"
 	"net/http"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/training/evaluate"
@@ -24,7 +26,9 @@ type Server struct {
 	token   string // "": none is asked for
 	threads int
 
-	decoding chan struct{}                // holds as many as decode at a time
+	inFlight atomic.Int64                 // bytes, see exchange
+	decoding *semaphore.Weighted          // pictures that are being decoded
+	decoded  *semaphore.Weighted          // and those that wait for the network, too
 	embeds   *queue[[]float32, []float32] // pixels to vectors
 	searches *queue[search, []Hit]
 }
@@ -38,13 +42,18 @@ type search struct {
 
 // NewServer returns a server, which answers once Compute runs.
 func NewServer(e *Encoder, shelf *Shelf, token string, threads int) *Server {
-	return &Server{
-		encoder: e, shelf: shelf, token: token, threads: threads, decoding: make(chan struct{}, threads),
+	s := &Server{
+		encoder: e, shelf: shelf, token: token, threads: threads, decoding: semaphore.NewWeighted(int64(threads)),
 		embeds: newQueue[[]float32, []float32](evaluate.BlockRows), searches: newQueue[search, []Hit](evaluate.BlockRows),
 	}
+	s.decoded = semaphore.NewWeighted(int64(2 * s.batches()))
+	return s
 }
 
-// Compute answers what requests wait for until ctx ends.
+// batches is how many pictures keep all devices and threads busy.
+func (s *Server) batches() int { return len(s.encoder.Embedders)*evaluate.BlockRows + s.threads }
+
+// Compute answers what requests wait for, and loads new indexes, until ctx ends.
 func (s *Server) Compute(ctx context.Context) {
 	var g errgroup.Group
 	for _, e := range s.encoder.Embedders {
@@ -64,41 +73,34 @@ func (s *Server) Compute(ctx context.Context) {
 		s.searches.run(ctx, func(all []search) ([][]Hit, error) { return s.find(ctx, all) })
 		return nil
 	})
+	if s.shelf != nil {
+		s.shelf.watch(ctx)
+	}
 	_ = g.Wait() // they return none
 }
 
-// find answers searches. Those in all images are one search.
+// find answers searches. Those of one class are one search, and so are those in all images.
 func (s *Server) find(ctx context.Context, all []search) ([][]Hit, error) {
-	index := s.shelf.current().Set
-	hits := make([][]Hit, len(all))
-	var x []float32
-	var together []int
-	top := 0
+	index, hits := s.shelf.current(), make([][]Hit, len(all))
+	byClass := map[string][]int{}
 	for i, q := range all {
-		if q.class == "" {
-			x, together, top = append(x, q.vector...), append(together, i), max(top, q.top)
-			continue
+		byClass[q.class] = append(byClass[q.class], i)
+	}
+	for class, together := range byClass {
+		var x []float32
+		top := 0
+		for _, i := range together {
+			x, top = append(x, all[i].vector...), max(top, all[i].top)
 		}
-		part, numbers := index.Of(q.class)
-		found, err := Nearest(ctx, part, q.vector, q.top, s.threads)
+		found, err := index.nearestOf(ctx, class, x, top, s.threads)
 		if err != nil {
 			return nil, err
 		}
-		hits[i] = found[0]
-		for k := range hits[i] {
-			hits[i][k].Image = numbers[hits[i][k].Image]
-		}
-	}
-	if len(together) == 0 {
-		return hits, nil
-	}
-	found, err := Nearest(ctx, index, x, top, s.threads)
-	for k, i := range together {
-		if err == nil {
+		for k, i := range together {
 			hits[i] = found[k][:min(all[i].top, len(found[k]))]
 		}
 	}
-	return hits, err
+	return hits, nil
 }
 
 // Handler has the addresses that the server answers.
@@ -114,23 +116,22 @@ func (s *Server) Handler() http.Handler {
 		mux.HandleFunc("GET /images/{number}", s.image)
 		mux.HandleFunc("GET /{$}", s.page)
 	}
-	return s.guard(mux)
+	return s.limit(s.guard(mux))
 }
 
 // answering writes what answer returns as JSON.
 func answering(answer func(r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
 		v, err := answer(r)
-		switch {
-		case errors.As(err, new(badRequest)):
-			refuse(w, http.StatusBadRequest, err)
-		case err != nil:
-			refuse(w, http.StatusInternalServerError, err)
-		default:
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(v) // the client may have gone
+		var body bytes.Buffer
+		if err == nil {
+			err = json.NewEncoder(&body).Encode(v)
 		}
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		send(w, "application/json", body.Bytes())
 	}
 }
 
@@ -148,13 +149,10 @@ func refuse(w http.ResponseWriter, status int, err error) {
 // embed calls use with the vector of each picture. It may be called by several goroutines.
 func (s *Server) embed(ctx context.Context, pictures inputs, use func(ctx context.Context, i int, x []float32) error) error {
 	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(s.batches()) // so that the pictures of other requests get their turn
 	for i, picture := range pictures {
 		g.Go(func() error {
-			pixels, err := s.pixels(ctx, picture)
-			if err != nil {
-				return badRequest{fmt.Errorf("%s cannot be used: %w", pictureName(i, len(pictures)), err)}
-			}
-			x, err := s.embeds.ask(ctx, pixels)
+			x, err := s.vector(ctx, picture, pictureName(i, len(pictures)))
 			if err != nil {
 				return err
 			}
@@ -172,16 +170,24 @@ func pictureName(i, all int) string {
 	return fmt.Sprintf("picture %d of %d", i+1, all)
 }
 
-// pixels decodes a picture when it is its turn.
-func (s *Server) pixels(ctx context.Context, picture []byte) ([]float32, error) {
-	select {
-	case s.decoding <- struct{}{}:
-		defer func() { <-s.decoding }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// vector embeds a picture. Decoded pictures are much larger than their files, so only some are in memory at a time.
+func (s *Server) vector(ctx context.Context, picture []byte, name string) ([]float32, error) {
+	if err := s.decoded.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer s.decoded.Release(1)
+	if err := s.decoding.Acquire(ctx, 1); err != nil {
+		return nil, err
 	}
 	pixels := make([]float32, s.encoder.Embedders[0].Network.Input.Size())
-	return pixels, s.encoder.Prepare(pixels, picture)
+	err := func() error {
+		defer s.decoding.Release(1)
+		return s.encoder.Prepare(pixels, picture)
+	}()
+	if err != nil {
+		return nil, badRequest{fmt.Errorf("%s cannot be used: %w", name, err)}
+	}
+	return s.embeds.ask(ctx, pixels)
 }
 
 // embedding is one vector in the shape of OpenAI's answers.
@@ -262,13 +268,25 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has("large") {
 		side = screenSide
 	}
-	s.decoding <- struct{}{}
-	defer func() { <-s.decoding }()
-	img, err := index.pictures.Image(i)
+	small, err := s.thumbnail(r.Context(), index.pictures, i, side)
 	if err != nil {
 		refuse(w, http.StatusNotFound, fmt.Errorf("image %d cannot be read any more: %w", i, err))
 		return
 	}
-	w.Header().Set("Content-Type", "image/jpeg")
-	_ = jpeg.Encode(w, shrink(img, side), &jpeg.Options{Quality: 85}) // the browser may have gone
+	send(w, "image/jpeg", small)
+}
+
+// thumbnail returns image i as a JPEG file when it is its turn.
+func (s *Server) thumbnail(ctx context.Context, pictures *Pictures, i, side int) ([]byte, error) {
+	if err := s.decoding.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer s.decoding.Release(1)
+	img, err := pictures.Image(i)
+	if err != nil {
+		return nil, err
+	}
+	var b bytes.Buffer
+	err = jpeg.Encode(&b, shrink(img, side), &jpeg.Options{Quality: 85})
+	return b.Bytes(), err
 }

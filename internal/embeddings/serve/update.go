@@ -12,8 +12,8 @@ import (
 
 // Update is a file of embeddings that is brought up to date.
 type Update struct {
-	Old   *vectors.Set
-	Force bool // any number of images may be removed
+	Old   *vectors.Table // of the file
+	Force bool           // any number of images may be removed
 }
 
 // keep gives the images that are there but cannot be read now the embeddings that they had, and returns their number. They
@@ -48,5 +48,5 @@ func (u *Update) check(file string, t *vectors.Table) error {
 	if u == nil || u.Force {
 		return nil
 	}
-	return usererror.Mark(vectors.CheckRemoval(file, &u.Old.Table, t))
+	return usererror.Mark(vectors.CheckRemoval(file, u.Old, t))
 }

@@ -86,24 +86,48 @@ func (n *numpy) close() error {
 	return err
 }
 
-func readNumPy(f readerAt, size int64) (*Set, error) {
+func readNumPy(f readerAt, size int64, visit visitor) (*Set, int, error) {
 	rows, dim, err := readNumPyHead(f, numpyFloat)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if rows < 1 || dim < 1 || rows > size/(4*dim) {
-		return nil, fmt.Errorf("it says that it has %d vectors of %d values, and it has %d bytes", rows, dim, size)
+		return nil, 0, fmt.Errorf("it says that it has %d vectors of %d values, and it has %d bytes", rows, dim, size)
 	}
-	s := &Set{Dim: int(dim), X: make([]float32, rows*dim)}
-	if _, err := io.ReadFull(f, dtype.Bytes(s.X)); err != nil {
-		return nil, err
+	s, n := &Set{Dim: int(dim)}, int(rows)
+	if err := readNumPyTable(&s.Table, io.NewSectionReader(f, numpyHeader+4*rows*dim, size), size); err != nil || s.check(n) != nil {
+		return s, n, err
 	}
-	length, none, err := readNumPyHead(f, numpyByte)
+	if visit == nil {
+		s.X = make([]float32, rows*dim)
+		_, err = io.ReadFull(f, dtype.Bytes(s.X))
+		return s, n, err
+	}
+	block := max(1, visitFloats/s.Dim)
+	x := make([]float32, block*s.Dim)
+	for lo := 0; lo < len(s.Contents) && lo < n && err == nil; lo += block {
+		keys := s.Contents[lo:min(lo+block, len(s.Contents), n)]
+		if _, err = io.ReadFull(f, dtype.Bytes(x[:len(keys)*s.Dim])); err == nil {
+			err = visit(keys, x[:len(keys)*s.Dim])
+		}
+	}
+	return s, n, err
+}
+
+// visitFloats is how many values a visitor gets at a time.
+const visitFloats = 1 << 18
+
+func readNumPyTable(t *Table, r io.Reader, size int64) error {
+	length, none, err := readNumPyHead(r, numpyByte)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if none != 0 || length > size {
-		return nil, errors.New("it says nothing about its vectors")
+		return errors.New("it says nothing about its vectors")
 	}
-	return s, json.NewDecoder(bufio.NewReaderSize(io.LimitReader(f, length), 1<<20)).Decode(&s.Table)
+	text := make([]byte, length)
+	if _, err := io.ReadFull(r, text); err != nil {
+		return err
+	}
+	return json.Unmarshal(text, t)
 }

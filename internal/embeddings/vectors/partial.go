@@ -3,6 +3,7 @@ package vectors
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -119,6 +120,23 @@ func (p *Partial) Add(keys []Key, x []float32) error {
 		}
 	}
 	return out.Flush()
+}
+
+// AddOld is Add of the rows of the file that p will replace, a few at a time. added is told how many it has gone through.
+func (p *Partial) AddOld(added func(rows int)) error {
+	var failed error // and not the old file
+	_, err := read(p.path, func(keys []Key, x []float32) error {
+		if len(keys) == 0 {
+			return nil
+		}
+		if len(x) != len(keys)*p.dim {
+			return fmt.Errorf("its vectors have %d values and not %d", len(x)/len(keys), p.dim)
+		}
+		failed = p.Add(keys, x)
+		added(len(keys))
+		return failed
+	})
+	return cmp.Or(failed, err)
 }
 
 // Close leaves the partial file for another Begin, if it has rows.

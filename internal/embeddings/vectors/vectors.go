@@ -119,19 +119,6 @@ type Set struct {
 	X   []float32 // N x Dim, rows of unit length
 }
 
-// Of returns the images of one class, and their numbers in s.
-func (s *Set) Of(class string) (part *Set, numbers []int) {
-	part = &Set{Table: Table{Format: s.Format, Maker: s.Maker, Checkpoint: s.Checkpoint, Data: s.Data, Root: s.Root}, Dim: s.Dim}
-	for i, label := range s.Labels {
-		if label == class {
-			part.X = append(part.X, s.X[i*s.Dim:(i+1)*s.Dim]...)
-			part.Paths, part.Labels, part.Splits = append(part.Paths, s.Paths[i]), append(part.Labels, label), append(part.Splits, s.Splits[i])
-			numbers = append(numbers, i)
-		}
-	}
-	return part, numbers
-}
-
 // Len is the number of images.
 func (t *Table) Len() int { return len(t.Paths) }
 
@@ -151,8 +138,12 @@ func (t *Table) check(n int) error {
 // format writes and reads one kind of file.
 type format struct {
 	create func(f *os.File, t *Table, dim int) (sink, error)
-	read   func(f readerAt, size int64) (*Set, error)
+	// read leaves Set.X empty if there is a visitor.
+	read func(f readerAt, size int64, visit visitor) (s *Set, rows int, err error)
 }
+
+// visitor is given the vectors of a file in order, some at a time, with their keys if the format has any. They are valid during the call.
+type visitor func(keys []Key, x []float32) error
 
 // readerAt is a file that is read from its beginning, or anywhere.
 type readerAt interface {
@@ -183,7 +174,18 @@ func formatOf(path string) (format, error) {
 }
 
 // Read reads a file that was made through a Partial. It needs the memory of the vectors.
-func Read(path string) (*Set, error) {
+func Read(path string) (*Set, error) { return read(path, nil) }
+
+// ReadTable is Read without the memory of the vectors.
+func ReadTable(path string) (*Table, error) {
+	s, err := read(path, func([]Key, []float32) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	return &s.Table, nil
+}
+
+func read(path string, visit visitor) (*Set, error) {
 	kind, err := formatOf(path)
 	if err != nil {
 		return nil, err
@@ -193,13 +195,13 @@ func Read(path string) (*Set, error) {
 		return nil, fmt.Errorf("%w; `metrix embed` makes such a file", err)
 	}
 	defer f.Close()
-	s, err := kind.read(f, size)
+	s, rows, err := kind.read(f, size, visit)
 	if s != nil && s.Format > Format {
 		return nil, fmt.Errorf("%s was written by a newer version of metrix (its format is %d, and this version reads up to %d); "+
 			"use that version: the file is whole", path, s.Format, Format)
 	}
 	if err == nil {
-		err = s.check(len(s.X) / max(s.Dim, 1))
+		err = s.check(rows)
 	}
 	if err != nil {
 		return nil, cmp.Or(disk.CheckPlain(path), fmt.Errorf("%s is no file of `metrix embed`, or damaged: %w", path, err))

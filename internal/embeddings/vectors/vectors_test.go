@@ -202,7 +202,8 @@ func fuzz(f *testing.F, extension string) {
 		f.Add(damaged)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s, err := formats[extension].read(bytes.NewReader(data), int64(len(data)))
+		_, _, _ = formats[extension].read(bytes.NewReader(data), int64(len(data)), func([]Key, []float32) error { return nil })
+		s, _, err := formats[extension].read(bytes.NewReader(data), int64(len(data)), nil)
 		if err == nil && s.check(len(s.X)/max(s.Dim, 1)) == nil {
 			require.Len(t, s.X, s.Len()*s.Dim)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -52,12 +53,17 @@ func (e *Embedder) Embed(ctx context.Context, dst []float32, split *dataset.Spli
 	for i := range images {
 		images[i] = lo + i
 	}
-	return e.EmbedImages(ctx, dst, split, images)
+	return e.embedImages(ctx, dst, split, images, progress.Begin(ctx, "images embedded", len(images)))
 }
 
-// EmbedImages is Embed of any images.
+// EmbedImages is Embed of any images, and reports no progress.
 func (e *Embedder) EmbedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int) error {
+	return e.embedImages(ctx, dst, split, images, func(int) {})
+}
+
+func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int, loaded func(n int)) error {
 	err := e.EmbedEach(ctx, dst, len(images), func(ctx context.Context, pixels []float32, i int) error {
+		defer loaded(1)
 		if i%BlockRows == 0 {
 			split.Ahead(func() []int { return images[i:min(i+announced, len(images))] })
 		}

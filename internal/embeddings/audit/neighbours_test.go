@@ -1,0 +1,50 @@
+package audit
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Vectors without clusters are the worst case of an inverted file. Each odd one is the one before it with noise, at a cosine of 0.98.
+func TestTheInvertedFileFindsNearDuplicates(t *testing.T) {
+	const n, dim = 6000, 128
+	set, r := &vectors.Set{Dim: dim, Table: vectors.Table{Paths: make([]string, n)}}, random.Of(1, random.Test)
+	x := make([]float32, dim)
+	for i := range n {
+		for k := range x {
+			if noise := float32(r.Norm()); i%2 == 0 {
+				x[k] = noise
+			} else {
+				x[k] += 0.2 * noise
+			}
+		}
+		set.X = append(set.X, unit(x)...)
+	}
+	a := &Audit{set: set, threads: 2}
+	near, err := a.neighbours(t.Context(), copyNear, false)
+	require.NoError(t, err)
+	found := 0
+	for i, list := range near {
+		require.Len(t, list, copyNear)
+		require.False(t, slices.ContainsFunc(list[1:], func(x retrieval.Neighbor) bool { return x == list[0] || int(x.Index) == i }))
+		if int(list[0].Index) == i^1 {
+			found++
+		}
+	}
+	t.Logf("found %d of %d", found, n)
+	require.Greater(t, found, n*99/100)
+
+	blocks, err := a.cells(t.Context(), retrieval.Rows{X: set.X, Dim: dim})
+	require.NoError(t, err)
+	comparisons := 0
+	for _, b := range blocks {
+		comparisons += len(b.queries) * len(b.cell)
+	}
+	require.Less(t, comparisons, n*n/20)
+}

@@ -1,0 +1,161 @@
+package serve
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"time"
+)
+
+// What keeps slow and greedy clients from taking the server from the others.
+const (
+	maxInFlight  = 256 << 20 // bytes of all requests and responses in progress
+	largeBytes   = 8 << 20   // a request with more leaves a quarter of that to the smaller ones
+	requestBytes = 64 << 10  // what a request counts as without its bodies; also the limit of its headers
+	stallTime    = 10 * time.Second
+	minimumRate  = 16 << 10 // bytes a second, on average, after the first stallTime of a transfer
+	idleTime     = 2 * time.Minute
+)
+
+var (
+	errBusy     = errors.New("the server has too many bytes in flight; send the request again in a moment")
+	errTooLarge = fmt.Errorf("the request is larger than %d MB; send fewer or smaller pictures", MaxBody>>20)
+	errTooSlow  = fmt.Errorf("the request stalled for %v, or came at less than %d KB/s; send it again", stallTime, minimumRate>>10)
+)
+
+// HTTPServer returns a server of Handler, with the limits that only it can enforce.
+func (s *Server) HTTPServer() *http.Server {
+	return &http.Server{Handler: s.Handler(), ReadHeaderTimeout: stallTime, IdleTimeout: idleTime, MaxHeaderBytes: requestBytes}
+}
+
+// exchange is a request with its response. It counts their bytes as in flight until it ends, and gives both transfers deadlines.
+type exchange struct {
+	http.ResponseWriter
+	control  *http.ResponseController
+	body     io.ReadCloser
+	inFlight *atomic.Int64 // of the server
+	held     int64         // of those
+
+	upload, download transfer
+}
+
+// transfer is a body in progress.
+type transfer struct {
+	began time.Time
+	bytes int64
+}
+
+// deadline is when the next bytes must have been transferred.
+func (t *transfer) deadline() time.Time {
+	now := time.Now()
+	if t.began.IsZero() {
+		t.began = now
+	}
+	earned := t.began.Add(time.Duration(t.bytes) * time.Second / minimumRate)
+	return now.Add(stallTime + min(0, earned.Sub(now)))
+}
+
+// limit makes each request an exchange. Deadlines fail only on connections that have ended, or in tests that have none.
+func (s *Server) limit(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		x := &exchange{ResponseWriter: w, control: http.NewResponseController(w), body: http.MaxBytesReader(w, r.Body, MaxBody), inFlight: &s.inFlight}
+		defer func() { x.inFlight.Add(-x.held) }()
+		if r.ContentLength != 0 { // also for a body that only the HTTP server reads, to discard it
+			_ = x.control.SetReadDeadline(x.upload.deadline())
+		}
+		limited := *r // the HTTP server looks at the body of its own
+		limited.Body = x
+		switch {
+		case r.ContentLength > MaxBody:
+			fail(x, errTooLarge)
+		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength) || !x.take(requestBytes):
+			fail(x, errBusy)
+		default:
+			next.ServeHTTP(x, &limited)
+		}
+	})
+}
+
+// fits reports whether an exchange may have so many bytes, with which the server has all.
+func fits(own, all int64) bool {
+	return all <= maxInFlight && (own <= largeBytes || all <= maxInFlight/4*3)
+}
+
+// take counts n more bytes, if they fit.
+func (x *exchange) take(n int) bool {
+	if !fits(x.held+int64(n), x.inFlight.Add(int64(n))) {
+		x.inFlight.Add(-int64(n))
+		return false
+	}
+	x.held += int64(n)
+	return true
+}
+
+// Read reads the body of the request. Bytes count when they arrive, so a client cannot reserve what it does not send.
+func (x *exchange) Read(p []byte) (int, error) {
+	_ = x.control.SetReadDeadline(x.upload.deadline())
+	n, err := x.body.Read(p)
+	x.upload.bytes += int64(n)
+	if err == io.EOF { // or it would end the request while that is computed
+		_ = x.control.SetReadDeadline(time.Time{})
+	}
+	switch {
+	case !x.take(n):
+		return n, errBusy
+	case errors.As(err, new(*http.MaxBytesError)):
+		return n, errTooLarge
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return n, errTooSlow
+	}
+	return n, err
+}
+
+// Close closes the body of the request.
+func (x *exchange) Close() error { return x.body.Close() }
+
+// Write writes to the body of the response.
+func (x *exchange) Write(p []byte) (written int, err error) {
+	for written < len(p) && err == nil {
+		_ = x.control.SetWriteDeadline(x.download.deadline())
+		var n int
+		n, err = x.ResponseWriter.Write(p[written:min(len(p), written+minimumRate)])
+		written, x.download.bytes = written+n, x.download.bytes+int64(n)
+	}
+	return written, err
+}
+
+// send responds with a finished body, so that a slow client holds nothing else.
+func send(w http.ResponseWriter, contentType string, body []byte) {
+	if x, ok := w.(*exchange); ok && !x.take(len(body)) {
+		fail(w, errBusy)
+		return
+	}
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	_, _ = w.Write(body) // the client may have gone
+}
+
+// fail responds with an error and its status.
+func fail(w http.ResponseWriter, err error) {
+	for limit, status := range map[error]int{
+		errBusy: http.StatusServiceUnavailable, errTooLarge: http.StatusRequestEntityTooLarge, errTooSlow: http.StatusRequestTimeout,
+	} {
+		if errors.Is(err, limit) {
+			if limit == errBusy {
+				w.Header().Set("Retry-After", "1")
+			}
+			w.Header().Set("Connection", "close") // without waiting for the rest of the request
+			refuse(w, status, limit)
+			return
+		}
+	}
+	if errors.As(err, new(badRequest)) {
+		refuse(w, http.StatusBadRequest, err)
+		return
+	}
+	refuse(w, http.StatusInternalServerError, err)
+}
