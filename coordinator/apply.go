@@ -22,6 +22,10 @@ func (r *record) recreate(cmd Command, count uint64) *api.Error {
 	case spec.Shards != r.Spec.Shards:
 		return api.Errorf(api.CodeConflict, "run %s exists with %d shards, not %d: give another run id or the same recipe",
 			r.Spec.Run, r.Spec.Shards, spec.Shards)
+	case r.Phase == api.Waiting && spec.Resume && max(1, spec.MinWorkers) < r.Spec.MinWorkers:
+		r.Spec.MinWorkers = max(1, spec.MinWorkers)
+		r.settle("the run was resumed with fewer workers", false, cmd, count)
+		return nil
 	case !r.Phase.Over():
 		return nil
 	case !spec.Resume:

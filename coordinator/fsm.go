@@ -133,7 +133,7 @@ func (f frozen) Persist(sink raft.SnapshotSink) error {
 func (f frozen) Release() {}
 
 // lookup finds a membership for a beat: its lease, and the run's plan if its revision is not the one
-// the worker knows, unless that is held back. A plan without a lease means that the worker is no member.
+// the worker knows or the worker is no member, unless that is held back. A plan without a lease means that the worker is no member.
 func (f *fsm) lookup(b api.Beat, held bool) (lease api.Lease, member bool, plan *api.Plan, err *api.Error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -141,11 +141,12 @@ func (f *fsm) lookup(b api.Beat, held bool) (lease api.Lease, member bool, plan 
 	if r == nil {
 		return api.Lease{}, false, nil, unknownRun(b.Run)
 	}
-	if r.Revision != b.Revision && !held {
+	i := r.index(b.Worker)
+	if (r.Revision != b.Revision || i < 0) && !held {
 		p := r.plan()
 		plan = &p
 	}
-	if i := r.index(b.Worker); i >= 0 {
+	if i >= 0 {
 		return r.lease(i), true, plan, nil
 	}
 	return api.Lease{}, false, plan, api.Errorf(api.CodeNotMember, "worker %s is not a member of run %s", b.Worker, b.Run)

@@ -77,6 +77,8 @@ func (c *Client) beat(ctx context.Context, box *mailbox, b Beat) {
 	switch {
 	case errors.Is(err, ErrUnknownRun):
 		box.lose(Plan{Run: b.Run, Phase: Waiting, Reason: err.Error()})
+	case errors.Is(err, ErrNotMember) && reply.Plan != nil && reply.Plan.Revision <= b.Revision && box.lists(b.Worker):
+		box.lose(*reply.Plan) // the coordinators have lost the run, and another worker has created it again
 	case reply.Plan != nil:
 		box.offer(*reply.Plan)
 	}
@@ -88,6 +90,7 @@ type mailbox struct {
 
 	mu       sync.Mutex
 	revision uint64 // of the newest plan offered
+	last     Plan   // that was delivered
 	lost     bool   // the coordinator does not know the run; said once
 	closed   bool
 }
@@ -97,6 +100,13 @@ func (m *mailbox) newest() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.revision
+}
+
+// lists reports whether the last plan has a worker as a member.
+func (m *mailbox) lists(worker string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.last.Has(worker)
 }
 
 // offer delivers p if it is newer than all before.
@@ -131,6 +141,7 @@ func (m *mailbox) put(p Plan) {
 	case <-m.plans:
 	default:
 	}
+	m.last = p
 	m.plans <- p
 }
 

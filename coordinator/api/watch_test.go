@@ -118,3 +118,31 @@ func TestReal(t *testing.T) {
 	var r Real
 	require.ErrorContains(t, json.Unmarshal([]byte(`"many"`), &r), "is not a number")
 }
+
+// Coordinators that have lost a run count its revisions from 1 again, once another worker has created it. A worker that has missed the
+// time between must learn that it is no member.
+func TestWatchOfARunThatWasCreatedAgain(t *testing.T) {
+	server := serve(t)
+	n := newNode(t, server, "a", true, func(int) *Reply { return &Reply{} })
+	old := Plan{Run: "demo", Revision: 5, Phase: Running, Members: []Member{{Worker: "w"}}}
+	again := Plan{Run: "demo", Revision: 2, Phase: Running, Members: []Member{{Worker: "other"}}}
+	taken := make(chan struct{})
+	n.on(Subject("g", "a", "beat"), func([]byte) any {
+		select {
+		case <-taken:
+			return Reply{Error: ErrNotMember, Plan: &again}
+		default:
+			return Reply{Plan: &old}
+		}
+	})
+	require.NoError(t, n.nc.Flush())
+	ctx, cancel := context.WithCancel(context.Background())
+	plans, err := Dial(connect(t, server), "g").Watch(ctx, "demo", "w", func() Progress { return Progress{} })
+	require.NoError(t, err)
+	require.Equal(t, old, next(t, plans))
+	close(taken)
+	require.Equal(t, again, next(t, plans))
+	cancel()
+	for range plans {
+	}
+}
