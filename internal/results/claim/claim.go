@@ -1,0 +1,168 @@
+// Package claim keeps two runs from writing one output folder, without file locks, which network file systems and object stores may lack.
+//
+// A claim is a lease: a file in the folder's Dir that its process renews. A process writes its own claim first and then reads all others,
+// so of two that come at once, at least one sees the other. The processes of one run share the folder. A claim whose process is dead, or that
+// is not renewed for Folder.Expiry, is removed by whoever finds it.
+package claim
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Holder is what a claim says. Everybody who can read the output folder can read it.
+type Holder struct {
+	Name    string    `json:"-"`     // of its file
+	Owner   string    `json:"owner"` // the same for the processes of one run
+	Command string    `json:"command"`
+	Host    string    `json:"host"`
+	Process process   `json:"process"`
+	Granted bool      `json:"granted"` // no other owner had a claim
+	Renewed time.Time `json:"renewed"`
+
+	Group   string `json:"group,omitempty"`   // of its coordinators
+	Worker  string `json:"worker,omitempty"`  // its name in the run, if it is a worker
+	Workers int    `json:"workers,omitempty"` // that it supervises, if it is a task
+	Fault   string `json:"fault,omitempty"`   // why a task has no workers left
+}
+
+func (h Holder) String() string {
+	return fmt.Sprintf("%s on %s, process %d", h.Command, h.Host, h.Process.PID)
+}
+
+// Taken is the error of a folder that another run has claimed.
+type Taken struct{ By Holder }
+
+func (t *Taken) Error() string { return "the output folder is claimed by " + t.By.String() }
+
+// Claim is that of this process.
+type Claim struct {
+	folder *Folder
+	shares func(Holder) bool
+	ended  context.Context
+	end    context.CancelCauseFunc
+	renews sync.WaitGroup
+
+	mu sync.Mutex
+	me Holder
+}
+
+// Acquire claims a folder, or returns a *Taken. It blocks for up to Folder.Expiry while it cannot tell whether a process on another host
+// is alive. Holders of the same Owner share the folder, and so do those for which shares, if not nil, is true. Release must be called.
+func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder) bool) (*Claim, error) {
+	me.Name, me.Process = strings.ToLower(rand.Text()[:12]), thisProcess()
+	me.Host, _ = os.Hostname() // only people read it
+	c := &Claim{folder: folder, me: me}
+	c.shares = func(h Holder) bool { return h.Owner == me.Owner || shares != nil && shares(h) }
+	if err := c.write(ctx); err != nil {
+		return nil, err
+	}
+	c.ended, c.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	c.renews.Go(c.renew)
+	if err := c.contend(ctx); err != nil {
+		c.Release()
+		return nil, err
+	}
+	c.Update(func(h *Holder) { h.Granted = true })
+	return c, nil
+}
+
+// Name tells this claim from all others.
+func (c *Claim) Name() string { return c.me.Name }
+
+// Update changes what the claim says. If that cannot be written now, a later renewal does it.
+func (c *Claim) Update(change func(*Holder)) {
+	c.mu.Lock()
+	change(&c.me)
+	c.mu.Unlock()
+	_ = c.write(c.ended)
+}
+
+// Guard returns a context that ends, with a *Taken as its cause, if the claim expires and another run takes the folder.
+func (c *Claim) Guard(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	stop := context.AfterFunc(c.ended, func() { cancel(context.Cause(c.ended)) })
+	return ctx, func() { stop(); cancel(nil) }
+}
+
+// Release gives the claim up. One that cannot be removed expires.
+func (c *Claim) Release() {
+	c.end(nil)
+	c.renews.Wait()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ended), 2*time.Second)
+	defer cancel()
+	_, _ = NewObserver(c.folder).All(ctx) // removes those of killed processes
+	_ = c.folder.files.remove(ctx, c.me.Name)
+}
+
+func (c *Claim) write(ctx context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.me.Renewed = time.Now().UTC()
+	text, err := json.Marshal(c.me)
+	if err != nil {
+		return err
+	}
+	return c.folder.files.write(ctx, c.me.Name, text)
+}
+
+// renew renews the claim until it ends. A folder that cannot be written for a while does not end a run.
+func (c *Claim) renew() {
+	tick := time.NewTicker(c.folder.Renewal)
+	defer tick.Stop()
+	for {
+		select {
+		case <-c.ended.Done():
+			return
+		case <-tick.C:
+		}
+		if _, err := c.folder.files.read(c.ended, c.me.Name); errors.Is(err, fs.ErrNotExist) { // it has expired, or the folder was deleted
+			others, _ := NewObserver(c.folder).All(c.ended)
+			for _, other := range others {
+				if other.Granted && !c.shares(other.Holder) {
+					c.end(&Taken{other.Holder})
+					return
+				}
+			}
+		}
+		_ = c.write(c.ended)
+	}
+}
+
+// contend returns once no other owner has a claim. Of two that are not granted yet, the first in the order of owners stays.
+func (c *Claim) contend(ctx context.Context) error {
+	observer := NewObserver(c.folder)
+	for {
+		all, err := observer.All(ctx)
+		if err != nil {
+			return err
+		}
+		rivals := 0
+		for _, other := range all {
+			if other.Name == c.me.Name || c.shares(other.Holder) {
+				continue
+			}
+			if other.Alive && (other.Granted || cmp.Less(other.Owner, c.me.Owner)) {
+				return &Taken{other.Holder}
+			}
+			rivals++
+		}
+		if rivals == 0 {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(c.folder.Renewal / 4):
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package claim
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Dir is the folder of the claims in an output folder. It is removed with the last one.
+const Dir = ".claims"
+
+const extension = ".json"
+
+// Folder is where the claims of an output folder are.
+type Folder struct {
+	Renewal, Expiry time.Duration
+	files           files
+}
+
+// files keeps claims by name. Each is written whole or not at all; reading one that is not there is an fs.ErrNotExist.
+type files interface {
+	list(ctx context.Context) ([]string, error)
+	read(ctx context.Context, name string) ([]byte, error)
+	write(ctx context.Context, name string, text []byte) error
+	remove(ctx context.Context, name string) error
+}
+
+// OnDisk is that of an output folder in a file system. The output folder must exist.
+func OnDisk(out string) *Folder {
+	return &Folder{time.Second, 10 * time.Second, onDisk(filepath.Join(out, Dir))}
+}
+
+// InStore is that of an output folder at a path below a folder of an object store. Requests cost money there, so there are fewer.
+func InStore(store *bucket.Folder, below string) *Folder {
+	return &Folder{10 * time.Second, 30 * time.Second, inStore{store, path.Join(below, Dir) + "/"}}
+}
+
+type onDisk string
+
+func (d onDisk) path(name string) string { return filepath.Join(string(d), name+extension) }
+
+func (d onDisk) list(context.Context) (names []string, err error) {
+	entries, err := os.ReadDir(string(d))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), extension); ok && e.Type().IsRegular() {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
+func (d onDisk) read(_ context.Context, name string) ([]byte, error) {
+	return os.ReadFile(d.path(name))
+}
+
+func (d onDisk) write(_ context.Context, name string, text []byte) (err error) {
+	for range 3 { // the last holder may remove the folder just then
+		if out, err := os.Stat(filepath.Dir(string(d))); err == nil && os.Mkdir(string(d), 0o700) == nil {
+			_ = os.Chmod(string(d), out.Mode()) // whoever may write the output may claim it
+		}
+		if err = disk.WriteFile(d.path(name), text); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return err
+}
+
+func (d onDisk) remove(_ context.Context, name string) error {
+	defer os.Remove(string(d)) //nolint:errcheck // it stays while it has others
+	return os.Remove(d.path(name))
+}
+
+type inStore struct {
+	store  *bucket.Folder
+	prefix string
+}
+
+func (s inStore) list(ctx context.Context) (names []string, err error) {
+	objects, err := s.store.List(ctx, s.prefix)
+	for _, object := range objects {
+		if name, ok := strings.CutSuffix(strings.TrimPrefix(object, s.prefix), extension); ok {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
+func (s inStore) read(ctx context.Context, name string) ([]byte, error) {
+	return s.store.ReadSmall(ctx, s.prefix+name+extension)
+}
+
+func (s inStore) write(ctx context.Context, name string, text []byte) error {
+	return s.store.WriteSmall(ctx, s.prefix+name+extension, text)
+}
+
+func (s inStore) remove(ctx context.Context, name string) error {
+	return s.store.Delete(ctx, s.prefix+name+extension)
+}

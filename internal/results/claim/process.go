@@ -1,0 +1,57 @@
+package claim
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+)
+
+// process identifies a process, so that others on its machine need not wait for its claim to expire.
+type process struct {
+	PID       int    `json:"pid"`
+	Namespace string `json:"namespace,omitempty"` // boot id and PID namespace; empty without /proc
+	Started   string `json:"started,omitempty"`   // tells it from a later one with its PID
+}
+
+func thisProcess() process {
+	p := process{PID: os.Getpid(), Namespace: namespace()}
+	_, p.Started = stat(p.PID)
+	return p
+}
+
+func namespace() string {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	pids, unknown := os.Readlink("/proc/self/ns/pid")
+	if err != nil || unknown != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(boot)) + " " + pids
+}
+
+// stat returns the state and the start time of a process, as in proc_pid_stat(5), or empty texts.
+func stat(pid int) (state, started string) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	fields := strings.Fields(string(text)[strings.LastIndexByte(string(text), ')')+1:])
+	if len(fields) < 20 {
+		return "", ""
+	}
+	return fields[0], fields[19]
+}
+
+// runs reports whether the process exists, also if it is suspended. That is certain only for one of this machine.
+func (p process) runs() (runs, certain bool) {
+	if p.PID <= 0 || p.Started == "" || p.Namespace == "" || p.Namespace != namespace() {
+		return false, false
+	}
+	if state, started := stat(p.PID); started != "" {
+		return started == p.Started && state != "Z", true
+	}
+	other, err := os.FindProcess(p.PID) // /proc may hide the processes of other users
+	if err != nil {
+		return false, false
+	}
+	defer other.Release() //nolint:errcheck // it only closes a handle
+	return false, errors.Is(other.Signal(syscall.Signal(0)), os.ErrProcessDone)
+}
