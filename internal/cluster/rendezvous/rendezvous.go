@@ -1,0 +1,174 @@
+// Package rendezvous lets the tasks of a job, which srun, torchrun or a user has started, find each other through their shared output folder.
+//
+// One task leads: it runs the NATS server and the coordinator. Leadership goes by terms. The task that creates the folder term-N leads in
+// term N, which needs an atomic mkdir and no file lock. It publishes a Leader there, and the highest term counts. A task that ends the job for
+// all leaves an Outcome. Only the user can read any of this, as the keys of the job's certificates lie beside it.
+package rendezvous
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/run"
+)
+
+// Env tells a worker the Folder of its job.
+const Env = "METRIX_RENDEZVOUS"
+
+// The names in a Folder.
+const (
+	termPrefix    = "term-"
+	outcomePrefix = "outcome-"
+	taskPrefix    = "task-"
+	leaderName    = "leader.json"
+)
+
+// Folder is where the tasks of one job meet.
+type Folder string
+
+// In returns that of a job in an output folder.
+func In(out string, j Job) Folder { return Folder(filepath.Join(out, claim.Dir, j.ID)) }
+
+// Leader is what the leader of a term tells the other tasks.
+type Leader struct {
+	Claim        string      `json:"claim"`   // the name of its claim, which shows whether it is alive
+	Address      string      `json:"address"` // host:port of its NATS server
+	Group        string      `json:"group"`
+	Certificates string      `json:"certificates"` // their folder in the Folder
+	Assignment   *Assignment `json:"assignment,omitempty"`
+}
+
+// Assignment is the run for which all tasks start workers. A job can have several, one after the other.
+type Assignment struct {
+	Run    run.ID `json:"run"`
+	Out    string `json:"out"`    // relative to the output folder
+	Recipe string `json:"recipe"` // of the job, in full
+}
+
+// Outcome ends a job for all of its tasks.
+type Outcome struct {
+	Task  string `json:"task"`            // that says so
+	Error string `json:"error,omitempty"` // empty if the job is complete
+	Usage bool   `json:"usage,omitempty"` // the user must correct it
+}
+
+// State is what a Folder says at one time.
+type State struct {
+	Term     int      // 0 before the first election
+	Leader   *Leader  // nil until the winner of the term has published it
+	Outcomes []string // names for Folder.Outcome
+	Arrived  int      // tasks, also those that have left
+}
+
+// Read returns the state. What cannot be read counts as not written yet.
+func (f Folder) Read() (s State) {
+	entries, _ := os.ReadDir(string(f))
+	for _, e := range entries {
+		if number, ok := strings.CutPrefix(e.Name(), termPrefix); ok {
+			term, _ := strconv.Atoi(number)
+			s.Term = max(s.Term, term)
+		} else if strings.HasPrefix(e.Name(), outcomePrefix) {
+			s.Outcomes = append(s.Outcomes, e.Name())
+		} else if strings.HasPrefix(e.Name(), taskPrefix) {
+			s.Arrived++
+		}
+	}
+	_, _ = os.ReadDir(f.term(s.Term)) // an NFS client notices replaced files when it opens their folder
+	if text, err := os.ReadFile(filepath.Join(f.term(s.Term), leaderName)); err == nil {
+		s.Leader = parseLeader(text)
+	}
+	return s
+}
+
+// parseLeader is nil for a text that is none, or whose paths leave their folders.
+func parseLeader(text []byte) *Leader {
+	var l Leader
+	if json.Unmarshal(text, &l) != nil || !filepath.IsLocal(l.Claim) || !filepath.IsLocal(l.Certificates) || l.Assignment != nil && !filepath.IsLocal(l.Assignment.Out) {
+		return nil
+	}
+	return &l
+}
+
+func (f Folder) term(n int) string { return f.Path(termPrefix + strconv.Itoa(n)) }
+
+// Path is that of a name in the folder.
+func (f Folder) Path(name string) string { return filepath.Join(string(f), name) }
+
+// Arrive makes the folder if it is missing, and notes that a task has come.
+func (f Folder) Arrive(task string) error {
+	if err := os.MkdirAll(string(f), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(f.Path(taskPrefix+task), nil, 0o600)
+}
+
+// Elect reports whether this task is the first that asks to lead in a term.
+func (f Folder) Elect(term int) (won bool, err error) {
+	if err = os.MkdirAll(string(f), 0o700); err == nil {
+		err = os.Mkdir(f.term(term), 0o700)
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Publish tells the other tasks who leads in a term.
+func (f Folder) Publish(term int, l Leader) error {
+	return write(filepath.Join(f.term(term), leaderName), l)
+}
+
+// End tells all tasks to end.
+func (f Folder) End(task string, o Outcome) error { return write(f.Path(outcomePrefix+task), o) }
+
+// Outcome reads one that State names.
+func (f Folder) Outcome(name string) (o Outcome, err error) {
+	text, err := os.ReadFile(f.Path(name))
+	if err == nil {
+		err = json.Unmarshal(text, &o)
+	}
+	return o, err
+}
+
+func write(path string, v any) error {
+	if err := disk.WritePrivate(path, func(file *os.File) error { return json.NewEncoder(file).Encode(v) }); err != nil {
+		return fmt.Errorf("the other tasks cannot be reached through the output folder: %w", err)
+	}
+	return nil
+}
+
+// Remove deletes the folder with the job's certificates. What cannot be deleted is left to RemoveOthers of a later job.
+func (f Folder) Remove() {
+	_ = os.RemoveAll(string(f))
+	_ = os.Remove(filepath.Dir(string(f)))
+}
+
+// RemoveOthers deletes what killed jobs have left. The caller's job must have the claim on the output folder.
+func (f Folder) RemoveOthers() {
+	entries, _ := os.ReadDir(filepath.Dir(string(f)))
+	for _, e := range entries {
+		if e.IsDir() && e.Name() != filepath.Base(string(f)) {
+			Folder(filepath.Join(filepath.Dir(string(f)), e.Name())).Remove()
+		}
+	}
+}
+
+// Dial connects to the NATS server of the present leader, whatever address is asked for. As the dialer of a NATS client, it makes that
+// reconnect to a new leader.
+func (f Folder) Dial(network, _ string) (net.Conn, error) {
+	l := f.Read().Leader
+	if l == nil {
+		return nil, errors.New("no task leads the job")
+	}
+	return net.DialTimeout(network, l.Address, time.Second)
+}

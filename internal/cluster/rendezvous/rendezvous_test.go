@@ -1,0 +1,138 @@
+package rendezvous
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// variables reads NAME=VALUE, separated by spaces; the last of a name counts.
+func variables(text string) func(string) string {
+	all := map[string]string{}
+	for _, pair := range strings.Fields(text) {
+		name, value, _ := strings.Cut(pair, "=")
+		all[name] = value
+	}
+	return func(name string) string { return all[name] }
+}
+
+const (
+	srun = "SLURM_JOB_ID=7 SLURM_STEP_ID=0 SLURM_STEP_NUM_TASKS=7 SLURM_STEP_NUM_NODES=4 SLURM_STEP_TASKS_PER_NODE=2(x3),1 " +
+		"SLURM_PROCID=5 SLURM_LOCALID=1 SLURM_NODEID=2 SLURM_CPUS_ON_NODE=16 "
+	torchrun = "RANK=3 WORLD_SIZE=8 LOCAL_RANK=3 LOCAL_WORLD_SIZE=4 MASTER_ADDR=a MASTER_PORT=1 "
+)
+
+func TestDetect(t *testing.T) {
+	for _, c := range []struct {
+		env   string
+		tasks int
+		want  Job
+	}{
+		{"", 0, Job{Size: 1, Rank: -1, LocalSize: 1}},
+		{"RANK=3", 0, Job{Size: 1, Rank: -1, LocalSize: 1}},
+		{"", 3, Job{Size: 3, Rank: -1, LocalSize: 1, Requeues: true}},
+		{"SLURM_JOB_ID=7 SLURM_PROCID=0 SLURM_JOB_NUM_NODES=3 SLURM_CPUS_PER_TASK=2", 0, Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: true, Idle: 2}},
+		{srun, 0, Job{Launcher: Slurm, Unique: true, Size: 7, Rank: 5, LocalSize: 2, LocalRank: 1, CPUs: 8, Requeues: true}},
+		{srun + "SLURM_CPUS_PER_TASK=3 SLURM_GPUS_PER_TASK=a100:2", 7, Job{Launcher: Slurm, Unique: true, Size: 7, Rank: 5, LocalSize: 2, LocalRank: 1, CPUs: 3, GPUs: 2, Requeues: true}},
+		{srun, 1, Job{Size: 1, Rank: -1, LocalSize: 1, CPUs: 8, Requeues: true}},
+		{torchrun + "WORLD_SIZE=4", 0, Job{Launcher: Torchrun, Size: 4, Rank: 3, LocalSize: 4, LocalRank: 3, OneNode: true, Requeues: true}},
+		{srun + torchrun + "SLURM_CPUS_PER_TASK=32", 0, Job{Launcher: Torchrun, Size: 8, Rank: 3, LocalSize: 4, LocalRank: 3, CPUs: 8, Requeues: true}},
+	} {
+		got, err := Detect(variables(c.env), c.tasks)
+		require.NoError(t, err, c.env)
+		got.ID = ""
+		require.Equal(t, c.want, got, c.env)
+	}
+	for env, want := range map[string]string{torchrun + "WORLD_SIZE=many": `WORLD_SIZE is "many"`, torchrun + "RANK=8": "rank 8 of 8"} {
+		_, err := Detect(variables(env), 0)
+		require.ErrorContains(t, err, want)
+		require.ErrorContains(t, err, "--tasks")
+		_, err = Detect(variables(env), 1)
+		require.NoError(t, err, "as the message says")
+	}
+}
+
+func TestARequeuedJobHasAnotherID(t *testing.T) {
+	id := func(more string) string {
+		j, err := Detect(variables(srun+more), 0)
+		require.NoError(t, err)
+		return j.ID
+	}
+	require.Equal(t, id(""), id("SLURM_PROCID=4 SLURM_LOCALID=0"))
+	require.NotEqual(t, id(""), id("SLURM_RESTART_COUNT=1"))
+	require.NotEqual(t, id(""), id("SLURM_STEP_ID=1"))
+}
+
+func TestTasksShareCoresAndGPUs(t *testing.T) {
+	require.Equal(t, 16, Job{LocalSize: 4}.Cores(64), "not bound")
+	require.Equal(t, 2, Job{LocalSize: 4, CPUs: 2}.Cores(64))
+	require.Equal(t, 4, Job{LocalSize: 4, CPUs: 16}.Cores(4), "bound to fewer")
+	require.Equal(t, 1, Job{LocalSize: 4}.Cores(2))
+	require.Equal(t, 4, Job{LocalSize: 2}.Devices(8), "--gpus-per-node")
+	require.Equal(t, 2, Job{LocalSize: 4, GPUs: 2}.Devices(2), "--gpus-per-task")
+	require.Equal(t, 1, Job{LocalSize: 4}.Devices(0))
+}
+
+func TestAddress(t *testing.T) {
+	for _, name := range []string{"", "lo", "127.0.0.1"} {
+		a, err := Job{OneNode: true}.Address(t.Context(), name)
+		require.NoError(t, err)
+		require.Equal(t, "127.0.0.1", a.String())
+	}
+	_, err := Job{}.Address(t.Context(), "203.0.113.77")
+	require.ErrorContains(t, err, "neither an interface nor an address of this node")
+}
+
+func TestOneTaskWinsATermAndTheHighestCounts(t *testing.T) {
+	f := In(t.TempDir(), Job{ID: "job"})
+	require.Equal(t, State{}, f.Read())
+	for _, term := range []int{9, 10} {
+		var winners atomic.Int32
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() {
+				if won, err := f.Elect(term); assert.NoError(t, err) && won {
+					winners.Add(1)
+				}
+			})
+		}
+		all.Wait()
+		require.EqualValues(t, 1, winners.Load())
+		require.Equal(t, State{Term: term}, f.Read())
+		l := Leader{Claim: "c", Address: "127.0.0.1:1", Certificates: "certificates"}
+		require.NoError(t, f.Publish(term, l))
+		require.Equal(t, State{Term: term, Leader: &l}, f.Read())
+	}
+	info, err := os.Stat(string(f))
+	require.NoError(t, err)
+	require.Equal(t, os.FileMode(0o700), info.Mode().Perm())
+}
+
+func FuzzDetect(f *testing.F) {
+	f.Add(srun)
+	f.Add(torchrun)
+	f.Fuzz(func(t *testing.T, env string) {
+		if j, err := Detect(variables(env), 0); err == nil {
+			require.Less(t, j.Rank, j.Size)
+			require.Less(t, j.LocalRank, j.LocalSize)
+			require.NotContains(t, j.ID, "/")
+			require.Positive(t, j.Cores(8)*j.Devices(8))
+		}
+	})
+}
+
+func FuzzLeader(f *testing.F) {
+	f.Add(`{"claim":"a","address":"h:1","certificates":"c","assignment":{"run":"r","out":"../x"}}`)
+	f.Add(`{"claim":"a","certificates":"c","assignment":{"out":"."}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		if l := parseLeader([]byte(text)); l != nil && l.Assignment != nil {
+			require.True(t, strings.HasPrefix(filepath.Join("/out", l.Assignment.Out, "x"), "/out/"))
+		}
+	})
+}
