@@ -6,7 +6,7 @@ BENCH    ?= .
 PKG      ?= ./...
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build demo test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check tensorboard-check store-check kube-check kube-test upgrade-check images release clean
+.PHONY: help setup build demo test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release clean
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
@@ -81,6 +81,9 @@ tensorboard-check: ## read the events of a run with TensorBoard's Python package
 
 store-check: ## test packs and output in an object store with a real S3 server, built from its Go module
 	@GO="$(GO)" scripts/store-check.sh
+
+slurm-test: build ## train on a real Slurm of three nodes in namespaces while jobs are requeued and nodes lost; needs root
+	@scripts/slurm-test.sh
 
 kube-check: ## check the manifests with a real Kubernetes API server, built from its Go modules
 	@scripts/kube-check.sh

@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
@@ -45,6 +46,10 @@ type Config struct {
 	// Stop, once closed, asks the worker to leave at once; rank 0 writes a checkpoint first. What was in
 	// progress, a step or an evaluation, is done again by the others, or when the run is resumed.
 	Stop <-chan struct{}
+	// CheckpointEvery is the most time between two checkpoints, besides those that the recipe asks for; 0 is no limit.
+	CheckpointEvery time.Duration
+	// Checkpoint, if not nil, is called after every step. If it returns true at rank 0, a checkpoint is written.
+	Checkpoint func() bool
 	// Logger may be nil.
 	Logger *slog.Logger
 	// OnStep, if not nil, is called after every step from the training goroutine. Tests use it.

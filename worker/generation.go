@@ -26,6 +26,7 @@ type generation struct {
 	journal *rundir.Journal // rank 0 only
 	sent    allreduce.Stats // by the ring, up to the last record
 	began   time.Time
+	asked   bool // for the next one, to write a checkpoint
 }
 
 // newGeneration is the place of rank in a plan, whose shards have so many rows.
@@ -114,7 +115,8 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 		return fmt.Errorf("run %s has a checkpoint of step %d (%s), but the newest state in the output folder %s is of step %d: "+
 			"give the folder that has the checkpoint, or start again with another run name", plan.Run, c.Step, c.Path, t.cfg.folder.Address(t.cfg.Out), t.step)
 	}
-	t.out.writes = rank == 0
+	t.out.writes, t.out.current = rank == 0, true
+	t.out.checkpoint = t.out.checkpoint || rank == 0 && t.out.wanted && t.step > 0
 	t.log.Info("generation begins", "generation", g.number, "rank", rank, "workers", g.World, "shards", g.Own.Count, "step", t.step)
 	if err := t.out.beginLog(ctx, g); err != nil {
 		return err

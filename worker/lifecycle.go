@@ -87,6 +87,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	if n := t.out.bestNetwork; n != nil && g.Rank != 0 && t.cfg.folder.HasBest(n.manifest.Step) {
 		t.out.bestNetwork = nil
 	}
+	t.checkpointByClock(g)
 	if err := t.compare(ctx, g); err != nil || g.Rank != 0 {
 		return err
 	}

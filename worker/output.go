@@ -18,7 +18,10 @@ import (
 // sounds the alarm, trains on and tries again.
 type output struct {
 	*state
-	writes bool // this worker was rank 0 of the last generation that began
+	writes  bool      // this worker was rank 0 of the last generation that began
+	current bool      // the run has not gone on without this worker since
+	wanted  bool      // a checkpoint, as soon as the workers have compared their states
+	savedAt time.Time // when this worker last wrote one, or was not the one to write
 
 	lines       rundir.Lines // of the step log; the journal knows which it has
 	bestNetwork *snapshot
@@ -164,13 +167,15 @@ func (o *output) insist(ctx context.Context, g *generation) error {
 // after 30 seconds.
 const handInTime = 20 * time.Second
 
-// handIn writes everything that is due, and the state at hand, before this worker leaves, if it was rank 0.
+// handIn writes everything that is due, and the state at hand, before this worker leaves. Of several that were not rank 0, one does.
 func (o *output) handIn(ctx context.Context) error {
-	if !o.writes || o.step == 0 {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handInTime)
 	defer cancel()
+	first, release := o.cfg.folder.Reserve(ctx, int64(o.step))
+	defer release()
+	if !first && !o.writes {
+		return nil
+	}
 	g := &generation{journal: o.cfg.folder.Journal()}
 	o.checkpoint = true
 	err := errors.Join(o.insist(ctx, g), g.journal.Close())
@@ -238,7 +243,7 @@ func (o *output) writeCheckpoint() error {
 	if err != nil {
 		return err
 	}
-	o.lastCheckpoint = address
+	o.lastCheckpoint, o.savedAt, o.wanted = address, time.Now(), false
 	o.saved = &api.Checkpoint{Step: o.step, Path: address, Hash: o.parameterHash()}
 	return nil
 }

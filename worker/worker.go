@@ -150,7 +150,7 @@ func (m *member) membership(ctx context.Context) (over bool, err error) {
 // and log in place of those of the workers that have gone on without it.
 func (m *member) leaveOutput(plan api.Plan) {
 	if len(plan.Members) > 0 && !plan.Has(m.cfg.Name) {
-		m.trainer.out.writes = false
+		m.trainer.out.writes, m.trainer.out.current = false, false
 	}
 }
 
@@ -291,26 +291,37 @@ func (c *Config) failRun(ctx context.Context, err error) error {
 
 // leave ends the membership whose time was ctx, and tells the coordinator, so that the others need not
 // wait for the lease to run out. A rank 0 that is asked to stop writes a checkpoint before: the others may
-// be asked, too, and whoever of them is rank 0 then does the same.
+// be asked, too. Rank 0 may be dead by then, so any other worker writes one if it is the last.
 func (m *member) leave(ctx context.Context, cause error) error {
-	if !m.trainer.finished && !fatal(cause) && errors.Is(context.Cause(ctx), ErrStopped) {
-		cause = ErrStopped
-		if err := m.trainer.out.handIn(ctx); err != nil {
-			m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "step", m.trainer.step, "error", err)
-		}
+	if m.trainer.finished || fatal(cause) || !errors.Is(context.Cause(ctx), ErrStopped) {
+		m.sendLeave(ctx, "")
+		return cause
 	}
-	m.sendLeave(ctx, "")
-	return cause
+	var err error
+	out := &m.trainer.out
+	if out.writes && out.step > 0 {
+		err = out.handIn(ctx)
+	}
+	told := m.sendLeave(ctx, "")
+	if !out.writes && out.current && out.step > 0 && (!told || m.last(ctx)) {
+		err = out.handIn(ctx)
+	}
+	if err != nil {
+		m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "step", out.step, "error", err)
+	}
+	return ErrStopped
 }
 
-// sendLeave ends the membership, for a reason that the others may want to know.
-func (m *member) sendLeave(ctx context.Context, reason string) {
+// sendLeave ends the membership, for a reason that the others may want to know, and reports whether a coordinator has answered.
+func (m *member) sendLeave(ctx context.Context, reason string) (told bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	err := m.cfg.Coordinator.Leave(ctx, m.cfg.Run, m.cfg.Name, reason)
 	if err != nil && !errors.Is(err, api.ErrNotMember) && !errors.Is(err, api.ErrRunOver) {
 		m.log.Warn("could not tell the coordinator that this worker leaves the run", "error", err)
+		return false
 	}
+	return true
 }
 
 // report takes the trainer's progress; beat hands the latest on.

@@ -37,6 +37,8 @@ type Spec struct {
 	Resume     bool   `json:"resume,omitempty"` // a finished or failed run with this hash goes back to waiting
 	// Replaces is the hash of a recipe in whose place a resumed run without members takes this one.
 	Replaces string `json:"replaces,omitempty"`
+	// Out is the output folder of the worker that created the run, as an absolute path or a URL; empty if that is not known.
+	Out string `json:"out,omitempty"`
 }
 
 // Member is a worker that joined a run. A joining worker fills in Worker, Host, Weight and Basis; Rank and

@@ -42,6 +42,9 @@ func (c *Command) Validate() *Error {
 	return Errorf(CodeInvalid, "%.40q is not a command", c.Op)
 }
 
+// maxOut is the longest path on Linux.
+const maxOut = 4096
+
 func (s *Spec) validate(id run.ID) *Error {
 	switch {
 	case s == nil:
@@ -50,6 +53,8 @@ func (s *Spec) validate(id run.ID) *Error {
 		return Errorf(CodeInvalid, "the command names run %s, its spec %.80q", id, s.Run)
 	case !printable(s.Hash, 1, 128):
 		return Errorf(CodeInvalid, "run %s needs the hash of its recipe, 1 to 128 characters", id)
+	case len(s.Out) > maxOut:
+		return Errorf(CodeInvalid, "the path of the output folder of run %s has %d bytes, more than the %d allowed", id, len(s.Out), maxOut)
 	case len(s.Recipe) > MaxRecipe:
 		return Errorf(CodeInvalid, "the recipe of run %s has %d bytes, more than the %d allowed", id, len(s.Recipe), MaxRecipe)
 	case s.Shards < 1 || s.Shards > MaxShards:

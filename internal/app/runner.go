@@ -20,14 +20,16 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// runner makes runs on this machine, one after the other: for train and for sweep.
+// runner makes runs, one after the other: for train and for sweep.
 type runner struct {
+	launch.Settings
 	out      string
 	nats     string
 	devices  engines.Count
 	resume   bool
 	json     bool
-	restarts int
+	requeues bool            // the command may be repeated by a launcher, and then continues the run
+	cluster  *launch.Cluster // of the job that this process leads; nil if it starts its own
 	stored   *rundir.Mirror
 	board    *watch.Board
 	unnamed  string // the run for which the output folder was chosen; empty if --out names it
@@ -36,9 +38,10 @@ type runner struct {
 // trial is one run that train makes: the recipe's own, or its twin without mixing.
 type trial struct {
 	launch.Run
-	title  string
-	result *rundir.Result
-	test   *rundir.Evaluation // of the best model, if validation has chosen it
+	title   string
+	workers int
+	result  *rundir.Result
+	test    *rundir.Evaluation // of the best model, if validation has chosen it
 }
 
 // do runs a job in the output folder to its end and shows the outcome.
@@ -48,21 +51,35 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 		return err
 	}
 	if o.unnamed != "" {
-		if o.out, err = rundir.Claim(o.out, o.unnamed); err != nil {
+		if o.out, err = rundir.Take(o.out, o.unnamed); err != nil {
 			return err
 		}
 		defer rundir.GiveBack(o.out)
 	}
-	cluster, err := launch.Start(ctx, o.nats, o.out)
+	cluster := o.cluster
+	if cluster == nil {
+		if cluster, err = launch.Start(ctx, launch.Options{NATS: o.nats, Out: o.out, Stored: o.stored, Volatile: o.requeues}); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, cluster.Close()) }()
+		var release func()
+		ctx, release = cluster.Guard(ctx)
+		defer release()
+	}
+	waiting, release := cli.Until(ctx, stop)
+	defer release()
+	workers, err := cluster.Assemble(waiting, j.recipe, func(text string) { say.line("%s", text) })
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, cluster.Close()) }()
-	unpublish, err := cluster.Address().Publish(o.out)
-	if err != nil {
-		return err
+	if shards := j.recipe.Batch.Shards; workers > shards {
+		say.line("Note: the batch has %d shards, so %d of the %d workers are spares. More shards (batch.shards) let more work.", shards, workers-shards, workers)
 	}
-	defer func() { err = errors.Join(err, unpublish()) }()
+	if old, err := rundir.Begun(o.out); old == nil && err == nil { // its twin may train first
+		if err := rundir.WriteRecipe(o.out, j.recipe); err != nil {
+			return err
+		}
+	}
 	unfollow, err := o.board.Follow(cluster.Client)
 	if err != nil {
 		return err
@@ -74,7 +91,7 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 	}
 	for i := range trials {
 		t := &trials[i]
-		t.Stored, t.Data, t.Steps, t.Resume, t.Restarts = o.stored, j.data, j.steps, o.resume, o.restarts
+		t.Settings, t.Stored, t.Data, t.Steps, t.Resume, t.workers = o.Settings, o.stored, j.data, j.steps, o.resume, workers
 		if o.devices != 0 {
 			t.Devices = o.devices.String()
 		}
@@ -101,14 +118,12 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 			say.line("Old features cannot be deleted: %v", err)
 		}
 	}
-	ctx, release := cli.Until(ctx, stop)
-	defer release()
-	return o.conclude(ctx, cmd, trials, refit, j, say)
+	return o.conclude(waiting, cmd, trials, refit, j, say)
 }
 
 // run runs a trial to its end.
 func (o *runner) run(ctx context.Context, stop <-chan struct{}, cluster *launch.Cluster, t *trial, say *printer) (err error) {
-	say.heading(t, t.Recipe.Workers, t.Data)
+	say.heading(t, t.workers, t.Data)
 	if o.resume {
 		if err := say.resumed(ctx, t); err != nil {
 			return err
@@ -166,15 +181,16 @@ const pageAddress = "127.0.0.1:8484"
 // it is. A run can do without.
 func (o *runner) openPage(say *printer) (close func()) {
 	o.board = new(watch.Board)
-	server, err := telemetry.Listen(pageAddress, o.board)
+	page, path := o.board.Private()
+	server, err := telemetry.Listen(pageAddress, page)
 	if err != nil {
-		server, err = telemetry.Listen("127.0.0.1:0", o.board)
+		server, err = telemetry.Listen("127.0.0.1:0", page)
 	}
 	if err != nil {
 		say.line("There is no live page: %v", err)
 		return func() {}
 	}
-	say.line("live page   http://%s", server.Addr)
+	say.line("live page   http://%s%s", server.Addr, path)
 	return func() { _ = server.Close() } // it ends with the process anyway
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -22,25 +23,31 @@ func newStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [OUT]",
 		Short: "Show the coordinators and the runs they know: members, generation, shards, step, loss, images/s",
-		Long: `status asks the coordinators that use the NATS server at --nats, or those of the metrix train command that is
-running with the output folder OUT.`,
+		Long: `status asks the coordinators that use the NATS server at --nats, or those of the run that is active in the output
+folder OUT.`,
 		Example: "  metrix status runs/demo\n  metrix status --nats nats://nats.metrix:4222",
 		Args:    cobra.MaximumNArgs(1),
 	}
 	g.flags(cmd.Flags())
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var writer *claim.Holder
 		if len(args) == 1 {
+			writer = rundir.Writing(cmd.Context(), args[0])
 			a, err := rundir.ReadCluster(args[0])
-			if err != nil {
+			if err != nil && writer != nil {
+				return fmt.Errorf("%s is claimed by %s, whose address cannot be read: it is starting, or belongs to another user", args[0], writer)
+			} else if err != nil {
 				return cli.Usage(err)
 			}
-			for flag, value := range map[string]string{"nats": a.NATS, "group": a.Group, "tls": ""} { // whatever the environment says
+			for flag, value := range map[string]string{"nats": a.NATS, "group": a.Group, "tls": a.TLS} { // whatever the environment says
 				_ = cmd.Flags().Set(flag, value) // they are texts
 			}
 		}
 		s, err := g.with(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
-		if err != nil && len(args) == 1 {
+		if err != nil && writer != nil {
+			return fmt.Errorf("%s is claimed by %s, which does not answer here; unless it was killed, repeat the command on that host", args[0], writer)
+		} else if err != nil && len(args) == 1 {
 			return fmt.Errorf("the run in %s does not answer; if it was killed, metrix train with --resume continues it", args[0])
 		}
 		if err != nil {

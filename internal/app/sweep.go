@@ -49,7 +49,8 @@ the other runs continue; the exit code is then 1.`,
 	f.StringVar(&o.data, "data", "", "folder of the data set (default: each recipe's data.path, or generated images)")
 	f.StringVar(&o.nats, "nats", "", "use the NATS server at this URL instead of embedded ones")
 	f.BoolVar(&o.json, "json", false, "print the table as one JSON object, and progress on standard error only")
-	f.IntVar(&o.restarts, "max-restarts", 3, "how often a worker that died is replaced in a run")
+	f.IntVar(&o.Restarts, "max-restarts", 3, "how often a worker that died is replaced in a run")
+	clockFlags(f, &o.Timeout, &o.CheckpointEvery)
 	return cmd
 }
 

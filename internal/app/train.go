@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/runspec"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/dryrun"
@@ -22,6 +22,8 @@ import (
 type trainOptions struct {
 	recipeOptions
 	runner
+	tasks   int
+	address string
 	from    string
 	dryRun  bool
 	missing error // why the network from which a dry run would begin cannot be had
@@ -46,6 +48,9 @@ the interruption. A second Ctrl-C stops at once.
 --resume can also change the number of workers, the keys of train (more steps, other evaluations; with the schedule
 cosine not the number of steps) and eval.recall. To change anything else, begin a new run from the network with --from.
 
+Under srun or torchrun --no-python, all tasks train one run in the shared folder --out, and continue it if it is there. On
+plain machines, start the command on each with --tasks N (docs/cluster.md). SIGUSR1 writes a checkpoint.
+
 While it trains, a live page shows curves, workers and sample neighbours; its address is printed first.
 'metrix help recipe' explains the keys of recipes.`,
 		Example: `  metrix train photos
@@ -53,17 +58,18 @@ While it trains, a live page shows curves, workers and sample neighbours; its ad
   metrix train photos --pattern '^(.+)_\d+\.jpg$'
   metrix train photos --from runs/photos
   metrix train demo
+  srun metrix train demo --out runs/demo
   metrix train recipes/icons.yaml --data DIR --workers 2 --out runs/icons
   metrix train recipes/icons.yaml --data DIR --set optimizer.lr=1e-4 --set mix.level=none
   metrix train recipes/icons.yaml --data DIR --out runs/icons --resume
   metrix train recipes/icons.yaml --data DIR --from runs/icons --set optimizer.lr=1e-4 --out runs/icons-b
   metrix train recipes/icons.yaml --data DIR --workers 4 --dry-run`,
 		Args: oneRecipe,
-		RunE: func(cmd *cobra.Command, args []string) error { return o.train(cmd, args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error { return o.launched(cmd, args[0]) },
 	}
 	f := cmd.Flags()
 	f.Func("set", "override a key of the recipe, `key=value`; may be repeated", cli.Setting(&o.set))
-	f.Func("workers", "`number` of worker processes (default: the recipe's workers)", cli.Positive(&o.workers))
+	f.Func("workers", "`number` of worker processes (default: the recipe's workers; in each of several tasks, one for each of its GPUs)", cli.Positive(&o.workers))
 	f.Func("devices", engines.DevicesUsage, o.devices.Parse)
 	f.StringVar(&o.out, "out", "", "output folder (default runs/NAME, or runs/NAME-2 and so on)")
 	f.StringVar(&o.data, "data", "", "folder of the data set (default: the recipe's data.path, or generated images)")
@@ -73,12 +79,23 @@ While it trains, a live page shows curves, workers and sample neighbours; its ad
 	f.BoolVar(&o.resume, "resume", false, "continue the run in the output folder")
 	f.BoolVar(&o.dryRun, "dry-run", false, "print what the run would train and need, without training")
 	f.BoolVar(&o.json, "json", false, "print one JSON object at the end, and progress on standard error only")
-	f.IntVar(&o.restarts, "max-restarts", 3, "how often a worker that died is replaced")
+	f.IntVar(&o.Restarts, "max-restarts", 3, "how often a worker that died is replaced")
+	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun or torchrun, or 1)", cli.Positive(&o.tasks))
+	f.StringVar(&o.address, "address", "", rendezvous.AddressUsage)
+	clockFlags(f, &o.Timeout, &o.CheckpointEvery)
 	return cmd
 }
 
-func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
+// train does the work of the command. stop is nil unless the caller listens to signals.
+func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, arg string) (err error) {
 	say := newPrinter(cmd, o.json)
+	if o.stored, err = rundir.OpenMirror(ctx, &o.out); err != nil {
+		return cli.Usage(err)
+	}
+	defer func() { err = errors.Join(err, o.stored.Close(cmd.Context())) }()
+	if o.requeues {
+		o.resume, say.again = rundir.Holds(o.out), "repeat the command"
+	}
 	path, err := o.takeImages(arg)
 	if err != nil {
 		return cli.Usage(err)
@@ -96,15 +113,8 @@ func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
 			o.unnamed = r.Name
 		}
 	}
-	if o.stored, err = rundir.OpenMirror(cmd.Context(), &o.out); err != nil {
-		return cli.Usage(err)
-	}
-	defer func() { err = errors.Join(err, o.stored.Close(cmd.Context())) }()
 	if old, _ := rundir.Begun(o.out); o.resume && old != nil { // rundir.Check says what is wrong
-		runspec.AsBegun(r, old, path, o.set)
-		if o.scales(path) && old.Batch.Micro <= r.Batch.Micro { // its batches may be smaller than the recipe says
-			r.Batch = old.Batch
-		}
+		o.asBegun(r, old, path)
 	}
 	if o.dryRun {
 		return o.plan(cmd, r)
@@ -119,15 +129,18 @@ func (o *trainOptions) train(cmd *cobra.Command, arg string) (err error) {
 		say.line("%d workers are started, not %d: batch norm normalises over parts of the batch, which must not be smaller. A larger batch.classes, "+
 			"or model.norm group, lets more work.", r.Workers, o.workers)
 	}
-	j, err := o.prepare(cmd.Context(), r, o.resume, say)
+	j, err := o.prepare(ctx, r, o.resume, say)
 	if err == nil && o.resume {
-		err = o.checkLength(cmd.Context(), j.steps)
+		err = o.checkLength(ctx, j.steps)
 	}
 	if err != nil {
 		return err
 	}
-	ctx, stop, release := cli.Interrupts(cmd.Context())
-	defer release()
+	if stop == nil {
+		var release func()
+		ctx, stop, release = cli.Interrupts(ctx)
+		defer release()
+	}
 	defer o.openPage(say)()
 	return o.do(ctx, stop, cmd, j, say)
 }

@@ -133,7 +133,7 @@ func TestTrainWithoutItsWeights(t *testing.T) {
 func TestResumeOfALiveRun(t *testing.T) {
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "run")
-	c, err := launch.Start(t.Context(), "", out)
+	c, err := launch.Start(t.Context(), launch.Options{Out: out})
 	require.NoError(t, err)
 	_, _, code, err := execute(NewMetrix(), "train", w.recipe, "--data", w.data, "--out", out, "--resume")
 	require.Equal(t, cli.ExitUsage, code)

@@ -7,9 +7,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/workerprocess"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
@@ -26,11 +28,11 @@ func NewWorker() *cobra.Command {
 
 With --recipe it creates the run if it does not exist yet; the run has the name of the recipe, or that of --run.
 With --run alone it gets the recipe from the coordinator. On SIGTERM it leaves the run at once; the worker that
-writes the output folder writes a checkpoint first. Every flag can also be set by an environment variable:
+writes the output folder, or the last one, writes a checkpoint first. SIGUSR1 to rank 0 writes one at any time. Every flag can also be set by an environment variable:
 --min-workers is METRIX_MIN_WORKERS.
 
-Exit codes: 0 if the run has finished, also if it had finished before this worker started; 64 for wrong usage, recipe
-or data (do not retry); 130 if stopped by a signal; 1 for any other error.`,
+Exit codes: 0 if the run has finished and its result is in --out, also if it had finished before this worker started; 64 for
+wrong usage, recipe or data, or an output folder of another run (do not retry); 130 if stopped by a signal; 1 for any other error.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := cli.FromEnvironment(cmd); err != nil {
@@ -70,6 +72,13 @@ or data (do not retry); 130 if stopped by a signal; 1 for any other error.`,
 	f.StringVar(&p.Host, "host", "", "name of the machine, on which workers are neighbours in the ring (default: its host name)")
 	f.Float64Var(&p.Weight, "weight", 1, "speed relative to the other workers; a faster worker gets more shards")
 	f.StringVar(&p.HTTP, "http", "", "address for /healthz, /readyz and /metrics, such as :9090 (default: none)")
-	f.DurationVar(&p.WaitForGroup, "wait-for-coordinator", 2*time.Minute, "how long to wait for a coordinator at the start")
+	f.DurationVar(&p.WaitForGroup, "wait-for-coordinator", 2*time.Minute, "how long to wait for the NATS server, and then for a coordinator, at the start")
+	clockFlags(f, &p.Timeout, &p.CheckpointEvery)
 	return cmd
+}
+
+// clockFlags are those of train and worker that limit time.
+func clockFlags(f *pflag.FlagSet, timeout, checkpointEvery *time.Duration) {
+	f.DurationVar(timeout, "timeout", launch.Timeout, "how long to wait for missing workers or a lost coordinator before ending with an error; 0 is no limit")
+	f.DurationVar(checkpointEvery, "checkpoint-every", launch.CheckpointEvery, "most time between two checkpoints; 0 leaves them to the recipe")
 }

@@ -85,24 +85,31 @@ func ExitCode(err error) int {
 var ErrInterrupted = errors.New("interrupted")
 
 // Interrupts turns signals into requests. The first SIGINT or SIGTERM closes stop; the second
-// cancels the context; after that signals have their default effect again. release gives the
-// signals back and must be called.
+// cancels the context; after that signals have their default effect again. Under Slurm or a supervisor
+// only SIGINT counts as the second: Slurm repeats SIGTERM, and sends it to supervised processes as well.
+// release gives the signals back and must be called.
 func Interrupts(parent context.Context) (ctx context.Context, stop <-chan struct{}, release func()) {
 	ctx, cancel := context.WithCancel(parent)
 	signals := make(chan os.Signal, 4)
 	stopped, quit, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	repeated := os.Getenv("SLURM_JOB_ID") != "" || Supervised()
 	go func() {
 		defer close(done)
-		for _, answer := range []func(){func() { close(stopped) }, cancel} {
+		for first := true; ; first = false {
 			select {
 			case <-quit:
 				return
-			case <-signals:
-				answer()
+			case s := <-signals:
+				if first {
+					close(stopped)
+				} else if s == os.Interrupt || !repeated {
+					cancel()
+					signal.Stop(signals)
+					return
+				}
 			}
 		}
-		signal.Stop(signals)
 	}()
 	return ctx, stopped, func() {
 		signal.Stop(signals)

@@ -63,6 +63,9 @@ func AwaitNATS(ctx context.Context, say func(string, ...any), urls, name string,
 		}
 		select {
 		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return nil, fmt.Errorf("the time to wait has run out: %w", err)
+			}
 			return nil, ErrInterrupted
 		case <-time.After(pingInterval):
 		}

@@ -13,11 +13,14 @@ const GCPercent = 25
 // and the child must go too. It works on every system and needs no polling.
 const SupervisedEnv = "METRIX_SUPERVISED"
 
+// Supervised reports whether metrix train has started this process.
+func Supervised() bool { return os.Getenv(SupervisedEnv) != "" }
+
 // Leashed returns a channel that closes when the parent process is gone. In a process that was not
 // started by another it never closes.
 func Leashed() <-chan struct{} {
 	gone := make(chan struct{})
-	if os.Getenv(SupervisedEnv) == "" {
+	if !Supervised() {
 		return gone
 	}
 	go func() {

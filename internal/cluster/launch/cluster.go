@@ -2,9 +2,11 @@ package launch
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -13,12 +15,15 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/run"
 )
 
-// Cluster is what a run on one machine needs beside its workers: a NATS server, unless one is given,
-// and a coordinator. Its group is its own, so that runs which share a server do not meet.
+// Cluster is what a run needs beside its workers: a NATS server, unless one is given, a coordinator, and the claim on the output folder.
+// Its group is its own, so that runs which share a server do not meet.
 type Cluster struct {
 	url    string
 	group  string
@@ -26,44 +31,87 @@ type Cluster struct {
 	nc     *nats.Conn
 	node   *coordinator.Node
 	Client *api.Client
+
+	claim     *claim.Claim // nil in a job, where each task has one
+	published string       // the output folder, once it has the address
+	lead      *leadership  // nil unless it serves the tasks of a job
 }
 
-// Address is where metrix status finds the cluster.
-func (c *Cluster) Address() rundir.Cluster { return rundir.Cluster{NATS: c.url, Group: c.group} }
+// Options say where a run on this machine takes place.
+type Options struct {
+	NATS   string // URL of a server; empty for an embedded one, whose token only the user can read
+	Out    string
+	Stored *rundir.Mirror
+	// Volatile keeps the coordinator's state in memory, and not in the output folder. There it is locked, and a network file system can keep
+	// the lock of a lost node.
+	Volatile bool
+}
 
-// Start starts both for a run in the output folder, which keeps the coordinator's log.
-func Start(ctx context.Context, url, out string) (_ *Cluster, err error) {
-	c := &Cluster{url: url, group: fmt.Sprintf("local-%d-%d", os.Getpid(), time.Now().UnixNano())}
+// command is who has a claim.
+const command = "metrix train"
+
+// Start starts a cluster on this machine.
+func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
+	c := &Cluster{url: o.NATS, group: fmt.Sprintf("local-%d-%d", os.Getpid(), time.Now().UnixNano())}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Close())
 		}
 	}()
-	if url == "" {
-		if c.server, err = natsd.Start(natsd.Options{}); err != nil {
+	if c.url == "" {
+		if c.server, err = natsd.Start(natsd.Options{Token: rand.Text()}); err != nil {
 			return nil, err
 		}
 		c.url = c.server.URL()
 	}
-	if c.nc, err = cli.ConnectNATS(c.url, "metrix train"); err != nil {
+	if c.nc, err = cli.ConnectNATS(c.url, command); err != nil {
 		return nil, err
 	}
-	if err := rundir.Make(out); err != nil {
+	if err := rundir.Make(o.Out); err != nil {
 		return nil, err
 	}
-	c.node, err = coordinator.Start(ctx, coordinator.Config{ID: "local", Group: c.group, DataDir: rundir.Coordinator(out), NATS: c.nc})
-	if errors.Is(err, coordinator.ErrInUse) {
-		return nil, cli.Usage(fmt.Errorf("a run is active in %s; metrix status %s shows it", out, usertext.Quote(out)))
-	}
-	if err != nil {
+	me := claim.Holder{Owner: c.group, Command: command, Group: c.group}
+	if c.claim, err = rundir.Claim(ctx, o.Stored.Claims(o.Out), o.Stored.Address(o.Out), me, func(h claim.Holder) bool { return h.Group == c.group }); err != nil {
 		return nil, err
 	}
-	c.Client = api.Dial(c.nc, c.group)
-	return c, nil
+	if err := c.coordinate(ctx, o.Out, o.Volatile || !disk.Lockable(o.Out)); err != nil {
+		return nil, err
+	}
+	c.published = o.Out
+	return c, rundir.Cluster{NATS: c.url, Group: c.group}.Publish(o.Out)
 }
 
+// coordinate starts the coordinator. Without its log, a run continues from its checkpoints all the same.
+func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (err error) {
+	cfg := coordinator.Config{ID: "local", Group: c.group, DataDir: rundir.Coordinator(out), NATS: c.nc}
+	if volatile {
+		old, _ := os.ReadDir(cfg.DataDir)
+		for _, e := range old { // it would be out of date for a later start
+			if err := os.RemoveAll(filepath.Join(cfg.DataDir, e.Name())); err != nil {
+				return fmt.Errorf("the log of an earlier coordinator: %w", err)
+			}
+		}
+		cfg.DataDir = ""
+	}
+	c.node, err = coordinator.Start(ctx, cfg)
+	if errors.Is(err, coordinator.ErrInUse) { // by a release that claims no folders
+		return cli.Usage(fmt.Errorf("a run is active in %s; metrix status %s shows it", out, usertext.Quote(out)))
+	}
+	c.Client = api.Dial(c.nc, c.group)
+	return err
+}
+
+// Guard returns a context that ends if another run takes the output folder.
+func (c *Cluster) Guard(ctx context.Context) (context.Context, context.CancelFunc) {
+	return c.claim.Guard(ctx)
+}
+
+// Close stops the servers and releases the output folder.
 func (c *Cluster) Close() error {
 	var errs []error
+	if c.published != "" {
+		errs = append(errs, rundir.Withdraw(c.published))
+	}
 	if c.node != nil {
 		errs = append(errs, c.node.Close())
 	}
@@ -73,5 +121,24 @@ func (c *Cluster) Close() error {
 	if c.server != nil {
 		errs = append(errs, c.server.Close())
 	}
+	if c.claim != nil {
+		c.claim.Release()
+	}
 	return errors.Join(errs...)
+}
+
+// status asks the coordinator about a run; nil if it cannot say now.
+func (c *Cluster) status(ctx context.Context, id run.ID) *api.RunStatus {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	s, err := c.Client.Status(ctx)
+	if err != nil {
+		return nil
+	}
+	for i := range s.Runs {
+		if s.Runs[i].Run == id {
+			return &s.Runs[i]
+		}
+	}
+	return nil
 }

@@ -56,12 +56,12 @@ func TestMain(m *testing.M) {
 func TestTooFewWorkersToBegin(t *testing.T) {
 	ctx, dir, r := t.Context(), t.TempDir(), recipe.Default()
 	r.Workers = 2
-	c, err := Start(ctx, "", dir)
+	c, err := Start(ctx, Options{Out: dir})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, c.Close()) }()
 	require.NoError(t, c.Client.Create(ctx, api.Spec{Run: "tiny", Recipe: r.Canonical(), Hash: r.Hash(), Shards: r.Batch.Shards, MinWorkers: 2}))
-	w := newWorkers(&Run{ID: "tiny", Recipe: r, Out: dir}, c)
-	defer w.killAll()
+	w := newWorkers(&Run{ID: "tiny", Recipe: r, Out: dir}, c, share{count: 2})
+	defer w.close()
 	require.NoError(t, w.start(0))
 	require.NoError(t, w.start(1))
 	w.live[1].kill()

@@ -8,15 +8,15 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// replace readies a run that is resumed for its recipe, if the run began with another: the coordinator takes the
-// new one, with the processor instructions of the old one, and the result of the shorter run is void.
+// replace gives a run that is resumed the processor instructions with which it began. If it began with another recipe, the
+// coordinator takes the new one, and the result of the shorter run is void.
 func (t *Run) replace(ctx context.Context, client *api.Client, spec *api.Spec) error {
 	old, err := rundir.Begun(t.Out)
+	if old != nil && t.Recipe.Engine.ISA == "auto" {
+		t.Recipe.Engine.ISA = old.Engine.ISA
+	}
 	if old == nil || old.Hash() == t.Recipe.Hash() {
 		return err
-	}
-	if t.Recipe.Engine.ISA == "auto" {
-		t.Recipe.Engine.ISA = old.Engine.ISA
 	}
 	spec.Replaces = old.Hash()
 	s, err := client.Status(ctx)

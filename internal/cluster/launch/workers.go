@@ -7,100 +7,53 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"runtime"
+	"os/signal"
 	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/run"
 )
 
 // pollInterval is how often progress is asked for.
 const pollInterval = 200 * time.Millisecond
 
-// Run is one run on this machine.
-type Run struct {
-	ID       run.ID
-	Recipe   *recipe.Recipe
-	Data     string // folder of the images
-	Out      string
-	Stored   *rundir.Mirror
-	Steps    int64  // of the whole run
-	Resume   bool   // it goes on with what is in the folder
-	Restarts int    // how many workers that died are replaced
-	Devices  string // of each worker, for its --devices; empty for one
+// share is the part of a run's workers that this process supervises.
+type share struct {
+	count, first int    // first is the local rank of the first, which decides on its GPU
+	shared       bool   // other processes have workers on this machine
+	name, id     string // tell the workers' logs, and their names in the run, from those of other processes
 }
-
-// Screen is told how a run goes.
-type Screen interface {
-	Update(s *api.RunStatus, steps int64) // s is nil if nobody knows now
-	Note(text string)
-}
-
-// ErrStopped says that the workers were asked to stop, and have.
-var ErrStopped = errors.New("the run was stopped")
 
 // workers are the worker processes of a run.
 type workers struct {
-	run      *Run
-	cluster  *Cluster
-	args     []string
-	env      []string
-	started  int
-	restarts int // left
-	live     []*process
-	exits    chan *process
-	lost     error // how the last one ended that was not replaced
-	err      error // why the run cannot go on
+	share
+	run         *Run
+	cluster     *Cluster
+	args        []string
+	env         []string
+	started     int
+	restarts    int // left
+	live        []*process
+	exits       chan *process
+	checkpoints chan os.Signal // requests for one
+	lost        error          // how the last one ended that was not replaced
+	err         error          // why the run cannot go on
 }
 
-// Train runs it to its end and returns what rank 0 reported. Once stop is closed, the workers write a checkpoint and stop.
-func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*rundir.Result, error) {
-	r := t.Recipe
-	spec := api.Spec{Run: t.ID, MinWorkers: r.Workers, Resume: t.Resume}
-	if t.Resume {
-		if err := t.replace(ctx, c.Client, &spec); err != nil {
-			return nil, err
-		}
-	}
-	if err := runspec.CreateRun(ctx, c.Client, r, spec); err != nil {
-		return nil, err
-	}
-	if err := rundir.Make(t.Out); err != nil {
-		return nil, err
-	}
-	if err := rundir.WriteRecipe(t.Out, r); err != nil {
-		return nil, err
-	}
-	if err := t.Stored.Push(ctx); err != nil {
-		return nil, err
-	}
-	w := newWorkers(t, c)
-	defer w.killAll()
-	for slot := range r.Workers {
-		if err := w.start(slot); err != nil {
-			return nil, err
-		}
-	}
-	if err := w.wait(ctx, stop, show); err != nil {
-		return nil, err
-	}
-	return rundir.ReadResult(t.Out)
-}
-
-func newWorkers(t *Run, c *Cluster) *workers {
-	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, max(1, runtime.GOMAXPROCS(0)/t.Recipe.Workers)))
+// newWorkers starts none yet. close must be called.
+func newWorkers(t *Run, c *Cluster, own share) *workers {
+	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, max(1, t.cores()/own.count)))
 	w := &workers{
-		run: t, cluster: c, restarts: t.Restarts, exits: make(chan *process),
+		share: own, run: t, cluster: c, restarts: t.Restarts, exits: make(chan *process), checkpoints: make(chan os.Signal, 1),
 		args: []string{
 			"worker", "--group", c.group, "--run", string(t.ID), "--data", t.Data, "--out", t.Stored.Address(t.Out),
 			"--threads", threads, "--engine", t.Recipe.Engine.Name, // or METRIX_ENGINE would count
+			"--timeout", t.Timeout.String(), "--checkpoint-every", t.CheckpointEvery.String(),
 		},
 		env: []string{"OMP_NUM_THREADS=" + threads, "METRIX_NATS=" + c.url}, // everybody can read arguments
 	}
@@ -110,15 +63,25 @@ func newWorkers(t *Run, c *Cluster) *workers {
 	if t.Devices != "" {
 		w.args = append(w.args, "--devices", t.Devices)
 	}
+	signal.Notify(w.checkpoints, syscall.SIGUSR1)
 	return w
+}
+
+func (w *workers) startAll() error {
+	for i := range w.count {
+		if err := w.start(w.first + i); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // start starts one more worker. Its slot decides which of the machine's cards it takes; a worker without others
 // takes one that is free.
 func (w *workers) start(slot int) error {
-	name := fmt.Sprintf("worker-%d", w.started)
+	name := fmt.Sprintf("%sworker-%d", w.name, w.started)
 	env := slices.Clone(w.env)
-	if w.run.Recipe.Workers > 1 {
+	if w.count > 1 || w.shared {
 		env = append(env, engines.LocalRank+"="+strconv.Itoa(slot))
 	}
 	if addr := nextAddress(os.Getenv(envHTTP), slot); addr != "" {
@@ -149,27 +112,30 @@ func nextAddress(addr string, n int) string {
 }
 
 // instance is the unique name under which a process joins the run.
-func (w *workers) instance(name string) string { return fmt.Sprintf("%s.%s", w.cluster.group, name) }
+func (w *workers) instance(name string) string { return cmp.Or(w.id, w.cluster.group) + "." + name }
+
+// stopping is what a user reads after Ctrl-C.
+const stopping = "writing a checkpoint and stopping; press Ctrl-C again to stop at once"
 
 // wait follows the run until no worker is left.
 func (w *workers) wait(ctx context.Context, stop <-chan struct{}, show Screen) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	stopping := false
+	stopped := false
 	for len(w.live) > 0 {
 		select {
 		case p := <-w.exits:
-			w.gone(ctx, p, stopping, show)
+			w.gone(ctx, p, stopped, show.Note)
 		case <-stop:
-			stop, stopping = nil, true
-			show.Note("writing a checkpoint and stopping; press Ctrl-C again to stop at once")
-			for _, p := range w.live {
-				p.stop()
-			}
+			stop, stopped = nil, true
+			show.Note(stopping)
+			w.stop()
+		case <-w.checkpoints:
+			w.checkpoint()
 		case <-ctx.Done():
-			return cli.ErrInterrupted
+			return interrupted(ctx)
 		case <-tick.C:
-			s := w.status(ctx)
+			s := w.cluster.status(ctx, w.run.ID)
 			show.Update(s, w.run.Steps)
 			w.stranded(ctx, s)
 		}
@@ -180,7 +146,7 @@ func (w *workers) wait(ctx context.Context, stop <-chan struct{}, show Screen) e
 	switch {
 	case w.err != nil:
 		return w.err
-	case stopping && !rundir.Finished(w.run.Out):
+	case stopped && !rundir.Finished(w.run.Out):
 		return ErrStopped
 	}
 	return nil
@@ -188,10 +154,10 @@ func (w *workers) wait(ctx context.Context, stop <-chan struct{}, show Screen) e
 
 // gone handles a worker process that ended: it is replaced unless it ended well, the run has failed, the
 // user must mend something, or replacements are used up.
-func (w *workers) gone(ctx context.Context, p *process, stopping bool, show Screen) {
+func (w *workers) gone(ctx context.Context, p *process, stopped bool, note func(string)) {
 	w.live = slices.DeleteFunc(w.live, func(q *process) bool { return q == p })
 	code := p.code()
-	if w.err != nil || code == cli.ExitOK || stopping && code == cli.ExitInterrupted {
+	if w.err != nil || code == cli.ExitOK || stopped && code == cli.ExitInterrupted {
 		return
 	}
 	// Its lease would tell the others in a second; a word from us tells them now.
@@ -203,7 +169,7 @@ func (w *workers) gone(ctx context.Context, p *process, stopping bool, show Scre
 		how = fmt.Sprintf("%s was killed (%s)", p.name, p.cmd.ProcessState)
 	}
 	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))
-	s := w.status(ctx)
+	s := w.cluster.status(ctx, w.run.ID)
 	failed := s != nil && s.Phase == api.Failed
 	if failed {
 		failure = fmt.Errorf("run %s failed: %s; the log of %s is %s", s.Run, s.Reason, p.name, w.run.Stored.Address(p.log))
@@ -215,14 +181,14 @@ func (w *workers) gone(ctx context.Context, p *process, stopping bool, show Scre
 		w.end(failure)
 		return
 	}
-	if !stopping && w.restarts > 0 {
+	if !stopped && w.restarts > 0 {
 		w.restarts--
-		show.Note(how + "; starting a new worker")
+		note(how + "; starting a new worker")
 		if err := w.start(p.slot); err == nil {
 			return
 		}
 	}
-	show.Note(how)
+	note(how)
 	if w.lost = failure; len(w.live) == 0 {
 		w.err = failure
 	}
@@ -240,29 +206,25 @@ func (w *workers) stranded(ctx context.Context, s *api.RunStatus) {
 // end asks the workers that are left to stop, since the run cannot go on.
 func (w *workers) end(why error) {
 	w.err = why
+	w.stop()
+}
+
+// stop asks the workers to leave the run, and checkpoint to write one.
+func (w *workers) stop() {
 	for _, p := range w.live {
 		p.stop()
 	}
 }
 
-// status asks the coordinator about this trial; nil if it cannot say now.
-func (w *workers) status(ctx context.Context) *api.RunStatus {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	s, err := w.cluster.Client.Status(ctx)
-	if err != nil {
-		return nil
+func (w *workers) checkpoint() {
+	for _, p := range w.live {
+		_ = p.cmd.Process.Signal(syscall.SIGUSR1) // harmless once it is done
 	}
-	for i := range s.Runs {
-		if s.Runs[i].Run == w.run.ID {
-			return &s.Runs[i]
-		}
-	}
-	return nil
 }
 
-// killAll ends what is still alive and waits for it.
-func (w *workers) killAll() {
+// close ends what is still alive and waits for it.
+func (w *workers) close() {
+	signal.Stop(w.checkpoints)
 	for _, p := range w.live {
 		p.kill()
 	}

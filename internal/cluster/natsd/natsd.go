@@ -4,6 +4,8 @@
 package natsd
 
 import (
+	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
@@ -14,15 +16,21 @@ import (
 
 // Options say how the server runs. The zero value listens on a free port.
 type Options struct {
-	Port       int // TCP port of 127.0.0.1; 0 takes a free one
-	MaxPayload int // largest message in bytes; 0 is 2 MiB, which holds a chunk of 1 MiB and its header
+	Host       string      // IP address; empty is 127.0.0.1
+	Port       int         // 0 takes a free one
+	MaxPayload int         // largest message in bytes; 0 is 2 MiB, which holds a chunk of 1 MiB and its header
+	Token      string      // which clients must give; empty for none
+	TLS        *tls.Config // must verify the certificates of clients; nil for no encryption
 }
 
-// patience is how long a server may take to begin.
+// patience is how long a server may take to begin, and a client to say who it is.
 const patience = 10 * time.Second
 
 // Server is a running server.
-type Server struct{ srv *server.Server }
+type Server struct {
+	srv   *server.Server
+	token string
+}
 
 // Start starts a server and waits until clients can connect.
 func Start(opt Options) (*Server, error) {
@@ -32,30 +40,42 @@ func Start(opt Options) (*Server, error) {
 	if opt.MaxPayload == 0 {
 		opt.MaxPayload = 2 << 20
 	}
+	opt.Host = cmp.Or(opt.Host, "127.0.0.1")
 	srv, err := server.NewServer(&server.Options{
-		Host: "127.0.0.1", Port: opt.Port, MaxPayload: int32(opt.MaxPayload), NoSigs: true, NoLog: true,
+		Authorization: opt.Token, AuthTimeout: patience.Seconds(), TLSConfig: opt.TLS, TLSVerify: opt.TLS != nil, TLSTimeout: patience.Seconds(),
+		Host: opt.Host, Port: opt.Port, MaxPayload: int32(opt.MaxPayload), NoSigs: true, NoLog: true,
 		MaxPending: 256 << 20, // for one client: a ring needs Window * ChunkBytes for each peer that sends to it
 	})
 	if err != nil {
 		return nil, fmt.Errorf("nats server: configure: %w", err)
 	}
 	srv.Start()
-	s := &Server{srv}
+	s := &Server{srv, opt.Token}
 	if !srv.ReadyForConnections(patience) {
-		return nil, errors.Join(fmt.Errorf("nats server: not ready on 127.0.0.1 after %v: is port %d free?", patience, opt.Port), s.Close())
+		return nil, errors.Join(fmt.Errorf("nats server: not ready on %s after %v: is port %d free?", opt.Host, patience, opt.Port), s.Close())
 	}
 	return s, nil
 }
 
-// URL is the address for clients of other processes.
-func (s *Server) URL() string { return "nats://" + s.srv.Addr().String() }
+// Address is the host:port on which it listens.
+func (s *Server) Address() string { return s.srv.Addr().String() }
+
+// URL is the address for clients of other processes. It contains the token.
+func (s *Server) URL() string {
+	if s.token != "" {
+		return "nats://" + s.token + "@" + s.Address()
+	}
+	return "nats://" + s.Address()
+}
 
 // InProcess is the option of nats.Connect that reaches the server without a socket, at less than
 // half the cost per byte of TCP.
 func (s *Server) InProcess() nats.Option { return nats.InProcessServer(s.srv) }
 
 // Connect opens a connection of this process to the server.
-func (s *Server) Connect() (*nats.Conn, error) { return nats.Connect("", s.InProcess()) }
+func (s *Server) Connect() (*nats.Conn, error) {
+	return nats.Connect("", s.InProcess(), nats.Token(s.token))
+}
 
 // Close stops the server, drops its clients and waits until it is gone. It may be called several
 // times; the error is always nil.

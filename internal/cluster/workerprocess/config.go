@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime"
 
 	"github.com/metrixml/metrix/coordinator/api"
@@ -49,10 +48,9 @@ func (p *Process) config(ctx context.Context, client *api.Client) (*worker.Confi
 	if p.Threads <= 0 {
 		p.Threads = cmp.Or(r.Engine.Threads, runtime.GOMAXPROCS(0))
 	}
-	p.Out = cmp.Or(p.Out, filepath.Join("runs", string(id)))
 	return &worker.Config{
 		Run: id, Name: p.Name, Weight: p.Weight, Recipe: r, Data: set, Engine: eng, Threads: p.Threads,
-		Coordinator: client, Out: p.Out, Scratch: p.Scratch, Features: featurecache.Folder(),
+		Coordinator: client, Out: p.Out, Scratch: p.Scratch, Features: featurecache.Folder(), CheckpointEvery: p.CheckpointEvery,
 	}, nil
 }
 
@@ -64,9 +62,8 @@ func (p *Process) findRecipe(ctx context.Context, client *api.Client) (*recipe.R
 	if r == nil {
 		return runspec.Describe(ctx, client, run.ID(p.Run))
 	}
-	p.Run = cmp.Or(p.Run, r.Name)
 	id := run.ID(p.Run)
-	spec := api.Spec{Run: id, MinWorkers: cmp.Or(p.MinWorkers, r.Workers)}
+	spec := api.Spec{Run: id, MinWorkers: cmp.Or(p.MinWorkers, r.Workers), Out: absolute(p.Out)}
 	return r, id, runspec.Join(ctx, client, r, spec, p.File, p.Set)
 }
 

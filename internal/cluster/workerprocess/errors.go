@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
@@ -14,10 +15,19 @@ import (
 // finished reports whether the run has reached its end, so that a worker that comes too late, such as a
 // Pod that was restarted, has nothing to complain of.
 func (p *Process) finished(ctx context.Context, client *api.Client) bool {
+	s, _ := p.status(ctx, client)
+	return s != nil && s.Phase == api.Finished
+}
+
+// status is what the coordinators know of the run; nil if they do not know it, or do not answer within 5 seconds.
+func (p *Process) status(ctx context.Context, client *api.Client) (*api.RunStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
 	s, err := client.Status(ctx)
-	return err == nil && slices.ContainsFunc(s.Runs, func(r api.RunStatus) bool {
-		return r.Run == run.ID(p.Run) && r.Phase == api.Finished
-	})
+	if i := slices.IndexFunc(s.Runs, func(r api.RunStatus) bool { return r.Run == run.ID(p.Run) }); i >= 0 {
+		return &s.Runs[i], nil
+	}
+	return nil, err
 }
 
 // refused marks the error of an object store that wants other credentials or another bucket as one of the user, so that a Job
@@ -26,10 +36,8 @@ func (p *Process) refused(ctx context.Context, client *api.Client, err error) er
 	if !errors.Is(err, bucket.ErrRefused) {
 		return err
 	}
-	s, unknown := client.Status(ctx)
-	if unknown != nil || slices.ContainsFunc(s.Runs, func(r api.RunStatus) bool {
-		return r.Run == run.ID(p.Run) && (r.Step > 0 || r.Checkpoint != nil || len(r.Members) > 0)
-	}) {
+	s, unknown := p.status(ctx, client)
+	if unknown != nil || s != nil && (s.Step > 0 || s.Checkpoint != nil || len(s.Members) > 0) {
 		return err
 	}
 	return cli.Usage(err)

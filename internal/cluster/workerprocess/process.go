@@ -9,8 +9,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/signal"
+	"path/filepath"
 	"runtime/debug"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,9 +22,11 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/worker"
 )
@@ -30,7 +35,8 @@ import (
 type Process struct {
 	NATS, TLS, Group, HTTP string
 	Insecure               bool
-	WaitForGroup           time.Duration
+	WaitForGroup, Timeout  time.Duration
+	CheckpointEvery        time.Duration
 
 	Run, File  string         // the name of the run, and the file of its recipe
 	Set        []string       // overrides keys of the file
@@ -58,6 +64,10 @@ func (p *Process) Work(ctx context.Context) (err error) {
 		return cli.Usage(err)
 	}
 	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", process, os.Getpid(), time.Now().UnixNano()))
+	if p.Run == "" {
+		p.Run = p.Recipe.Name
+	}
+	p.Out = cmp.Or(p.Out, filepath.Join("runs", p.Run))
 	defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
 	if limit := engines.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
@@ -84,9 +94,15 @@ func (p *Process) Work(ctx context.Context) (err error) {
 		defer server.Close()
 	}
 
+	options := certs.NATS()
+	if folder := os.Getenv(rendezvous.Env); folder != "" {
+		options = append(options, nats.SetCustomDialer(rendezvous.Folder(folder)))
+	}
+	starting, cancel := context.WithTimeout(waiting, p.WaitForGroup)
+	defer cancel()
 	var both [2]*nats.Conn // beats must not queue behind gradients
 	for i, what := range []string{" control", " ring"} {
-		if both[i], err = cli.AwaitNATS(waiting, log.Info, p.NATS, p.Name+what, certs.NATS()...); err != nil {
+		if both[i], err = cli.AwaitNATS(starting, log.Info, p.NATS, p.Name+what, options...); err != nil {
 			return err
 		}
 		defer both[i].Close()
@@ -102,7 +118,7 @@ func (p *Process) Work(ctx context.Context) (err error) {
 	}
 	if errors.Is(err, api.ErrRunOver) && p.finished(ctx, client) {
 		log.Info("the run has already finished; use another --run to train again", "run", p.Run)
-		return nil
+		return p.delivered(ctx, client, nil, log)
 	}
 	return err
 }
@@ -131,7 +147,7 @@ func (p *Process) train(ctx context.Context, client *api.Client, stop <-chan str
 	case err != nil:
 		return err
 	}
-	cfg.Host, cfg.Stop, cfg.Logger = p.Host, stop, log
+	cfg.Host, cfg.Logger = p.Host, log
 	links := &allreduce.Links{NATS: data, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Logger: log}
 	cfg.Connect = func(rc allreduce.Config) (allreduce.Transport, error) {
 		t, err := allreduce.NATS(data, rc)
@@ -148,9 +164,35 @@ func (p *Process) train(ctx context.Context, client *api.Client, stop <-chan str
 	if err := runspec.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
 		return err
 	}
+	ctx, unclaim, err := p.claim(ctx, waiting, client, cfg.Kept)
+	if waiting.Err() != nil && err != nil {
+		return cli.ErrInterrupted
+	} else if err != nil {
+		return p.refused(waiting, client, err)
+	}
+	defer unclaim()
+	asked := make(chan os.Signal, 1)
+	signal.Notify(asked, syscall.SIGUSR1)
+	defer signal.Stop(asked)
+	cfg.Checkpoint = func() bool {
+		select {
+		case <-asked:
+			return true
+		default:
+			return false
+		}
+	}
+	stalled, unwatch := p.watch(waiting, client, cfg)
+	defer unwatch()
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
-	_, err = worker.Run(ctx, *cfg)
+	result, err := worker.Run(ctx, *cfg)
 	switch {
+	case err == nil:
+		return p.delivered(ctx, client, result, log)
+	case errors.As(context.Cause(ctx), new(*claim.Taken)):
+		return cli.Usage(context.Cause(ctx))
+	case errors.Is(err, worker.ErrStopped) && stalled() != nil:
+		return stalled()
 	case errors.Is(err, worker.ErrStopped):
 		return cli.ErrInterrupted
 	case errors.Is(err, worker.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):

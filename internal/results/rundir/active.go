@@ -1,28 +1,66 @@
 package rundir
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// Cluster is where the coordinator of a run on this machine answers. It lies in the output folder while the run is active.
+// Claim claims an output folder for a run, or says who has it. out is how the user knows the folder.
+func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holder, shares func(claim.Holder) bool) (*claim.Claim, error) {
+	c, err := claim.Acquire(ctx, folder, me, shares)
+	var taken *claim.Taken
+	switch {
+	case errors.As(err, &taken):
+		return nil, usererror.Mark(fmt.Errorf("a run is active in %s (%s); metrix status %s shows it. Stop it, or choose another folder with --out",
+			out, taken.By, usertext.Quote(out)))
+	case err != nil && ctx.Err() == nil:
+		return nil, fmt.Errorf("the output folder %s cannot be written: free space there or choose another folder: %w", out, err)
+	}
+	return c, err
+}
+
+// Writing returns a process that has a claim on an output folder in a file system, or nil.
+func Writing(ctx context.Context, out string) *claim.Holder {
+	all, _ := claim.NewObserver(claim.OnDisk(out)).All(ctx) // a folder that cannot be read has none
+	if len(all) == 0 {
+		return nil
+	}
+	return &all[0].Holder
+}
+
+// Cluster is where the coordinators of a run answer. It lies in the output folder while the run is active.
 type Cluster struct {
 	NATS  string `json:"nats"`
 	Group string `json:"group"`
+	TLS   string `json:"tls,omitempty"` // folder of a worker's certificates
 }
 
-// Publish lets ReadCluster find c until withdraw is called. Only the user may read it: the URL can hold a token.
-func (c Cluster) Publish(out string) (withdraw func() error, err error) {
+// Publish lets ReadCluster find c until Withdraw is called. Only the user may read it: the URL can hold a token.
+func (c Cluster) Publish(out string) error {
 	path := filepath.Join(out, clusterName)
 	if err := disk.WritePrivate(path, func(f *os.File) error { return json.NewEncoder(f).Encode(c) }); err != nil {
-		return nil, fmt.Errorf("output folder: %w", err)
+		return fmt.Errorf("output folder: %w", err)
 	}
-	return func() error { return os.Remove(path) }, nil
+	return nil
+}
+
+// Withdraw removes what was published, if it is there.
+func Withdraw(out string) error {
+	if err := os.Remove(filepath.Join(out, clusterName)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // ReadCluster finds the cluster of an active run.
@@ -43,8 +81,8 @@ func ReadCluster(out string) (c Cluster, err error) {
 
 // OpenLog opens the log of a worker of this machine, to append to it.
 func OpenLog(out, worker string) (*os.File, error) {
-	if err := os.MkdirAll(filepath.Join(out, logsName), 0o755); err != nil {
+	if err := os.MkdirAll(Logs(out), 0o755); err != nil {
 		return nil, err
 	}
-	return os.OpenFile(filepath.Join(out, logsName, worker+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	return os.OpenFile(filepath.Join(Logs(out), worker+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 }

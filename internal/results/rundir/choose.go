@@ -6,16 +6,24 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 
 // Vacant reports whether a folder is missing or empty.
 func Vacant(dir string) bool {
-	entries, err := os.ReadDir(dir)
+	entries, err := contents(dir)
 	return err != nil || len(entries) == 0
+}
+
+// contents lists an output folder without what says who writes there.
+func contents(out string) ([]fs.DirEntry, error) {
+	entries, err := os.ReadDir(out)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == claim.Dir || e.Name() == clusterName }), err
 }
 
 // Make makes an output folder.
@@ -40,8 +48,8 @@ func Default(name string, resume bool) string {
 	}
 }
 
-// Claim makes a folder that Default has chosen the own of a run. Should another run have begun there since, it takes the next one.
-func Claim(out, name string) (string, error) {
+// Take makes a folder that Default has chosen the own of a run. Should another run have begun there since, it takes the next one.
+func Take(out, name string) (string, error) {
 	for ; ; out = Default(name, false) {
 		if err := Make(out); err != nil {
 			return out, err
@@ -52,7 +60,7 @@ func Claim(out, name string) (string, error) {
 	}
 }
 
-// GiveBack removes a folder that was claimed, if nothing is in it.
+// GiveBack removes a folder that was taken, if nothing is in it.
 func GiveBack(out string) {
 	_ = os.Remove(Coordinator(out))
 	_ = os.Remove(out)
@@ -61,7 +69,7 @@ func GiveBack(out string) {
 // Check refuses an output folder that holds something else than what is to go on there: another run,
 // files of another kind, or nothing where a run is to be resumed.
 func Check(out string, r *recipe.Recipe, resume bool) error {
-	entries, err := os.ReadDir(out)
+	entries, err := contents(out)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("output folder: %w; choose another with --out", err)

@@ -16,7 +16,7 @@ func TestRunsBegunAtOnce(t *testing.T) {
 	for range 5 {
 		out := Default("run", false)
 		all.Go(func() {
-			out, err := Claim(out, "run")
+			out, err := Take(out, "run")
 			mu.Lock()
 			defer mu.Unlock()
 			taken[out] = err == nil

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -150,6 +151,14 @@ func (m *Mirror) Discard(ctx context.Context, out string) error {
 	return err
 }
 
+// Claims is where the claims on an output folder are.
+func (m *Mirror) Claims(out string) *claim.Folder {
+	if m == nil {
+		return claim.OnDisk(out)
+	}
+	return claim.InStore(m.Folder, bucket.Name(out, m.local))
+}
+
 // Address is where others find a file or folder of the output.
 func (m *Mirror) Address(file string) string {
 	if m == nil {
@@ -174,6 +183,23 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	return m.local, m.Pull(ctx)
 }
 
+// FetchResult is ReadResult of a folder in an object store.
+func FetchResult(ctx context.Context, address string) (_ *Result, err error) {
+	f, err := bucket.Open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	temp, err := os.MkdirTemp("", "metrix-")
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	defer func() { err = errors.Join(err, f.Close(), os.RemoveAll(temp)) }()
+	if err := f.Get(ctx, resultName, ResultFile(temp)); err != nil {
+		return nil, err
+	}
+	return ReadResult(temp)
+}
+
 // A run that goes on deletes old checkpoints, so that a file can be gone before its turn comes.
 const fetchTries = 5
 
@@ -185,6 +211,7 @@ func Copy(ctx context.Context, from *bucket.Folder, to string) error {
 		if names, err = from.List(ctx, ""); err != nil {
 			return err
 		}
+		names = slices.DeleteFunc(names, func(name string) bool { return path.Base(path.Dir(name)) == claim.Dir })
 		g, ctx := errgroup.WithContext(ctx)
 		g.SetLimit(4)
 		for _, name := range names {

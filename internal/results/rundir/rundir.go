@@ -23,7 +23,7 @@ const (
 	neighboursName = "neighbours.json" // of sample queries, after the last evaluation
 	resultName     = "result.json"     // once the run is finished
 	reportName     = "report.html"
-	clusterName    = "cluster.json" // where the coordinator of a run on this machine is, while it goes on
+	clusterName    = "cluster.json" // where the coordinators of the run answer, while it goes on
 )
 
 // Its folders.
@@ -33,7 +33,7 @@ const (
 	refitName       = "refit" // that of the run on all images, after one that held some out
 	bestName        = "best"  // the checkpoint with the best Recall@1
 	coordinatorName = "coordinator"
-	logsName        = "logs" // of the workers of this machine
+	logsName        = "logs" // of the workers that metrix train has started
 )
 
 func JournalFile(out string) string { return filepath.Join(out, logName) }
@@ -43,6 +43,7 @@ func ReportFile(out string) string  { return filepath.Join(out, reportName) }
 func Checkpoints(out string) string { return filepath.Join(out, checkpointsName) }
 func Best(out string) string        { return filepath.Join(out, bestName) }
 func Coordinator(out string) string { return filepath.Join(out, coordinatorName) }
+func Logs(out string) string        { return filepath.Join(out, logsName) }
 func Refit(out string) string       { return filepath.Join(out, refitName) }
 func Twin(out string) string        { return filepath.Join(out, twinName) }
 

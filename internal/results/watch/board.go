@@ -2,6 +2,8 @@ package watch
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/subtle"
 	"encoding/json"
 	"net/http"
 	"path/filepath"
@@ -94,6 +96,19 @@ func (b *Board) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux.ServeHTTP(w, r)
 }
 
+// Private returns a handler that serves the page only below a secret path, and that path. Other users of a machine can reach its ports.
+func (b *Board) Private() (_ http.Handler, path string) {
+	secret := "/" + rand.Text()
+	below := http.StripPrefix(secret, b)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if given := r.URL.Path[:min(len(r.URL.Path), len(secret)+1)]; subtle.ConstantTimeCompare([]byte(given), []byte(secret+"/")) != 1 {
+			http.Error(w, "Open the whole address that metrix train has printed.", http.StatusForbidden)
+			return
+		}
+		below.ServeHTTP(w, r)
+	}), secret + "/"
+}
+
 func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	p := b.page(b.ask(r.Context()))
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -158,7 +173,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 			run.Name = filepath.Base(e.history.Folder)
 		}
 		for _, s := range e.samples {
-			run.Neighbours = append(run.Neighbours, Sample{s, "/neighbours/" + strconv.Itoa(i) + "/" + strconv.FormatInt(s.Step, 10)})
+			run.Neighbours = append(run.Neighbours, Sample{s, "neighbours/" + strconv.Itoa(i) + "/" + strconv.FormatInt(s.Step, 10)})
 		}
 		p.Runs = append(p.Runs, run)
 		p.Title, p.Note = run.Name, ""

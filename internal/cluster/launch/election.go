@@ -1,0 +1,119 @@
+package launch
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+const (
+	// silence is how long a leader that cannot be reached must not have renewed its claim to count as lost. Either alone may be a fault of
+	// the network or of the file system.
+	silence = 4 * time.Second
+	// startup is how long the winner of a term may take to publish its address.
+	startup = 15 * time.Second
+	// precedence is how long other tasks leave the first term to task 0, whose output users look at.
+	precedence = 3 * time.Second
+)
+
+// vacant reports whether the job needs a new leader.
+func (t *Task) vacant(ctx context.Context, s rendezvous.State) bool {
+	if s.Term != t.term {
+		t.term, t.termSeen = s.Term, time.Now()
+	}
+	switch {
+	case !t.reached && t.Job.Rank > 0 && time.Since(t.began) < precedence:
+		return false
+	case s.Leader == nil:
+		return s.Term == 0 || time.Since(t.termSeen) >= startup
+	case t.connected():
+		return false
+	}
+	leader, there := t.claims.One(ctx, s.Leader.Claim)
+	return !there || leader.Silent >= silence
+}
+
+// stand stands for the next term, and begins to lead if it wins.
+func (t *Task) stand(ctx context.Context, s rendezvous.State) (err error) {
+	won, err := t.folder.Elect(s.Term + 1)
+	if !won {
+		return err
+	}
+	l := &leadership{task: t, term: s.Term + 1, assembled: t.workers != nil, stop: make(chan struct{}), claims: claim.NewObserver(claim.OnDisk(t.Out))}
+	t.leading, l.cluster = l, &Cluster{lead: l}
+	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates}
+	if t.reached { // the workers keep their group and certificates
+		t.Note("the leading task is gone; " + t.name() + " takes over")
+	} else {
+		t.folder.RemoveOthers()
+		l.record.Group, l.record.Certificates = "job-"+rand.Text()[:12], fmt.Sprintf("certificates-%d", l.term)
+		if err := credentials.Issue(t.folder.Path(l.record.Certificates)); err != nil {
+			return fmt.Errorf("the certificates of the job: %w", err)
+		}
+	}
+	if err := l.serve(ctx); err != nil {
+		return err
+	}
+	ctx, l.cancel = context.WithCancel(ctx)
+	l.done = make(chan error, 1)
+	go func() { l.done <- t.Lead(ctx, l.stop, l.cluster) }()
+	return nil
+}
+
+// serve starts the servers on a free port, and publishes their address.
+func (l *leadership) serve(ctx context.Context) error {
+	t, c := l.task, l.cluster
+	certs, err := credentials.Load(t.certificates(l.record, credentials.NATS), credentials.NATS)
+	if err != nil {
+		return err
+	}
+	if c.server, err = natsd.Start(natsd.Options{Host: t.ip.String(), TLS: certs.With(credentials.Worker)}); err != nil {
+		return err
+	}
+	if c.nc, err = c.server.Connect(); err != nil {
+		return err
+	}
+	c.group, l.record.Address = l.record.Group, c.server.Address()
+	if err := c.coordinate(ctx, t.Out, true); err != nil {
+		return err
+	}
+	tls, err := filepath.Abs(t.certificates(l.record, credentials.Worker))
+	return errors.Join(err, rundir.Cluster{NATS: c.server.URL(), Group: c.group, TLS: tls}.Publish(t.Out), t.folder.Publish(l.term, l.record))
+}
+
+// led handles the end of Lead. Unless the task was stopped, that is the end of the job.
+func (t *Task) led(ctx context.Context, err error) {
+	t.leading.done = nil
+	switch {
+	case err == nil && !t.forAll: // also if a signal came just then
+		t.endAll(ctx, nil)
+		t.end(nil)
+		t.why = nil
+	case !t.ended && !errors.Is(err, cli.ErrInterrupted):
+		t.fail(ctx, err)
+	default:
+		t.end(err)
+	}
+}
+
+// resign ends Lead and the servers.
+func (t *Task) resign() {
+	l := t.leading
+	if l.abort(); l.working() {
+		<-l.done
+	}
+	if err := l.cluster.Close(); err != nil {
+		t.Note(err.Error())
+	}
+	t.leading = nil
+}

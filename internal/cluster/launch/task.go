@@ -1,0 +1,222 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Task is this process as one of the tasks of a job. Every task supervises workers of its own (follower.go). One also leads: it runs the
+// servers, and does everything else that metrix train does on one machine (leader.go). If it is lost, another task takes its place, to
+// which the workers reconnect with their state.
+type Task struct {
+	Settings
+	Job     rendezvous.Job
+	Out     string // which all tasks share
+	Address string // as for Job.Address
+	Workers int    // of this task
+
+	// Lead does the work of the job on a cluster. It may be called again, in this task or another, and then continues.
+	Lead func(ctx context.Context, stop <-chan struct{}, c *Cluster) error
+	// Prepare makes sure that this task was given the leader's recipe, and returns where its images are.
+	Prepare func(ctx context.Context, r *recipe.Recipe) (data string, err error)
+	// Note tells the user something; it is called from several goroutines.
+	Note func(text string)
+
+	folder rendezvous.Folder
+	before rendezvous.State // what the folder said before this task came
+	ip     netip.Addr
+	claim  *claim.Claim
+	claims *claim.Observer
+	began  time.Time
+
+	follower
+	term     int // the highest that it has seen, and since when
+	termSeen time.Time
+	leading  *leadership // nil unless this task leads
+	ended    bool        // it waits for its workers, and then returns why
+	why      error
+	forAll   bool // the job has the same outcome
+}
+
+// Do takes part in the job until that is complete or has failed, or stop is closed. Then the other tasks go on without this one, unless they
+// are stopped, too.
+func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
+	if err := rundir.Make(t.Out); err != nil {
+		return err
+	}
+	t.folder, t.claims, t.began = rendezvous.In(t.Out, t.Job), claim.NewObserver(claim.OnDisk(t.Out)), time.Now()
+	t.before, t.heard = t.folder.Read(), t.began
+	waiting, cancel := cli.Until(ctx, stop)
+	defer cancel()
+	me := claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers}
+	if t.claim, err = rundir.Claim(waiting, claim.OnDisk(t.Out), t.Out, me, nil); waiting.Err() != nil && err != nil {
+		return cli.ErrInterrupted
+	} else if err != nil {
+		return err
+	}
+	defer t.leave(ctx)
+	if err := t.folder.Arrive(t.claim.Name()); err != nil {
+		return fmt.Errorf("output folder: %w", err)
+	}
+	if t.ip, err = t.Job.Address(ctx, t.Address); err != nil {
+		t.fail(ctx, cli.Usage(err))
+	}
+	ctx, release := t.claim.Guard(ctx)
+	defer release()
+	return t.loop(ctx, waiting, stop)
+}
+
+// loop reacts to all events of a task. waiting is ctx, until stop is closed.
+func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for !t.ended || t.supervising() || t.leading.working() {
+		select {
+		case <-ctx.Done():
+			return interrupted(ctx)
+		case <-stop:
+			stop = nil
+			t.leading.interrupt()
+			t.end(cli.ErrInterrupted)
+		case <-t.checkpoints():
+			t.workers.checkpoint()
+		case p := <-t.exits():
+			t.exited(ctx, p)
+		case err := <-t.leading.outcome():
+			t.led(ctx, err)
+		case <-tick.C:
+			if !t.ended {
+				t.look(ctx, waiting)
+			}
+		}
+	}
+	return t.why
+}
+
+// interrupted is the error of a context that has ended.
+func interrupted(ctx context.Context) error {
+	if err := context.Cause(ctx); errors.As(err, new(*claim.Taken)) {
+		return cli.Usage(err)
+	}
+	return cli.ErrInterrupted
+}
+
+// look reads the rendezvous, and does what follows from it.
+func (t *Task) look(ctx, waiting context.Context) {
+	s := t.folder.Read()
+	if o, ok := t.outcome(s); ok {
+		t.leading.abort()
+		t.end(errorOf(o))
+		t.forAll = true
+		return
+	}
+	if t.leading != nil && s.Term > t.leading.term {
+		t.Note("another task has taken the lead")
+		t.resign()
+	}
+	err := t.follow(ctx, waiting, s)
+	if err == nil && t.leading == nil && t.vacant(ctx, s) {
+		err = t.stand(ctx, s)
+	}
+	if err != nil && waiting.Err() == nil {
+		t.fail(ctx, err)
+	}
+}
+
+// outcome is how another task has ended the job. Where jobs have no ids of their own, those from before this task are of an earlier job.
+func (t *Task) outcome(s rendezvous.State) (rendezvous.Outcome, bool) {
+	for _, name := range s.Outcomes {
+		if !t.Job.Unique && slices.Contains(t.before.Outcomes, name) {
+			continue
+		}
+		if o, err := t.folder.Outcome(name); err == nil {
+			return o, true
+		}
+	}
+	return rendezvous.Outcome{}, false
+}
+
+func errorOf(o rendezvous.Outcome) error {
+	if o.Error == "" {
+		return nil
+	}
+	err := fmt.Errorf("%s has ended the job: %s", o.Task, o.Error)
+	if o.Usage {
+		return cli.Usage(err)
+	}
+	return err
+}
+
+// end makes the task stop its workers and end. The first reason counts.
+func (t *Task) end(why error) {
+	if !t.ended {
+		t.ended, t.why = true, why
+		t.dismiss()
+	}
+}
+
+// fail ends this task. It ends all if its input is wrong or it has never reached the leader, unless it came to a job that was training.
+func (t *Task) fail(ctx context.Context, err error) {
+	if t.leading != nil || !t.late() && (usererror.Is(err) || !t.reached) {
+		t.endAll(ctx, err)
+	}
+	t.leading.abort()
+	t.end(err)
+}
+
+// siblings is how long a task of torchrun that fails waits for the others to come. Later ones would take its outcome for that of an
+// earlier job.
+const siblings = 5 * time.Second
+
+// endAll tells the other tasks the outcome of the job.
+func (t *Task) endAll(ctx context.Context, err error) {
+	for t.Job.Launcher == rendezvous.Torchrun && time.Since(t.began) < siblings && t.folder.Read().Arrived < t.before.Arrived+t.Job.Size && !t.reached && ctx.Err() == nil {
+		time.Sleep(pollInterval)
+	}
+	o := rendezvous.Outcome{Task: t.name(), Usage: usererror.Is(err)}
+	if err != nil {
+		o.Error = usererror.Sentence(err)
+	}
+	if failed := t.folder.End(t.claim.Name(), o); failed != nil {
+		t.Note(failed.Error())
+	}
+	t.forAll = true
+}
+
+// name is that of this task for people.
+func (t *Task) name() string {
+	host, _ := os.Hostname()
+	if t.Job.Rank < 0 {
+		return "the task on " + host
+	}
+	return fmt.Sprintf("task %d on %s", t.Job.Rank, host)
+}
+
+// leave stops the servers last, and gives up the claim. The last task removes the rendezvous, unless some that have yet to come need its outcome.
+func (t *Task) leave(ctx context.Context) {
+	t.disconnect()
+	if t.leading != nil {
+		t.leading.linger(ctx, t.forAll)
+		t.resign()
+	}
+	t.claim.Release()
+	if rundir.Writing(ctx, t.Out) != nil {
+		return
+	}
+	_ = rundir.Withdraw(t.Out) // one that stays leads to no run
+	if !t.Job.Unique || t.folder.Read().Arrived >= t.Job.Size {
+		t.folder.Remove()
+	}
+}

@@ -1,0 +1,68 @@
+package workerprocess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/worker"
+)
+
+// watch sets cfg.Stop, so that the worker stops when ctx ends, or when it has waited for Timeout without a step: for a coordinator, or for
+// other workers. stalled then says which. release must be called.
+func (p *Process) watch(ctx context.Context, client *api.Client, cfg *worker.Config) (stalled func() error, release func()) {
+	ctx, stop := context.WithCancelCause(ctx)
+	var stepped atomic.Bool
+	cfg.Stop, cfg.OnStep = ctx.Done(), func(run.Step, worker.Loss) { stepped.Store(true) }
+	var watching sync.WaitGroup
+	if p.Timeout > 0 {
+		watching.Go(func() {
+			tick := time.NewTicker(max(p.Timeout/20, 10*time.Millisecond))
+			defer tick.Stop()
+			for since := time.Now(); ; {
+				select {
+				case <-ctx.Done():
+					return
+				case <-tick.C:
+				}
+				var why error
+				if !stepped.Swap(false) {
+					why = p.waitsFor(ctx, client)
+				}
+				if why == nil {
+					since = time.Now()
+				} else if time.Since(since) >= p.Timeout {
+					stop(fmt.Errorf("%w after %v (--timeout): %w", errStalled, p.Timeout, why))
+				}
+			}
+		})
+	}
+	stalled = func() error {
+		if err := context.Cause(ctx); errors.Is(err, errStalled) {
+			return err
+		}
+		return nil
+	}
+	return stalled, func() { stop(nil); watching.Wait() }
+}
+
+var errStalled = errors.New("this worker has stopped")
+
+// waitsFor says what keeps the run from training, or nil.
+func (p *Process) waitsFor(ctx context.Context, client *api.Client) error {
+	s, err := p.status(ctx, client)
+	if s == nil {
+		return err
+	}
+	if s.Phase == api.Waiting && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == p.Name }) {
+		return fmt.Errorf("only %d of the %d workers that run %s needs to start have joined; start the others, or give the run another name and a lower --min-workers",
+			len(s.Members), s.MinWorkers, p.Run)
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package workerprocess
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/run"
+)
+
+// A supervised worker neither claims the output folder nor looks for the result: metrix train does both.
+
+// claim claims the output folder for the run, and leaves the address of its coordinators there. It waits only until waiting ends. The
+// returned context is ctx, until another run takes the folder.
+func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store *bucket.Folder) (_ context.Context, release func(), err error) {
+	if cli.Supervised() {
+		return ctx, func() {}, nil
+	}
+	folder := claim.OnDisk(p.Out)
+	if store != nil {
+		folder = claim.InStore(store, "")
+	} else {
+		_ = os.MkdirAll(p.Out, 0o755) // claiming it says what is wrong
+	}
+	s, err := p.status(waiting, client)
+	if s == nil {
+		return ctx, nil, cmp.Or(err, fmt.Errorf("run %s was removed while this worker got ready", p.Run))
+	}
+	// Runs of other clusters may have the same names, but were created at other times. So was this one, if its coordinators have lost it once.
+	me := claim.Holder{Owner: fmt.Sprint(p.Group, " ", p.Run, " ", s.Created.UnixNano()), Command: "a worker of run " + p.Run, Group: p.Group, Worker: p.Name}
+	c, err := rundir.Claim(waiting, folder, p.Out, me, func(other claim.Holder) bool {
+		if other.Group != p.Group || other.Worker == "" { // the group of a metrix train is its own
+			return other.Group == p.Group
+		}
+		s, _ := p.status(waiting, client)
+		return s != nil && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == other.Worker })
+	})
+	if err != nil {
+		return ctx, nil, err
+	}
+	if store == nil {
+		_ = rundir.Cluster{NATS: p.NATS, Group: p.Group, TLS: absolute(p.TLS)}.Publish(p.Out) // metrix status says so if it is missing
+	}
+	guarded, cancel := c.Guard(ctx)
+	return guarded, func() {
+		cancel()
+		c.Release()
+		if store == nil && rundir.Writing(ctx, p.Out) == nil {
+			_ = rundir.Withdraw(p.Out) // one that stays leads to no run
+		}
+	}, nil
+}
+
+// absolute is a path as other processes can use it.
+func absolute(path string) string {
+	if whole, err := filepath.Abs(path); err == nil && path != "" && !bucket.Is(path) {
+		return whole
+	}
+	return path
+}
+
+// delivered makes sure that the result of a finished run is in this worker's output folder, and not only in that of another job whose run has
+// the same name. own is what this worker has computed, if it took part.
+func (p *Process) delivered(ctx context.Context, client *api.Client, own *rundir.Result, log *slog.Logger) error {
+	if cli.Supervised() {
+		return nil
+	}
+	r, err := p.readResult(ctx)
+	if err == nil && r.Finished && r.Run == run.ID(p.Run) {
+		return nil
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("run %s has finished, but its result cannot be read: %w", p.Run, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	spec, _ := client.Describe(ctx, run.ID(p.Run)) // otherwise it is not known where the result is
+	if own != nil && spec.Out == absolute(p.Out) {
+		log.Warn("the workers do not share their output folder; the result is on the host of rank 0", "folder", p.Out)
+		return nil
+	}
+	where := ""
+	if s, _ := p.status(ctx, client); s != nil && s.Checkpoint != nil {
+		where = "; its last checkpoint is " + s.Checkpoint.Path
+	}
+	return cli.Usage(fmt.Errorf("run %s has finished, but its result is not in %s%s. To train into this folder, give the run another name "+
+		"(--set name=NAME, or --run), or free the name with metrix runs remove %s", p.Run, p.Out, where, p.Run))
+}
+
+func (p *Process) readResult(ctx context.Context) (*rundir.Result, error) {
+	if bucket.Is(p.Out) {
+		return rundir.FetchResult(ctx, p.Out)
+	}
+	return rundir.ReadResult(p.Out)
+}

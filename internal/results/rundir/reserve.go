@@ -1,0 +1,49 @@
+package rundir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/checkpoint"
+)
+
+// reservation names the file that says that a stopped worker is writing the checkpoint of a step.
+func reservation(step int64) string { return fmt.Sprintf(".saving-%d", step) }
+
+// Reserve reports whether this is the first of the workers that were stopped together to write a checkpoint. Their steps differ by one at
+// most. In an object store two that ask at once can both be first, and then write the same bits. release must be called.
+func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release func()) {
+	if w.kept != nil {
+		return w.kept.reserve(ctx, step)
+	}
+	path := func(step int64) string { return filepath.Join(w.out, reservation(step)) }
+	for _, other := range []int64{step - 1, step + 1} {
+		if _, err := os.Stat(path(other)); err == nil {
+			return false, func() {}
+		}
+	}
+	if err := os.Mkdir(path(step), 0o755); err != nil {
+		return !errors.Is(err, fs.ErrExist), func() {}
+	}
+	written, _ := checkpoint.After(Checkpoints(w.out), step-1) // one that cannot be read does not count
+	return written == "", func() { _ = os.Remove(path(step)) }
+}
+
+func (k *kept) reserve(ctx context.Context, step int64) (first bool, release func()) {
+	asking, cancel := context.WithTimeout(ctx, answers)
+	defer cancel()
+	for other := step - 1; other <= step+1; other++ {
+		if _, err := k.Look(asking, reservation(other)); err == nil {
+			return false, func() {}
+		}
+	}
+	if k.WriteSmall(asking, reservation(step), nil) != nil {
+		return true, func() {}
+	}
+	written, _ := checkpoint.Newest(asking, k.Folder, checkpointsName, step-1)
+	return written == "", func() { _ = k.Delete(ctx, reservation(step)) }
+}
