@@ -41,7 +41,7 @@ func classesOf(items []item) []class {
 // newSplit numbers the classes of the images, which keep their order.
 func newSplit(root string, items []item) *Split {
 	classes := classesOf(items)
-	s := &Split{Root: root}
+	s := &Split{Root: root, Images: slices.Grow([]Image(nil), len(items))}
 	for _, c := range classes {
 		s.Classes = append(s.Classes, c.name)
 	}

@@ -14,6 +14,7 @@ func (s *Set) Pool() *Split {
 		return s.from.Pool()
 	}
 	pool := &Split{Root: s.Train.Root, source: source{decoder: s.Train.decoder}}
+	pool.Images = slices.Grow(pool.Images, len(s.Train.Images)+len(s.Test.Images))
 	if s.Train.Root != s.Test.Root {
 		pool.Root = s.Root
 	}
@@ -53,8 +54,9 @@ func (s *Split) Select(images []int) *Split {
 		out.standIn = &standIns{seed: s.standIn.seed, blank: s.standIn.blank}
 	}
 	if s.pack != nil {
-		out.pack = &pack{packIndex: s.pack.packIndex, reader: s.pack.reader}
+		out.pack = &pack{packIndex: s.pack.packIndex, reader: s.pack.reader, images: make([]stored, 0, len(images))}
 	}
+	out.Images, out.places = slices.Grow(out.Images, len(images)), slices.Grow(out.places, len(images))
 	kept, number := make([]bool, len(s.Classes)), make([]int, len(s.Classes))
 	for _, i := range images {
 		kept[s.Images[i].Class] = true

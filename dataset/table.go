@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"image"
 	"io"
 	"os"
 	"path"
@@ -106,7 +107,11 @@ func (r Reading) parseTable(text io.Reader, name string) ([]item, columns, error
 // parseLines reads the lines of a table after its first.
 func (c columns) parseLines(lines *tableLines, name string) (items []item, err error) {
 	var cameras, supers numbering
-	seen := map[Image]bool{}
+	type crop struct {
+		path string
+		box  image.Rectangle
+	}
+	seen := map[crop]bool{}
 	for {
 		fields, err := lines.Read()
 		if errors.Is(err, io.EOF) {
@@ -134,7 +139,7 @@ func (c columns) parseLines(lines *tableLines, name string) (items []item, err e
 		if it.box, err = c.parseBox(fields); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", name, line, err)
 		}
-		key := Image{Path: it.path, Box: it.box}
+		key := crop{it.path, it.box}
 		switch query, gallery := isTrue(cell(columnQuery)), isTrue(cell(columnGallery)); {
 		case it.part == partTrain || query == gallery:
 		case query:
@@ -179,16 +184,19 @@ func commonFolder(items []item, base string) string {
 		}
 	}
 	for i := range items {
-		items[i].path = strings.TrimPrefix(items[i].path[len(root):], "/")
+		items[i].path = strings.Clone(strings.TrimPrefix(items[i].path[len(root):], "/")) // so that the root is freed
 	}
 	return filepath.FromSlash(root)
 }
 
 // deal deals the images to the splits, in the order of the table. Both splits are there also if it fails.
 func (s *Set) deal(root string, items []item) error {
-	parts := map[string][]item{}
+	parts, sizes := map[string][]item{}, map[string]int{}
 	for _, it := range items {
-		parts[it.part] = append(parts[it.part], it)
+		sizes[it.part]++
+	}
+	for _, it := range items {
+		parts[it.part] = append(slices.Grow(parts[it.part], sizes[it.part]-len(parts[it.part])), it)
 	}
 	unsaid := parts[""]
 	if len(unsaid) == len(items) {

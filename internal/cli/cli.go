@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -32,6 +33,9 @@ func Usage(err error) error { return usererror.Mark(err) }
 // Main runs a command with the process's arguments and returns its exit code. An error is printed
 // as one sentence.
 func Main(cmd *cobra.Command) int {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(GCPercent)
+	}
 	Prepare(cmd)
 	err := cmd.ExecuteContext(context.Background())
 	code := ExitCode(err)
