@@ -15,6 +15,9 @@ func (r *Recipe) fillDependent(given func(path string) bool) {
 	if !given("data.protocol") && complete(r, "", given) { // written out before there was a choice
 		r.Data.Protocol = ProtocolLegacy
 	}
+	if !given("eval.queries") && complete(r, "", given) {
+		r.Eval.Queries = allQueries
+	}
 	r.fillNetwork(given)
 	r.fillBatch(given)
 	r.fillLoss(given)

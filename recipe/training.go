@@ -47,6 +47,7 @@ type Eval struct {
 	Recall    []int   // the values of K for Recall@K, in ascending order
 	Threshold float64 // similarity below which search and serve answer "unknown"; 0 lets validation calibrate it
 	Geometry  string  // whether to measure alignment, uniformity and utilisation as well, which also embeds the training images
+	Queries   int     // evaluations before the last take a fixed random sample of at most so many queries, on which the best one is chosen; 0 takes 10 000 of a test set with more than 65 536, and all of a smaller one
 }
 
 func (o *Optimizer) fields() []field {
@@ -95,5 +96,5 @@ func (e *Eval) fields() []field {
 		key: "recall", value: &e.Recall, ok: validRecall(&e.Recall),
 		schema: schema{"items": schema{"type": "integer", "minimum": 1, "maximum": 1_000_000}, "minItems": 1, "maxItems": 16},
 		valid:  "1 to 16 whole numbers from 1 to 1000000 in ascending order, such as [1, 10, 100]", initial: []int{1, 10, 100, 1000},
-	}, choice("geometry", &e.Geometry, "no", "yes").outsideRun(), numberField("threshold", &e.Threshold, -1, 1).addedWith("0").outsideRun()}
+	}, choice("geometry", &e.Geometry, "no", "yes").outsideRun(), numberField("threshold", &e.Threshold, -1, 1).addedWith("0").outsideRun(), e.queriesField()}
 }

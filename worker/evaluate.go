@@ -3,10 +3,12 @@ package worker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/evaluate"
@@ -29,6 +31,7 @@ func (g *generation) dealImages(n int) []engine.Part {
 // rank, whatever the number of workers. Rank 0 also returns the neighbours of sample queries.
 func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, sample *history.Neighbours, err error) {
 	begin := time.Now()
+	ctx = phase.With(ctx, t.showPhases())
 	split, known := t.cfg.Data.Test, evaluate.Known(t.cfg.Data.Train, t.cfg.Data.Test)
 	var test retrieval.Rows
 	if s := t.search; s != nil {
@@ -40,11 +43,10 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 	if err != nil {
 		return nil, nil, err
 	}
-	results, err := t.score(ctx, g, split, test)
+	e, results, err := t.scoreSplit(ctx, g, split, test, known)
 	if err != nil {
 		return nil, nil, err
 	}
-	e = rundir.NewEvaluation(t.step, results, known, t.cfg.Recipe.Eval.Recall)
 	if g.Rank == 0 {
 		sample = t.sample(ctx, split, test, results)
 	}
@@ -86,13 +88,48 @@ func (t *trainer) embedSplit(ctx context.Context, g *generation, split *dataset.
 	return rows, g.ring.AllGather(ctx, t.step, phase, rows.X, lengths(parts, dim))
 }
 
-// score ranks this worker's part of the queries against the gallery and gathers everybody's results.
-func (t *trainer) score(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows) ([]retrieval.Result, error) {
+// scoreSplit scores the run's sample of the queries, and all of them if this is its last evaluation. There is a result for
+// every query; those that were left out are not valid.
+func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows, known int) (*Evaluation, []retrieval.Result, error) {
 	queries, gallery := evaluate.Queries(split, rows)
+	r, all := t.cfg.Recipe, queries.Len()
+	var sampled *Evaluation
+	if n := r.Eval.SampledQueries(all); n < all {
+		chosen := evaluate.SampleQueries(r.Seed, all, n)
+		some, err := t.score(ctx, g, queries.Select(chosen), gallery, split.HasCameras())
+		if err != nil {
+			return nil, nil, err
+		}
+		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
+		sampled = rundir.NewEvaluation(t.step, some, knownChosen, r.Eval.Recall)
+		if sampled.Metrics.SampledFrom = all; !t.endsWith(sampled) {
+			results := make([]retrieval.Result, all)
+			for i, query := range chosen {
+				results[query] = some[i]
+			}
+			return sampled, results, nil
+		}
+	}
+	results, err := t.score(ctx, g, queries, gallery, split.HasCameras())
+	e := rundir.NewEvaluation(t.step, results, known, r.Eval.Recall)
+	e.Sample = sampled
+	return e, results, err
+}
+
+// endsWith reports whether an evaluation is the last: that of the last step, or the one that exhausts the patience.
+func (t *trainer) endsWith(e *Evaluation) bool {
+	after := t.state
+	after.noteBest(e)
+	after.evaluated = true
+	return t.times.over(&after)
+}
+
+// score ranks this worker's part of the queries against the gallery and gathers everybody's results.
+func (t *trainer) score(ctx context.Context, g *generation, queries, gallery retrieval.Rows, mAP bool) ([]retrieval.Result, error) {
 	n := queries.Len()
 	parts := g.deal(n)
 	lo, hi := parts[g.Rank].Lo, parts[g.Rank].Hi
-	opt := retrieval.Options{Threads: t.cfg.Threads, MAP: split.HasCameras()}
+	opt := retrieval.Options{Threads: t.cfg.Threads, MAP: mAP, Progress: phase.Begin(ctx, "queries ranked", hi-lo)}
 	mine, err := retrieval.Evaluate(ctx, queries, gallery, lo, hi, opt)
 	if err != nil {
 		return nil, fmt.Errorf("evaluation: %w", err)

@@ -12,12 +12,14 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 )
 
 // computeAll deals the blocks of a split to the workers, and gathers their features.
 func (t *trunk) computeAll(ctx context.Context, g *generation, split *dataset.Split, k *featureRows) (err error) {
+	ctx = phase.With(ctx, t.show)
 	if k.blocks == nil {
 		blocks := inOrder(len(split.Images))
 		if !t.legacy() {
@@ -65,15 +67,17 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 		t.blocks.Sums, t.blocks.Exact = nil, nil
 	}()
 	store := t.store(e.Frozen)
+	cached := phase.Begin(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
 	for b := p.Lo; b < p.Hi; b++ {
 		if k.done[b] {
+			cached(len(k.blocks[b]))
 			continue
 		}
 		images := k.blocks[b]
 		rows := make([]float32, len(images)*e.Width())
 		var sums []string
 		if k.sums == nil {
-			if sums, err = sumsOf(ctx, split, images, t.cfg.Threads); err != nil {
+			if sums, err = sumsOf(phase.With(ctx, nil), split, images, t.cfg.Threads); err != nil {
 				return err
 			}
 		}
@@ -87,7 +91,6 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 					return err
 				}
 			}
-			t.tell(fmt.Sprintf("caching features: %d %%", 100*(b-p.Lo)/p.Len()))
 			if err := e.EmbedImages(ctx, rows, split, images); err != nil {
 				return err
 			}
@@ -102,6 +105,7 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 		}
 		k.put(images, rows)
 		k.done[b] = true
+		cached(len(images))
 	}
 	return nil
 }
@@ -118,7 +122,7 @@ func (t *trunk) open(frozen bool) (engine.Replica, error) {
 
 // unchanged makes sure that some images are still what their sums say.
 func unchanged(ctx context.Context, split *dataset.Split, images []int, sums []string) error {
-	now, err := sumsOf(ctx, split, images, 1)
+	now, err := sumsOf(phase.With(ctx, nil), split, images, 1)
 	for at := 0; at < len(images) && err == nil; at++ {
 		if now[at] != sums[at] {
 			err = &dataset.FileError{File: split.File(images[at]), Err: errors.New("it has changed since training began")}
@@ -138,7 +142,9 @@ func save(store *featurecache.Store, rows []float32, split *dataset.Split, image
 // sumsOf identifies some images of a split.
 func sumsOf(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
 	sums := make([]string, len(images))
+	hashed := phase.Begin(ctx, "images hashed", len(images))
 	return sums, parallel.Each(ctx, threads, len(sums), func(i int) error {
+		defer hashed(1)
 		return cmp.Or(ctx.Err(), dataset.Persistently(ctx, func() (err error) {
 			sums[i], err = split.Sum(images[i])
 			return err

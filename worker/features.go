@@ -7,6 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -23,7 +24,7 @@ type trunk struct {
 	blocks  *engine.Blocks // its weights and statistics; those behind the trunk are copied from the steps when they are asked for
 	pool    *dataset.Split // all images of the set, whatever the run holds out
 	images  map[*dataset.Split]*featureRows
-	tell    func(doing string)
+	show    func(phase.Status)
 }
 
 // featureRows are the features of a split.
@@ -35,12 +36,12 @@ type featureRows struct {
 	whole  bool   // it has all of them
 }
 
-func newTrunk(cfg *Config, tell func(string)) (*trunk, error) {
+func newTrunk(cfg *Config, show func(phase.Status)) (*trunk, error) {
 	n, err := cfg.Recipe.NewNetwork()
 	if err != nil {
 		return nil, err
 	}
-	return &trunk{cfg: cfg, network: n, blocks: engine.NewBlocks(n, 0), pool: cfg.Data.Pool(), images: map[*dataset.Split]*featureRows{}, tell: tell}, nil
+	return &trunk{cfg: cfg, network: n, blocks: engine.NewBlocks(n, 0), pool: cfg.Data.Pool(), images: map[*dataset.Split]*featureRows{}, show: show}, nil
 }
 
 func (t *trunk) initialize(seed uint64) {

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/internal/training/protocol"
@@ -130,9 +130,9 @@ func (t *trainer) findHead(ctx context.Context, g *generation) error {
 	s.Share = func(ctx context.Context, name string, n, width int, job func(context.Context, int, []float32) error) ([]float32, error) {
 		all, parts := make([]float32, n*width), g.deal(n)
 		own := parts[g.Rank]
-		var begun atomic.Int64
+		done := phase.Begin(phase.With(ctx, t.showPhases()), "jobs for choosing the head ("+name+")", own.Len())
 		err := parallel.Each(ctx, threads, own.Len(), func(i int) error {
-			t.tell(fmt.Sprintf("choosing the head: %s, %d of %d", name, begun.Add(1), own.Len()))
+			defer done(1)
 			return job(counted{ctx, &t.progress.done}, own.Lo+i, all[(own.Lo+i)*width:][:width])
 		})
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -24,6 +25,7 @@ type imageFiles struct {
 	reading *reading
 	read    atomic.Int64 // files so far: progress
 	working sync.WaitGroup
+	show    func(phase.Status) // how far the reading is, while somebody waits for it
 
 	begun    []float32 // sums of the images with which the run came to the checkpoint that was loaded; nil if there is nothing to compare
 	begunOn  uint64    // identity of their files
@@ -32,6 +34,7 @@ type imageFiles struct {
 
 // reading ends with the sums of all images, as floats.
 type reading struct {
+	from int64 // imageFiles.read when it began
 	done chan struct{}
 	sums []float32
 	err  error
@@ -39,9 +42,9 @@ type reading struct {
 
 func (c *Config) openImages(ctx context.Context) (err error) {
 	ctx, cancel := untilStopped(ctx, c.Stop)
-	c.images = &imageFiles{ctx: ctx, cancel: cancel}
+	c.images = &imageFiles{ctx: ctx, cancel: cancel, show: logPhases(c.Logger)}
 	if c.Data, err = c.Data.With(c.Recipe.Data.Delivery(c.Recipe.Seed)); err == nil {
-		c.Data, c.images.Files, err = dataset.NewFiles(ctx, c.Data)
+		c.Data, c.images.Files, err = dataset.NewFiles(phase.With(ctx, c.images.show), c.Data)
 	}
 	return err
 }
@@ -54,7 +57,7 @@ func (im *imageFiles) close() {
 // begin begins to read all images in the background, unless that has been done.
 func (im *imageFiles) begin() *reading {
 	if im.reading == nil {
-		r := &reading{done: make(chan struct{})}
+		r := &reading{from: im.read.Load(), done: make(chan struct{})}
 		im.reading = r
 		im.working.Go(func() {
 			defer close(r.done)
@@ -76,12 +79,10 @@ func (im *imageFiles) sums(ctx context.Context) ([]float32, error) {
 		return r.sums, r.err
 	default:
 	}
-	select {
-	case <-r.done:
-		return r.sums, r.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := im.await(ctx, r); err != nil {
+		return nil, err
 	}
+	return r.sums, nil
 }
 
 // look takes the files as they are now. No image may be in use.

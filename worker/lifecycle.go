@@ -102,14 +102,15 @@ func (t *trainer) faultChanged() {
 }
 
 // report tells the coordinator's beats how far this worker is.
-func (t *trainer) report() {
+func (t *trainer) report() { t.tell("") }
+
+// tell is report with long work beside the steps, until the next one.
+func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
 		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.seconds(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
+		Doing: doing,
 	})
 }
-
-// tell reports long work beside the steps, until the next report.
-func (t *trainer) tell(doing string) { t.onProgress(api.Progress{Step: t.step, Doing: doing}) }
 
 // record is a line of the step log, of a step or of an evaluation.
 func (t *trainer) record(g *generation, out *step.Outcome, e *Evaluation) StepRecord {
@@ -168,7 +169,7 @@ func (t *trainer) result() *Result {
 	}
 	if t.cfg.Recipe.DeliversLast() {
 		r.Best, r.BestCheckpoint = r.Final, t.cfg.folder.Address(rundir.Best(t.cfg.Out))
-	} else if t.cfg.Recipe.Model.Pretrained != "" && r.Final != nil && r.Untrained != nil && (r.Best == nil || r.Best.RecallAt1() <= r.Untrained.RecallAt1()) {
+	} else if t.cfg.Recipe.Model.Pretrained != "" && r.Final != nil && r.Untrained != nil && (r.Best == nil || r.Best.Compared().RecallAt1() <= r.Untrained.Compared().RecallAt1()) {
 		r.Best, r.BestCheckpoint = r.Untrained, t.cfg.folder.Address(rundir.Best(t.cfg.Out))
 	}
 	return r

@@ -75,6 +75,9 @@ func (o *output) holdBest(e *Evaluation) error {
 	if err != nil {
 		return err
 	}
+	if len(now.ProxyState) > 0 { // too many for a copy, and of use only to a checkpoint
+		now.Proxies = nil
+	}
 	m, err := o.manifest(e)
 	o.bestNetwork = &snapshot{manifest: m, tensors: append(o.modelTensors(now), o.search.tensors(o.step)...)}
 	return err

@@ -55,6 +55,7 @@ func (s *state) initialize() error {
 // had written that down, is the best once more.
 // With known and new classes, it must not be worse than the first in either.
 func (s *state) noteBest(e *Evaluation) bool {
+	e = e.Compared()
 	r, recall := s.cfg.Recipe, e.RecallAt1()
 	if s.step == 0 {
 		s.floor = e.Jobs()

@@ -64,9 +64,12 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 		t.search, c.Average = newSearch(cfg, plan, c.Network.Dim, epoch), 0 // its candidates have averages of their own
 	}
 	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged}
+	if cfg.images != nil {
+		cfg.images.show = t.showPhases()
+	}
 	t.shown = shown{cfg: cfg, total: t.times.total}
 	if r.KeepsFeatures() {
-		if t.trunk, err = newTrunk(cfg, t.tell); err != nil {
+		if t.trunk, err = newTrunk(cfg, t.showPhases()); err != nil {
 			return nil, err
 		}
 	}

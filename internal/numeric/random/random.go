@@ -35,6 +35,7 @@ const (
 	SuperClass                     // super classes to steps, and order of their classes; counters: epoch, pass[, super class]
 	HoldOut                        // order of the classes, or of the images of one, that are held out; counters: 0 for the test or 1 for validation[, class]
 	ClassSample                    // classes whose proxies take part in a step; counters: step
+	QuerySample                    // queries of the evaluations before the last
 )
 
 // Rand is a small deterministic generator (xoshiro256**). The zero value is not usable: call Of.

@@ -1,6 +1,7 @@
 package rundir
 
 import (
+	"cmp"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -24,6 +25,8 @@ type Evaluation struct {
 	// Known and New are Metrics apart, if there are queries of both classes that were trained on and of others.
 	Known *retrieval.Metrics `json:"known_classes,omitempty"`
 	New   *retrieval.Metrics `json:"new_classes,omitempty"`
+	// Sample has the scores of the queries that earlier evaluations took, if those were a sample and these are all.
+	Sample *Evaluation `json:"sample,omitempty"`
 	// Threshold is the similarity below which a search answers "unknown", with its rates in validation; nil without validation.
 	Threshold *retrieval.OperatingPoint `json:"threshold,omitempty"`
 	// Candidates are the best of each kind of head that model.search has validated.
@@ -50,6 +53,9 @@ func (e *Evaluation) Jobs() (jobs Jobs) {
 	}
 	return jobs
 }
+
+// Compared returns the scores by which the evaluations of a run are compared: those of the queries that all of them took.
+func (e *Evaluation) Compared() *Evaluation { return cmp.Or(e.Sample, e) }
 
 // RecallAt1 is the figure by which evaluations are compared, in [0, 1].
 func (e *Evaluation) RecallAt1() float64 {
@@ -126,7 +132,7 @@ func TakeEvaluations(r *Result, best string, records []StepRecord) {
 			r.Untrained = e
 		default:
 			r.Final = e
-			if (r.Best == nil || e.RecallAt1() > r.Best.RecallAt1()) && (r.Untrained == nil || !e.Jobs().Worse(r.Untrained.Jobs())) {
+			if (r.Best == nil || e.Compared().RecallAt1() > r.Best.Compared().RecallAt1()) && (r.Untrained == nil || !e.Compared().Jobs().Worse(r.Untrained.Compared().Jobs())) {
 				r.Best = e
 				r.BestCheckpoint = best
 			}

@@ -1,0 +1,27 @@
+package recipe
+
+// With eval.queries at 0, a test set of more than manyQueries is evaluated with autoQueries of them before the last step.
+// The standard error of Recall@1 is then at most 0.5 points.
+const (
+	manyQueries = 1 << 16
+	autoQueries = 10_000
+	allQueries  = 1<<31 - 1
+)
+
+// SampledQueries is how many of the queries of a test set the evaluations before the last one take.
+func (e *Eval) SampledQueries(queries int) int {
+	if e.Queries == 0 && queries > manyQueries {
+		return autoQueries
+	}
+	if e.Queries == 0 {
+		return queries
+	}
+	return min(e.Queries, queries)
+}
+
+// queriesField is part of the hash only where a recipe has asked for a sample.
+func (e *Eval) queriesField() field {
+	f := intField("queries", &e.Queries, 0, allQueries).addedWith("0")
+	f.outside = e.Queries == allQueries || e.Queries == 0
+	return f
+}

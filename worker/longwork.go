@@ -1,0 +1,54 @@
+package worker
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	phase "github.com/metrixml/metrix/internal/progress"
+)
+
+// logPhaseEvery is the least time between two lines of the log about a long phase, and before the first.
+const logPhaseEvery = 5 * time.Second
+
+// logPhases returns what writes the progress of long phases to a log.
+func logPhases(log *slog.Logger) func(phase.Status) {
+	var last time.Time
+	return func(s phase.Status) {
+		if !s.Finished() && s.Elapsed >= logPhaseEvery && time.Since(last) >= logPhaseEvery {
+			last = time.Now()
+			log.Info("working", "done", s.String())
+		}
+	}
+}
+
+// showPhases returns what tells the progress of long phases to the log, and to those who watch the run.
+func (t *trainer) showPhases() func(phase.Status) {
+	log := logPhases(t.log)
+	return func(s phase.Status) {
+		if log(s); s.Finished() {
+			t.report()
+		} else if s.Elapsed >= time.Second {
+			t.tell(s.String())
+		}
+	}
+}
+
+// await waits until all images are hashed, and shows how far that is.
+func (im *imageFiles) await(ctx context.Context, r *reading) error {
+	shown := im.read.Load() // the time left follows from the speed from now on
+	hashed := phase.Begin(phase.With(ctx, im.show), "images hashed", im.Len()-int(shown-r.from))
+	defer hashed(im.Len())
+	for tick := time.Tick(time.Second); ; {
+		select {
+		case <-r.done:
+			return r.err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick:
+			read := im.read.Load()
+			hashed(int(read - shown))
+			shown = read
+		}
+	}
+}

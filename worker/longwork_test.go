@@ -1,0 +1,32 @@
+package worker
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset"
+	phase "github.com/metrixml/metrix/internal/progress"
+)
+
+func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {
+	_, files, err := dataset.NewFiles(t.Context(), images(t))
+	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		var shown []phase.Status
+		im, r := &imageFiles{Files: files, show: func(s phase.Status) { shown = append(shown, s) }}, &reading{done: make(chan struct{})}
+		im.read.Store(int64(files.Len() - 20)) // while the run trained
+		go func() {
+			time.Sleep(time.Second / 2)
+			im.read.Add(5)
+			time.Sleep(time.Second)
+			close(r.done)
+		}()
+		require.NoError(t, im.await(t.Context(), r))
+		require.Len(t, shown, 2)
+		require.Equal(t, "5 of 20 images hashed, 3s left", shown[0].String())
+		require.True(t, shown[1].Finished())
+	})
+}
