@@ -2,10 +2,8 @@ package dryrun
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -13,7 +11,7 @@ import (
 
 // sizes is about what a worker needs.
 type sizes struct {
-	MemoryBytes int64   `json:"memory_bytes"` // of a worker, without the program itself
+	MemoryBytes int64   `json:"memory_bytes"` // of a worker, at its peak
 	Memory      []Bytes `json:"memory"`
 	Files       int64   `json:"file_bytes"`          // of a worker during a step, at most
 	Sent        []Bytes `json:"bytes_sent_per_step"` // by a worker; none if there is one
@@ -26,49 +24,38 @@ type Bytes struct {
 	Bytes int64  `json:"bytes"`
 }
 
-const decoded = "decoded images"
-
 // needs looks at the network that steps train. With model.features keep that is a part of the whole one.
-func (d *Plan) needs(r *recipe.Recipe, n *model.Network) sizes {
+func (d *Plan) needs(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes {
 	untrained := 4 * int64(d.Parameters-n.NumParams())
-	weights, buffers, dim := int64(n.NumParams()+d.Proxies), int64(n.NumBuffers()), int64(n.Dim)
-	rows, shard := int64(d.Batch.Rows), int64(d.Batch.Rows/d.Batch.Shards)
-	own := shard * int64(d.Batch.Own)
-	held := own // rows whose images and activations are in memory at a time
-	cached := r.Batch.GradientCache == "on"
-	if cached {
-		held = shard
-	}
-	moments := int64(2)
-	if r.Optimizer.Name == "sgd" {
-		moments = 1
-	}
-
-	images, maps := mixes(r)
-	pixels, features := 4*int64(n.Input.Size()), 4*int64(n.Features.Size())
-	mixed := max(2*images*pixels, 5*maps*features) // of a row: partners, mixes and gradients
-	needs := sizes{Sent: d.sent(r, n), Checkpoint: 4*((1+moments)*weights+buffers) + 4*int64(r.Memory.Size)*dim}
-	needs.Checkpoint += untrained
-	needs.Disk = int64(r.Train.Keep+1)*needs.Checkpoint + 8*(weights+buffers) + 2*untrained
-	if cached && (maps > 0 || r.Mix.Images == "fetch") {
-		needs.Files, mixed = own*mixed, 0
-	}
-	needs.Memory = []Bytes{
-		{"parameters, gradients and optimizer", (16 + 4*moments) * weights},
-		{"activations", 4 * held * (1 + images) * (outputs(n.Trunk, n.Input) + outputs(n.Head, n.Features))},
-		{"images of three batches", 3 * held * pixels},
-		{"mixed rows", held * mixed},
-		{"the loss", 16*rows*dim + 12*rows*(rows+int64(r.Memory.Size)) + 4*int64(r.Memory.Size)*dim},
-		{decoded, loader.CacheBytes},
-		{"embeddings of an evaluation", 4 * int64(d.Data.Test.Images) * dim},
-	}
-	if r.KeepsFeatures() {
-		needs.Memory = slices.DeleteFunc(needs.Memory, func(b Bytes) bool { return b.What == decoded })
-		images := int64(d.Data.Train.Images + d.Data.Test.Images)
-		needs.Memory = append(needs.Memory, Bytes{"the trunk", untrained}, Bytes{"features of all images", images * pixels})
-	}
+	weights, buffers := int64(n.NumParams()+d.Proxies), int64(n.NumBuffers())
+	needs := sizes{Sent: d.sent(r, n), Memory: d.memory(r, n, form)}
 	needs.MemoryBytes = Total(needs.Memory)
+	needs.Checkpoint = 4*((1+moments(r))*weights+buffers) + 4*int64(r.Memory.Size)*int64(n.Dim) + untrained
+	needs.Disk = int64(r.Train.Keep+1)*needs.Checkpoint + 8*(weights+buffers) + 2*untrained
+	needs.Files = int64(d.Batch.Rows/d.Batch.Shards*d.Batch.Own) * (mixedBytes(r, n) - mixedInMemory(r, n))
 	return needs
+}
+
+// moments is how many values the optimizer keeps for each weight.
+func moments(r *recipe.Recipe) int64 {
+	if r.Optimizer.Name == "sgd" {
+		return 1
+	}
+	return 2
+}
+
+// mixedBytes is what mixing needs for a row: partners, mixes and gradients.
+func mixedBytes(r *recipe.Recipe, n *model.Network) int64 {
+	images, maps := mixes(r)
+	return 4 * max(2*images*int64(n.Input.Size()), 5*maps*int64(n.Features.Size()))
+}
+
+// mixedInMemory is mixedBytes unless the gradient cache keeps them in files.
+func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
+	if _, maps := mixes(r); r.Batch.GradientCache == "on" && (maps > 0 || r.Mix.Images == "fetch") {
+		return 0
+	}
+	return mixedBytes(r, n)
 }
 
 // mixes are the mixed images and the mixed feature maps for each row of the batch.
@@ -103,22 +90,10 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network) []Bytes {
 	}
 	elsewhere := func(bytes int64) int64 { return bytes * (workers - 1) / workers }
 	return []Bytes{
-		{"gradients", elsewhere(12 * int64(n.NumParams()+d.Proxies+n.NumBuffers()))},
+		{"gradients", elsewhere(12 * (int64(n.NumParams()+n.NumBuffers()) + d.sampled))},
 		{"embeddings", elsewhere(12 * rows * (1 + max(images, maps)) * int64(n.Dim))},
 		{"images and feature maps", elsewhere(partners * rows / workers)},
 	}
-}
-
-// outputs is how many numbers all layers together make of one row, which is about what its backward needs.
-func outputs(layers []model.Layer, in model.Shape) (sum int64) {
-	for _, l := range layers {
-		if r, ok := l.(*model.Residual); ok {
-			sum += outputs(r.Main, in) + outputs(r.Shortcut, in)
-		}
-		in = l.Output(in)
-		sum += int64(in.Size())
-	}
-	return sum
 }
 
 func Total(parts []Bytes) (sum int64) {

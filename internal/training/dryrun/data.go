@@ -46,7 +46,28 @@ func Count(path string, r *recipe.Recipe) (Data, *dataset.Split, error) {
 	if r.Searches() {
 		test = plan.Pool.Select(plan.Test.Queries)
 	}
-	return Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: set.Notes(), Train: count(train), Test: count(test)}, train, nil
+	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: set.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
+	if _, packed := set.Packed(); !packed {
+		data.decoded = decodedSize(train)
+	}
+	return data, train, nil
+}
+
+// photograph is the bytes of a decoded image that cannot be looked at.
+const photograph = 4 * 500 * 375
+
+// decodedSize decodes a few images of a split, and returns their mean size in bytes.
+func decodedSize(s *dataset.Split) int64 {
+	var bytes, n int64
+	for k, sample := 0, min(8, len(s.Images)); k < sample; k++ {
+		if img, err := s.Decode(k * len(s.Images) / sample); err == nil {
+			bytes, n = bytes+int64(len(img.Pix)), n+1
+		}
+	}
+	if n == 0 {
+		return photograph
+	}
+	return bytes / n
 }
 
 // assume makes a training split of the given size, its images spread evenly over the classes.
@@ -55,5 +76,5 @@ func assume(why string, train, test dataset.Count) (Data, *dataset.Split, error)
 	for i := range s.Images {
 		s.Images[i].Class = i % train.Classes
 	}
-	return Data{Assumed: why, Train: train, Test: test}, s, nil
+	return Data{Assumed: why, Train: train, Test: test, decoded: photograph}, s, nil
 }

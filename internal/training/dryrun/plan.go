@@ -3,6 +3,7 @@ package dryrun
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -24,8 +25,11 @@ type Plan struct {
 	PerEpoch    int      `json:"steps_per_epoch"`
 	Steps       int64    `json:"steps"`
 	Evaluations int64    `json:"evaluations"`
+	Search      Search   `json:"search"`
 	Advice      []string `json:"advice,omitempty"` // settings with which the run is worse than it could be
 	sizes
+
+	sampled int64 // of Proxies, in a step
 }
 
 type Data struct {
@@ -36,6 +40,9 @@ type Data struct {
 	Notes    []string      `json:"notes,omitempty"`
 	Train    dataset.Count `json:"train"`
 	Test     dataset.Count `json:"test"`
+
+	queries int   // of the test images, if the others are the gallery
+	decoded int64 // bytes of a training image in the loader's cache, on average; 0 for a pack, which has none
 }
 
 type Batch struct {
@@ -68,9 +75,8 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 			Own: (r.Batch.Shards + r.Workers - 1) / r.Workers,
 		},
 	}
-	if form.UsesProxies() {
-		d.Proxies = len(train.Classes) * network.Dim
-	}
+	d.Proxies = form.NumProxies(len(train.Classes)) * network.Dim
+	d.sampled = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
 	d.Steps = r.Steps(d.PerEpoch)
 	d.Evaluations = 2 // before the first step and after the last
 	for _, period := range []int64{r.Train.EvalEverySteps, int64(r.Train.EvalEveryEpochs) * int64(d.PerEpoch)} {
@@ -83,7 +89,8 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 			return nil, err
 		}
 	}
-	d.sizes = d.needs(r, network)
+	d.sizes, d.Search = d.needs(r, network, form), d.search(r, network.Dim)
+	d.Advice = slices.Concat(d.Advice, d.longTail(r, train), d.costlyLoss(r, form, network.Dim))
 	return d, nil
 }
 
@@ -105,6 +112,7 @@ func (d *Plan) Print(out io.Writer) error {
 	line("batch", "%d classes x %d images = %d rows, in %d shards; a worker owns at most %d", b.Classes, b.Images, b.Rows, b.Shards, b.Own)
 	line("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
 	line("evaluations", "%d, including one before the first step", d.Evaluations)
+	line("search", "%v", d.Search)
 	line("checkpoint", "%s each; at most %s on disk for all of them, including the best model", BytesText(d.Checkpoint), BytesText(d.Disk))
 	line("memory", "a worker needs about %s: %s", BytesText(d.MemoryBytes), partsText(d.Memory))
 	if d.Files > 0 {

@@ -1,0 +1,72 @@
+// Command images writes small generated images in the layout of Stanford Online Products, with its counts times a factor.
+package main
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"image"
+	"image/color"
+	"image/jpeg"
+	"log"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/numeric/random"
+)
+
+const (
+	side, cells  = 16, 4
+	superClasses = 12
+)
+
+func main() {
+	scale := flag.Float64("scale", 1, "of the numbers of images and classes")
+	flag.Parse()
+	if flag.NArg() != 1 {
+		log.Fatal("usage: images [-scale FACTOR] FOLDER")
+	}
+	if err := write(flag.Arg(0), *scale); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func write(root string, scale float64) error {
+	sop, err := dataset.PublishedCounts(dataset.LayoutSOP)
+	for super := range superClasses {
+		err = errors.Join(err, os.MkdirAll(filepath.Join(root, fmt.Sprintf("kind%d_final", super)), 0o755))
+	}
+	id, firstClass := 0, 1
+	for i, count := range []dataset.Count{sop.Train, sop.Test} {
+		images, classes := int(scale*float64(count.Images)), int(scale*float64(count.Classes))
+		index := []byte("image_id class_id super_class_id path\n")
+		for k := 0; k < images && err == nil; k++ {
+			id++
+			class := firstClass + k*classes/images
+			super := k * classes / images * superClasses / classes
+			path := fmt.Sprintf("kind%d_final/%d_%d.JPG", super, class, id)
+			index = fmt.Appendf(index, "%d %d %d %s\n", id, class, super+1, path)
+			var file bytes.Buffer
+			err = errors.Join(jpeg.Encode(&file, picture(class, id), nil), os.WriteFile(filepath.Join(root, path), file.Bytes(), 0o644))
+		}
+		firstClass += classes
+		err = errors.Join(err, os.WriteFile(filepath.Join(root, []string{"Ebay_train.txt", "Ebay_test.txt"}[i]), index, 0o644))
+	}
+	return err
+}
+
+// picture is the class's grid of colours, with a tint and noise of its own.
+func picture(class, id int) image.Image {
+	img, own := image.NewRGBA(image.Rect(0, 0, side, side)), random.Of(1, random.Synth, uint64(class), uint64(id))
+	tint := [3]int{own.IntN(96), own.IntN(96), own.IntN(96)}
+	for y := range side {
+		for x := range side {
+			cell := random.Of(2, random.Synth, uint64(class), uint64(y*cells/side*cells+x*cells/side))
+			sample := func(k int) uint8 { return uint8(cell.IntN(128) + tint[k] + own.IntN(32)) }
+			img.SetRGBA(x, y, color.RGBA{sample(0), sample(1), sample(2), 255})
+		}
+	}
+	return img
+}

@@ -1,0 +1,81 @@
+package dryrun
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Search is the cost of the exact searches of evaluations, beside embedding the test images.
+type Search struct {
+	Queries     int     `json:"queries"`
+	Sampled     int     `json:"queries_before_the_last"` // of the other evaluations
+	Gallery     int     `json:"gallery"`
+	CoreSeconds float64 `json:"estimated_core_seconds"` // of all evaluations together
+}
+
+// pairSeconds is the processor time for a query and a gallery row, as measured on a core with AVX2.
+func pairSeconds(dim int) float64 { return (1 + 0.0135*float64(dim)) * 1e-9 }
+
+func (d *Plan) search(r *recipe.Recipe, dim int) Search {
+	s := Search{Queries: d.Data.Test.Images, Gallery: d.Data.Test.Images}
+	if d.Data.queries > 0 {
+		s.Queries, s.Gallery = d.Data.queries, d.Data.Test.Images-d.Data.queries
+	}
+	s.Sampled = r.Eval.SampledQueries(s.Queries)
+	s.CoreSeconds = pairSeconds(dim) * float64(s.Gallery) * (float64(s.Queries) + float64(d.Evaluations-1)*float64(s.Sampled))
+	return s
+}
+
+func (s Search) String() string {
+	text := fmt.Sprintf("%d queries in %d images", s.Queries, s.Gallery)
+	if s.Sampled < s.Queries {
+		text += fmt.Sprintf(" at the end, and a sample of %d before (eval.queries)", s.Sampled)
+	}
+	if s.CoreSeconds < 1 {
+		return text
+	}
+	return fmt.Sprintf("%s; all searches take about %v of one core", text, time.Duration(s.CoreSeconds)*time.Second)
+}
+
+// longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
+func (d *Plan) longTail(r *recipe.Recipe, train *dataset.Split) (advice []string) {
+	classes := train.ByClass()
+	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // of a class in an epoch
+	largest, unseen, single := 0, 0, 0
+	for _, images := range classes {
+		largest, unseen = max(largest, len(images)), unseen+max(0, len(images)-drawn)
+		if len(images) == 1 {
+			single++
+		}
+	}
+	if largest > 10*drawn && 4*unseen > len(train.Images) {
+		advice = append(advice, fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
+			"all images; train for more epochs, or split the largest classes", drawn, largest, 100*unseen/len(train.Images)))
+	}
+	if r.Batch.Images > 1 && 4*single > len(classes) {
+		advice = append(advice, fmt.Sprintf("%d %% of the classes of a batch have a single image, whose only positives are its own augmentations; leave them "+
+			"out, or take a loss with proxies and batch.images: 1", 100*single/len(classes)))
+	}
+	return advice
+}
+
+// costlyLoss names the keys that make a loss with many candidates cheaper.
+func (d *Plan) costlyLoss(r *recipe.Recipe, form metrix.Form, dim int) (advice []string) {
+	const many, fewRows = 100_000, 16 // classes; anchors of a shard
+	candidates := int64(d.Batch.Rows)
+	if form.Candidates == metrix.Proxy {
+		candidates = d.sampled / int64(dim)
+	}
+	if shards := r.LossShards(); candidates >= 4000 && d.Batch.Rows < fewRows*shards && shards > r.Workers {
+		advice = append(advice, fmt.Sprintf("each of the %d shards of the loss sums gradients for %d candidates, which takes longer than the loss itself; "+
+			"set loss.shards to %d", shards, candidates, r.Workers))
+	}
+	if d.Data.Train.Classes >= many && form.UsesProxies() && r.Loss.SampleRate == 0 {
+		advice = append(advice, fmt.Sprintf("every step computes with the proxies of all %d classes; loss.sample_rate: 0.1 takes a tenth of them (Partial FC)", d.Data.Train.Classes))
+	}
+	return advice
+}

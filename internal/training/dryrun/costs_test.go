@@ -1,0 +1,54 @@
+package dryrun
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/recipe"
+)
+
+func planOf(t *testing.T, train, test dataset.Count, edit func(*dataset.Split), set ...string) *Plan {
+	t.Helper()
+	r, err := recipe.Parse("r", []byte("model: {arch: conv4, dim: 512}\ntrain: {epochs: 10}"), set)
+	require.NoError(t, err)
+	data, split, err := assume("", train, test)
+	require.NoError(t, err)
+	if edit != nil {
+		edit(split)
+	}
+	d, err := Of(r, nil, data, split)
+	require.NoError(t, err)
+	return d
+}
+
+func TestTheCostOfEvaluations(t *testing.T) {
+	small := dataset.Count{Images: 400, Classes: 100}
+	sop := planOf(t, small, dataset.Count{Images: 60_502}, nil).Search
+	require.Equal(t, 60_502, sop.Sampled)
+	large := planOf(t, small, dataset.Count{Images: 605_020}, nil).Search
+	require.Contains(t, large.String(), "605020 queries in 605020 images at the end, and a sample of 10000 before")
+	require.InEpsilon(t, 10*(605_020+10*10_000)/(11*60_502.0), large.CoreSeconds/sop.CoreSeconds, 1e-9)
+}
+
+func TestAdviceOnLongTailsAndManyClasses(t *testing.T) {
+	advice := func(train dataset.Count, edit func(*dataset.Split), set ...string) string {
+		return strings.Join(planOf(t, train, train, edit, set...).Advice, "\n")
+	}
+	even := dataset.Count{Images: 12_000, Classes: 3000}
+	require.Empty(t, advice(even, nil))
+	tail := advice(even, func(s *dataset.Split) {
+		for i := even.Classes; i < len(s.Images); i++ {
+			s.Images[i].Class = 0
+		}
+	})
+	require.Contains(t, tail, "about 4 images of each, also of the largest with 9001, and leaves out 74 %")
+	require.Contains(t, tail, "99 % of the classes of a batch have a single image")
+
+	many := dataset.Count{Images: 200_000, Classes: 100_000}
+	require.Contains(t, advice(many, nil, "loss.form=arcface"), "loss.sample_rate")
+	require.Empty(t, advice(many, nil, "loss.form=arcface", "loss.sample_rate=0.1"))
+	require.Contains(t, advice(many, nil, "loss.form=arcface", "loss.sample_rate=0.1", "batch.shards=16"), "set loss.shards to 1")
+}

@@ -1,0 +1,114 @@
+package dryrun
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Measured constants of a worker with the engine onednn; bench/large/memory.sh compares the estimate with the peak of runs.
+const (
+	programBytes = 72 << 20
+	indexBytes   = 260 // of an image: its path and class, the hash of its file, and its place in the sampler's plan
+	openingBytes = 450 // of an image while the data set is opened, before anything else is there
+	queryBytes   = 100 // of a test image in an evaluation, beside its embedding
+	decodedBytes = 72  // of a cached image, beside its pixels
+)
+
+// memory lists what a worker holds at its peak. n is the network that steps train.
+func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form) []Bytes {
+	held, dim := d.held(r), int64(n.Dim)
+	images, _ := mixes(r)
+	pixels, all := 4*int64(n.Input.Size()), int64(d.Data.Train.Images+d.Data.Test.Images)
+	perWeight := 16 + 4*moments(r) // weights, gradients, their exact sums
+	if r.Optimizer.Average > 0 {
+		perWeight += 4
+	}
+	loaded := pixels
+	if !r.KeepsFeatures() && r.Data.Transform().TakesBytes() {
+		loaded /= 4
+	}
+	stored := int64(0) // proxies of which steps take samples
+	if d.sampled < int64(d.Proxies) {
+		stored = (4 + 4*moments(r)) * int64(d.Proxies)
+	}
+	heap := []Bytes{
+		{"parameters, gradients and optimizer", perWeight * int64(n.NumParams())},
+		{"proxies", (perWeight+4)*d.sampled + stored},
+		{"images of three batches", 3 * held * loaded},
+		{"mixed rows", held * mixedInMemory(r, n)},
+		{"the loss", d.loss(r, form, dim)},
+		{"the index of the images", indexBytes * all},
+		{"embeddings of an evaluation", (4*dim + queryBytes) * int64(d.Data.Test.Images)},
+	}
+	if r.KeepsFeatures() {
+		heap = append(heap, Bytes{"the trunk", 4 * int64(d.Parameters-n.NumParams())}, Bytes{"features of all images", all * pixels})
+	} else if d.Data.decoded > 0 {
+		seen := min(int64(d.Data.Train.Images), d.Steps*int64(d.Batch.Rows)/int64(r.Workers))
+		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
+	}
+	heap = append(heap, Bytes{"opening the data set", max(0, openingBytes*all-Total(heap))})
+	return append(heap,
+		Bytes{"activations", held * (1 + images) * activations(r, n)},
+		Bytes{"garbage", Total(heap) * cli.GCPercent / 100 * 2 / 3}, // a short run has none, and a long one all
+		Bytes{"the program", programBytes})
+}
+
+// held is the number of rows whose images and activations are in memory at a time.
+func (d *Plan) held(r *recipe.Recipe) int64 {
+	shard := int64(d.Batch.Rows / d.Batch.Shards)
+	if r.Batch.GradientCache == "on" {
+		return shard
+	}
+	return shard * int64(d.Batch.Own)
+}
+
+// activations is the bytes that the backward pass needs of a row.
+func activations(r *recipe.Recipe, n *model.Network) int64 {
+	width := int64(4)
+	if r.Engine.Precision == "bf16" {
+		width = 2
+	}
+	return width*outputs(n.Trunk, n.Input) + 4*outputs(n.Head, n.Features)
+}
+
+// loss is the memory of the rows of the global batch, and of the similarities of one shard of the loss.
+func (d *Plan) loss(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
+	rows, memory, shards := int64(d.Batch.Rows), int64(r.Memory.Size), int64(r.LossShards())
+	images, maps := mixes(r)
+	anchors, candidates := rows/shards, rows+memory
+	if form.Anchors == metrix.Proxy {
+		anchors = d.sampled / dim / shards
+	} else if form.Candidates == metrix.Proxy {
+		candidates = d.sampled / dim
+	}
+	pair := int64(8) // a similarity and its gradient
+	if level := r.Mix.Level; (level == metrix.LevelEmbed || level == metrix.LevelRandom) && !form.Virtual {
+		pair += 8
+	}
+	if form.Virtual && r.Mix.Level != metrix.LevelNone {
+		larger := float64(r.Batch.Images+1) / 2
+		pair = int64(math.Ceil(float64(pair) * larger * larger))
+	}
+	return 24*rows*(1+max(images, maps))*dim + 4*memory*dim + 8*anchors*dim + pair*anchors*candidates
+}
+
+// outputs is about how many numbers of one row the backward pass needs: the outputs of all layers, but for those that are fused
+// with the next one.
+func outputs(layers []model.Layer, in model.Shape) (sum int64) {
+	for _, l := range layers {
+		switch l := l.(type) {
+		case *model.Residual:
+			sum += outputs(l.Main, in) + outputs(l.Shortcut, in)
+		case *model.ReLU, *model.MaxPool:
+			sum -= int64(in.Size())
+		}
+		in = l.Output(in)
+		sum += int64(in.Size())
+	}
+	return sum
+}
