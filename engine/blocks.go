@@ -69,3 +69,37 @@ func (b *Blocks) Train(o *optim.Optimizer, extra int) {
 
 // ExactOf is the part of Exact that belongs to a part of Layout.Rest.
 func (b *Blocks) ExactOf(p Part) []int64 { return b.Exact[p.Lo-b.Trunk.Hi : p.Hi-b.Trunk.Hi] }
+
+// ProxyMoments are the parts of the optimizer's state that belong to Proxies.
+func (b *Blocks) ProxyMoments() (parts [][]float32) {
+	state := b.Optimizer.State()
+	for _, moment := range state[:len(state)-1] { // the last counts updates
+		parts = append(parts, b.Proxies.Of(moment.Data))
+	}
+	return parts
+}
+
+// ProxyHolder is a Replica on a device that exchanges the proxies and their moments with Blocks without the rest of the weights.
+type ProxyHolder interface {
+	// FetchProxies is Fetch of those alone.
+	FetchProxies() error
+	// SendProxies takes those that have been written to Blocks, in place of raising Version.
+	SendProxies() error
+}
+
+// FetchProxies brings at least the proxies and their moments up to date in Blocks.
+func FetchProxies(r Replica) error {
+	if p, ok := r.(ProxyHolder); ok {
+		return p.FetchProxies()
+	}
+	return r.Fetch()
+}
+
+// SendProxies gives a replica the proxies and moments that have been written to its blocks since FetchProxies.
+func SendProxies(r Replica, b *Blocks) error {
+	if p, ok := r.(ProxyHolder); ok {
+		return p.SendProxies()
+	}
+	b.Version++
+	return nil
+}

@@ -102,8 +102,12 @@ func TestAcceleratorsMixWithTheBitsOfTheHost(t *testing.T) {
 	for name, c := range map[string]Config{
 		"feature maps": testConfig(t, metrix.LevelFeature, func(c *Config) { c.Mix.Hardest, c.Mix.Per, c.ClipNorm, c.Average = 3, "pair", 0.01, 0.9 }),
 		"in bfloat16":  testConfig(t, metrix.LevelFeature, func(c *Config) { c.Mix.Wire, c.Schedule.HeadOnlyEpochs = allreduce.BFloat16, 0.2 }),
-		"images":       testConfig(t, metrix.LevelInput),
-		"sent images":  testConfig(t, metrix.LevelInput, func(c *Config) { c.Mix.FetchImages = true }),
+		"proxies": testConfig(t, metrix.LevelFeature, func(c *Config) {
+			c.Loss, _ = metrix.NewForm("proxy_anchor", nil)
+			c.Mix.Pairs, c.ClipNorm, c.ClipValue = "positive_negative", 1, 0.05
+		}),
+		"images":      testConfig(t, metrix.LevelInput),
+		"sent images": testConfig(t, metrix.LevelInput, func(c *Config) { c.Mix.FetchImages = true }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			want, onHost := cluster{one, 0, []int{testShards}}.train(t, c)

@@ -18,15 +18,20 @@ type mixing struct {
 	first, second []int32
 	lambda        []float32
 	partners      func(shard int) (partners, error)
-	rows          []float32     // V x d: all mixed embeddings
-	exact         []int64       // gradient with respect to them, summed exactly
-	grads         []float32     // that with respect to own mixed rows, as floats
-	tapes         []engine.Tape // forwards of own mixed rows, by shard; released already with the gradient cache
-	returned      []int32       // mixed rows of other workers with an own second row, ascending
+	*mixedRows
+	tapes    []engine.Tape // forwards of own mixed rows, by shard; released already with the gradient cache
+	returned []int32       // mixed rows of other workers with an own second row, ascending
 
 	// On accelerators (devicemixing.go):
 	pool     pool                // what is mixed, and later the gradients with respect to mixed feature maps
 	mapGrads []engine.DeviceRows // gradients with respect to own feature maps, of the clean rows, by shard
+}
+
+// mixedRows are the embeddings of mixes, in memory that each step uses again.
+type mixedRows struct {
+	rows  []float32 // V x d: all mixed embeddings
+	exact []int64   // gradient with respect to them, summed exactly
+	grads []float32 // that with respect to own mixed rows, as floats
 }
 
 // mixes reports whether this step mixes images (metrix.LevelInput) or feature maps (metrix.LevelFeature).
@@ -38,7 +43,7 @@ func (s *step) mixRows(ctx context.Context) (err error) {
 	if !s.mixes(metrix.LevelInput) && !s.mixes(metrix.LevelFeature) {
 		return nil
 	}
-	m := &mixing{step: s, k: s.mix.Hardest}
+	m := &mixing{step: s, mixedRows: &s.mixedRows, k: s.mix.Hardest}
 	s.mixed = m
 	if err = m.choose(ctx); err != nil {
 		return err
@@ -52,7 +57,8 @@ func (s *step) mixRows(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	m.rows, m.exact = make([]float32, len(m.first)*s.dim), make([]int64, len(m.first)*s.dim)
+	m.rows, m.exact = resized(m.rows, len(m.first)*s.dim), resized(m.exact, len(m.first)*s.dim)
+	inBlocks(s.cfg.Threads, m.exact, func(block []int64) { clear(block) })
 	n := s.place.shardRows * m.k * s.dim
 	m.tapes = make([]engine.Tape, s.place.Own.Count)
 	if err := s.each(ctx, func(i int) (err error) {

@@ -39,21 +39,12 @@ func (t *Trainer) proxies() []float32 {
 	return t.blocks.Proxies.Of(t.blocks.Weights)
 }
 
-// moments are the parts of the optimizer's state that belong to Blocks.Proxies.
-func moments(b *engine.Blocks) (parts [][]float32) {
-	state := b.Optimizer.State()
-	for _, moment := range state[:len(state)-1] { // the last counts updates
-		parts = append(parts, b.Proxies.Of(moment.Data))
-	}
-	return parts
-}
-
 // resetProxyState gives sampled proxies the optimizer state of a run that has not begun.
 func (t *Trainer) resetProxyState() {
 	switch p := t.sampled; {
 	case p == nil:
 	case p.state == nil:
-		p.state = make([]float32, len(moments(t.blocks))*len(p.weights))
+		p.state = make([]float32, len(t.blocks.ProxyMoments())*len(p.weights))
 	default:
 		clear(p.state)
 	}
@@ -65,7 +56,7 @@ func (t *Trainer) proxyState(averages []float32) []float32 {
 	if t.sampled == nil {
 		return nil
 	}
-	for _, part := range moments(t.blocks) {
+	for _, part := range t.blocks.ProxyMoments() {
 		clear(part)
 	}
 	if len(averages) > 0 {
@@ -83,9 +74,10 @@ func (t *Trainer) gatherProxies(b *Batch) error {
 	if p.classes = sampler.SampleClasses(cfg.Seed, b.Step, b.Labels, cfg.Classes, cfg.SampledClasses); len(p.classes) > cfg.SampledClasses {
 		return fmt.Errorf("the batch has %d classes, and only %d are sampled; raise loss.sample_rate", len(p.classes), cfg.SampledClasses)
 	}
-	err := t.eachSampledRow(func(sampled, stored []float32) { copy(sampled, stored) })
-	t.blocks.Version++
-	return err
+	if err := t.eachSampledRow(func(sampled, stored []float32) { copy(sampled, stored) }); err != nil {
+		return err
+	}
+	return engine.SendProxies(t.replica, t.blocks)
 }
 
 // scatterProxies stores the rows that a step has updated.
@@ -98,11 +90,11 @@ func (t *Trainer) scatterProxies() error {
 
 // eachSampledRow calls do with both places of the weights, and of each moment, of every class of the step.
 func (t *Trainer) eachSampledRow(do func(sampled, stored []float32)) error {
-	if err := t.replica.Fetch(); err != nil {
+	if err := engine.FetchProxies(t.replica); err != nil {
 		return err
 	}
 	p, b := t.sampled, t.blocks
-	sampled := append(moments(b), b.Proxies.Of(b.Weights))
+	sampled := append(b.ProxyMoments(), b.Proxies.Of(b.Weights))
 	stored := append(slices.Collect(slices.Chunk(p.state, len(p.weights))), p.weights)
 	parallel.For(t.cfg.Threads, len(p.classes), func(_, i int) {
 		for k := range sampled {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -71,7 +72,6 @@ type step struct {
 	mix      metrix.Mix
 	headOnly bool          // the trunk is left as it is, and goes forward only
 	clean    []engine.Tape // by own shard; released already with the gradient cache
-	grads    []float32     // that with respect to own rows, as floats
 	mixed    *mixing       // nil unless images or feature maps are mixed
 	loading  sync.Mutex    // of images, and of rows that are stored
 }
@@ -254,23 +254,28 @@ func (s *step) add(i int, v float64) error {
 
 // scatter gives each worker the whole gradient with respect to its own rows and mixed rows.
 func (s *step) scatter(ctx context.Context) (err error) {
-	if s.grads, err = s.scatterRows(ctx, "embedding gradients", s.exact, s.dim); err == nil && s.mixed != nil {
-		s.mixed.grads, err = s.scatterRows(ctx, "mixed embedding gradients", s.mixed.exact, s.mixed.k*s.dim)
+	if s.grads, err = s.scatterRows(ctx, "embedding gradients", s.grads, s.exact, s.dim); err == nil && s.mixed != nil {
+		s.mixed.grads, err = s.scatterRows(ctx, "mixed embedding gradients", s.mixed.grads, s.mixed.exact, s.mixed.k*s.dim)
 	}
 	return err
 }
 
 // scatterRows sums gradients with respect to all rows, width values for each row of the batch, and returns
-// those of own rows.
-func (s *step) scatterRows(ctx context.Context, phase string, sums []int64, width int) ([]float32, error) {
-	if err := s.place.Ring.ReduceScatterInt64(ctx, s.batch.Step, phase, sums, s.place.batchParts(width)); err != nil {
-		return nil, err
+// those of own rows, in the memory of grads if that is large enough.
+func (s *step) scatterRows(ctx context.Context, phase string, grads []float32, sums []int64, width int) ([]float32, error) {
+	if s.place.World > 1 {
+		if err := s.place.Ring.ReduceScatterInt64(ctx, s.batch.Step, phase, sums, s.place.batchParts(width)); err != nil {
+			return nil, err
+		}
 	}
 	own := sums[s.place.lo*width : s.place.hi*width]
-	grads := make([]float32, len(own))
+	grads = resized(grads, len(own))
 	exact.Float32(grads, own)
 	return grads, nil
 }
+
+// resized returns n elements, in the memory of x if that is large enough.
+func resized[T any](x []T, n int) []T { return slices.Grow(x[:0], n)[:n] }
 
 // reduceRest sums what backward has not summed yet: gradients, and figures that are never rounded.
 func (s *step) reduceRest(ctx context.Context) error {

@@ -38,8 +38,10 @@ type Trainer struct {
 	asReleased *bool
 
 	// Each step uses them again, because new memory would cost more than what is done with it.
-	rows  []float32 // embeddings of the global batch
-	exact []int64   // gradient with respect to them, summed exactly
+	rows      []float32 // embeddings of the global batch
+	exact     []int64   // gradient with respect to them, summed exactly
+	grads     []float32 // that with respect to own rows, as floats
+	mixedRows mixedRows
 }
 
 // What the step itself sums over all workers, in engine.Layout.Extra.

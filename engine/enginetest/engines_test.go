@@ -88,4 +88,7 @@ func TestXLAInBF16(t *testing.T) {
 	e := onXLA(t, engine.BF16)
 	conformSmoothly(t, e, 2e-2)
 	conformExactly(t, e)
+	if !testing.Short() {
+		testReference(t, e, transformers(t)[0], tolerance{Output: 2e-2, Gradient: 5e-2})
+	}
 }

@@ -15,6 +15,9 @@ const tokenMultiple = 8
 // precision; its result is saved for the backward pass in the precision of the activations.
 func (l *lowering) attention(layer *model.Attention, x tensor) (tensor, back) {
 	n, count, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
+	if l.fused && canFuse(x.kind, size) {
+		return l.fusedAttention(layer, x)
+	}
 	padding, none := -count&(tokenMultiple-1), make([]int, 4)
 	split := func(v tensor) tensor {
 		v = l.transpose(l.reshape(v, n, count, layer.Heads, size), 0, 2, 1, 3)

@@ -25,6 +25,23 @@ type client struct {
 type compiled struct {
 	mu       sync.Mutex
 	programs map[string]handle
+	written  sync.Map // see once
+}
+
+// purpose is all that the text of a program depends on.
+type purpose struct {
+	name  string
+	sizes [4]int
+	more  any // comparable
+}
+
+// once writes the program for a purpose once. Writing the small programs of each step anew would take longer than starting them.
+func (c *compiled) once(key purpose, write func() program) program {
+	p, known := c.written.Load(key)
+	if !known {
+		p, _ = c.written.LoadOrStore(key, write())
+	}
+	return p.(program)
 }
 
 // option is a setting of a new client.

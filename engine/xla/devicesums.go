@@ -166,7 +166,9 @@ func (g *gradients) Spread(headOnly bool) error {
 		return err
 	}
 	for _, one := range g.all {
-		one.alone = true
+		if one.alone = true; g.onDevice() < b.Proxies.Hi {
+			copy(b.Proxies.Of(one.blocks.Sums), b.Proxies.Of(b.Sums))
+		}
 	}
 	for i := range g.sums {
 		if !g.sums[i].total {

@@ -21,5 +21,9 @@ func (*device) Name() string { return "xla" }
 
 // Description implements engine.Engine.
 func (d *device) Description() string {
-	return fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v [revision %d]", d.kind, d.version, filepath.Base(d.path), d.minor, d.precision, revision)
+	attention := ""
+	if d.fusesAttention() {
+		attention = ", fused attention"
+	}
+	return fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v%s [revision %d]", d.kind, d.version, filepath.Base(d.path), d.minor, d.precision, attention, revision)
 }

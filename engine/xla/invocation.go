@@ -29,25 +29,32 @@ func send[E element](v *invocation, x []E) tensor {
 	return v.argument(kind, len(x), sent)
 }
 
+func (v *invocation) sendZero() {
+	if v.zero.from == nil {
+		v.zero = send(v, []int32{0})
+	}
+}
+
 // times multiplies and rounds before anything is added.
 func (v *invocation) times(x, y tensor) tensor { return v.rounded(v.do("multiply", x, y)) }
 
 // rounded keeps the compiler from computing x together with what follows, which rounds once instead of twice: it
 // applies an exclusive or with zeros that the compiler does not know.
 func (v *invocation) rounded(x tensor) tensor {
-	if v.zero.from == nil {
-		v.zero = send(v, []int32{0})
-	}
+	v.sendZero()
 	bits := v.op("bitcast_convert", "", "i"+x.kind[1:], x.dims, x)
 	bits = v.do("xor", bits, v.spread(v.as(bits.kind, v.reshape(v.zero)), bits))
 	return v.op("bitcast_convert", "", x.kind, x.dims, bits)
 }
 
 // run starts the program, which returns results, and frees what is of this invocation alone.
-func (v *invocation) run(results ...tensor) ([]handle, error) {
+func (v *invocation) run(results ...tensor) ([]handle, error) { return v.start(v.program(results...)) }
+
+// start is run of a program that has been written for the same arguments.
+func (v *invocation) start(p program) ([]handle, error) {
 	defer func() { v.device.free(v.own...) }()
 	if v.err != nil {
 		return nil, v.err
 	}
-	return v.device.run(v.program(results...), v.arguments...)
+	return v.device.run(p, v.arguments...)
 }

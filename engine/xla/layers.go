@@ -16,6 +16,7 @@ type lowering struct {
 	weights         int // in the block that params is
 	mode            engine.Mode
 	kind            string // of values between layers
+	fused           bool   // attention is cuDNN's
 	still           bool   // nothing is trained up to here, so nobody asks for gradients
 	reached         int    // end of the parameters so far
 	params, buffers tensor // the flat blocks

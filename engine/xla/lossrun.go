@@ -47,6 +47,9 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 			own := c.Batch // other workers look at theirs
 			at := func(shard int) int { return own.Size() * shard / r.training.Shards * own.Dim }
 			own.Embeddings = own.Embeddings[at(c.First):at(c.First+c.Count)]
+			if r.ahead { // the host's are outdated
+				own.Proxies, own.Sampled = nil, nil
+			}
 			if err := r.loss.host.Check(own, metrix.Mix{}); err != nil {
 				return nil, err
 			}
@@ -54,10 +57,11 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 		}
 	}
 	if r.ahead && b.Proxies.Len() > 0 {
-		if err := r.bringProxies(); err != nil {
+		if err := r.bringProxies(c.Batch.Proxies, r.weights); err != nil {
 			return nil, fmt.Errorf("xla: reading the proxies: %w", err)
 		}
 	}
+	r.proxiesAtHome = true
 	return host.Compare(b, r.training, c, nil)
 }
 
@@ -247,7 +251,13 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 		if err == nil && x.joined {
 			err = x.add(all)
 		}
-		if err == nil && all[0].whole != nil {
+		switch {
+		case err != nil || all[0].whole == nil:
+		case i == 1 && !x.own():
+			for d, c := range own {
+				c.adoptProxies(all[d])
+			}
+		default:
 			err = x.carry(to, all)
 		}
 	}

@@ -23,12 +23,11 @@ type tensor struct {
 
 // String is its type as MLIR writes it.
 func (t tensor) String() string {
-	var s strings.Builder
-	s.WriteString("tensor<")
+	s := append(make([]byte, 0, 64), "tensor<"...)
 	for _, d := range t.dims {
-		fmt.Fprintf(&s, "%dx", d)
+		s = append(strconv.AppendInt(s, int64(d), 10), 'x')
 	}
-	return s.String() + t.kind + ">"
+	return string(s) + t.kind + ">"
 }
 
 func (t tensor) size() int {
@@ -102,11 +101,11 @@ func (b *builder) input(kind string, dims ...int) tensor {
 
 func (b *builder) value(kind string, dims []int) tensor {
 	b.count++
-	return tensor{name: fmt.Sprintf("%%%d", b.count), kind: kind, dims: dims, from: b.function}
+	return tensor{name: "%" + strconv.Itoa(b.count), kind: kind, dims: dims, from: b.function}
 }
 
-// op applies an operation with attributes, which may follow a region, to operands.
-func (b *builder) op(operation, attributes, kind string, dims []int, operands ...tensor) tensor {
+// local makes values of earlier functions available in this one.
+func (b *builder) local(operands []tensor) []tensor {
 	operands = slices.Clone(operands)
 	for i, o := range operands {
 		switch {
@@ -120,6 +119,12 @@ func (b *builder) op(operation, attributes, kind string, dims []int, operands ..
 			}
 		}
 	}
+	return operands
+}
+
+// op applies an operation with attributes, which may follow a region, to operands.
+func (b *builder) op(operation, attributes, kind string, dims []int, operands ...tensor) tensor {
+	operands = b.local(operands)
 	out := b.value(kind, dims)
 	switch operation {
 	case "reshape", "convert", "slice", "transpose", "broadcast_in_dim", "constant":

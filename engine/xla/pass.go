@@ -95,7 +95,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	}
 	defer t.free(keep...)
 	for _, s := range opt.Stages.List() {
-		p, err := t.stage(key{s, opt.In(s), t.rows})
+		p, err := t.stage(key{s, opt.In(s), t.rows, t.fusesAttention()})
 		if err != nil {
 			return err
 		}

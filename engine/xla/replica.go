@@ -26,13 +26,14 @@ type replica struct {
 	groups           handle   // the number of each weight's group
 	version          uint64
 	ahead            bool // the device has newer weights than Blocks
+	proxiesFetched   bool // but for the proxies and their moments
 	closed           bool
 }
 
 // Open implements engine.Engine.
 func (d *device) Open(c engine.Config) (engine.Replica, error) {
 	for _, s := range []model.Stage{model.Trunk, model.Head} { // refuses unknown layers
-		if _, err := newStage(c.Network, d.precision, key{s, engine.Eval, 1}, len(c.Blocks.Weights)); err != nil {
+		if _, err := newStage(c.Network, d.precision, key{stage: s, mode: engine.Eval, rows: 1}, len(c.Blocks.Weights)); err != nil {
 			return nil, fmt.Errorf("xla: opening %s: %w", c.Network.Name, err)
 		}
 	}
@@ -111,16 +112,6 @@ func (r *replica) Fetch() error {
 	}
 	r.ahead = err != nil
 	return err
-}
-
-func (r *replica) bringProxies() error {
-	p, part := &builder{function: &function{}}, r.blocks.Proxies
-	proxies, err := r.one(p.program(p.part(p.input("f32", len(r.blocks.Weights)), part)), r.weights)
-	if err != nil {
-		return err
-	}
-	defer r.free(proxies)
-	return download(r.client, part.Of(r.blocks.Weights), proxies)
 }
 
 // Close implements engine.Replica.

@@ -2,6 +2,7 @@ package xla
 
 import (
 	"errors"
+	"strconv"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/model"
@@ -33,7 +34,8 @@ func (x *rows) floats() (values, temporary handle, err error) {
 	case x.mirrored == nil:
 		return x.values, nil, nil
 	}
-	values, err = x.on.one(images(x.n, x.shape.H, x.shape.W, x.source.Levels()), x.values, x.mirrored)
+	key := purpose{"images", [4]int{x.n, x.shape.H, x.shape.W}, [2][3]float32{x.source.Mean, x.source.Deviation}}
+	values, err = x.on.one(x.on.once(key, func() program { return images(x.n, x.shape.H, x.shape.W, x.source.Levels()) }), x.values, x.mirrored)
 	return values, values, err
 }
 
@@ -77,14 +79,21 @@ func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.Device
 	first := from[0].(*rows)
 	v := newInvocation(first.on)
 	var parts []tensor
+	n, sizes := 0, ""
 	for _, x := range from {
-		parts = append(parts, v.rows(x))
+		parts, n, sizes = append(parts, v.rows(x)), n+x.(*rows).n, sizes+strconv.Itoa(x.(*rows).n)+" "
 	}
-	all := v.join(0, parts...)
+	var numbers tensor
 	if at != nil {
-		all = v.lookup(all, send(v, at))
+		numbers, n = send(v, at), len(at)
 	}
-	x, err := v.giveRows(all, first.shape)
+	x, err := v.giveRows(purpose{"gather", [4]int{len(at), first.shape.Size()}, sizes}, n, first.shape, func() tensor {
+		all := v.matrix(v.join(0, parts...), first.shape)
+		if at == nil {
+			return all
+		}
+		return v.lookup(all, numbers)
+	})
 	if err != nil || x.on == a.client {
 		return orNil(x, err)
 	}
@@ -131,27 +140,31 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 			numbers[(j-lo)*n+i], weights[(j-lo)*n+i] = term.Row, term.Weight
 		}
 	}
-	from, allNumbers, allWeights := v.rows(c.From), send(v, numbers), send(v, weights)
+	shape, from, allNumbers, allWeights := c.From.(*rows).shape, v.rows(c.From), send(v, numbers), send(v, weights)
 	var sum tensor
-	if c.Base != nil {
+	if v.sendZero(); c.Base != nil {
 		sum = v.rows(c.Base)
 	}
-	for j := range hi - lo {
-		at := v.narrow(allNumbers, 0, j*n, (j+1)*n)
-		x := v.lookup(from, at)
-		if c.BFloat16 {
-			x = v.op("reduce_precision", "{exponent_bits = 8 : i32, mantissa_bits = 7 : i32}", x.kind, x.dims, x)
+	key := purpose{"combine", [4]int{n, hi - lo, from.size(), shape.Size()}, [2]bool{c.Base != nil, c.BFloat16}}
+	return v.giveRows(key, n, shape, func() tensor {
+		for j := range hi - lo {
+			at := v.narrow(allNumbers, 0, j*n, (j+1)*n)
+			x := v.lookup(v.matrix(from, shape), at)
+			if c.BFloat16 {
+				x = v.op("reduce_precision", "{exponent_bits = 8 : i32, mantissa_bits = 7 : i32}", x.kind, x.dims, x)
+			}
+			x = v.times(v.spread(v.narrow(allWeights, 0, j*n, (j+1)*n), x, 0), x)
+			if sum.from != nil {
+				sum = v.matrix(sum, shape)
+				x = v.do("select", v.spread(v.compare("GE", at, v.fill(at, "0")), x, 0), v.do("add", sum, x), sum)
+			}
+			sum = x
 		}
-		x = v.times(v.spread(v.narrow(allWeights, 0, j*n, (j+1)*n), x, 0), x)
-		if sum.from != nil {
-			x = v.do("select", v.spread(v.compare("GE", at, v.fill(at, "0")), x, 0), v.do("add", sum, x), sum)
-		}
-		sum = x
-	}
-	return v.giveRows(sum, c.From.(*rows).shape)
+		return sum
+	})
 }
 
-// rows gives the program a matrix of rows.
+// rows gives the program rows, as one vector.
 func (v *invocation) rows(x engine.DeviceRows) tensor {
 	own := x.(*rows)
 	values, temporary, err := own.floats()
@@ -159,16 +172,20 @@ func (v *invocation) rows(x engine.DeviceRows) tensor {
 		err = errors.New("the rows are on another device")
 	}
 	v.err, v.own = errors.Join(v.err, err), append(v.own, temporary)
-	return v.reshape(v.argument("f32", own.n*own.shape.Size(), values), own.n, own.shape.Size())
+	return v.argument("f32", own.n*own.shape.Size(), values)
 }
 
-// giveRows starts the program, which returns a matrix of rows.
-func (v *invocation) giveRows(x tensor, shape model.Shape) (*rows, error) {
-	results, err := v.run(v.reshape(x, x.size()))
+func (v *invocation) matrix(x tensor, row model.Shape) tensor {
+	return v.reshape(x, x.size()/row.Size(), row.Size())
+}
+
+// giveRows starts the program for a purpose, which returns n rows. All arguments have been given; write is called the first time only.
+func (v *invocation) giveRows(key purpose, n int, shape model.Shape, write func() tensor) (*rows, error) {
+	results, err := v.start(v.device.once(key, func() program { return v.program(v.reshape(write(), n*shape.Size())) }))
 	if err != nil {
 		return nil, err
 	}
-	return &rows{on: v.device, n: x.dims[0], shape: shape, values: results[0]}, nil
+	return &rows{on: v.device, n: n, shape: shape, values: results[0]}, nil
 }
 
 // orNil keeps a nil pointer out of the interface.

@@ -10,6 +10,7 @@ type key struct {
 	stage model.Stage
 	mode  engine.Mode
 	rows  int
+	fused bool // attention is cuDNN's
 }
 
 // stage is the programs of one stage.
@@ -68,7 +69,7 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 }
 
 func newLowering(m *model.Network, p engine.Precision, k key, weights int) *lowering {
-	l := &lowering{network: m, weights: weights, mode: k.mode, kind: "f32", still: k.stage == model.Trunk, gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{}}
+	l := &lowering{network: m, weights: weights, mode: k.mode, fused: k.fused, kind: "f32", still: k.stage == model.Trunk, gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{}}
 	l.precision = "DEFAULT"
 	if p == engine.F32 {
 		l.precision = "HIGHEST"

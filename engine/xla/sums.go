@@ -3,6 +3,7 @@ package xla
 import (
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/metrixml/metrix/engine"
@@ -23,6 +24,8 @@ type gradients struct {
 	asked bool    // the host wants the gradients of the step
 	alone bool    // it does not need them
 	trunk []int64 // sums of the trunk that are at home
+
+	proxiesAtHome bool // the sums of their gradients have been written to Blocks.Exact
 
 	lent   []arrival         // copies to devices that may still go on
 	locked map[string]locked // what devices copy by themselves
@@ -50,7 +53,7 @@ type sum struct {
 // sumsOf are the sums of a network, in the order in which they are complete.
 func sumsOf(m *model.Network, p engine.Precision, weights int) (sums []sum, err error) {
 	for _, s := range []model.Stage{model.Head, model.Trunk} {
-		programs, err := newStage(m, p, key{s, engine.Frozen, 1}, weights)
+		programs, err := newStage(m, p, key{stage: s, mode: engine.Frozen, rows: 1}, weights)
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +73,12 @@ func (g *gradients) Begin(own int) error {
 	for i := range g.sums {
 		g.sums[i].left = own
 	}
-	clear(g.blocks.Exact)
+	b := g.blocks // the sums of the head are overwritten if they are needed
+	clear(b.ExactOf(engine.Part{Lo: b.Proxies.Hi, Hi: b.Extra.Hi}))
+	if g.proxiesAtHome { // otherwise they are still zeros, and may be many
+		clear(b.ExactOf(b.Proxies))
+	}
+	g.proxiesAtHome = false
 	return nil
 }
 
@@ -81,6 +89,7 @@ func (g *gradients) forget() {
 		g.release(x)
 		g.sums[i] = sum{part: x.part}
 	}
+	g.sums = slices.DeleteFunc(g.sums, func(x sum) bool { return x.part == g.blocks.Proxies })
 	for _, copied := range g.lent {
 		_ = copied.await(copied.event)
 	}
@@ -143,7 +152,9 @@ func (g *gradients) settle(x *sum, short bool) error {
 	if further {
 		used = append(used, x.whole, x.largest)
 	}
-	results, err := g.run(total(x.part.Len(), short, further), used...)
+	n := x.part.Len()
+	p := g.once(purpose{"total", [4]int{n}, [2]bool{short, further}}, func() program { return total(n, short, further) })
+	results, err := g.run(p, used...)
 	g.free(used...)
 	if x.shard, x.whole, x.largest = nil, nil, nil; err == nil {
 		x.whole, x.largest = results[0], results[1]

@@ -20,12 +20,12 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 		g.alone = sum == nil && host.Moves(t)
 	}
 	if g.alone { // the gradients stay where they are
-		part.Lo = max(part.Lo, b.Proxies.Lo)
+		part.Lo = max(part.Lo, g.onDevice())
 	}
 	if part.Lo >= part.Hi {
 		return nil
 	}
-	if part.Lo < b.Proxies.Lo {
+	if part.Lo < g.onDevice() {
 		if err := g.bring(part); err != nil {
 			return err
 		}
@@ -48,6 +48,7 @@ func (g *gradients) bring(part engine.Part) (err error) {
 	g.mu.Lock()
 	g.asked = true
 	keepLocked(g, "sums", g.blocks.Sums)
+	keepLocked(g, "exact sums", g.blocks.Exact)
 	for i := range g.sums {
 		x := &g.sums[i]
 		if x.part.Lo < part.Hi && part.Lo < x.part.Hi {
@@ -103,6 +104,7 @@ func (g *gradients) carry(to []int64, all []*sum) error {
 // roomFor is where the sums of a part lie at home.
 func (g *gradients) roomFor(part engine.Part) []int64 {
 	if part.Lo >= g.blocks.Trunk.Hi {
+		g.proxiesAtHome = g.proxiesAtHome || part == g.blocks.Proxies
 		return g.blocks.ExactOf(part)
 	}
 	if g.trunk == nil {

@@ -44,6 +44,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		r.averages, results = results[len(results)-1], results[:len(results)-1]
 	}
 	r.given, r.weights, r.moments, r.ahead = nil, results[0], results[1:], true
+	r.proxiesFetched = false
 	host.TakeTrained(b, headOnly)
 	r.buffers, err = upload(r.client, b.Buffers)
 	return err
@@ -119,7 +120,7 @@ func (u *update) gradients(active engine.Part) tensor {
 		parts = append(parts, v)
 	}
 	zeros(b.Head.Hi)
-	if b.Proxies.Len() > 0 {
+	if u.onDevice() < b.Proxies.Hi {
 		parts = append(parts, send(u.invocation, b.Proxies.Of(b.Sums)))
 	}
 	return u.join(0, parts...)

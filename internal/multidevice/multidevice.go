@@ -290,9 +290,9 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		if err := r.joint.Spread(headOnly); err != nil {
 			return err
 		}
-		from = r.blocks.Proxies.Lo
+		from = r.blocks.Proxies.Hi
 	}
-	for _, m := range r.members[1:] { // before the first one clips its own
+	for _, m := range r.members[1:] { // before the first one clips its own on the host
 		copy(m.blocks.Sums[from:], r.blocks.Sums[from:])
 	}
 	err := r.each(func(m *member) error { return m.Update(lr, headOnly) })
@@ -302,6 +302,23 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 
 // Fetch implements engine.Replica.
 func (r *replica) Fetch() error { return r.members[0].Fetch() }
+
+// FetchProxies implements engine.ProxyHolder.
+func (r *replica) FetchProxies() error { return engine.FetchProxies(r.members[0].Replica) }
+
+// SendProxies implements engine.ProxyHolder.
+func (r *replica) SendProxies() error {
+	b := r.blocks
+	return r.each(func(m *member) error {
+		if m.blocks != b {
+			copy(b.Proxies.Of(m.blocks.Weights), b.Proxies.Of(b.Weights))
+			for i, moment := range m.blocks.ProxyMoments() {
+				copy(moment, b.ProxyMoments()[i])
+			}
+		}
+		return engine.SendProxies(m.Replica, m.blocks)
+	})
+}
 
 // Close implements engine.Replica.
 func (r *replica) Close() error {
