@@ -2,6 +2,7 @@ package evaluate
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,4 +48,37 @@ func TestBlocksOnSeveralDevices(t *testing.T) {
 	}
 	one := gorgonia.New()
 	require.Equal(t, embed(one), embed(multidevice.Of(one, one, one)))
+}
+
+// waiting is an accelerator that embeds an image as its first value, once the next block is being loaded.
+type waiting struct {
+	engine.Replica
+	engine.Tape
+	loading chan struct{}
+	rows    []float32
+}
+
+func (w waiting) Accelerators() []engine.Accelerator { return make([]engine.Accelerator, 1) }
+func (w waiting) Embeddings() []float32              { return w.rows }
+func (w waiting) Release()                           {}
+
+func (w waiting) Forward(x engine.Input, _ int, _ engine.Forward) (engine.Tape, error) {
+	<-w.loading
+	w.rows = slices.Clone(x.Floats)
+	return w, nil
+}
+
+func TestImagesAreLoadedWhileAcceleratorsCompute(t *testing.T) {
+	const images = 3*BlockRows + 1
+	w, got := waiting{loading: make(chan struct{})}, make([]float32, images)
+	x := Embedder{Replica: w, Network: &model.Network{Input: model.Shape{C: 1, H: 1, W: 1}, Dim: 1}, Threads: 2}
+	require.NoError(t, x.EmbedEach(t.Context(), got, images, func(_ context.Context, pixels []float32, i int) error {
+		if pixels[0] = float32(i); i == 2*BlockRows-1 {
+			close(w.loading)
+		}
+		return nil
+	}))
+	for i, v := range got {
+		require.EqualValues(t, i, v)
+	}
 }

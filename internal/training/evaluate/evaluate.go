@@ -3,6 +3,7 @@
 package evaluate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -83,38 +84,52 @@ func IsZero(row []float32) bool {
 }
 
 // EmbedEach writes the embeddings of n images to dst, n x Width values. load writes the pixels of image i,
-// as Transform.Eval does; it is called by several goroutines.
+// as Transform.Eval does; it is called by several goroutines. While accelerators compute, the next images are loaded.
 func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load func(ctx context.Context, pixels []float32, i int) error) error {
+	size, together := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
+	buffers := [][]float32{make([]float32, min(together, max(n, 0))*size)}
+	if len(engine.Accelerators(e.Replica)) > 0 && n > together {
+		buffers = append(buffers, make([]float32, together*size))
+	}
+	var computing errgroup.Group
+	for at := 0; at < n; at += together {
+		rows, pixels := min(together, n-at), buffers[at/together%len(buffers)]
+		err := ctx.Err()
+		if err == nil {
+			g, gctx := errgroup.WithContext(ctx)
+			g.SetLimit(e.Threads)
+			for i := range rows {
+				g.Go(func() error { return load(gctx, pixels[i*size:(i+1)*size], at+i) })
+			}
+			err = g.Wait()
+		}
+		if err := cmp.Or(computing.Wait(), err); err != nil {
+			return err
+		}
+		e.start(&computing, dst[at*e.Width():], pixels[:rows*size], at)
+		if len(buffers) == 1 && computing.Wait() != nil {
+			break
+		}
+	}
+	return computing.Wait()
+}
+
+// start begins to embed a block of images on each device. The first one has the number first.
+func (e *Embedder) start(computing *errgroup.Group, dst, pixels []float32, first int) {
 	size, forward := e.Network.Input.Size(), engine.Forward{Mode: engine.Eval, Maps: e.Features}
 	if e.Frozen {
 		forward.Mode = engine.Frozen
 	}
-	together := BlockRows * engine.Devices(e.Replica) // a block for each device
-	pixels := make([]float32, min(together, max(n, 0))*size)
-	for at := 0; at < n; at += together {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		rows := min(together, n-at)
-		g, gctx := errgroup.WithContext(ctx)
-		g.SetLimit(e.Threads)
-		for i := range rows {
-			g.Go(func() error { return load(gctx, pixels[i*size:(i+1)*size], at+i) })
-		}
-		if err := g.Wait(); err != nil {
-			return err
-		}
-		var blocks errgroup.Group
-		for lo := 0; lo < rows; lo += BlockRows {
-			hi, forward := min(lo+BlockRows, rows), forward
-			forward.Shard = lo / BlockRows
-			blocks.Go(func() error { return e.block(dst[(at+lo)*e.Width():], pixels[lo*size:hi*size], hi-lo, forward) })
-		}
-		if err := blocks.Wait(); err != nil {
-			return fmt.Errorf("embedding images %d to %d: %w", at, at+rows, err)
-		}
+	for lo, rows := 0, len(pixels)/size; lo < rows; lo += BlockRows {
+		hi, forward := min(lo+BlockRows, rows), forward
+		forward.Shard = lo / BlockRows
+		computing.Go(func() error {
+			if err := e.block(dst[lo*e.Width():], pixels[lo*size:hi*size], hi-lo, forward); err != nil {
+				return fmt.Errorf("embedding images %d to %d: %w", first+lo, first+hi, err)
+			}
+			return nil
+		})
 	}
-	return nil
 }
 
 // block embeds a block of images.
