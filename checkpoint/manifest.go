@@ -46,6 +46,13 @@ type Manifest struct {
 // TrainedOn is the key in Manifest.Extra of the classes that the network was trained on, see dataset.Split.ClassDigest.
 const TrainedOn = "classes"
 
+// Engine is the key in Manifest.Extra of the description of the engine xla, if that has computed the checkpoint. Version 0.1.0 did not
+// write it. OtherEngine is what is said when that engine resumes from a checkpoint with another description, or none.
+const (
+	Engine      = "engine"
+	OtherEngine = "the checkpoint is of an earlier version of the engine xla, or of other hardware or libraries; training resumes from it, but rounds differently from here on"
+)
+
 // File is what a file of the checkpoint must be.
 type File struct {
 	SHA256 string `json:"sha256"`

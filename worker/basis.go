@@ -27,6 +27,16 @@ const (
 // addedVersions are those that descriptions of engines did not have in version 0.1.0.
 var addedVersions = regexp.MustCompile(` \[[^]]*\]`)
 
+// revision is the version of an engine's own programs in its description.
+var revision = regexp.MustCompile(` \[revision \d+\]`)
+
+// earlier lists the bases of runs of earlier versions that this worker can go on with, the newest first.
+func (c *Config) earlier() []*api.Basis {
+	b := c.basis()
+	b.Engine = shorten(revision.ReplaceAllString(c.Engine.Description(), ""))
+	return []*api.Basis{b, c.released()}
+}
+
 // released is the basis that this worker had in version 0.1.0, as far as it can compute as that did.
 func (c *Config) released() *api.Basis {
 	b := c.basis()

@@ -34,6 +34,7 @@ func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
 		},
 		Continues: func(begun string) bool { return continues(r, begun) },
 	}
+	s.noteEngine(&m)
 	var classes []string
 	if s.step > 0 {
 		classes = s.classes.Classes
@@ -156,6 +157,7 @@ func (s *state) load(path string) error {
 	_ = json.Unmarshal([]byte(m.Extra[floorKey]), &s.floor) // most runs have none
 	s.inherited = trained.ClassesOf(m)
 	s.cfg.images.remember(m, files)
+	s.warnOfEngine(m)
 	s.lastCheckpoint = s.cfg.folder.Address(path)
 	s.log.Info("restored", "checkpoint", s.lastCheckpoint, "step", s.step)
 	return nil

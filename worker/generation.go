@@ -131,6 +131,11 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 // train runs the steps that are left, with evaluations and checkpoints between them.
 func (t *trainer) train(ctx context.Context, g *generation) error {
 	t.generations++
+	if g.World != t.world && t.source.Accelerated {
+		for _, advice := range t.cfg.Recipe.GPUAdvice(g.World * engine.Devices(t.steps.Replica())) {
+			t.log.Warn(advice)
+		}
+	}
 	t.world = g.World
 	if t.trunk != nil {
 		if err := t.gatherFeatures(ctx, g); err != nil {

@@ -168,9 +168,8 @@ func (m *member) ended(plan api.Plan) (over bool, err error) {
 func (m *member) join(ctx context.Context) error {
 	me := api.Member{Worker: m.cfg.Name, Host: m.cfg.Host, Weight: m.cfg.Weight, Basis: m.basis}
 	err := m.cfg.Coordinator.Join(ctx, m.cfg.Run, me)
-	if errors.Is(err, api.ErrUnfit) {
-		me.Basis = m.cfg.released()
-		if m.cfg.Coordinator.Join(ctx, m.cfg.Run, me) == nil {
+	for _, me.Basis = range m.cfg.earlier() {
+		if errors.Is(err, api.ErrUnfit) && m.cfg.Coordinator.Join(ctx, m.cfg.Run, me) == nil {
 			if me.Basis.Build != m.basis.Build {
 				m.trainer.steps.AsReleased()
 			}
@@ -180,7 +179,7 @@ func (m *member) join(ctx context.Context) error {
 	if errors.Is(err, api.ErrUnfit) {
 		return fmt.Errorf("%w. If the run began with an older metrix, finish it with that one, or train a new run from its network with --from", err)
 	}
-	if !errors.Is(err, api.ErrUnknownRun) {
+	if me.Basis = m.basis; !errors.Is(err, api.ErrUnknownRun) {
 		return err
 	}
 	m.log.Warn("the coordinators no longer know the run; creating it again", "step", m.trainer.step)

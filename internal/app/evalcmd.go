@@ -131,7 +131,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	defer set.Close()
 	warn(cmd, set.LeftOut())
 	warn(cmd, set.Faint())
-	eng, err := engines.Open(r, o.engine, engines.RankDevice, slog.Default())
+	eng, err := engines.OpenToEmbed(r, o.engine, slog.Default())
 	if err != nil {
 		return err
 	}

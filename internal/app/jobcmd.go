@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/kube"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // jobOptions are the flags of metrix job.
@@ -91,6 +92,7 @@ func (o *jobOptions) jobs(paths []string) (jobs []*kube.Job, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+	o.target = func(*recipe.Recipe) (gpus, bf16 bool) { return o.GPU, true }
 	runs, err := o.runs(paths)
 	for _, t := range runs {
 		job, err := o.Job(string(t.ID), t.title, t.Recipe, o.data, strings.TrimSuffix(o.url, "/")+"/"+t.Out)

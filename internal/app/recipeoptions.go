@@ -26,8 +26,9 @@ type recipeOptions struct {
 	workers int
 	data    string
 
-	scale bool   // batches may be smaller than the recipe says
-	fewer string // says so, if they are
+	target target // nil for this machine
+	scale  bool   // batches may be smaller than the recipe says
+	fewer  string // says so, if they are
 }
 
 // settings are the overrides of the command line, and more.
@@ -42,8 +43,10 @@ func (o *recipeOptions) settings(more ...string) []string {
 // load reads a recipe with the overrides, of a run that begins from a network if one is given.
 func (o *recipeOptions) load(path, from string, more ...string) (*recipe.Recipe, error) {
 	o.scale = o.scales(path)
-	// Signals end the program at once until something has begun.
-	return trained.Load(context.Background(), path, o.settings(more...), from, fetching(), o.asParent(from), o.fit)
+	if o.target == nil {
+		o.target = thisMachine
+	}
+	return o.target.load(path, o.settings(more...), from, o.asParent(from), o.fit)
 }
 
 // scales reports whether a recipe is one of the program and its batches are as large as the recipe says, not the user. Those of

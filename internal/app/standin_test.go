@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/standin"
 )
 
@@ -52,6 +53,16 @@ eval: {recall: [1]}
 		trace := machine.Trace(t)
 		requirePipCuDNN(trace)
 		require.Equal(t, [][]int{{0, 1, 2, 3}, {4, 5, 6, 7}}, trace["launch"])
+		begun, err := rundir.Begun(run)
+		require.NoError(t, err)
+		require.Equal(t, "bf16", begun.Engine.Precision, "the run records that it takes tensor cores")
+	})
+	t.Run("XLA makes a graph of fused attention, for which the stand-in has no kernel", func(t *testing.T) {
+		t.Setenv("METRIX_XLA_ATTENTION", "cudnn")
+		output, err := metrix(append(train, run+"-fused", "--max-restarts", "0", "--set", "model.arch=vit4", "--set", "model.width=64", "--set", "batch.shards=1", "--set", "mix.level=none")...)
+		require.Error(t, err)
+		require.Contains(t, output, "No execution plans support the graph")
+		machine.Trace(t)
 	})
 	t.Run("embed has a replica on each GPU", func(t *testing.T) {
 		images := filepath.Join(w.dir, "many")

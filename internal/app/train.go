@@ -125,9 +125,13 @@ func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cob
 	if o.fewer != "" {
 		say.line("%s", o.fewer)
 	}
-	if r.Workers < o.workers {
+	switch {
+	case r.Workers >= o.workers:
+	case r.Model.Norm == "batch" && r.Model.BatchNorm == "live":
 		say.line("%d workers are started, not %d: batch norm normalises over parts of the batch, which must not be smaller. A larger batch.classes, "+
 			"or model.norm group, lets more work.", r.Workers, o.workers)
+	default:
+		say.line("%d workers are started, not %d: that is batch.shards, whose default on GPUs makes large shards. Set it, or a larger batch.classes, for more.", r.Workers, o.workers)
 	}
 	j, err := o.prepare(ctx, r, o.resume, say)
 	if err == nil && o.resume {
@@ -135,6 +139,9 @@ func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cob
 	}
 	if err != nil {
 		return err
+	}
+	for _, note := range append(o.gpuAdvice(ctx, r, j.data), o.otherEngine(r)...) {
+		say.line("Note: %s", note)
 	}
 	if stop == nil {
 		var release func()
@@ -156,7 +163,9 @@ func (o *trainOptions) read(path string) (*recipe.Recipe, error) {
 	if err == nil || !o.dryRun {
 		return r, err
 	}
-	plain, failed := recipe.LoadWith(o.fit, path, o.settings()...)
+	plain, failed := target(thisMachine).complete(o.fit, func(fill recipe.Completer) (*recipe.Recipe, error) {
+		return recipe.LoadWith(fill, path, o.settings()...)
+	})
 	if failed != nil {
 		return nil, err
 	}
@@ -174,6 +183,7 @@ func (o *trainOptions) plan(cmd *cobra.Command, r *recipe.Recipe) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
+	d.Advice = append(d.Advice, o.gpuAdvice(cmd.Context(), r, data.Folder)...)
 	fault := o.fault(r)
 	if data.Assumed != "" { // it could not begin anyway
 		if fault != nil {

@@ -5,11 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -35,7 +37,7 @@ func TestXLARuns(t *testing.T) {
 	w := newWorkspace(t)
 	train := func(engine, workers string) (string, trainReport) {
 		out := filepath.Join(w.dir, engine+workers)
-		return out, w.train(t, "--out", out, "--workers", workers, "--set", "engine.name="+engine, "--set", "train.steps=5", "--set", "model.norm=batch", "--set", "data.augment.color=0")
+		return out, w.train(t, "--out", out, "--workers", workers, "--set", "engine.name="+engine, "--set", "engine.precision=f32", "--set", "train.steps=5", "--set", "model.norm=batch", "--set", "data.augment.color=0")
 	}
 	reference, _ := train("gorgonia", "1")
 	one, want := train("xla", "1")
@@ -54,6 +56,44 @@ func TestXLARuns(t *testing.T) {
 			require.Less(t, math.Abs(r.Loss.Total/expected[i].Loss.Total-1), 1e-2, "step %d", i)
 		}
 	}
+}
+
+// The engine xla resumes from a checkpoint that does not name it, as those of version 0.1.0, and says so in one line.
+func TestXLAResumesAnEarlierCheckpoint(t *testing.T) {
+	trains(t)
+	onXLA(t)
+	w := newWorkspace(t)
+	out := filepath.Join(w.dir, "run")
+	train := func(flags ...string) string {
+		text, _, _, err := execute(NewMetrix(), append([]string{"train", w.recipe, "--data", w.data, "--out", out, "--workers=1", "--set=engine.name=xla"}, flags...)...)
+		require.NoError(t, err)
+		return text
+	}
+	train("--set=train.steps=1")
+	require.NotContains(t, train("--resume", "--set=train.steps=2"), checkpoint.OtherEngine)
+	path := filepath.Join(rundir.Checkpoints(out), "step-00000002", "manifest.json")
+	manifest, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, regexp.MustCompile(`"engine": "[^"]*",`).ReplaceAll(manifest, nil), 0o644))
+	require.Equal(t, 1, strings.Count(train("--resume", "--set=train.steps=3"), checkpoint.OtherEngine))
+}
+
+// A run for GPUs can be planned on a machine without any.
+func TestDryRunForGPUs(t *testing.T) {
+	if _, err := xla.Look(); err == nil {
+		t.Skip("a plugin is installed")
+	}
+	plan := func(flags ...string) string {
+		text, _, _, err := execute(NewMetrix(), append([]string{"train", "cub/multi_similarity_metrix_feature", "--dry-run", "--set=model.pretrained="}, flags...)...)
+		require.NoError(t, err)
+		return text
+	}
+	require.Contains(t, plan(), "in 20 shards")
+	text := plan("--set=engine.name=xla", "--devices=8")
+	require.Contains(t, text, "in 1 shards")
+	require.Contains(t, text, "7 of 8 GPUs are idle")
+	require.NotContains(t, text, "tensor cores")
+	require.Contains(t, plan("--set=engine.name=xla", "--set=engine.precision=f32"), "tensor cores")
 }
 
 // The plugin for the CPU is named by doctor, and not what auto takes.

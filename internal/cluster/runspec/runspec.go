@@ -64,8 +64,8 @@ func Describe(ctx context.Context, client *api.Client, id run.ID) (*recipe.Recip
 // AsBegun gives the recipe at path, of a run that goes on, what it does not say as it was in the recipe old with which the run
 // began, and the network from which that was. Another one that is named on the command line stays, and is refused later.
 func AsBegun(r, old *recipe.Recipe, path string, set []string) {
-	if begun, err := recipe.LoadFor(old, path, set...); err == nil {
-		begun.Workers = r.Workers
+	if begun, err := recipe.LoadFor(old, path, append(slices.Clone(set), "workers=1")...); err == nil {
+		begun.Workers = min(r.Workers, begun.Batch.Shards)
 		*r = *begun
 	}
 	other := slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, "model.pretrained=") }) &&

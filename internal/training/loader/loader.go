@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -51,7 +52,8 @@ type Source struct {
 	Features []float32
 	Width    int
 
-	named sync.Map // broken images that the log has named
+	slow  sync.Once // the log has said that accelerators wait for images
+	named sync.Map  // broken images that the log has named
 }
 
 // newBuffer makes memory for images: for bytes where the transform leaves mirroring and normalising to the network's
@@ -192,7 +194,9 @@ type Loader struct {
 	src     *Source
 	lo, hi  int // own rows of the global batch
 	byShard bool
-	next    *batch // has been taken from batches for the step before, to look ahead
+	pace    pace
+	taken   time.Time // the last batch
+	next    *batch    // has been taken from batches for the step before, to look ahead
 	batches chan *batch
 	free    chan engine.Input
 	done    chan struct{}
@@ -277,6 +281,7 @@ func (l *Loader) peek() *step.Batch {
 
 // Next returns the next batch, and what gives its memory back once the step is done.
 func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err error) {
+	defer l.watchPace(time.Now())
 	if x := l.next; x != nil {
 		l.next = nil
 		return &x.Batch, func() { l.free <- x.buffer }, nil
@@ -292,6 +297,17 @@ func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err e
 		return nil, nil, context.Canceled
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
+	}
+}
+
+// watchPace warns once if accelerators wait for images. The step has asked for its batch at a time, and gets it now.
+func (l *Loader) watchPace(asked time.Time) {
+	before := l.taken
+	if l.taken = time.Now(); !l.src.Accelerated || l.src.Features != nil || before.IsZero() {
+		return
+	}
+	if text := l.pace.add(l.taken.Sub(asked), asked.Sub(before), l.src.Threads); text != "" {
+		l.src.slow.Do(func() { l.src.Logger.Warn(text) })
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -53,6 +54,19 @@ func TestAcceleratorsGetBatchesAhead(t *testing.T) {
 	require.Same(t, ahead, second)
 	require.Nil(t, second.Next())
 	require.True(t, src.byShard(prefetchBytes/src.rowSize()), "too large to load ahead")
+}
+
+func TestASlowLoaderSaysHowManyCoresItNeeds(t *testing.T) {
+	var p pace
+	said := func(waited time.Duration) (text string) {
+		for range paceSteps {
+			text += p.add(waited, 20*time.Millisecond, 8)
+		}
+		return text
+	}
+	require.Empty(t, said(time.Second), "the first steps do not count")
+	require.Empty(t, said(time.Millisecond))
+	require.Contains(t, said(60*time.Millisecond), "75 % of the time; it has 8 cores and needs about 32")
 }
 
 // Images that wait as bytes have the bits of those that are floats at once, whether they are loaded ahead or

@@ -1,0 +1,71 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/dryrun"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// target says whether a recipe is trained on GPUs, and whether these have bf16.
+type target func(r *recipe.Recipe) (gpus, bf16 bool)
+
+// thisMachine is the target of runs that are trained where they are created.
+func thisMachine(r *recipe.Recipe) (gpus, bf16 bool) {
+	gpus = engines.OnGPU(r)
+	return gpus, gpus && engines.HasBF16()
+}
+
+// load reads the recipe of a run that is created for a target. Signals end the program at once until something has begun.
+func (on target) load(path string, set []string, from string, also ...recipe.Completer) (*recipe.Recipe, error) {
+	nothing := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) { return recipe.Completion{}, nil }
+	return on.complete(nothing, func(last recipe.Completer) (*recipe.Recipe, error) {
+		return trained.Load(context.Background(), path, set, from, fetching(), append(also, last)...)
+	})
+}
+
+// complete reads a recipe with fill, and then gives it the defaults of the target.
+func (on target) complete(fill recipe.Completer, read func(recipe.Completer) (*recipe.Recipe, error)) (*recipe.Recipe, error) {
+	var given func(key string) bool
+	r, err := read(func(r *recipe.Recipe, keys func(key string) bool) (recipe.Completion, error) {
+		given = keys
+		return fill(r, keys)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if gpus, bf16 := on(r); gpus {
+		r.ForGPU(given, bf16)
+	}
+	return r, nil
+}
+
+// gpuAdvice names what keeps the GPUs of a run waiting. Of a job with several tasks, the workers tell how they share the shards.
+func (o *trainOptions) gpuAdvice(ctx context.Context, r *recipe.Recipe, data string) []string {
+	if !engines.OnGPU(r) {
+		return nil
+	}
+	g := dryrun.GPUs{Visible: engines.Visible(), Used: r.Workers * o.devices.GPUs(), Cores: cmp.Or(o.Cores, runtime.GOMAXPROCS(0))}
+	if g.Here = min(g.Used, cmp.Or(g.Visible, g.Used)); o.cluster != nil {
+		g.Used, g.Here = r.Batch.Shards, g.Visible
+	}
+	return g.Advice(ctx, r, data)
+}
+
+// otherEngine says so if the engine xla resumes from a checkpoint that does not name it, as those of its earlier versions.
+func (o *trainOptions) otherEngine(r *recipe.Recipe) []string {
+	if !o.resume || r.Engine.Name != "xla" && !engines.OnGPU(r) {
+		return nil
+	}
+	_, m, _, err := rundir.Checkpoint(rundir.Checkpoints(o.out))
+	if err != nil || m.Step == 0 || m.Extra[checkpoint.Engine] != "" {
+		return nil
+	}
+	return []string{checkpoint.OtherEngine}
+}

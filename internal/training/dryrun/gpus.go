@@ -1,0 +1,96 @@
+package dryrun
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// GPUs is what a run has on this machine.
+type GPUs struct {
+	Visible int // 0 on a machine that only plans the run
+	Used    int // by all workers, here and elsewhere
+	Here    int // of them
+	Cores   int
+}
+
+// Advice names what keeps the GPUs waiting. It measures the data loader on the images in data, if that is not empty.
+func (g GPUs) Advice(ctx context.Context, r *recipe.Recipe, data string) []string {
+	found := r.GPUAdvice(g.Used)
+	if r.KeepsFeatures() {
+		return found
+	}
+	if g.Here < g.Visible {
+		found = append(found, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --devices all uses them, if batch.shards is at least %[2]d", g.Visible-g.Here, g.Visible))
+	}
+	network, err := r.NewNetwork()
+	if err != nil || data == "" {
+		return found
+	}
+	set, plan, err := trainset.OpenPlan(data, r)
+	if err != nil {
+		return found // others say so
+	}
+	defer set.Close()
+	cost, err := loader.Cost(ctx, trainset.Trained(set, plan, r), r.Data.Transform())
+	if _, packed := set.Packed(); err == nil {
+		found = append(found, g.loaderAdvice(cost, imagesPerSecond(r, network), min(g.Here, r.Batch.Shards), packed)...)
+	}
+	return found
+}
+
+func (g GPUs) loaderAdvice(cost time.Duration, rate float64, busy int, packed bool) []string {
+	cores := math.Ceil(cost.Seconds() * rate * float64(busy))
+	if cores <= float64(g.Cores) {
+		return nil
+	}
+	text := fmt.Sprintf("the data loader takes %.1f ms of a core for an image, and an H100 trains on an estimated %.0f a second: it needs about %.0f cores for the GPUs here, and has %d",
+		1e3*cost.Seconds(), rate, cores, g.Cores)
+	if !packed {
+		text += "; pack the images with metrix data pack, which saves decoding them"
+	}
+	return []string{text}
+}
+
+// What an H100 reaches in whole steps, by the counts in docs/scaling.md, and what the launches of kernels allow a small network.
+const (
+	bf16Flops  = 135e12
+	f32Flops   = bf16Flops / 2.5
+	mostImages = 20000
+)
+
+// imagesPerSecond estimates the speed of an H100. The backward pass has two products for each of the forward pass.
+func imagesPerSecond(r *recipe.Recipe, n *model.Network) float64 {
+	flops := f32Flops
+	if r.Engine.Precision == "bf16" {
+		flops = bf16Flops
+	}
+	images, _ := mixes(r)
+	rate := flops / (3 * 2 * multiplications(n.Trunk, n.Input) * float64(1+images))
+	return math.Ceil(min(rate, mostImages)/100) * 100
+}
+
+// multiplications counts those of the matrix products and convolutions in the forward pass of one image.
+func multiplications(layers []model.Layer, in model.Shape) (sum float64) {
+	for _, l := range layers {
+		out := l.Output(in)
+		switch l := l.(type) {
+		case *model.Conv:
+			sum += float64(out.Size() * l.In * l.Kernel * l.Kernel)
+		case *model.Linear:
+			sum += float64(out.Size() * l.In)
+		case *model.Attention:
+			sum += float64(2 * out.Size() * in.H * in.W)
+		case *model.Residual:
+			sum += multiplications(l.Main, in) + multiplications(l.Shortcut, in)
+		}
+		in = out
+	}
+	return sum
+}

@@ -1,0 +1,29 @@
+package dryrun
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/recipe"
+)
+
+func TestAdviceForGPUs(t *testing.T) {
+	r, err := recipe.Parse("r.yaml", []byte("{model: {arch: resnet50}, batch: {classes: 4, images: 32, shards: 2}, engine: {precision: bf16}}"), nil)
+	require.NoError(t, err)
+	network, err := r.NewNetwork()
+	require.NoError(t, err)
+	require.InEpsilon(t, 4.09e9, multiplications(network.Trunk, network.Input), 0.01, "as torchvision counts them")
+
+	g := GPUs{Visible: 8, Used: 2, Here: 2, Cores: 16}
+	require.Empty(t, g.loaderAdvice(time.Millisecond, 5000, 2, true))
+	require.Regexp(t, "needs about 100 cores.*has 16; pack the images", g.loaderAdvice(10*time.Millisecond, 5000, 2, false)[0])
+
+	data := t.TempDir() + "/set"
+	require.NoError(t, dataset.Synth(t.Context(), data, dataset.SynthConfig{Classes: 12, Images: 5, Side: 24, Seed: 1}))
+	g.Cores = 0
+	require.Regexp(t, "6 of the 8 GPUs of this machine are idle.*\nthe data loader takes", strings.Join(g.Advice(t.Context(), r, data), "\n"))
+}

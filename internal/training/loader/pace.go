@@ -1,0 +1,58 @@
+package loader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// paceSteps is how many steps are looked at together. The first ones compile, and fill the caches.
+const paceSteps = 20
+
+// pace tells whether accelerators wait for images.
+type pace struct {
+	steps        int
+	waited, busy time.Duration
+}
+
+// add takes a step that waited for its batch after the one before had been busy. If much of the last steps went into waiting, it returns
+// a warning.
+func (p *pace) add(waited, busy time.Duration, threads int) string {
+	p.steps, p.waited, p.busy = p.steps+1, p.waited+waited, p.busy+busy
+	if p.steps%paceSteps != 0 {
+		return ""
+	}
+	share := p.waited.Seconds() / (p.waited + p.busy).Seconds()
+	if p.waited, p.busy = 0, 0; p.steps == paceSteps || !(share > 0.15) {
+		return ""
+	}
+	return fmt.Sprintf("the GPUs wait for the data loader %.0f %% of the time; it has %d cores and needs about %.0f, or fewer with a pack (metrix data pack)",
+		100*share, threads, math.Ceil(float64(threads)/max(1-share, 0.01)))
+}
+
+// Cost measures the processor time of loading and augmenting a training image, on a few of them.
+func Cost(ctx context.Context, split *dataset.Split, transform *dataset.Transform) (time.Duration, error) {
+	items := make([]sampler.Item, min(32, len(split.Images)))
+	for i := range items {
+		items[i].Image = i * len(split.Images) / len(items)
+	}
+	first, err := split.Decode(0)
+	if err != nil {
+		return 0, err
+	}
+	s := &Source{Split: split, Images: split.Cache(0), Transform: transform, Threads: 1, Loaded: new(atomic.Int64)}
+	if len(first.Pix)*len(split.Images) <= CacheBytes { // all are decoded once
+		s.Images = split.Cache(CacheBytes)
+	}
+	x := s.newBuffer(len(items))
+	var before, after syscall.Rusage
+	err = errors.Join(s.fill(ctx, x, items), syscall.Getrusage(syscall.RUSAGE_SELF, &before), s.fill(ctx, x, items), syscall.Getrusage(syscall.RUSAGE_SELF, &after))
+	return time.Duration(after.Utime.Nano()+after.Stime.Nano()-before.Utime.Nano()-before.Stime.Nano()) / time.Duration(len(items)), err
+}

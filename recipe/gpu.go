@@ -1,0 +1,50 @@
+package recipe
+
+import "fmt"
+
+// gpuShardRows is how many rows a shard has at least by default on GPUs. With fewer, the launches of kernels take longer than these run.
+const gpuShardRows = 64
+
+// ForGPU gives a recipe whose run is being created the defaults for GPUs, where given does not say that it sets the key: bf16 on
+// tensor cores, and shards that are large unless live batch norm or the gradient cache decides their size. Neither depends on the
+// number of workers or GPUs, and the recipe of the run records both.
+func (r *Recipe) ForGPU(given func(key string) bool, tensorCores bool) {
+	if tensorCores && !given("engine.precision") {
+		r.Engine.Precision = "bf16"
+	}
+	b := &r.Batch
+	if given("batch.shards") || b.GradientCache == "on" || b.Micro > 0 || r.live() {
+		return
+	}
+	for b.Shards > 1 && (b.Classes%b.Shards != 0 || r.Semi.Unlabelled%b.Shards != 0 || r.rows()/b.Shards < gpuShardRows) {
+		b.Shards--
+	}
+	r.Workers = min(r.Workers, b.Shards)
+}
+
+// tinyShardRows is how many rows a shard needs to keep a GPU busy at all.
+const tinyShardRows = 32
+
+// GPUAdvice names settings that waste GPUs, if the run has so many.
+func (r *Recipe) GPUAdvice(gpus int) (found []string) {
+	shards, rows := r.Batch.Shards, r.rows()/r.Batch.Shards
+	if r.Engine.Precision == "f32" {
+		found = append(found, "engine.precision is f32, which does not use tensor cores; bf16 is an estimated 2.5 times as fast on GPUs that have it")
+	}
+	if r.KeepsFeatures() { // its steps take no time
+		return found
+	}
+	switch {
+	case shards < gpus:
+		found = append(found, fmt.Sprintf("%d of %d GPUs are idle, because batch.shards is %d; raise it, and the batch with it so that shards stay large", gpus-shards, gpus, shards))
+	case shards%gpus != 0:
+		found = append(found, fmt.Sprintf("some GPUs are idle for a part of each step, because batch.shards (%d) is no multiple of their number (%d)", shards, gpus))
+	case rows < tinyShardRows && shards > gpus:
+		key := fmt.Sprintf("lower batch.shards towards %d", gpus)
+		if r.Batch.Micro > 0 {
+			key = "raise batch.micro"
+		}
+		found = append(found, fmt.Sprintf("shards of %d images are too small to keep a GPU busy; %s, which changes the result", rows, key))
+	}
+	return found
+}
