@@ -61,10 +61,8 @@ gpu-pack: ## pack what gpu-check needs on a machine without Go and network to bi
 gpu-check: ## test and measure the engines for GPUs on a machine with a GPU
 	@scripts/gpu-check.sh
 
-xla-check: ## compile the programs of the engine xla for an NVIDIA GPU that need not be there (downloads 230 MB)
-	@scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null
-	@scripts/gpu-toolchain.sh .gpu/xla-nvidia scripts/xla-nvidia.txt >/dev/null && chmod +x .gpu/xla-nvidia/nvidia/cuda_nvcc/bin/ptxas
-	METRIX_XLA_PLUGIN=$(CURDIR)/.gpu/xla-nvidia $(GO) test -count=1 -v -run TestCompilesForNVIDIA ./engine/xla/
+xla-check: ## test the engine xla with NVIDIA's plugin on a stand-in driver, and its budgets for an H100 (downloads 230 MB)
+	@GO="$(GO)" scripts/xla-check.sh
 
 onednn-check: ## test the oneDNN engine with oneDNN 3 from a Python package
 	@scripts/onednn-check.sh

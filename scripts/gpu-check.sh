@@ -5,18 +5,20 @@
 #
 #   first    xla: images/s beside PyTorch, a whole run, the tests that all engines must pass
 #   more     xla: what deterministic algorithms cost; two workers beside one; images/s when feature maps are mixed
+#   recipe   xla: images/s of the paper's recipe for SOP; all GPUs of one worker (--devices) beside one GPU
 #   cuda     the engine cuda: kernels, tests, whole runs, images/s beside PyTorch
 #   memory   the engine cuda under NVIDIA's memory checker
+#   attention   only if it is named: cuDNN's fused attention beside the usual one, in speed and gradients
 #
 # Each part ends with what holds and which figures to write down, and leaves that in FOLDER/PART.txt beside its logs.
 # The exit code is 1 if something failed.
 #
 # It needs a Python with PyTorch for CUDA and XLA's plugin (PYTHON, default python3), and bin/gpu-tests: built here if there is
 # Go, or brought along ('make gpu-pack'). METRIX_XLA_PLUGIN and METRIX_CUDA_LIBS name a plugin and libraries elsewhere.
-# For a rehearsal without a GPU: DEVICE=cpu SIDE=32 BATCHES=8 STEPS=4 EPOCHS=2 MINUTES=60 MODES=eager, and the plugin for CPUs; for
+# For a rehearsal without a GPU: DEVICE=cpu SIDE=32 BATCHES=8 STEPS=4 EPOCHS=2 MINUTES=60 MODES=eager GPUS=2, and the plugin for CPUs; for
 # cuda and memory, the emulator's folder in LD_LIBRARY_PATH and METRIX_CUDA_LIBS, and METRIX_CUDA_EMULATED=1.
 set -u -o pipefail
-root=$(cd "$(dirname "$0")/.." && pwd) python=${PYTHON:-python3} parts=${1:-first more cuda memory} minutes=${MINUTES:-8}
+root=$(cd "$(dirname "$0")/.." && pwd) python=${PYTHON:-python3} parts=${1:-first more recipe cuda memory} minutes=${MINUTES:-8}
 out=${2:-$root/bench/out/gpu-check}
 mkdir -p "$out" && out=$(cd "$out" && pwd) && cd "$root" || exit 2
 export PYTHON=$python METRIX=$root/bin/gpu-tests/metrix
@@ -101,6 +103,48 @@ more() {
     BATCHES=${BATCHES:-512} LEVELS=${LEVELS:-feature} MODES=${MODES:-eager} speed xla 180
 }
 
+# shipped DEVICES trains the paper's recipe for SOP on the pack in $work, from random weights, and prints its images/s and parameter hash.
+shipped() {
+    local side=${SIDE:-224} run=$work/run-$1
+    within 220 "$METRIX" train sop/multi_similarity_metrix_feature --data "$work/pack" --out "$run" --devices "$1" --json --set engine.name=xla \
+        --set model.pretrained= --set data.layout=auto --set data.size="$side" --set data.resize=$((side * 8 / 7)) --set data.store=$((side * 8 / 7)) \
+        --set schedule.head_only_epochs=0 --set train.steps="${STEPS:-60}" --set train.eval_every_epochs=0 --set 'eval.recall=[1]' >"$run.json" || return
+    "$python" - "$run" <<'PY'
+import json, sys
+rates = [r["images_per_second"] for r in map(json.loads, open(sys.argv[1] + "/steps.jsonl")) if "images_per_second" in r]
+print(round(rates[-1]), json.load(open(sys.argv[1] + ".json"))["parameter_hash"])
+PY
+}
+
+recipe() {
+    local log=$out/$part.log side=$((${SIDE:-224} * 8 / 7)) devices=${GPUS:-$(nvidia-smi -L 2>/dev/null | grep -c ^GPU)} work one several
+    work=$(mktemp -d)
+    if one=$({ "$METRIX" data synth "$work/images" --classes 40 --test-classes 2 --side $side >&2 &&
+        "$METRIX" data pack "$work/images" "$work/pack" --side $side >&2 && shipped 1; } 2>"$log"); then
+        note recipe "holds: sop/multi_similarity_metrix_feature trains"
+        echo "         figure: ${one% *} images/s on one GPU; docs/scaling.md has the estimate" | tee -a "$summary"
+    else
+        note recipe "$(why $? "$log")"
+    fi
+    devices=$((devices < 4 ? devices : 4)) # the recipe has 4 shards
+    if [ "$devices" -lt 2 ] || [ -z "$one" ]; then
+        note devices "not run: needs two GPUs, and the run on one"
+    elif several=$(shipped $devices 2>>"$log"); then
+        if [ "${one#* }" = "${several#* }" ]; then note devices "holds: $devices GPUs compute the bits of one"; else note devices "failed: $devices GPUs compute other parameters than one"; fi
+        echo "         figure: ${several% *} images/s on $devices GPUs" | tee -a "$summary"
+    else
+        note devices "$(why $? "$log")"
+    fi
+    rm -rf "$work"
+}
+
+attention() {
+    local log=$out/$part.log code=0
+    (cd engine/xla && within 450 "$root/bin/gpu-tests/xla.test" -test.run '^$' -test.bench FusedAttention -test.benchtime 20x) >"$log" 2>&1 || code=$?
+    if [ $code -ne 0 ]; then note fused "$(why $code "$log")"; elif ! grep -q 'cudnn.*images/s' "$log"; then note fused "not run: needs an NVIDIA GPU"; fi
+    sed -n 's|^BenchmarkFusedAttention/\(.*images/s.*\)|         figure: \1|p' "$log" | tee -a "$summary"
+}
+
 cuda() {
     METRIX_CUDA_CARD=1 tests kernels engine/cuda/kernels .
     tests suite engine/enginetest '^TestCUDA'
@@ -125,7 +169,7 @@ elif [ ! -x bin/gpu-tests/metrix ]; then
 fi
 card=$(nvidia-smi --query-gpu=name,driver_version --format=csv,noheader 2>/dev/null | head -n 1)
 for part in $parts; do
-    [[ " first more cuda memory " == *" $part "* ]] || { echo "gpu-check: there is no part $part, but first, more, cuda and memory" >&2; exit 2; }
+    [[ " first more recipe cuda memory attention " == *" $part "* ]] || { echo "gpu-check: there is no part $part, but first, more, recipe, cuda, memory and attention" >&2; exit 2; }
     began=$SECONDS summary=$out/$part.txt
     echo "$(date -u +%Y-%m-%d), commit $(cat bin/gpu-tests/commit), ${card:-no GPU that nvidia-smi sees}" | tee "$summary"
     "$METRIX" doctor --precision bf16 >"$out/$part-doctor.txt" 2>&1 || true

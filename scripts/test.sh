@@ -2,7 +2,7 @@
 # Runs the tests of the given packages (default all of them). The last line is the count of everything.
 #
 # With METRIX_TEST_ALL=yes, as in CI, the packages in which goroutines start are tested under the race detector, too, and with all
-# packages also what can be tested of the CUDA engine without a card (scripts/gpu-test.sh). The tests of the engine xla need a
+# packages also what can be tested of the GPU engines without a card (scripts/gpu-test.sh, scripts/xla-check.sh). The tests of the engine xla need a
 # plugin (63 MB), which is fetched first; without it they are skipped, but with METRIX_TEST_ALL=yes that is a failure.
 set -u -o pipefail
 cd "$(dirname "$0")/.."
@@ -16,6 +16,7 @@ shim=$PWD/bin/libmetrix_onednn.so # so that not every package compiles one
 scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || [ -z "$all" ] || code=1
 if [ -n "$all" ] && [ "$*" = ./... ]; then
     scripts/gpu-test.sh 2>&1 | tee -a "$log" || code=1
+    scripts/xla-check.sh 2>&1 | tee -a "$log" || code=1
 fi
 
 # run [FLAGS...] runs the tests of the packages on standard input, more at a time than there are cores: many wait for elections,

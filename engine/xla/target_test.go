@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"unsafe"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
+	"github.com/metrixml/metrix/internal/standin"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
@@ -32,7 +34,8 @@ runtime_version { major: 12 minor: 9 } dnn_version_info { major: 9 minor: 10 }`
 type target struct {
 	*plugin
 	topology handle
-	options  []byte
+	toolkit  string
+	costs    map[string]cost // by program
 }
 
 // Entries that only this test uses.
@@ -41,7 +44,10 @@ const (
 	compileFor     entry = 89
 )
 
-func newTarget(t *testing.T, from *Plugin, description string) *target {
+// newTarget describes a machine with eight H100s to NVIDIA's plugin, or skips the test.
+func newTarget(t testing.TB) *target {
+	from := in(standin.Packages(t))
+	require.NotNil(t, from)
 	p, err := load(from.Path)
 	require.NoError(t, err)
 	p.functions = unsafe.Slice(&p.functions[0], compileFor+1)
@@ -50,7 +56,7 @@ func newTarget(t *testing.T, from *Plugin, description string) *target {
 		o.count = uintptr(len(text))
 		return o
 	}
-	options := []option{text("target_config", description), text("topology", "1x1x1")}
+	options := []option{text("target_config", h100), text("topology", "1x1x8")}
 	args := struct {
 		header
 		name     *byte
@@ -61,11 +67,16 @@ func newTarget(t *testing.T, from *Plugin, description string) *target {
 		_        room
 	}{options: &options[0], count: uintptr(len(options))}
 	require.NoError(t, call(p, topologyCreate, &args))
-	return &target{p, args.topology, compileOptions("cuda", []uint64{0}, from.toolkit())}
+	return &target{p, args.topology, from.toolkit(), map[string]cost{}}
 }
 
-// compile compiles a program, which cannot be run.
-func (t *target) compile(p program) error {
+// compile compiles a program, which cannot be run, for one GPU or for all eight, with further options.
+func (t *target) compile(p program, more ...byte) error {
+	devices := []uint64{0}
+	if strings.Contains(p.text, "replica_groups") {
+		devices = []uint64{0, 1, 2, 3, 4, 5, 6, 7}
+	}
+	options := append(compileOptions("cuda", devices, t.toolkit), more...)
 	args := struct {
 		header
 		topology      handle
@@ -75,18 +86,14 @@ func (t *target) compile(p program) error {
 		client        handle
 		compiled      handle
 		_             room
-	}{topology: t.topology, source: newSource(p.text), options: unsafe.SliceData(t.options), optionsLength: uintptr(len(t.options))}
+	}{topology: t.topology, source: newSource(p.text), options: unsafe.SliceData(options), optionsLength: uintptr(len(options))}
 	return call(t.plugin, compileFor, &args)
 }
 
-// NVIDIA's compiler takes all programs of training steps on the CPU, with deterministic operations, on a machine
+// NVIDIA's compiler takes the programs of all losses and of the training steps of two small networks, with deterministic operations, on a machine
 // without a card.
 func TestCompilesForNVIDIA(t *testing.T) {
-	found, err := Look()
-	if err != nil || found.toolkit() == "" {
-		t.Skip("needs the Python packages jax-cuda12-pjrt and nvidia-cuda-nvcc-cu12")
-	}
-	card := newTarget(t, found, h100)
+	card := newTarget(t)
 	for _, text := range lossPrograms(t) {
 		require.NoError(t, card.compile(program{text: text}), text)
 	}

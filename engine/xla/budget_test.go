@@ -1,0 +1,203 @@
+package xla
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/standin"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/optim"
+	"github.com/metrixml/metrix/recipe"
+	vocabulary "github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
+	"github.com/metrixml/metrix/step"
+)
+
+// idleRun is a lone worker that trains a shipped recipe, with the defaults for GPUs, on idle devices.
+type idleRun struct {
+	*idle
+	trainer *step.Trainer
+	place   *step.Place
+	batch   step.Batch
+	phase   func(name string) // hears the end of each phase of a step
+}
+
+// newIdleRun takes a recipe with its overrides, and trains it past the steps that compile and upload the weights.
+func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
+	words := strings.Fields(recipeAndSettings)
+	var given func(key string) bool
+	r, err := recipe.LoadWith(func(_ *recipe.Recipe, g func(string) bool) (recipe.Completion, error) {
+		given = g
+		return recipe.Completion{}, nil
+	}, "../../recipes/"+words[0]+".yaml", words[1:]...)
+	require.NoError(t, err)
+	r.ForGPU(given, true)
+	o, rows := r.Optimizer, r.Batch.Classes*r.Batch.Images
+	c := step.Config{
+		Threads: 1, Frozen: r.Model.BatchNorm == "frozen", Rows: rows, Shards: r.Batch.Shards, GradientCache: r.Batch.GradientCache == "on",
+		Classes: 11318, Mix: step.Mix{MixConfig: r.Mix.Config(), WithinShards: r.Mix.Partners == "shard"}, Optimizer: optim.DefaultConfig(), ProxyRate: 1,
+		Decay: o.WeightDecay, ClipValue: o.ClipValue, ClipNorm: o.ClipNorm, Average: o.Average, Schedule: optim.Schedule{Name: "constant", Base: o.LR, Epochs: 1}, PerEpoch: 1,
+	}
+	c.Network, err = r.NewNetwork()
+	require.NoError(t, err)
+	c.Loss, err = r.Loss.NewForm()
+	require.NoError(t, err)
+	x := &idleRun{phase: func(string) {}}
+	c.Phase = func(name string) { x.phase(name) }
+	x.idle, c.Engine = newIdle(t, devices, c.Network.Dim)
+	x.trainer, err = step.New(c)
+	require.NoError(t, err)
+	state, err := x.trainer.State()
+	require.NoError(t, err)
+	copy(state.Proxies, slices.Repeat([]float32{1}, len(state.Proxies)))
+	rc := allreduce.DefaultConfig()
+	rc.Run, rc.Generation, rc.World = "idle", 1, 1
+	ring, err := allreduce.New(rc, allreduce.Memory(1)[0])
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, ring.Close()); assert.NoError(t, x.trainer.Close()) })
+	x.place = step.NewPlace(ring, 0, []vocabulary.Shards{{Count: c.Shards}}, rows/c.Shards)
+
+	size := c.Network.Input.Size()
+	images := engine.Input{Pixels: slices.Repeat([]byte{1}, rows*size), Mirrored: make([]bool, rows), Deviation: [3]float32{1, 1, 1}}
+	x.batch = step.Batch{
+		Items: make([]sampler.Item, rows), Loaded: true, Replaced: func() int { return 0 },
+		Images: func(lo, hi int) (engine.Input, error) { return images.Slice(lo, hi, size), nil },
+		Load:   func(context.Context, []float32, []sampler.Item) error { return nil },
+	}
+	for i := range rows {
+		x.batch.Labels = append(x.batch.Labels, int32(i/r.Batch.Images))
+	}
+	x.step(t)
+	x.step(t)
+	x.reset()
+	return x
+}
+
+func (x *idleRun) step(t testing.TB) {
+	_, err := x.trainer.Step(t.Context(), x.place, &x.batch)
+	require.NoError(t, err)
+	x.batch.Step++
+}
+
+// cost is that of the programs that the first device has run since the last reset, as far as they are wanted.
+func (x *idleRun) cost(t testing.TB, card *target, wanted func(text string) bool) (total cost) {
+	for _, p := range x.programs {
+		if p.runs > 0 && wanted(p.text) {
+			total.add(card.cost(t, p.text), p.runs)
+		}
+	}
+	return total
+}
+
+// Little more than the 15 MB of images crosses the bus in a step of the paper's recipes.
+func TestBudgetOfTheBus(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs gigabytes under the race detector")
+	}
+	for _, name := range []string{
+		"sop/multi_similarity_metrix_feature optimizer.clip_norm=1 optimizer.average=0.99", "sop/multi_similarity_metrix_input batch.gradient_cache=on", "sop/proxy_anchor_metrix_feature",
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newIdleRun(t, 1, name)
+			x.step(t)
+			t.Logf("%.1f MB", float64(x.bus)/1e6)
+			require.Greater(t, x.bus, 15_000_000)
+			require.Less(t, x.bus, 25_000_000)
+		})
+	}
+}
+
+// The forward and the backward pass of a trunk, for 128 images of 224 x 224 pixels in bf16.
+func TestNVIDIABudgetsOfTrunks(t *testing.T) {
+	card := newTarget(t)
+	for arch, most := range map[string]cost{"resnet50": {kernels: 900, bytes: 48e9}, "vit_s16": {kernels: 900, bytes: 50e9}} {
+		t.Run(arch, func(t *testing.T) {
+			m, err := model.Build(model.Spec{Arch: arch, Side: 224, Dim: 512})
+			require.NoError(t, err)
+			s, err := newStage(m, engine.BF16, key{stage: model.Trunk, mode: engine.Train, rows: 128}, m.NumParams())
+			require.NoError(t, err)
+			total := card.cost(t, s.forward.text)
+			for _, leg := range s.legs {
+				total.add(card.cost(t, leg.text), 1)
+			}
+			requireWithin(t, most, total)
+		})
+	}
+}
+
+// A whole step of the paper's method on CUB, whose batch norm is frozen.
+func TestNVIDIABudgetOfCUB(t *testing.T) {
+	card, x := newTarget(t), newIdleRun(t, 1, "cub/multi_similarity_metrix_feature")
+	x.step(t)
+	requireWithin(t, cost{kernels: 1499, bytes: 36e9}, x.cost(t, card, func(string) bool { return true }))
+}
+
+// What eight GPUs sum and gather among themselves in a step of a ResNet-50.
+func TestNVIDIABudgetOfCollectives(t *testing.T) {
+	card, x := newTarget(t), newIdleRun(t, 8, "sop/metrix_8gpu")
+	x.step(t)
+	requireWithin(t, cost{kernels: 80, bytes: 1e9}, x.cost(t, card, func(text string) bool { return strings.Contains(text, "replica_groups") }))
+}
+
+// requireWithin also refuses a count far below its budget, which would mean that the HLO is no longer understood.
+func requireWithin(t *testing.T, most, got cost) {
+	t.Log(got)
+	assert.LessOrEqual(t, got.kernels, most.kernels)
+	assert.LessOrEqual(t, got.bytes, most.bytes)
+	assert.Greater(t, got.bytes, most.bytes/3)
+}
+
+// BenchmarkRecipe measures the host's share of a step of shipped recipes, without loading, for one worker. What is exposed
+// lies outside of the forward and the backward pass, so GPUs wait for it. With METRIX_XLA_NVIDIA it
+// also counts the work of its first GPU. Of the recipes for 32 GPUs it takes the rows of one machine.
+func BenchmarkRecipe(b *testing.B) {
+	var card *target
+	if os.Getenv(standin.EnvPackages) != "" {
+		card = newTarget(b)
+	}
+	for _, c := range []struct {
+		devices int
+		recipe  string
+	}{
+		{1, "cub/multi_similarity_metrix_feature"}, {1, "sop/multi_similarity_metrix_feature"}, {1, "sop/proxy_anchor_metrix_feature"},
+		{8, "sop/metrix_8gpu"}, {8, "sop/metrix_32gpu batch.classes=200 batch.shards=8"},
+		{8, "sop/metrix_vit_s16_32gpu batch.classes=200 batch.shards=8"},
+	} {
+		b.Run(fmt.Sprintf("%s/%d", strings.Fields(c.recipe)[0], c.devices), func(b *testing.B) {
+			x := newIdleRun(b, c.devices, c.recipe)
+			before, _ := usage(b)
+			last, exposed := before, 0.0
+			x.phase = func(name string) {
+				now, _ := usage(b)
+				if name != "forward" && name != "backward" {
+					exposed += now - last
+				}
+				last = now
+			}
+			for b.Loop() {
+				x.reset()
+				x.step(b)
+			}
+			after, _ := usage(b)
+			b.ReportMetric(1e3*(after-before)/float64(b.N), "host-cpu-ms")
+			b.ReportMetric(1e3*exposed/float64(b.N), "exposed-cpu-ms")
+			b.ReportMetric(float64(x.bus)/1e6, "bus-MB")
+			b.ReportMetric(float64(x.peers)/1e6, "peer-MB")
+			if card != nil {
+				total := x.cost(b, card, func(string) bool { return true })
+				b.ReportMetric(float64(total.kernels), "kernels")
+				b.ReportMetric(total.bytes/1e9, "GB")
+				b.ReportMetric(total.seconds*1e3, "est-gpu-ms")
+			}
+		})
+	}
+}

@@ -1,0 +1,132 @@
+package xla
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"unsafe"
+
+	"github.com/ebitengine/purego"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/numeric/random"
+)
+
+// idle is a plugin whose devices compute nothing and take no time, which leaves the host's share of a step. It copies what is uploaded
+// once, as a GPU's client does to its staging memory. Floats that are downloaded are random unit rows, and all else is zeros.
+type idle struct {
+	mu       sync.Mutex
+	programs []*idleProgram
+	staging  []byte
+	unitRows []float32
+	next     int // of them
+	bus      int // bytes to and from the host
+	peers    int // bytes between devices
+}
+
+type idleProgram struct {
+	text    string
+	results []tensor
+	runs    int // on the first device
+}
+
+// idleRows is the number of unitRows.
+const idleRows = 4099
+
+// words are the fields of the arguments of a function of PJRT, from the first one behind the header.
+type words struct {
+	header
+	at [16]unsafe.Pointer
+}
+
+func (w *words) number(i int) int { return *(*int)(unsafe.Pointer(&w.at[i])) }
+
+var resultType = regexp.MustCompile(`tensor<((?:\d+x)*)(\w+)>`)
+
+// newIdle returns an engine with so many devices of 80 GiB, for embeddings of a dimension.
+func newIdle(t testing.TB, devices, dim int) (*idle, engine.Engine) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	p := &idle{unitRows: make([]float32, idleRows*dim)}
+	r := random.Of(1, random.Test)
+	for i := range p.unitRows {
+		p.unitRows[i] = float32(math.Copysign(1/math.Sqrt(float64(dim)), r.Norm()))
+	}
+	functions := slices.Repeat([]uintptr{purego.NewCallback(func(*words) uintptr { return 0 })}, int(unlockMemory)+1)
+	on := func(f entry, do func(w *words)) {
+		functions[f] = purego.NewCallback(func(w *words) uintptr {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			do(w)
+			return 0
+		})
+	}
+	functions[programExecutable] = purego.NewCallback(func(w *words) uintptr { return uintptr(unsafe.Pointer(p)) }) // nothing to save
+	functions[errorMessage] = functions[errorDestroy]
+	numbers, floats, others := make([]int, devices), &tensor{kind: "f32"}, &tensor{}
+	on(deviceMemory, func(w *words) { *(*[2]int)(unsafe.Pointer(&w.at[8])) = [2]int{76 << 30, 1} })
+	on(clientCompile, func(w *words) {
+		source := (*source)(w.at[1])
+		p.programs = append(p.programs, newIdleProgram(unsafe.String(source.text, source.length)))
+		w.at[4] = handle(p.programs[len(p.programs)-1])
+	})
+	on(bufferFromHost, func(w *words) {
+		kind := int32(w.number(2))
+		n := *(*int)(w.at[3]) * map[int32]int{4: 4, 5: 8, 6: 1, 11: 4, 12: 8}[kind]
+		p.staging, p.bus, w.at[12] = append(p.staging[:0], unsafe.Slice((*byte)(w.at[1]), n)...), p.bus+n, handle(others)
+		if kind == 11 {
+			w.at[12] = handle(floats)
+		}
+	})
+	on(bufferToHost, func(w *words) {
+		p.bus += w.number(3)
+		if (*tensor)(w.at[0]).kind != "f32" {
+			return // large sums go to locked memory, which costs the host nothing
+		}
+		for dst := unsafe.Slice((*float32)(w.at[2]), w.number(3)/4); len(dst) > 0; {
+			n := copy(dst, p.unitRows[p.next*dim:])
+			dst, p.next = dst[n:], (p.next+n/dim)%idleRows
+		}
+	})
+	on(bufferToDevice, func(w *words) { w.at[2], p.peers = w.at[0], p.peers+int((*tensor)(w.at[0]).bytes()) })
+	on(programExecute, func(w *words) {
+		program := (*idleProgram)(w.at[0])
+		if w.at[7] == nil || w.at[7] == handle(&numbers[0]) {
+			program.runs++
+		}
+		for _, out := range unsafe.Slice((**handle)(w.at[5]), w.number(3)) {
+			for i := range program.results {
+				unsafe.Slice(out, len(program.results))[i] = handle(&program.results[i])
+			}
+		}
+	})
+	shared, all := client{plugin: &plugin{functions: functions}, compiled: &compiled{programs: map[string]handle{}}, several: devices > 1}, []engine.Engine{}
+	for i := range numbers {
+		c := shared
+		c.device = handle(&numbers[i])
+		all = append(all, &device{&c, engine.BF16})
+	}
+	return p, multidevice.Of(all...)
+}
+
+func newIdleProgram(text string) *idleProgram {
+	p := &idleProgram{text: text}
+	_, signature, _ := strings.Cut(text, ") -> (")
+	signature, _, _ = strings.Cut(signature, "\n")
+	for _, f := range resultType.FindAllStringSubmatch(signature, -1) {
+		dims, _ := arrays("f32[" + strings.ReplaceAll(f[1], "x", ",") + "]")
+		p.results = append(p.results, tensor{kind: f[2], dims: dims[0].dims})
+	}
+	return p
+}
+
+// reset begins to count anew.
+func (p *idle) reset() {
+	p.bus, p.peers = 0, 0
+	for _, program := range p.programs {
+		program.runs = 0
+	}
+}
