@@ -170,7 +170,7 @@ func BenchmarkRecipe(b *testing.B) {
 	}{
 		{1, "cub/multi_similarity_metrix_feature"}, {1, "sop/multi_similarity_metrix_feature"}, {1, "sop/proxy_anchor_metrix_feature"},
 		{8, "sop/metrix_8gpu"}, {8, "sop/metrix_32gpu batch.classes=200 batch.shards=8"},
-		{8, "sop/metrix_vit_s16_32gpu batch.classes=200 batch.shards=8"},
+		{8, "sop/metrix_vit_s16_32gpu batch.classes=256 batch.shards=8"},
 	} {
 		b.Run(fmt.Sprintf("%s/%d", strings.Fields(c.recipe)[0], c.devices), func(b *testing.B) {
 			x := newIdleRun(b, c.devices, c.recipe)

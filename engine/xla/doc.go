@@ -3,11 +3,11 @@
 // for Google's accelerators, and for CPUs, on which the tests run. Plugins are loaded at run time, without cgo.
 //
 // For each mode and number of rows, a stage of the network becomes programs in StableHLO: one for the forward pass
-// (stage.go), and one or several for the way back with our own gradients (backwardparts.go, layers.go, norm.go), so that gradients
-// leave the device while it computes the next ones (tohost.go). Values that the backward pass needs stay on the device, except
-// those that are cheap to compute again (mlir.go). Weights, gradients and the optimizer's state stay there, too. More programs
-// sum gradients exactly (sums.go), also among several devices (devicesums.go), and update the weights (update.go), both with the
-// bits of the host. Images are sent to the device as bytes.
+// (stage.go), and one or several for the backward pass with our own gradients (backwardparts.go, layers.go, norm.go), so that gradients
+// leave the device while it computes the next ones (tohost.go). Activations are channels-last. Those that the backward pass needs stay on the
+// device, except those that are cheap to compute again (mlir.go). Weights, gradients and the optimizer's state stay there, too. More programs
+// sum gradients exactly (sums.go), also among several devices (devicesums.go), update the weights (update.go), and mix images and feature
+// maps (rows.go), all with the bits of the host. Images are sent to the device as bytes.
 //
 // The loss is a program, too (loss.go, lossprogram.go). It is compiled for the sizes of a batch and takes labels, pairs and
 // lambdas as arguments, so one program serves a whole run, or two if a recipe mixes both types of pairs. The host

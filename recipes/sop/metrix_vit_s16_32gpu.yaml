@@ -1,4 +1,4 @@
-# Trains: vit_s16.yaml with Metrix at feature level on 32 GPUs, with a batch of 4000.
+# Trains: vit_s16.yaml with Metrix at feature level on 32 GPUs, with a batch of 4096.
 # Reproduces: no published run. The learning rate grows with the square root of the batch. Tokens
 #   are mixed within a shard, so that none leave their GPU.
 # Score: none known; vit_s16.yaml is the run to compare with.
@@ -8,7 +8,7 @@
 extends: vit_s16.yaml
 name: sop_metrix_vit_s16_32gpu
 mix: {level: feature, weight: 0.4, hardest: 1, partners: shard}
-batch: {classes: 800, images: 5, micro: 0, shards: 32}
-optimizer: {lr: 4.6e-3} # 1e-3 x sqrt(4000 / 192)
+batch: {classes: 1024, images: 4, micro: 0, shards: 32} # tensor cores want a multiple of 8 images
+optimizer: {lr: 4.6e-3} # 1e-3 x sqrt(4096 / 192)
 schedule: {warmup_epochs: 5}
 train: {epochs: 100, eval_every_epochs: 5, checkpoint_every_steps: 130} # ten epochs
