@@ -6,9 +6,11 @@ import (
 	"runtime"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -44,6 +46,16 @@ func (on target) complete(fill recipe.Completer, read func(recipe.Completer) (*r
 		r.ForGPU(given, bf16)
 	}
 	return r, nil
+}
+
+// keepBegun takes back the defaults for GPUs if the checkpoints in out are of a run that began without them.
+func keepBegun(r *recipe.Recipe, out, path string, set []string) {
+	if out == "" || bucket.Is(out) || !engines.OnGPU(r) {
+		return
+	}
+	if _, _, old, err := rundir.Checkpoint(rundir.Checkpoints(out)); err == nil {
+		runspec.AsBegun(r, old, path, set)
+	}
 }
 
 // gpuAdvice names what keeps the GPUs of a run waiting. Of a job with several tasks, the workers tell how they share the shards.

@@ -33,6 +33,7 @@ func (o *gridOptions) rows(paths []string, folder string, stored *rundir.Mirror)
 		return old != nil && old.Data.Protocol == recipe.ProtocolLegacy
 	}) { // a sweep that an earlier release began goes on with its splits, in all runs
 		o.set = append([]string{"data.protocol=" + recipe.ProtocolLegacy, "model.search=none"}, o.set...)
+		o.target = func(*recipe.Recipe) (gpus, bf16 bool) { return false, false } // nor did it have defaults for GPUs
 	}
 	var rows []*report.Row
 	owner := map[string]string{} // of a folder

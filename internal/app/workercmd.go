@@ -41,6 +41,7 @@ wrong usage, recipe or data, or an output folder of another run (do not retry); 
 				if p.Recipe, err = target(thisMachine).load(p.File, p.Set, ""); err != nil {
 					return cli.Usage(err)
 				}
+				keepBegun(p.Recipe, p.Out, p.File, p.Set)
 			case p.Run == "":
 				return cli.Usage(errors.New("give --recipe FILE to create a run or --run NAME to join one"))
 			case len(p.Set) > 0:
