@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/networks/huggingface"
 	"github.com/metrixml/metrix/weights"
 )
 
@@ -22,17 +23,20 @@ type exportOptions struct {
 func newExport() *cobra.Command {
 	var o exportOptions
 	cmd := &cobra.Command{
-		Use:   "export [CHECKPOINT] --out FILE",
-		Short: "Write the network of a checkpoint as ONNX or safetensors",
-		Long: `export writes the network of a checkpoint to one file for other programs.
+		Use:   "export [CHECKPOINT] --out FILE|FOLDER",
+		Short: "Write the network of a checkpoint as ONNX, as safetensors, or for timm and transformers",
+		Long: `export writes the network of a checkpoint for other programs.
 
 onnx         the whole network with head and L2 normalisation. The input is a batch of images (N x 3 x height x width,
              float32, RGB, normalised), the output their embeddings (N x dim, of unit length; compare them with a
              dot product). The metadata of the file say how to prepare images.
 safetensors  parameters and running statistics by name; those of ResNets have torchvision's names.
+huggingface  a model folder that timm, transformers and metrix load: configuration, preprocessing, weights and a model
+             card. The head is the classifier, so the normalised logits are the embeddings.
 
 If export fails, it leaves no incomplete file.`,
 		Example: `  metrix export runs/demo --out demo.onnx
+  metrix export runs/photos --format huggingface --out photos-model
   metrix export facebook/dinov2-small --out dinov2.onnx`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,10 +48,10 @@ If export fails, it leaves no incomplete file.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.checkpoint, "checkpoint", "", checkpointUsage+"; or give it as the argument")
-	f.StringVar(&o.format, "format", "", "onnx or safetensors (default: by the file extension of --out)")
-	f.StringVar(&o.output, "out", "", "file to write (required)")
+	f.StringVar(&o.format, "format", "", "onnx, safetensors or huggingface (default: by the file extension of --out)")
+	f.StringVar(&o.output, "out", "", "file or folder to write (required)")
 	f.StringVar(&o.output, "output", "", "the same as --out")
-	f.BoolVar(&o.force, "force", false, "replace the file if it exists")
+	f.BoolVar(&o.force, "force", false, "replace the file, or the model in the folder, if it exists")
 	cmd.MarkFlagsMutuallyExclusive("out", "output")
 	return cmd
 }
@@ -71,7 +75,12 @@ func (o *exportOptions) export(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	err = weights.Export(o.output, format, m, o.force)
+	var notes []string
+	if format == huggingface.Format {
+		notes, err = huggingface.Export(cmd.Context(), o.output, n, m, o.force)
+	} else {
+		err = weights.Export(o.output, format, m, o.force)
+	}
 	if errors.Is(err, weights.ErrExists) {
 		return cli.Usage(fmt.Errorf("%w; --force replaces it", err))
 	}
@@ -82,6 +91,9 @@ func (o *exportOptions) export(cmd *cobra.Command) error {
 		return err
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %s of %s as %s, %d parameters\n", o.output, m.Network.Name, n.Path, format, m.Network.NumParams())
+	for _, note := range notes {
+		fmt.Fprintln(cmd.OutOrStdout(), "Note:", note)
+	}
 	return err
 }
 
@@ -91,11 +103,11 @@ func (o *exportOptions) pickFormat() (weights.Format, error) {
 		name = strings.TrimPrefix(filepath.Ext(o.output), ".")
 	}
 	switch f := weights.Format(name); f {
-	case weights.ONNX, weights.Safetensors:
+	case weights.ONNX, weights.Safetensors, huggingface.Format:
 		return f, nil
 	}
 	if o.format == "" {
-		return "", fmt.Errorf("the format is not clear from the name %s: add --format onnx or --format safetensors", o.output)
+		return "", fmt.Errorf("the format is not clear from the name %s: add --format onnx, safetensors or huggingface", o.output)
 	}
-	return "", fmt.Errorf("--format is %q; it must be onnx or safetensors", o.format)
+	return "", fmt.Errorf("--format is %q; it must be onnx, safetensors or huggingface", o.format)
 }

@@ -57,8 +57,8 @@ func TestExportUsage(t *testing.T) {
 	dir, _ := savedNetwork(t)
 	out := filepath.Join(t.TempDir(), "net")
 	for want, args := range map[string][]string{
-		"the format is not clear from the name":            {"--checkpoint", dir, "--output", out},
-		`--format is "tf"; it must be onnx or safetensors`: {"--checkpoint", dir, "--output", out, "--format", "tf"},
+		"the format is not clear from the name":                         {"--checkpoint", dir, "--output", out},
+		`--format is "tf"; it must be onnx, safetensors or huggingface`: {"--checkpoint", dir, "--output", out, "--format", "tf"},
 		"nowhere":            {"--checkpoint", "nowhere", "--output", out, "--format", "onnx"},
 		"Name it with --out": {dir},
 		"nothing to export":  {"--output", out},

@@ -23,10 +23,18 @@ func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings = append(settings, "model.pretrained="+strconv.Quote(n.Name), "model.parent="+n.SHA256)
+	if n.export != nil {
+		return n.exportedRecipe()
+	}
 	if arch, _ := model.Find(n.spec.Arch); arch.Patch == 0 && arch.Pool == nil { // as timm and transformers pool
 		settings = append(settings, "model.pool=mean")
 	}
+	return n.recipeOf(settings)
+}
+
+// recipeOf is a recipe of the network with some settings.
+func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
+	settings = append(settings, "model.pretrained="+strconv.Quote(n.Name), "model.parent="+n.SHA256)
 	return recipe.ParseWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{From: "the network in " + n.Name, Always: settings}, nil
 	}, n.Name, []byte("{name: "+strconv.Quote(n.short())+", model: {head: none}}"), nil)
@@ -37,6 +45,9 @@ func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 func (n *Network) Settings(ctx context.Context, r *recipe.Recipe, given func(key string) bool) (settings []string, err error) {
 	if err := n.look(ctx); err != nil {
 		return nil, err
+	}
+	if n.export != nil {
+		return OwnSettings(r, n.export.recipe, given), nil
 	}
 	if err := n.accept(given); err != nil {
 		return nil, err

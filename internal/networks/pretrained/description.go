@@ -27,7 +27,9 @@ type description struct {
 func (n *Network) look(ctx context.Context) error {
 	if !n.looked {
 		n.looked = true
-		if n.description, n.err = n.describe(ctx); n.err == nil && n.pixels == nil && n.badPixels == nil {
+		if n.description, n.err = n.describe(ctx); n.err == nil && n.export != nil {
+			n.originals, n.err = n.findOriginals(ctx)
+		} else if n.err == nil && n.pixels == nil && n.badPixels == nil {
 			n.err = n.readProcessor(ctx)
 		}
 	}
@@ -39,6 +41,14 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	config, err := n.read(ctx, n.file, "config.json")
 	if err != nil && !unavailable(err) {
 		return d, err
+	}
+	if n.single == "" || n.single == weightFiles[0] {
+		export, err := parseExport(config)
+		if n.export = export; err != nil {
+			return d, fmt.Errorf("%s: %w", n.Name, err)
+		} else if export != nil {
+			return d, nil
+		}
 	}
 	described := false
 	if config != nil {

@@ -35,8 +35,10 @@ type Network struct {
 	progress hub.Progress
 
 	// What look has found out.
-	looked bool
-	err    error
+	looked    bool
+	err       error
+	export    *Export // nil unless metrix has exported it
+	originals string  // the path of its OriginalsFile
 	description
 }
 

@@ -157,5 +157,10 @@ func (n *Network) Tensors(ctx context.Context, sha256 string) (all []checkpoint.
 		}
 		all = append(all, tensors...)
 	}
-	return all, nil
+	if err := n.look(ctx); n.export == nil { // others need no configuration here
+		return all, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return n.restore(all)
 }

@@ -97,12 +97,14 @@ func ownPositions(m checkpoint.Manifest, stored []checkpoint.Tensor, n *model.Ne
 	return stored[at].Data, nil
 }
 
-// readPretrained returns an empty manifest for a published network.
+// readPretrained returns a manifest without files for a published network.
 func readPretrained(path, parent string) (m checkpoint.Manifest, tensors []checkpoint.Tensor, err error) {
 	if n, err := pretrained.Find(context.Background(), path, nil); err != nil {
 		return m, nil, err
 	} else if n != nil {
-		tensors, err = n.Tensors(context.Background(), parent)
+		if tensors, err = n.Tensors(context.Background(), parent); n.Exported() != nil {
+			m.Recipe = string(n.Exported().Canonical())
+		}
 		return m, tensors, err
 	}
 	if path, err = rundir.FindCheckpoint(path); err != nil {

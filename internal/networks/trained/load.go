@@ -89,21 +89,5 @@ func find(ctx context.Context, r *recipe.Recipe, given func(key string) bool, pr
 		text = path
 	}
 	hash, err := checkpoint.Hash(path)
-	return &origin{text, hash, false, ownSettings(r, begun, given)}, err
-}
-
-// ownSettings are what a recipe that begins from a run of metrix has from that run, unless it says otherwise. A head of
-// another size is a new one.
-func ownSettings(r, begun *recipe.Recipe, given func(key string) bool) []string {
-	keys := []string{"data.fit", "data.filter", "data.mean", "data.std"}
-	if !given("data.size") {
-		keys = append(keys, "data.size", "data.width", "data.resize")
-	}
-	if !given("model.arch") || r.Model.Arch == begun.Model.Arch {
-		keys = append(keys, "model.arch", "model.norm", "model.width", "model.pool", "model.registers")
-		if !given("model.dim") && !given("model.head") {
-			keys = append(keys, "model.dim", "model.head")
-		}
-	}
-	return begun.Settings(keys...)
+	return &origin{text, hash, false, pretrained.OwnSettings(r, begun, given)}, err
 }

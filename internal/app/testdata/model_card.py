@@ -1,0 +1,29 @@
+"""Runs the Python of exported model cards on the images that metrix has embedded, and prints the largest differences as JSON.
+
+usage: model_card.py FOLDER..., where FOLDER.npy has the embeddings of metrix, and FOLDER.txt their images, one a line
+"""
+
+import json
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import numpy
+from PIL import Image
+
+
+def differences(folder: str) -> list[float]:
+    """Returns that of each block of code: transformers, then timm."""
+    blocks = re.findall(r"```python\n(.*?)```", Path(folder, "README.md").read_text(), re.DOTALL)
+    largest = [0.0] * len(blocks)
+    for file, want in zip(Path(folder + ".txt").read_text().splitlines(), numpy.load(folder + ".npy"), strict=True):
+        names: dict[str, Any] = {"path": folder, "image": Image.open(file).convert("RGB")}
+        for i, block in enumerate(blocks):
+            exec(block, names)
+            largest[i] = max(largest[i], float(abs(names.pop("embedding")[0].numpy() - want).max()))
+    return largest
+
+
+if __name__ == "__main__":
+    print(json.dumps({folder: differences(folder) for folder in sys.argv[1:]}))

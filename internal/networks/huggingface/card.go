@@ -1,0 +1,120 @@
+package huggingface
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/hex"
+	"encoding/json"
+	"path/filepath"
+	"strings"
+	"text/template"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+//go:embed card.md.tmpl
+var cardTemplate string
+
+// card is the model card: how to use the model, and what its checkpoint and its run say of it.
+func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error) {
+	r := n.Recipe
+	pixels := r.Data
+	pixels.Store = 0
+	facts := map[string]any{
+		"Network": n, "Architecture": t.architecture, "Recipe": string(r.Canonical()), "Notes": differences(&r.Data),
+		"Processor": r.Data.Fit == dataset.FitCropDown, "Rotates": r.Data.ExifRotation != dataset.RotationOff, "Preprocessing": trained.Preprocessing(&pixels),
+		"Classes": len(trained.ClassesOf(n.Manifest)), "Base": "", "Threshold": 0.0,
+	}
+	if name, ok := hub.Parse(r.Model.Pretrained); ok && pretrained.Shared(r.Model.Pretrained) && name.Revision != "" {
+		facts["Base"] = name.Repo
+	}
+	if threshold := n.Threshold(); threshold != nil {
+		facts["Threshold"] = *threshold
+	}
+	if !n.Published {
+		hash, err := parameterHash(n)
+		if err != nil {
+			return nil, err
+		}
+		facts["Hash"] = hash
+		facts["Scores"], facts["ScoresOf"] = scores(ctx, n)
+	}
+	page, err := template.New("card").Funcs(template.FuncMap{"code": code, "join": strings.Join}).Parse(cardTemplate)
+	if err != nil {
+		return nil, err
+	}
+	var text bytes.Buffer
+	err = page.Execute(&text, facts)
+	return text.Bytes(), err
+}
+
+// code indents a text, so that Markdown takes all of it as code.
+func code(text string) string {
+	return "    " + strings.NewReplacer("\n", "\n    ", "\r", " ").Replace(strings.TrimSpace(text))
+}
+
+// parameterHash is that of result.json, for the step of a checkpoint: the SHA-256 of parameters and proxies.
+func parameterHash(n *trained.Network) (string, error) {
+	network, err := n.Recipe.NewNetwork()
+	if err != nil {
+		return "", err
+	}
+	_, files, err := checkpoint.Load(n.Path)
+	if err != nil {
+		return "", err
+	}
+	byName := map[string][]float32{}
+	for _, t := range files[rundir.ModelFile] {
+		byName[t.Name] = t.Data
+	}
+	sum := sha256.New()
+	for _, p := range network.Params {
+		sum.Write(dtype.Bytes(byName[p.Name]))
+	}
+	sum.Write(dtype.Bytes(byName["proxies"]))
+	return hex.EncodeToString(sum.Sum(nil)), nil
+}
+
+// scores returns a table in percent, and says what was scored. Those of a refit are of its training images, so the run before it tells more.
+func scores(ctx context.Context, n *trained.Network) (table [][]string, of string) {
+	out := filepath.Dir(filepath.Dir(n.Path))
+	refit := out == rundir.Refit(filepath.Dir(out))
+	if refit {
+		out = filepath.Dir(out)
+	}
+	if run, err := report.Read(ctx, "", out); err == nil && (refit || n.Path == filepath.Join(rundir.Best(out), filepath.Base(n.Path))) {
+		run.Name = report.Title(run.Recipe)
+		table = report.ResultTable([]report.Ran{run})
+		of = scored(run.Recipe)
+		if refit || run.Recipe.Searches() {
+			of += " Where images were held out, the exported model was then refitted on all of them."
+		}
+	}
+	var m retrieval.Metrics
+	if len(table) == 0 && json.Unmarshal(n.Manifest.Metrics, &m) == nil {
+		table, of = [][]string{report.Header(m), report.Scores("this checkpoint", m)}, scored(n.Recipe)
+	}
+	return table, cmp.Or(of, "The checkpoint was not evaluated; `metrix eval` scores it.")
+}
+
+func scored(r *recipe.Recipe) string {
+	switch {
+	case r.Data.Protocol == recipe.ProtocolAll:
+		return "These are scores of images that were trained on."
+	case r.Searches():
+		return "These are scores of test images, which had no part in choosing the head."
+	}
+	return "These are scores of the images with which the run chose its best checkpoint, so they are optimistic."
+}

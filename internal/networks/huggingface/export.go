@@ -1,0 +1,141 @@
+// Package huggingface writes a network as a model folder of the Hugging Face Hub, in timm's format. timm loads that, and so does
+// transformers, through its TimmWrapper. The embedding head is the classifier: the logits, normalised, are the embedding.
+package huggingface
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/weights"
+)
+
+// Format is the value of metrix export --format.
+const Format = "huggingface"
+
+// The files of a folder, beside pretrained.OriginalsFile.
+const (
+	weightsFile   = "model.safetensors"
+	processorFile = "preprocessor_config.json"
+	cardFile      = "README.md"
+	configFile    = "config.json"
+)
+
+// Export writes a folder that is missing or empty; with overwrite it replaces the files of an earlier export, and leaves others alone. It
+// returns notes on the pixels that Python gets. On an error nothing has changed.
+func Export(ctx context.Context, folder string, n *trained.Network, m weights.Model, overwrite bool) (notes []string, err error) {
+	t, err := convert(m, n.Recipe.Model)
+	var cfg map[string]any
+	if err == nil {
+		cfg, err = pretrainedConfig(&n.Recipe.Data, t, m.Network.Dim)
+	}
+	if err != nil {
+		return nil, usererror.Mark(fmt.Errorf("timm and transformers cannot compute this network: %w; --format onnx exports any", err))
+	}
+	for _, x := range t.tensors {
+		if slices.ContainsFunc(x.Data, func(v float32) bool { return math.IsNaN(float64(v)) || math.IsInf(float64(v), 0) }) {
+			return nil, fmt.Errorf("%s has a value that is not finite: the training has diverged", x.Name)
+		}
+	}
+	folder = filepath.Clean(folder)
+	release, err := disk.Claim(folder)
+	if err != nil {
+		return nil, usererror.Mark(err)
+	}
+	defer release()
+	entries, err := os.ReadDir(folder)
+	parent := folder
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		parent = filepath.Dir(folder)
+	case err != nil:
+		return nil, usererror.Mark(fmt.Errorf("%w; give --out a folder", err))
+	case len(entries) > 0 && !overwrite:
+		return nil, usererror.Mark(fmt.Errorf("%s is not empty; --force replaces the files of the model in it", folder))
+	}
+	temp, err := os.MkdirTemp(parent, ".exporting-")
+	if err != nil {
+		return nil, usererror.Mark(fmt.Errorf("%s cannot be written (%w); create its parent, or choose another with --out", folder, errors.Unwrap(err)))
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+	if err := write(ctx, temp, n, t, cfg); err != nil {
+		return nil, fmt.Errorf("export to %s: %w", folder, err)
+	}
+	return differences(&n.Recipe.Data), publish(temp, folder)
+}
+
+// write writes all files to an empty folder.
+func write(ctx context.Context, folder string, n *trained.Network, t *timmModel, cfg map[string]any) (err error) {
+	own := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Converted: t.converted}
+	if threshold := n.Threshold(); threshold != nil {
+		own.Threshold = *threshold
+	}
+	if own.Weights, err = writeTensors(filepath.Join(folder, weightsFile), t.tensors); err != nil {
+		return err
+	}
+	if len(t.originals) > 0 {
+		if own.Originals, err = writeTensors(filepath.Join(folder, pretrained.OriginalsFile), t.originals); err != nil {
+			return err
+		}
+	}
+	if processor := processorConfig(&n.Recipe.Data); processor != nil {
+		if err := writeJSON(filepath.Join(folder, processorFile), processor); err != nil {
+			return err
+		}
+	}
+	text, err := card(ctx, n, t)
+	if err != nil {
+		return err
+	}
+	return errors.Join(disk.WriteFile(filepath.Join(folder, cardFile), text), writeJSON(filepath.Join(folder, configFile), map[string]any{
+		"architecture": t.architecture, "num_classes": cfg["num_classes"], "num_features": t.features, "global_pool": t.pool,
+		"model_args": t.args, "pretrained_cfg": cfg, pretrained.ExportKey: own,
+	}))
+}
+
+func writeTensors(path string, tensors []checkpoint.Tensor) (hash string, err error) {
+	sum := sha256.New()
+	err = disk.Write(path, func(f *os.File) error {
+		return errors.Join(checkpoint.WriteTensors(io.MultiWriter(f, sum), tensors), f.Sync())
+	})
+	return hex.EncodeToString(sum.Sum(nil)), err
+}
+
+func writeJSON(path string, v any) error {
+	text, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	return disk.WriteFile(path, append(text, '\n'))
+}
+
+// publish moves the files to their folder, the configuration last, and removes those that only an earlier export had.
+func publish(temp, folder string) error {
+	if err := os.MkdirAll(folder, 0o755); err != nil {
+		return err
+	}
+	for _, name := range []string{weightsFile, pretrained.OriginalsFile, processorFile, cardFile, configFile} {
+		err := os.Rename(filepath.Join(temp, name), filepath.Join(folder, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			err = os.Remove(filepath.Join(folder, name))
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

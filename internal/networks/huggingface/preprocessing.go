@@ -1,0 +1,76 @@
+package huggingface
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// filters are the names and numbers of Pillow's filters.
+var filters = map[string]struct {
+	name   string
+	number int
+}{
+	dataset.FilterBilinear: {"bilinear", 2}, dataset.FilterExact: {"bilinear", 2}, dataset.FilterBicubic: {"bicubic", 3}, dataset.FilterLanczos: {"lanczos", 1},
+}
+
+// pretrainedConfig is timm's pretrained_cfg, from which both libraries make the transform.
+func pretrainedConfig(d *recipe.Data, t *timmModel, dim int) (map[string]any, error) {
+	size, resized := d.Transform().Bounds(), d.Transform().Resized()
+	mode := "center"
+	if d.Fit == dataset.FitSqueeze {
+		mode = "squash"
+	} else if size.X != size.Y {
+		return nil, fmt.Errorf("timm resizes images for an input that is not square otherwise than data.fit %s; only squeeze is the same", d.Fit)
+	}
+	// timm resizes to floor(size / crop_pct), so the quotient may have to be a little smaller.
+	crop := min(float64(size.Y)/float64(resized.Y), float64(size.X)/float64(resized.X))
+	for int(float64(size.Y)/crop) < resized.Y || int(float64(size.X)/crop) < resized.X {
+		crop = math.Nextafter(crop, 0)
+	}
+	if int(float64(size.Y)/crop) != resized.Y || int(float64(size.X)/crop) != resized.X {
+		return nil, fmt.Errorf("no crop_pct of timm resizes images to %d x %d for an input of %d x %d", resized.Y, resized.X, size.Y, size.X)
+	}
+	return map[string]any{
+		"input_size": []int{3, size.Y, size.X}, "fixed_input_size": t.fixedSize, "interpolation": filters[d.Filter].name, "crop_pct": crop, "crop_mode": mode,
+		"mean": d.Mean, "std": d.Std, "num_classes": dim, "first_conv": t.firstConv, "classifier": t.classifier, "custom_load": false,
+	}, nil
+}
+
+// processorConfig is an image processor of transformers for a crop that timm's transform cannot make; nil if that can.
+func processorConfig(d *recipe.Data) map[string]any {
+	if d.Fit != dataset.FitCropDown {
+		return nil
+	}
+	return map[string]any{
+		"image_processor_type": "BitImageProcessor", "do_convert_rgb": true,
+		"do_resize": true, "size": map[string]int{"shortest_edge": d.Transform().Resized().Y}, "resample": filters[d.Filter].number,
+		"do_center_crop": true, "crop_size": map[string]int{"height": d.Size, "width": d.Size},
+		"do_rescale": true, "rescale_factor": 1.0 / 255, "do_normalize": true, "image_mean": d.Mean, "image_std": d.Std,
+	}
+}
+
+// differences says what it takes for Python and metrix to get the same pixels.
+func differences(d *recipe.Data) (notes []string) {
+	if d.Fit == dataset.FitCropDown {
+		notes = append(notes, "Prepare images with BitImageProcessorPil of transformers, as the model card does: timm's transform and AutoImageProcessor can crop one pixel further right or down.")
+	}
+	var own []string
+	if d.Decoder != dataset.DecoderTurbo {
+		own = append(own, "data.decoder go, for JPEG files")
+	}
+	if d.Filter == dataset.FilterBilinear {
+		own = append(own, "data.filter bilinear")
+	}
+	if d.Store > 0 {
+		own = append(own, fmt.Sprint("data.store ", d.Store))
+	}
+	if len(own) > 0 {
+		notes = append(notes, fmt.Sprintf("The pixels of the run differ slightly from Pillow's (%s). For vectors that match Python's, give metrix embed this folder, not the run; "+
+			"JPEG files then need libjpeg-turbo.", strings.Join(own, "; ")))
+	}
+	return notes
+}

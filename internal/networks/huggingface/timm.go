@@ -1,0 +1,222 @@
+package huggingface
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/weights"
+)
+
+// timmModel is a network as timm.create_model builds it, with the embedding head as its classifier.
+type timmModel struct {
+	architecture string
+	args         map[string]any
+	pool         string  // global_pool
+	poolScale    float64 // our pooled features are so many times timm's
+	firstConv    string
+	classifier   string
+	fixedSize    bool
+	features     int
+
+	tensors   []checkpoint.Tensor
+	originals []checkpoint.Tensor // ours that are not among tensors as they are
+	converted []string            // names of those that are not ours
+}
+
+// convert returns timm's form of a model without LoRA, or says why there is none.
+func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
+	t = &timmModel{args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
+	family, _, _ := strings.Cut(r.Arch, "_")
+	switch arch, _ := model.Find(r.Arch); {
+	case r.Pool == "gem" || r.Pool == "both":
+		return nil, fmt.Errorf("timm has no pooling like model.pool %s", r.Pool)
+	case slices.Contains([]string{"resnet18", "resnet34", "resnet50", "resnet101"}, r.Arch):
+		err = t.resnet(r)
+	case family == "convnext":
+		err = t.convnext(r)
+	case arch.Patch > 0 && slices.Contains([]string{"vit4", "vit", "dinov3", "clip", "openclip", "siglip"}, family):
+		t.transformer(m.Network, r, family, arch.Patch)
+	default:
+		return nil, fmt.Errorf("timm does not have the architecture %s", r.Arch)
+	}
+	if err == nil && t.has("embedding_norm.weight") {
+		err = errors.New("timm has no layer norm before the classifier of this model, as model.head norm_linear needs")
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.args["global_pool"] = t.pool
+	t.foldHead(r, m.Network.Dim)
+	return t, nil
+}
+
+func (t *timmModel) resnet(r recipe.Model) error {
+	if r.Width != 64 {
+		return fmt.Errorf("timm's ResNets begin with 64 channels, and model.width is %d", r.Width)
+	}
+	t.architecture, t.firstConv, t.classifier = r.Arch, "conv1", "fc"
+	if r.Norm == "group" {
+		t.args["norm_layer"] = "groupnorm"
+	}
+	for _, x := range t.tensors { // transformers reports a batch norm without this counter
+		if layer, ok := strings.CutSuffix(x.Name, ".running_mean"); ok {
+			t.add(layer+".num_batches_tracked", []float32{0})
+		}
+	}
+	if r.Pool != "mean" { // we add average and maximum, and timm takes their mean
+		t.pool, t.poolScale = "avgmax", 2
+	}
+	return nil
+}
+
+func (t *timmModel) convnext(r recipe.Model) error {
+	t.architecture, t.firstConv, t.classifier = r.Arch, "stem.0", "head.fc"
+	t.args["dims"] = []int{r.Width, 2 * r.Width, 4 * r.Width, 8 * r.Width}
+	if r.Pool != "mean" {
+		return nil
+	}
+	if r.Head != "norm_linear" {
+		return errors.New("timm's ConvNeXt has a layer norm behind the pooling, which model.pool mean leaves out")
+	}
+	t.rename("embedding_norm.", "head.norm.")
+	return nil
+}
+
+// transformer names timm's model of the family that is nearest in size. Its arguments say the rest.
+func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string, patch int) {
+	depth := 0
+	for t.has(fmt.Sprintf("blocks.%d.norm1.weight", depth)) {
+		depth++
+	}
+	_, letter, _ := strings.Cut(r.Arch, "_")
+	size := map[byte]string{'s': "small", 'b': "base", 'l': "large"}[(letter + "s")[0]]
+	suffix := "224"
+	t.firstConv, t.classifier, t.fixedSize = "patch_embed.proj", "head", true
+	t.args = map[string]any{
+		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": r.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Trunk, n.Head)),
+		"reg_tokens": r.Registers, "fc_norm": false,
+	}
+	own := "token"
+	switch family {
+	case "clip":
+		suffix = "clip_quickgelu_224"
+	case "openclip":
+		suffix = "clip_224"
+	case "siglip":
+		suffix, own, t.args["act_layer"] = "siglip_256", "map", "gelu_tanh"
+	case "dinov3": // timm's class Eva has other names
+		suffix, t.args["num_reg_tokens"] = "dinov3", r.Registers
+		delete(t.args, "reg_tokens")
+		delete(t.args, "fc_norm")
+		t.rename("ls1.gamma", "gamma_1")
+		t.rename("ls2.gamma", "gamma_2")
+	case "vit":
+		if patch == 14 {
+			suffix = "dinov2"
+		}
+	}
+	if r.Pool != "mean" {
+		t.pool = own
+	}
+	t.architecture = fmt.Sprintf("vit_%s_patch%d_%s", size, patch, suffix)
+	if r.Registers > 0 && t.has("pos_embed") { // timm's registers have position embeddings, and ours have none
+		p, class := t.take("pos_embed"), 0
+		if t.has("cls_token") {
+			class = r.Width
+		}
+		t.add("pos_embed", slices.Concat(p.Data[:class], make([]float32, r.Registers*r.Width), p.Data[class:]), 1, p.Shape[1]+r.Registers, r.Width)
+	}
+}
+
+// heads is the number of heads of the first attention among layers.
+func heads(layers []model.Layer) int {
+	for _, l := range layers {
+		switch l := l.(type) {
+		case *model.Attention:
+			return l.Heads
+		case *model.Residual:
+			if n := heads(l.Main); n > 0 {
+				return n
+			}
+		}
+	}
+	return 0
+}
+
+// foldHead makes the classifier of all that is linear behind the pooling. With the head H (plus the identity if it is residual, or only
+// that if there is none), its bias b and CLIP's projection P, that is
+//
+//	poolScale H P x + b
+func (t *timmModel) foldHead(r recipe.Model, dim int) {
+	in, bias := dim, make([]float32, dim)
+	w := make([]float64, dim*dim)
+	if r.Head != "none" {
+		h := t.take("embedding.weight")
+		in, bias, w = h.Shape[1], t.take("embedding.bias").Data, make([]float64, len(h.Data))
+		for i, v := range h.Data {
+			w[i] = float64(v)
+		}
+	}
+	if r.Head == "none" || r.Head == "residual" {
+		for i := range dim {
+			w[i*dim+i]++
+		}
+	}
+	if t.has("proj.weight") {
+		p := t.take("proj.weight")
+		w, in = product(w, p.Data, in), p.Shape[1]
+	}
+	weight := make([]float32, len(w))
+	for i, v := range w {
+		weight[i] = float32(t.poolScale * v)
+	}
+	t.features = in
+	t.add(t.classifier+".weight", weight, dim, in)
+	t.add(t.classifier+".bias", bias, dim)
+}
+
+// product multiplies a matrix of so many columns by one of as many rows.
+func product(a []float64, b []float32, inner int) []float64 {
+	rows, columns := len(a)/inner, len(b)/inner
+	c := make([]float64, rows*columns)
+	for i := range rows {
+		for k, x := range a[i*inner:][:inner] {
+			for j, y := range b[k*columns:][:columns] {
+				c[i*columns+j] += x * float64(y)
+			}
+		}
+	}
+	return c
+}
+
+func (t *timmModel) index(name string) int {
+	return slices.IndexFunc(t.tensors, func(x checkpoint.Tensor) bool { return x.Name == name })
+}
+
+func (t *timmModel) has(name string) bool { return t.index(name) >= 0 }
+
+// take moves a tensor to the originals.
+func (t *timmModel) take(name string) checkpoint.Tensor {
+	i := t.index(name)
+	x := t.tensors[i]
+	t.tensors, t.originals = slices.Delete(t.tensors, i, i+1), append(t.originals, x)
+	return x
+}
+
+func (t *timmModel) add(name string, data []float32, shape ...int) {
+	t.tensors, t.converted = append(t.tensors, checkpoint.Tensor{Name: name, Shape: shape, Data: data}), append(t.converted, name)
+}
+
+// rename replaces a part of the names that have it.
+func (t *timmModel) rename(ours, timms string) {
+	for _, x := range slices.Clone(t.tensors) {
+		if strings.Contains(x.Name, ours) {
+			t.add(strings.Replace(x.Name, ours, timms, 1), t.take(x.Name).Data, x.Shape...)
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package pretrained
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/weights"
+)
+
+// What metrix export adds to a folder for timm. timm has one linear classifier where metrix may have a projection and a residual head, so
+// those tensors are converted. Their originals are kept beside the others, and metrix loads the same weights as before.
+const (
+	ExportKey     = "metrix" // in config.json, for an Export
+	OriginalsFile = "metrix.safetensors"
+	ExportFormat  = 1
+)
+
+// Export says how metrix loads a folder that it has exported.
+type Export struct {
+	Format    int      `json:"format"`
+	Recipe    string   `json:"recipe"`
+	Threshold float64  `json:"threshold,omitempty"`
+	Weights   string   `json:"weights_sha256"`
+	Originals string   `json:"originals_sha256"`
+	Converted []string `json:"converted"` // tensors of model.safetensors in whose place those of OriginalsFile count
+
+	recipe *recipe.Recipe
+}
+
+// parseExport returns nil for a config.json that metrix has not written.
+func parseExport(config []byte) (*Export, error) {
+	var keys map[string]json.RawMessage
+	if json.Unmarshal(config, &keys) != nil || keys[ExportKey] == nil {
+		return nil, nil
+	}
+	e := new(Export)
+	err := json.Unmarshal(keys[ExportKey], e)
+	if e.Format > ExportFormat {
+		return nil, fmt.Errorf("a newer metrix has exported it: it has format %d, and this version reads up to %d", e.Format, ExportFormat)
+	}
+	if err == nil {
+		e.recipe, err = recipe.Parse("its recipe", []byte(e.Recipe), nil)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the key %s of config.json cannot be read: %w; export the run again", ExportKey, err)
+	}
+	return e, nil
+}
+
+// Exported returns the recipe of the run that metrix has exported as this network, or nil. It is known once Settings, Recipe or Tensors has succeeded.
+func (n *Network) Exported() *recipe.Recipe {
+	if n.export == nil {
+		return nil
+	}
+	return n.export.recipe
+}
+
+// findOriginals makes sure that weights and originals are those that were exported together.
+func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
+	if path, err = n.file(ctx, OriginalsFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	if err := n.fetch(ctx); err != nil {
+		return "", err
+	}
+	if sum, _ := hash(path); n.SHA256 != n.export.Weights || sum != n.export.Originals {
+		return "", fmt.Errorf("the weights in %s have changed since metrix exported them, or %s is missing; export the run again, "+
+			"or remove the key %s from config.json to load the backbone without its head", n.Name, OriginalsFile, ExportKey)
+	}
+	return path, nil
+}
+
+// restore puts the originals in place of the tensors that were converted.
+func (n *Network) restore(tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
+	var originals []checkpoint.Tensor
+	var err error
+	if n.export.Originals != "" {
+		originals, err = weights.Load(n.originals)
+	}
+	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(n.export.Converted, t.Name) }), originals...), err
+}
+
+// exportedRecipe is that of the untouched network with its head. Its pixels are Pillow's, so that all who load the folder agree.
+func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
+	begun := n.export.recipe
+	settings := append(OwnSettings(begun, begun, func(string) bool { return false }), begun.Settings("data.exif_rotation")...)
+	if begun.Data.Filter == dataset.FilterBilinear {
+		settings = append(settings, "data.filter="+dataset.FilterExact)
+	}
+	return n.recipeOf(append(settings, fmt.Sprint("eval.threshold=", n.export.Threshold)))
+}
+
+// OwnSettings are what a recipe that begins from a run of metrix has from that run, unless it says otherwise. A head of
+// another size is a new one.
+func OwnSettings(r, begun *recipe.Recipe, given func(key string) bool) []string {
+	keys := []string{"data.fit", "data.filter", "data.mean", "data.std"}
+	if !given("data.size") {
+		keys = append(keys, "data.size", "data.width", "data.resize")
+	}
+	if !given("model.arch") || r.Model.Arch == begun.Model.Arch {
+		keys = append(keys, "model.arch", "model.norm", "model.width", "model.pool", "model.registers")
+		if !given("model.dim") && !given("model.head") {
+			keys = append(keys, "model.dim", "model.head")
+		}
+	}
+	return begun.Settings(keys...)
+}
