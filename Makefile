@@ -5,8 +5,10 @@ FUZZTIME ?= 10s
 BENCH    ?= .
 PKG      ?= ./...
 
+CHECKED_PYTHON = bench/real bench/large deploy/wheel internal/app/testdata/model_card.py
+
 .DEFAULT_GOAL := help
-.PHONY: help setup build demo test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release clean
+.PHONY: help setup build demo test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
@@ -35,10 +37,10 @@ test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticche
 check: ## check formatting, vet and staticcheck only
 	@scripts/check.sh
 
-python-check: setup ## check the Python files in bench/real and bench/large with ruff and mypy
+python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and mypy
 	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --target bin/python ruff mypy
-	bin/python/bin/ruff check --no-cache --line-length 120 bench/real bench/large
-	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports bench/real bench/large
+	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON)
+	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
 
 fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 	@FUZZTIME=$(FUZZTIME) scripts/fuzz.sh $(PKG)
@@ -72,6 +74,11 @@ onnx-check: ## run exported networks with onnxruntime from a Python package
 		{ python3 -m venv bin/onnx && bin/onnx/bin/pip install -q onnxruntime onnx numpy; }
 	METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python $(GO) test -count=1 -v -run TestONNXRuntime ./weights/
 
+huggingface-check: ## load exported networks with timm and transformers from Python packages
+	@bin/timm/bin/python -c 'import timm, transformers' 2>/dev/null || \
+		{ python3 -m venv bin/timm && bin/timm/bin/pip install -q timm 'transformers>=5'; }
+	METRIX_TIMM_PYTHON=$(CURDIR)/bin/timm/bin/python $(GO) test -count=1 -v -run TestExportToHuggingFace ./internal/app/
+
 tensorboard-check: ## read the events of a run with TensorBoard's Python package
 	@bin/tensorboard/bin/python -c 'import tensorboard' 2>/dev/null || \
 		{ python3 -m venv bin/tensorboard && bin/tensorboard/bin/pip install -q tensorboard 'setuptools<80'; }
@@ -95,8 +102,11 @@ upgrade-check: ## replace the coordinators of an earlier commit (FROM) by these 
 images: ## build the container images with docker or buildah; IMAGES="coordinator worker worker-gpu"
 	@scripts/images.sh
 
-release: setup ## write an archive for Linux to bin/release: programs, oneDNN, recipes, documents, checksum
+release: setup ## write an archive and a wheel for Linux to bin/release: programs, oneDNN, recipes, documents, checksum
 	@GO="$(GO)" scripts/release.sh
+
+wheel-check: release ## install the wheel in a fresh virtual environment and train there; EXTRA=cuda12 also installs XLA's plugin
+	@scripts/wheel-check.sh
 
 clean: ## remove built files
 	rm -rf bin bench/out .gpu/lib

@@ -2,7 +2,12 @@
 
 package dataset
 
-import "github.com/ebitengine/purego"
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/ebitengine/purego"
+)
 
 // turboLibraries are the names under which libturbojpeg is installed, in order of preference.
 var turboLibraries = [...]string{
@@ -13,7 +18,11 @@ var turboLibraries = [...]string{
 // loadTurbo opens the first usable library, or returns nil. The system counts repeated openings of
 // one library and loads it once; it stays loaded until the process ends.
 func loadTurbo() *turbo {
-	for _, path := range turboLibraries {
+	paths := turboLibraries[:]
+	if program, err := os.Executable(); err == nil { // a release brings its own
+		paths = append([]string{filepath.Join(filepath.Dir(program), turboLibraries[0])}, paths...)
+	}
+	for _, path := range paths {
 		handle, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_LOCAL)
 		if err != nil {
 			continue

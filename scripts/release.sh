@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Writes an archive of the programs for this kind of machine to bin/release, with its SHA-256. It holds oneDNN and the
-# libraries that it needs, so that it trains at full speed on a Debian 12, or another system with a C library of at
+# Writes an archive of the programs for this kind of machine to bin/release, with its SHA-256, and a wheel of them. Both hold libjpeg-turbo, oneDNN and the
+# libraries that it needs, so that they train at full speed on a Debian 12, or another system with a C library of at
 # least that version, without a compiler or packages. VERSION=1.2.0 names the version; otherwise git does.
 set -eu
 cd "$(dirname "$0")/.."
@@ -18,7 +18,7 @@ ${GO:-go} build -trimpath -ldflags "-s -w -X github.com/metrixml/metrix/internal
 # Libraries are looked for beside the shim first. All that it loads travel with it, but those of the C library.
 # shellcheck disable=SC2016
 sh engine/onednn/shim/build.sh "$place/bin/libmetrix_onednn.so" '-Wl,--disable-new-dtags,-rpath,$ORIGIN'
-ldd "$place/bin/libmetrix_onednn.so" | awk '$2 == "=>" { print $1, $3 }' | while read -r library path; do
+{ ldd "$place/bin/libmetrix_onednn.so"; /sbin/ldconfig -p | awk '$1 == "libturbojpeg.so.0" { print $1, "=>", $NF; exit }'; } | awk '$2 == "=>" { print $1, $3 }' | while read -r library path; do
     package=$(dpkg -S "$(readlink -f "$path")" 2>/dev/null || dpkg -S "$path" 2>/dev/null || dpkg -S "${path#/usr}" 2>/dev/null ||
         dpkg -S "/usr$path") || { echo "release: no package has $path" >&2; exit 1; }
     package=${package%%:*}
@@ -32,4 +32,5 @@ when=$(git log -1 --format=%cI)
 tar -C bin/release --sort=name --owner=0 --group=0 --numeric-owner --mtime="$when" -c "$name" | gzip -n9 >"$place.tar.gz"
 (cd bin/release && sha256sum "$name.tar.gz" | tee "$name.tar.gz.sha256")
 VERSION=$version scripts/kube-chart.sh
-du -h "$place.tar.gz"
+wheel=$(python3 deploy/wheel/build.py "$version" "$place")
+du -h "$place.tar.gz" "$wheel"

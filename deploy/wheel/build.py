@@ -1,0 +1,71 @@
+"""Makes a wheel of the folder that scripts/release.sh has filled, beside that folder, and prints its path.
+
+usage: build.py VERSION FOLDER
+"""
+
+import base64
+import hashlib
+import platform
+import re
+import sys
+import zipfile
+from pathlib import Path
+
+NAME = "metrixml"
+PROGRAMS = ["metrix", "coordinator", "worker"]
+XLA = ">=0.10"  # the last for Python 3.11
+
+
+def python_version(version: str) -> str:
+    """Writes a release, or what git describe says, as PEP 440 wants it."""
+    release = re.match(r"\d+\.\d+\.\d+((a|b|rc)\d+)?", version)
+    local = ".".join(re.findall(r"[a-z0-9]+", version[release.end() if release else 0 :].lower()))
+    return (release[0] if release else "0.0.0") + (f"+{local}" if local else "")
+
+
+def metadata(version: str, readme: str) -> str:
+    lines = [
+        "Metadata-Version: 2.1",
+        f"Name: {NAME}",
+        f"Version: {version}",
+        "Summary: Distributed deep metric learning: the programs of metrix, with oneDNN",
+        "License: Apache-2.0",
+        "Requires-Python: >=3.8",
+        "Description-Content-Type: text/markdown",
+    ]
+    for extra in "cuda12", "cuda13":
+        lines += [f"Provides-Extra: {extra}", f'Requires-Dist: jax-{extra}-plugin[with-cuda]{XLA}; extra == "{extra}"']
+    return "\n".join([*lines, "", readme])
+
+
+def build(version: str, folder: Path) -> Path:
+    # The libraries in the folder need the C library of the machine that has built them.
+    tag = f"py3-none-manylinux_{platform.libc_ver()[1].replace('.', '_')}_{platform.machine()}"
+    info = f"{NAME}-{version}.dist-info"
+    scripts = "".join(f"{p} = {NAME}:{p}\n" for p in PROGRAMS)
+    files = {f"{NAME}/__init__.py": (Path(__file__).parent / NAME / "__init__.py").read_bytes()}
+    files |= {f"{NAME}/bin/{p.name}": p.read_bytes() for p in sorted((folder / "bin").iterdir())}
+    licenses = [folder / "LICENSE", *sorted((folder / "licenses").iterdir())]
+    files |= {f"{info}/licenses/{p.name}": p.read_bytes() for p in licenses}
+    files[f"{info}/METADATA"] = metadata(version, (folder / "README.md").read_text("utf-8")).encode()
+    files[f"{info}/WHEEL"] = f"Wheel-Version: 1.0\nGenerator: metrix\nRoot-Is-Purelib: false\nTag: {tag}\n".encode()
+    files[f"{info}/entry_points.txt"] = f"[console_scripts]\n{scripts}".encode()
+    record = ""
+    for name, content in files.items():
+        digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest()).rstrip(b"=").decode()
+        record += f"{name},sha256={digest},{len(content)}\n"
+    files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
+
+    path = folder.parent / f"{NAME}-{version}-{tag}.whl"
+    with zipfile.ZipFile(path, "w") as wheel:
+        for name, content in files.items():
+            entry = zipfile.ZipInfo(name)  # without a date, so that the same files make the same wheel
+            entry.external_attr = (0o100755 if name.startswith(f"{NAME}/bin/") else 0o100644) << 16
+            wheel.writestr(entry, content, zipfile.ZIP_DEFLATED)
+    return path
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    print(build(python_version(sys.argv[1]), Path(sys.argv[2])))
