@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"github.com/metrixml/metrix/internal/progress"
 )
 
 // The index of a pack is written and read as a stream: its text is never in memory as a whole.
@@ -71,7 +73,7 @@ func readPackIndex(dir string) (*packIndex, error) {
 		return nil, err
 	}
 	defer src.Close() //nolint:errcheck // nothing was written
-	x, in := &packIndex{}, &failingReader{Reader: io.NewSectionReader(src, 0, size)}
+	x, in := &packIndex{}, &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), packAbout, size)}
 	d := json.NewDecoder(bufio.NewReaderSize(in, 1<<20))
 	err = decodeObject(d, x, map[string]func() error{
 		"Train": func() error { return x.Train.decode(d, size) },

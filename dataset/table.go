@@ -16,6 +16,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -48,7 +49,7 @@ func (r Reading) openTable(file string, all bool) (*Set, error) {
 		return nil, fmt.Errorf("dataset: open table: %w", err)
 	}
 	defer f.Close()
-	items, found, err := r.parseTable(f, file)
+	items, found, err := r.parseTable(progress.Reading(f, filepath.Base(file), fileSize(file)), file)
 	if err != nil {
 		return nil, err
 	}

@@ -42,7 +42,7 @@ type reading struct {
 
 func (c *Config) openImages(ctx context.Context) (err error) {
 	ctx, cancel := untilStopped(ctx, c.Stop)
-	c.images = &imageFiles{ctx: ctx, cancel: cancel, show: logPhases(c.Logger)}
+	c.images = &imageFiles{ctx: ctx, cancel: cancel, show: phase.Log(c.Logger)}
 	if c.Data, err = c.Data.With(c.Recipe.Data.Delivery(c.Recipe.Seed)); err == nil {
 		c.Data, c.images.Files, err = dataset.NewFiles(phase.With(ctx, c.images.show), c.Data)
 	}

@@ -2,29 +2,14 @@ package worker
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	phase "github.com/metrixml/metrix/internal/progress"
 )
 
-// logPhaseEvery is the least time between two lines of the log about a long phase, and before the first.
-const logPhaseEvery = 5 * time.Second
-
-// logPhases returns what writes the progress of long phases to a log.
-func logPhases(log *slog.Logger) func(phase.Status) {
-	var last time.Time
-	return func(s phase.Status) {
-		if !s.Finished() && s.Elapsed >= logPhaseEvery && time.Since(last) >= logPhaseEvery {
-			last = time.Now()
-			log.Info("working", "done", s.String())
-		}
-	}
-}
-
 // showPhases returns what tells the progress of long phases to the log, and to those who watch the run.
 func (t *trainer) showPhases() func(phase.Status) {
-	log := logPhases(t.log)
+	log := phase.Log(t.log)
 	return func(s phase.Status) {
 		if log(s); s.Finished() {
 			t.report()

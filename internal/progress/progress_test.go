@@ -1,6 +1,10 @@
 package progress
 
 import (
+	"bytes"
+	"io"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,4 +26,20 @@ func TestAPhaseIsShownWithItsTimeLeftButNotTooOften(t *testing.T) {
 		require.Equal(t, []string{"25 of 100 images, 1m0s left", "80 of 100 images, 10s left", "100 of 100 images"}, shown)
 		Begin(t.Context(), "images that nobody watches", 1)(1)
 	})
+}
+
+func TestOnlyALongReadIsLogged(t *testing.T) {
+	var log bytes.Buffer
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	synctest.Test(t, func(t *testing.T) {
+		r := Reading(bytes.NewReader(make([]byte, 8<<20)), "index", 8<<20)
+		for range 8 {
+			time.Sleep(time.Second)
+			_, err := io.CopyN(io.Discard, r, 1<<20)
+			require.NoError(t, err)
+		}
+	})
+	require.Equal(t, 1, strings.Count(log.String(), "\n"))
+	require.Contains(t, log.String(), "4 of 8 MiB of index read, 5s left")
 }

@@ -1,0 +1,61 @@
+package dataset
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var packImages = flag.Int("pack-images", 100_000, "images of BenchmarkOpenLargePack")
+
+// BenchmarkOpenLargePack opens a pack of black images of one pixel, and reports the memory that it then holds.
+func BenchmarkOpenLargePack(b *testing.B) {
+	defer debug.SetGCPercent(debug.SetGCPercent(25)) // as the programs do
+	dir := b.TempDir()
+	writeBlackPack(b, dir, *packImages)
+	for b.Loop() {
+		set, err := OpenPack(dir)
+		require.NoError(b, err)
+		_, err = set.Test.Decode(*packImages/2 - 1)
+		require.NoError(b, err)
+		runtime.GC()
+		var memory runtime.MemStats
+		runtime.ReadMemStats(&memory)
+		b.ReportMetric(float64(memory.HeapAlloc>>20), "MiB")
+		require.NoError(b, set.Close())
+	}
+}
+
+func writeBlackPack(t testing.TB, dir string, images int) {
+	split := &Split{Classes: make([]string, images/20), Images: make([]Image, images/2)}
+	for c := range split.Classes {
+		split.Classes[c] = fmt.Sprint(c)
+	}
+	for i := range split.Images {
+		split.Images[i] = Image{Path: fmt.Sprintf("products/%d/%d.jpg", i/10, i), Class: i / 10}
+	}
+	entry := packed{Width: 1, Height: 1, CRC: checksum(make([]byte, 3)), SHA256: hexSum(nil)}
+	require.NoError(t, writeSynced(filepath.Join(dir, packAbout), func(out io.Writer) error {
+		index := &indexWriter{out: out}
+		index.write("", packIndex{Version: 1, Resampling: storeVersion, Digest: (&Set{Train: split, Test: split}).Digest()}, true)
+		for _, name := range []string{`,"Train":`, `,"Test":`} {
+			index.write(name, packSplit{Classes: split.Classes, Count: len(split.Images)}, true)
+			separator := `,"Images":[`
+			for _, entry.Image = range split.Images {
+				index.write(separator, entry, false)
+				separator = ","
+			}
+			index.write("]}", nil, false)
+		}
+		index.write("}", nil, false)
+		return index.err
+	}))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, packPixels), make([]byte, 3*images), 0o644))
+}
