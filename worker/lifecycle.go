@@ -27,7 +27,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	}
 	recall := e.RecallAt1()
 	t.instruments.recall.Record(ctx, recall)
-	t.log.Info("evaluated", "step", t.step, "recall", e.Metrics.Recall, "seconds", e.Seconds)
+	t.log.Info("evaluated", "step", t.step, "recall", e.Metrics.Recall, "queries", e.Metrics.Queries, "standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
 	best := t.noteBest(e)
 	rec := t.record(g, nil, e)
 	if err := t.out.lines.Add(rec); err != nil {

@@ -133,19 +133,19 @@ func (p *printer) trained(own trial, table, test [][]string) error {
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
 		p.line("\nThese are scores of images that were trained on.")
-	case first != nil && best != nil && best.RecallAt1() <= first.RecallAt1():
+	case first != nil && best != nil && best.Compared().RecallAt1() <= first.RecallAt1():
 		kept := ""
 		if own.Recipe.Model.Pretrained != "" {
 			kept = ", which is kept as the best"
 		}
 		p.line("\nTraining did not help: no evaluation was better than that of the network with which the run began%s.", kept)
 	}
-	if best != nil && final != nil && best.Step > 0 && best.RecallAt1() > final.RecallAt1() {
+	if best != nil && final != nil && best.Step > 0 && best.Compared().RecallAt1() > final.Compared().RecallAt1() {
 		p.line("\nThe best network is that of step %d, with a Recall@1 of %.1f.", best.Step, 100*best.RecallAt1())
 		if test == nil {
 			p.line("The test split has chosen it, so its scores are optimistic; --set data.validation=0.1 lets other images choose.")
 		}
-		if mixingMayHelp(own.Recipe, best.RecallAt1()-final.RecallAt1()) {
+		if mixingMayHelp(own.Recipe, best.RecallAt1()-final.Compared().RecallAt1()) {
 			p.line("Recall@1 fell since then. Mixed embeddings often prevent that: --set mix.level=embed --set mix.weight=1")
 		}
 	}
