@@ -38,6 +38,12 @@ def run(log: Path, *command: object, meanwhile: Callable[[int], None] | None = N
     return Cost(time.monotonic() - began, use.ru_utime + use.ru_stime, use.ru_maxrss >> 10)
 
 
+def workers_of(launcher: int) -> list[int]:
+    """Returns the process ids of the workers of metrix train."""
+    lists = Path(f"/proc/{launcher}/task").glob("*/children")
+    return [int(child) for children in lists for child in children.read_text().split()]
+
+
 def train(data: Path, out: Path, settings: str) -> list[object]:
     """Returns the command that trains tiny.yaml with some settings, KEY=VALUE separated by blanks."""
     return [METRIX, "train", RECIPE, "--data", data, "--out", out, *(f"--set={s}" for s in settings.split())]
