@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Builds the images of deploy/docker with docker, or with buildah where there is none, and prints their sizes. REGISTRY=HOST/PATH
-# names them for a registry, TAG is dev, IMAGES lists those to build, and PLATFORM, such as linux/arm64, is that of the nodes. Other
-# arguments go to the builder.
+# names them for a registry, TAG is dev, IMAGES lists those to build, and PLATFORM, such as linux/arm64, is that of the nodes.
+# PUSH=yes also pushes them. Other arguments go to the builder.
 set -eu
 cd "$(dirname "$0")/.."
+[ "${PUSH:-}" != yes ] || [ -n "${REGISTRY:-}" ] || { echo "images: PUSH=yes needs REGISTRY=HOST/PATH" >&2; exit 1; }
 if docker info >/dev/null 2>&1; then
     build=(docker build) images=(docker images)
 elif command -v buildah >/dev/null; then
@@ -16,6 +17,8 @@ fi
 for image in ${IMAGES:-coordinator worker}; do
     file=deploy/docker/$image.Dockerfile
     [ "${build[0]}" = docker ] || set -- --ignorefile "$file.dockerignore" "$@"
-    "${build[@]}" "$@" -f "$file" -t "${REGISTRY:+$REGISTRY/}metrix-$image:${TAG:-dev}" .
+    name=${REGISTRY:+$REGISTRY/}metrix-$image:${TAG:-dev}
+    "${build[@]}" "$@" -f "$file" -t "$name" .
+    [ "${PUSH:-}" != yes ] || "${build[0]}" push "$name"
 done
 "${images[@]}" | grep -E "REPOSITORY|metrix-"

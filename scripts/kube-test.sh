@@ -42,14 +42,9 @@ job() { bin/metrix job "${recipe[@]}" --set "name=$1" --set "train.steps=$2" --o
 # here NAME STEPS trains on this machine, with one worker.
 here() { exec bin/metrix train "${recipe[@]}" --set "name=$1" --set "train.steps=$2" --workers 1 --out "$tmp/$1" >"$tmp/log" 2>&1; }
 
-# fetch NAME copies a run of the cluster to this machine, with the key that opens the store now.
+# fetch NAME copies a run of the cluster to this machine.
 fetch() {
-    (exec kubectl -n "$METRIX_NAMESPACE" port-forward statefulset/s3 :7070) >"$tmp/forward" 2>&1 &
-    local forward=$! port
-    until port=$(sed -n 's/^Forwarding from 127.0.0.1:\([0-9]*\).*/\1/p' "$tmp/forward") && [ -n "$port" ]; do sleep 0.1; done
-    AWS_ENDPOINT_URL=http://127.0.0.1:$port AWS_REGION=us-east-1 AWS_ACCESS_KEY_ID=$(cat "$tmp/id") AWS_SECRET_ACCESS_KEY=$(cat "$tmp/secret") \
-        bin/metrix fetch "s3://metrix/runs/$1" "$tmp/cluster-$1" >&2
-    kill $forward
+    bin/metrix fetch "s3://metrix/runs/$1" "$tmp/cluster-$1" >&2
     grep -q "$1" "$tmp/cluster-$1/report.html"
 }
 
@@ -84,15 +79,14 @@ k rollout status statefulset coordinator --timeout=10m >&2
 
 say "a run from the command to the report"
 job small 200 metrix --wait >&2
-k get secret s3 -o 'go-template={{.data.AWS_ACCESS_KEY_ID | base64decode}}' >"$tmp/id"
-k get secret s3 -o 'go-template={{.data.AWS_SECRET_ACCESS_KEY | base64decode}}' >"$tmp/secret"
 fetch small
 (here small 200) || fail "$(tail -n 3 "$tmp/log")"
 same small 200
 [ "$(jq .parameter_hash "$tmp/small/result.json")" = "$(jq .parameter_hash "$tmp/cluster-small/result.json")" ] || fail "the parameters differ"
 
 say "keys and certificates that are replaced every minute"
-own=("$(cat "$tmp/id")" "$(cat "$tmp/secret")")
+key() { k get secret s3 -o "go-template={{.data.$1 | base64decode}}"; }
+own=("$(key AWS_ACCESS_KEY_ID)" "$(key AWS_SECRET_ACCESS_KEY)")
 store() { k exec s3-0 -- versitygw admin --access "${own[0]}" --secret "${own[1]}" --endpoint-url http://127.0.0.1:7070 "$@"; }
 k set env statefulset s3 "ROOT_ACCESS_KEY_ID=${own[0]}" "ROOT_SECRET_ACCESS_KEY=${own[1]}" VGW_IAM_DIR=/attributes VGW_IAM_CACHE_DISABLE=true >&2
 k rollout status statefulset s3 >&2
@@ -104,8 +98,6 @@ renew() {
     printf '[default]\naws_access_key_id = key-%s\naws_secret_access_key = %s\n' "$1" "$secret" >"$tmp/credentials"
     k create secret generic storage --from-literal=AWS_ENDPOINT_URL=http://s3:7070 --from-literal=AWS_REGION=us-east-1 \
         --from-file="$tmp/credentials" --dry-run=client -o yaml | k apply -f -
-    echo "key-$1" >"$tmp/id"
-    echo "$secret" >"$tmp/secret"
     [ "$1" -le 2 ] || store delete-user --access "key-$(($1 - 2))"
 }
 renew 1 >&2

@@ -20,6 +20,8 @@ COPY --from=plugin /xla /usr/local/bin/xla
 COPY --from=build /out/worker /out/metrix /out/libmetrix_onednn.so /usr/local/bin/
 # What the container runtime brings from the node: the driver.
 ENV NVIDIA_VISIBLE_DEVICES=all NVIDIA_DRIVER_CAPABILITIES=compute,utility
+# GKE mounts the driver here instead, and tells the loader nothing.
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 USER 65532:65532
 EXPOSE 8080
 ENTRYPOINT ["/usr/local/bin/worker"]

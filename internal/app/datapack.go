@@ -16,8 +16,8 @@ func newDataPack() *cobra.Command {
 		Use:   "pack DIR PACK",
 		Short: "Decode and resize every image once, and store the pixels for training",
 		Long: `Decodes every image of the data set DIR, resizes it and writes the pixels to the folder PACK. To
-train on it, use --data PACK and set data.store and data.decoder in the recipe to the values of --side and
---decoder. The result is the same, bit for bit, as with --data DIR, and images load about ten times as fast.`,
+train on it, use --data PACK. A recipe that does not set data.store and data.decoder takes the values of --side and
+--decoder. With those, the result is the same, bit for bit, as with --data DIR, and images load about ten times as fast.`,
 		Args: cobra.ExactArgs(2),
 	}
 	f := cmd.Flags()
@@ -26,7 +26,14 @@ train on it, use --data PACK and set data.store and data.decoder in the recipe t
 	f.StringVar(&opt.ExifRotation, "exif-rotation", opt.ExifRotation, "rotate images as their EXIF data say: on, off or auto (recipe: data.exif_rotation)")
 	readingFlags(f, &reading)
 	f.IntVar(&opt.Threads, "threads", 0, "number of images decoded at the same time (default: number of cores)")
+	var namespace string
+	namespaceFlag(cmd, &namespace)
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, args []string) error {
+		stop, err := reachSmallStore(cmd, namespace, args...)
+		if err != nil {
+			return err
+		}
+		defer stop()
 		return runDataPack(cmd, args[0], args[1], reading, opt)
 	})
 	return cmd
@@ -52,7 +59,7 @@ func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, o
 		}
 		return cli.Usage(err)
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; train on it with --data %s and, in the recipe, data.store: %d and data.decoder: %s\n",
+	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; train on it with --data %s, which sets data.store: %d and data.decoder: %s\n",
 		to, quote(to), opt.Store, opt.Decoder)
 	return nil
 }

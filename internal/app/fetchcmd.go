@@ -14,7 +14,8 @@ import (
 )
 
 func newFetch() *cobra.Command {
-	return &cobra.Command{
+	var namespace string
+	cmd := &cobra.Command{
 		Use:   "fetch URL [FOLDER]",
 		Short: "Copy a run from object storage to this machine, with its report",
 		Long: `fetch copies the output of a run from object storage to a folder of this machine, by default to runs/NAME, or to
@@ -23,7 +24,8 @@ of a run of this machine, also 'metrix train --resume'.
 
 The run need not be finished. The folder appears when everything has been copied; if something fails, nothing is left
 behind. URL can also be a folder of several runs, such as a sweep. Access is configured by the variables of the AWS
-tools, such as AWS_ACCESS_KEY_ID (docs/data.md).`,
+tools, such as AWS_ACCESS_KEY_ID (docs/data.md). Without an endpoint there, s3://metrix is the small object store of
+the Kubernetes cluster, to which kubectl forwards a port.`,
 		Example: `  metrix fetch s3://BUCKET/runs/icons
   metrix fetch s3://BUCKET/sweep results/sweep`,
 		Args: cobra.RangeArgs(1, 2),
@@ -37,6 +39,11 @@ tools, such as AWS_ACCESS_KEY_ID (docs/data.md).`,
 					return cli.Usage(fmt.Errorf("the folder %s is not empty; name another one, or delete it", to))
 				}
 			}
+			stop, err := reachSmallStore(cmd, namespace, args[0])
+			if err != nil {
+				return err
+			}
+			defer stop()
 			runs, err := report.Fetch(cmd.Context(), args[0], to)
 			if err != nil {
 				return err
@@ -47,4 +54,6 @@ tools, such as AWS_ACCESS_KEY_ID (docs/data.md).`,
 			return nil
 		}),
 	}
+	namespaceFlag(cmd, &namespace)
+	return cmd
 }

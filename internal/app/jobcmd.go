@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/kube"
+	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -18,26 +20,30 @@ import (
 type jobOptions struct {
 	gridOptions
 	kube.Pods
-	url string
+	url, from string
 }
 
 func newJob() *cobra.Command {
 	var o jobOptions
 	var wait bool
 	cmd := &cobra.Command{
-		Use:   "job RECIPES...",
+		Use:   "job RECIPES...|IMAGES",
 		Short: "Print the Kubernetes Jobs that train recipes on a cluster",
 		Long: `job prints a manifest for kubectl apply. Each run is a Job of its own, with the name of its recipe. Many runs can
 train at the same time. The cluster needs the control plane of deploy/k8s (docs/kubernetes.md).
+
+IMAGES is the URL of a pack (metrix data pack). As with metrix train FOLDER, a head is chosen for a pretrained model, or
+with --from all layers of a run are fine-tuned.
 
 A recipe with compare: without_mixing becomes two Jobs, which write to the folders NAME and NAME/plain. With --seeds or --grid
 each recipe becomes a Job for every seed and every combination of values, as metrix sweep trains them. All flags can also be set
 by environment variables: --image is METRIX_IMAGE.
 
 With --wait, job prints no manifest but makes the Jobs itself, with kubectl, and says how they stand until all are over:
-which step they have reached, or why they do not start. Ctrl-C ends only this command.`,
+which step they have reached, or why they do not start, and then their scores. Ctrl-C ends only this command.`,
 		Example: `  metrix job recipes/demo.yaml --out s3://BUCKET/runs | kubectl apply -f -
   metrix job recipes/demo.yaml --out s3://BUCKET/runs --wait
+  metrix job s3://BUCKET/photos --out s3://BUCKET/runs --wait
   metrix job recipes/icons.yaml --data s3://BUCKET/icons --out s3://BUCKET/runs --set name=icons-2 --workers 8 --cpu 4 --memory 8Gi
   metrix job recipes/icons.yaml --data s3://BUCKET/icons --out s3://BUCKET/runs --set name=icons-2 --workers 4 --more night
   metrix job recipes/icons.yaml --data s3://BUCKET/icons --out s3://BUCKET/sweep --seeds 3 --grid mix.level=none,embed`,
@@ -46,7 +52,12 @@ which step they have reached, or why they do not start. Ctrl-C ends only this co
 			if err := cli.FromEnvironment(cmd); err != nil {
 				return err
 			}
+			stop, err := reachSmallStore(cmd, o.Namespace, slices.Concat(args, []string{o.data, o.from})...)
+			if err != nil {
+				return err
+			}
 			jobs, err := o.jobs(args)
+			stop()
 			if err != nil {
 				return cli.Usage(err)
 			}
@@ -59,7 +70,10 @@ which step they have reached, or why they do not start. Ctrl-C ends only this co
 				return err
 			}
 			f := kube.Follower{Namespace: o.Namespace, Every: 3 * time.Second, Out: cmd.OutOrStdout()}
-			return f.Follow(cmd.Context(), manifests, jobs)
+			if err := f.Follow(cmd.Context(), manifests, jobs); err != nil {
+				return err
+			}
+			return o.conclude(cmd, &f, jobs)
 		}),
 	}
 	f := cmd.Flags()
@@ -72,6 +86,8 @@ which step they have reached, or why they do not start. Ctrl-C ends only this co
 	f.StringArrayVar(&o.grid, "grid", nil, "values to try for a key of the recipes, `key=a,b,c`; if repeated, all combinations are trained")
 	f.StringVar(&o.CPU, "cpu", "1", "cores of a worker, as in Kubernetes")
 	f.StringVar(&o.Memory, "memory", "2Gi", "memory of a worker, as in Kubernetes")
+	f.Func("disk", "`GiB` of ephemeral storage that a worker requests; half of it caches images (default 10, or 2 for generated images)", cli.Positive(&o.Disk))
+	f.StringVar(&o.from, "from", "", "begin from the network of a run in object storage, or from a published one")
 	f.StringVar(&o.Image, "image", "", "image of the workers (default metrix-worker:dev, with --gpu metrix-worker-gpu:dev)")
 	f.BoolVar(&o.GPU, "gpu", false, "give each worker an NVIDIA GPU, and train with the engine xla")
 	f.StringToStringVar(&o.Pool, "node-selector", nil, "train only on nodes with this label, `key=value`")
@@ -82,6 +98,28 @@ which step they have reached, or why they do not start. Ctrl-C ends only this co
 	f.BoolVar(&wait, "wait", false, "make the Jobs with kubectl, and follow them until they are over")
 	f.BoolVar(&o.AnyUser, "any-user", false, "leave the user id to the cluster, as OpenShift wants it")
 	return cmd
+}
+
+// conclude prints the scores of Jobs that are complete, and how to get their folders.
+func (o *jobOptions) conclude(cmd *cobra.Command, f *kube.Follower, jobs []*kube.Job) error {
+	say := newPrinter(cmd, false)
+	say.line("")
+	if table, err := f.Scores(cmd.Context(), jobs); err != nil {
+		say.line("No coordinator tells the scores: %v", err)
+	} else if err := report.Print(say.out, table); err != nil {
+		return err
+	}
+	from := jobs[len(jobs)-1].Out
+	if slices.ContainsFunc(jobs, func(j *kube.Job) bool { return !strings.HasPrefix(j.Out+"/", from+"/") }) {
+		from = o.url
+	}
+	next := []string{"fetch", from}
+	if kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace {
+		next = append(next, "--namespace", o.Namespace)
+	}
+	say.line("")
+	say.next(next...)
+	return nil
 }
 
 // jobs are those of all runs.
@@ -106,7 +144,16 @@ func (o *jobOptions) jobs(paths []string) (jobs []*kube.Job, err error) {
 
 // runs lists what is to be trained, with the folders that metrix train and metrix sweep would write.
 func (o *jobOptions) runs(paths []string) (runs []trial, err error) {
+	if len(paths) == 1 && isImages(paths[0]) {
+		if o.data != "" {
+			return nil, fmt.Errorf("%s is no recipe, and --data names other images: leave out one of them", paths[0])
+		}
+		paths = []string{o.useImages(paths[0], o.from)}
+	}
 	if o.seeds > 0 || len(o.grid) > 0 {
+		if o.from != "" {
+			return nil, errors.New("--from does not go with --seeds or --grid; use --set model.pretrained=URL")
+		}
 		o.seeds = max(1, o.seeds)
 		rows, err := o.rows(paths, "", nil)
 		for _, row := range rows {
@@ -117,7 +164,7 @@ func (o *jobOptions) runs(paths []string) (runs []trial, err error) {
 		return runs, err
 	}
 	for _, path := range paths {
-		r, err := o.load(path, "")
+		r, err := o.load(path, o.from)
 		if err != nil {
 			return nil, err
 		}

@@ -108,3 +108,25 @@ func TestWaitingNeedsKubectl(t *testing.T) {
 	require.ErrorContains(t, err, "--wait needs kubectl")
 	require.Equal(t, cli.ExitUsage, cli.ExitCode(err))
 }
+
+// A pack takes the place of a recipe's images, and tells it how they were resized. Workers request a disk for them.
+func TestAJobOnAPack(t *testing.T) {
+	w := newWorkspace(t)
+	pack := "file://" + filepath.Join(w.dir, "photos")
+	_, _, _, err := execute(NewMetrix(), "data", "pack", w.data, pack, "--side", "20")
+	require.NoError(t, err)
+	text, _, _, err := execute(NewMetrix(), "job", w.recipe, "--data", pack, "--out=s3://b/runs", "--disk=40")
+	require.NoError(t, err)
+	for _, want := range []string{" store: 20\n", "ephemeral-storage: 40Gi", `METRIX_CACHE, value: "20"`} {
+		require.Contains(t, text, want)
+	}
+
+	parent := "file://" + disturbed(t, "arch: vit4, width: 8", "size: 16")
+	text, _, _, err = execute(NewMetrix(), "job", pack, "--from", parent, "--out=s3://b/runs")
+	require.NoError(t, err)
+	for _, want := range []string{`name: "photos"`, " store: 20\n", "arch: vit4\n", parent} {
+		require.Contains(t, text, want)
+	}
+	_, _, _, err = execute(NewMetrix(), "job", w.data, "--from", parent, "--out=s3://b/runs")
+	require.ErrorContains(t, err, "metrix data pack "+w.data)
+}

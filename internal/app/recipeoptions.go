@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -46,7 +47,7 @@ func (o *recipeOptions) load(path, from string, more ...string) (*recipe.Recipe,
 	if o.target == nil {
 		o.target = thisMachine
 	}
-	return o.target.load(path, o.settings(more...), from, o.asParent(from), o.fit)
+	return o.target.load(path, o.settings(more...), from, o.asParent(from), o.asPacked, o.fit)
 }
 
 // scales reports whether a recipe is one of the program and its batches are as large as the recipe says, not the user. Those of
@@ -79,6 +80,30 @@ func (o *recipeOptions) asParent(from string) recipe.Completer {
 		}
 		return c, nil
 	}
+}
+
+// asPacked completes a recipe whose images are a pack with how that was made. If it cannot be read, others say so.
+func (o *recipeOptions) asPacked(r *recipe.Recipe, given func(key string) bool) (c recipe.Completion, err error) {
+	path := cmp.Or(o.data, r.Data.Path)
+	if path == "" || given("data.store") && given("data.decoder") {
+		return c, nil
+	}
+	set, err := dataset.OpenPack(path)
+	if err != nil {
+		return c, nil
+	}
+	defer set.Close()
+	made, _ := set.Packed()
+	if !given("data.store") {
+		r.Data.Store = made.Store
+	}
+	if !given("data.decoder") {
+		r.Data.Decoder = made.Decoder
+	}
+	if _, err := set.With(r.Data.Delivery(r.Seed)); err != nil && !given("data.exif_rotation") {
+		r.Data.ExifRotation = made.ExifRotation
+	}
+	return c, nil
 }
 
 // fit completes a recipe with what suits its images. If they cannot be read, others say so.

@@ -34,12 +34,17 @@ func (o *trainOptions) takeImages(path string) (string, error) {
 	if err := o.learnable(path); err != nil {
 		return "", err
 	}
+	return o.useImages(path, o.from), nil
+}
+
+// useImages makes images the data set and the name of the run, and returns the recipe for them.
+func (o *recipeOptions) useImages(path, from string) string {
 	o.data = path
 	o.set = append([]string{"name=" + strconv.Quote(runName(path))}, o.set...)
-	if o.from != "" {
-		return allLayers, nil
+	if from != "" {
+		return allLayers
 	}
-	return onFeatures, nil
+	return onFeatures
 }
 
 // withoutTraining adds to the error of images that cannot be trained on that they can be searched.

@@ -172,7 +172,13 @@ func TestValuesChangeTheManifests(t *testing.T) {
 	text, err = yaml.Marshal(got["NetworkPolicy worker"])
 	require.NoError(t, err)
 	require.Contains(t, string(text), "port: 9000\n")
-	require.NotContains(t, string(text), "port: 443\n")
+	require.Contains(t, string(text), "port: 443\n", "for huggingface.co")
+
+	got, err = install(t, "{createSecrets: false, objectStore: true}", nil)
+	require.NoError(t, err)
+	for name := range got {
+		require.NotContains(t, name, "Secret", "without them, every rendering is the same")
+	}
 }
 
 // A namespace with a quota on CPU limits takes pods that have one.

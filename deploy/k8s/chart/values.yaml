@@ -4,6 +4,10 @@ replicas: 3
 # A small object store in the cluster, with the bucket s3://metrix and a key of its own in the Secret "s3".
 objectStore: false
 
+# Certificates and the key of that store. Tools that only render the chart, such as Argo CD, would get new ones every time: there, set
+# this to false, and apply those of "metrix certs DIR --kubernetes" once.
+createSecrets: true
+
 coordinator:
   image: metrix-coordinator:dev
   # What is set here takes the place of the defaults, such as limits: {cpu: "2"}. Without a quota on them, there are no limits of CPU.
@@ -24,7 +28,7 @@ tolerations: []
 
 # The policies forbid all connections in the namespace but those of metrix.
 networkPolicies: true
-storePort: 443 # at which workers reach the object storage, such as 9000 for a MinIO in the cluster
+storePort: 443 # at which workers reach the object storage, such as 9000 for a MinIO in the cluster; 443 stays open, for huggingface.co
 
 # A PodMonitor and alerts for the Prometheus operator, and a dashboard for Grafana.
 monitoring: false

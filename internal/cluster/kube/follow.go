@@ -1,14 +1,11 @@
 package kube
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"os/exec"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -26,28 +23,22 @@ type Follower struct {
 
 	last   map[string]string // what was said of a Job
 	saidAt map[string]time.Time
+	noted  map[string]bool                 // what is said only once
 	runs   func() ([]api.RunStatus, error) // asks the coordinators, once in a look
 }
 
-// otherJob finds the name of a Job in what kubectl says of one that exists and cannot become what was asked for.
-var otherJob = regexp.MustCompile(`(?s)The Job "([^"]*)" is invalid: .*field is immutable`)
-
 // Follow returns when all Jobs are over, with an error if one has failed.
 func (f *Follower) Follow(ctx context.Context, manifests string, jobs []*Job) error {
-	made, err := f.kubectl(ctx, manifests, "apply", "-f", "-")
-	if err != nil {
-		if other := otherJob.FindStringSubmatch(err.Error()); other != nil {
-			return fmt.Errorf("there is a Job %s with other settings, which cannot be changed: 'kubectl -n %s delete job %[1]s' stops it, and this command then makes it again", other[1], usertext.Quote(f.Namespace))
-		}
-		return fmt.Errorf("the Jobs could not be made: %w", err)
+	if err := f.apply(ctx, manifests, jobs); err != nil {
+		return err
 	}
-	fmt.Fprint(f.Out, made)
 	f.last, f.saidAt = map[string]string{}, map[string]time.Time{}
+	f.noted = map[string]bool{}
 	ended, failed := map[*Job]bool{}, []string(nil)
 	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
 	for {
-		objects, err := f.objects(ctx)
+		objects, err := f.list(ctx, "jobs,pods", "worker")
 		f.runs = sync.OnceValues(func() ([]api.RunStatus, error) { return f.ask(ctx) })
 		for _, job := range jobs {
 			if ended[job] {
@@ -59,6 +50,9 @@ func (f *Follower) Follow(ctx context.Context, manifests string, jobs []*Job) er
 			}
 			if ctx.Err() != nil { // it ended kubectl, too
 				break
+			}
+			if !s.over {
+				f.note(job, objects)
 			}
 			f.tell(job.Name, s)
 			if s.over {
@@ -98,6 +92,28 @@ func (f *Follower) tell(name string, s jobState) {
 	fmt.Fprintf(f.Out, "%s: %s%s\n", name, s.text, s.figures)
 }
 
+// note says once what the state of a Job that trains would hide: that a worker has died, or that Kueue will not wait for one.
+func (f *Follower) note(job *Job, objects []object) {
+	for _, o := range objects {
+		if o.Kind != "Pod" || o.Metadata.Labels["batch.kubernetes.io/job-name"] != job.Name {
+			continue
+		}
+		text := ""
+		if _, unscheduled := o.condition("PodScheduled", "False"); unscheduled && job.Queue != "" {
+			text = "Kueue suspends the whole Job if a worker finds no node for long (waitForPodsReady); ask for fewer --workers, and for the others with --more"
+		}
+		for _, c := range o.Status.ContainerStatuses {
+			if end := c.State.Terminated; o.Status.Phase == "Failed" && end.ExitCode != 0 {
+				text = fmt.Sprintf("the worker %s has ended with exit code %d (%s)", o.Metadata.Name, end.ExitCode, cmp.Or(o.Status.Reason, end.Reason))
+			}
+		}
+		if text != "" && !f.noted[job.Name+text] {
+			f.noted[job.Name+text] = true
+			fmt.Fprintf(f.Out, "%s: %s\n", job.Name, text)
+		}
+	}
+}
+
 // object is what counts here of a Job or a pod.
 type object struct {
 	Kind     string
@@ -106,12 +122,16 @@ type object struct {
 		Labels    map[string]string
 	}
 	Status struct {
-		Phase             string
+		Phase, Reason     string
 		StartTime         time.Time
 		Conditions        []struct{ Type, Status, Message string }
 		ContainerStatuses []struct {
 			State struct {
-				Waiting struct{ Reason, Message string }
+				Waiting    struct{ Reason, Message string }
+				Terminated struct {
+					Reason   string
+					ExitCode int
+				}
 			}
 		}
 	}
@@ -127,9 +147,9 @@ func (o *object) condition(kind, status string) (message string, holds bool) {
 	return "", false
 }
 
-// objects are the Jobs and pods of all runs.
-func (f *Follower) objects(ctx context.Context) ([]object, error) {
-	text, err := f.kubectl(ctx, "", "get", "jobs,pods", "-l", "app.kubernetes.io/component=worker", "-o", "json")
+// list returns the objects of some kinds that belong to a component.
+func (f *Follower) list(ctx context.Context, kinds, component string) ([]object, error) {
+	text, err := f.kubectl(ctx, "", "get", kinds, "-l", "app.kubernetes.io/component="+component, "-o", "json")
 	var list struct{ Items []object }
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &list)
@@ -175,7 +195,7 @@ func (f *Follower) state(ctx context.Context, name, run string, objects []object
 	case !there:
 		return jobState{text: "the Job was deleted", over: true, failed: true}
 	case !running.IsZero():
-		return f.progress(run, running)
+		return f.progress(ctx, run, running)
 	case done:
 		return jobState{text: trainingOver}
 	case waits != "":
@@ -228,11 +248,24 @@ func (f *Follower) ask(ctx context.Context) ([]api.RunStatus, error) {
 	return s.Runs, err
 }
 
+// unready names a pod of the control plane that is not ready. Coordinators wait for NATS, so its servers come first.
+func (f *Follower) unready(ctx context.Context) string {
+	for _, component := range []string{"nats", "coordinator"} {
+		pods, _ := f.list(ctx, "pods", component) // then nothing is known
+		for _, o := range pods {
+			if _, ready := o.condition("Ready", "True"); !ready {
+				return fmt.Sprintf(": %s is not ready; 'kubectl -n %s describe pod %[1]s' says why", o.Metadata.Name, usertext.Quote(f.Namespace))
+			}
+		}
+	}
+	return ""
+}
+
 // progress says how a run stands whose workers were started at some time.
-func (f *Follower) progress(run string, started time.Time) jobState {
+func (f *Follower) progress(ctx context.Context, run string, started time.Time) jobState {
 	runs, err := f.runs()
 	if err != nil {
-		return jobState{text: "workers run, but no coordinator answers"}
+		return jobState{text: "workers run, but no coordinator answers" + f.unready(ctx)}
 	}
 	for _, r := range runs {
 		if string(r.Run) != run {
@@ -256,16 +289,5 @@ func (f *Follower) progress(run string, started time.Time) jobState {
 
 // kubectl runs it in the namespace.
 func (f *Follower) kubectl(ctx context.Context, in string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "kubectl", append([]string{"--namespace", f.Namespace}, args...)...)
-	cmd.Stdin = strings.NewReader(in)
-	var said bytes.Buffer
-	cmd.Stderr = &said
-	out, err := cmd.Output()
-	switch text := strings.TrimSpace(said.String()); {
-	case errors.Is(err, exec.ErrNotFound):
-		return "", cli.Usage(errors.New("--wait needs kubectl; install it, or leave out --wait and take what is printed to where it is"))
-	case err != nil && text != "":
-		return "", errors.New(text)
-	}
-	return string(out), err
+	return kubectl(ctx, f.Namespace, in, args...)
 }

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,7 +71,7 @@ func TestJobsAreFollowed(t *testing.T) {
 		})
 		var out strings.Builder
 		f := Follower{Namespace: "team", Every: time.Millisecond, Out: &out}
-		err := f.Follow(t.Context(), "manifest", []*Job{{Name: "demo", Run: "demo"}})
+		err := f.Follow(t.Context(), "manifest", []*Job{{Pods: &Pods{}, Name: "demo", Run: "demo"}})
 		require.Equal(t, []string{
 			"job.batch/demo created", "demo: waits in its queue: insufficient quota", "demo: exceeded quota", "demo: no node has room: Insufficient cpu",
 			"demo: ErrImagePull: no such image",
@@ -92,13 +93,13 @@ func TestJobsAreFollowed(t *testing.T) {
 		fakeCluster(t, nil, map[string]string{"exec": `{"runs": [{"run": "demo", ` + run + `}]}`})
 		var f Follower
 		f.runs = func() ([]api.RunStatus, error) { return f.ask(t.Context()) }
-		require.Equal(t, jobState{text: want}, f.progress("demo", started))
+		require.Equal(t, jobState{text: want}, f.progress(t.Context(), "demo", started))
 	}
 	dir := t.TempDir()
 	script := "#!/bin/sh\necho 'The Job \"demo\" is invalid: spec.template: Invalid value: {}: field is immutable' >&2\nexit 1\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "kubectl"), []byte(script), 0o755))
 	t.Setenv("PATH", dir)
-	require.ErrorContains(t, (&Follower{Namespace: "team"}).Follow(t.Context(), "", []*Job{{Name: "demo", Run: "demo"}}), "'kubectl -n team delete job demo'")
+	require.ErrorContains(t, (&Follower{Namespace: "team", Out: io.Discard}).Follow(t.Context(), "", []*Job{{Pods: &Pods{}, Name: "demo", Run: "demo"}}), "'kubectl -n team delete job demo'")
 }
 
 // However many Jobs train, a look asks the coordinators once. A Job with more workers tells of the run that they join.
@@ -108,6 +109,22 @@ func TestOneQuestionServesAllJobs(t *testing.T) {
 		map[string]string{"exec": `{"runs": [{"run": "demo", "phase": "running", "step": 12, "members": [{}, {}]}]}`})
 	var out strings.Builder
 	f := Follower{Every: time.Millisecond, Out: &out}
-	require.NoError(t, f.Follow(t.Context(), "", []*Job{{Name: "demo", Run: "demo"}, {Name: "demo-night", Run: "demo"}}))
+	require.NoError(t, f.Follow(t.Context(), "", []*Job{{Pods: &Pods{}, Name: "demo", Run: "demo"}, {Pods: &Pods{}, Name: "demo-night", Run: "demo"}}))
 	require.Equal(t, 2, strings.Count(out.String(), "training on 2 worker(s), step 12"), out.String())
+}
+
+// What the line of a Job that trains would hide is said once.
+func TestDeadWorkersAndUnreadyServersAreNamed(t *testing.T) {
+	look := strings.Join([]string{
+		pod(`{"phase": "Running", "startTime": "2026-01-02T03:04:05Z"}`),
+		pod(`{"phase": "Failed", "containerStatuses": [{"state": {"terminated": {"reason": "OOMKilled", "exitCode": 137}}}]}`),
+		pod(`{"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False"}]}`),
+	}, ",")
+	fakeCluster(t, []string{look, look, jobThat("Complete")}, map[string]string{"get": `{"items": [{"metadata": {"name": "nats-0"}}]}`})
+	var out strings.Builder
+	f := Follower{Namespace: "team", Every: time.Millisecond, Out: &out}
+	require.NoError(t, f.Follow(t.Context(), "", []*Job{{Pods: &Pods{Queue: "q"}, Name: "demo", Run: "demo"}}))
+	for _, want := range []string{"demo-0-x has ended with exit code 137 (OOMKilled)", "waitForPodsReady", "no coordinator answers: nats-0 is not ready"} {
+		require.Equal(t, 1, strings.Count(out.String(), want), out.String())
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	_ "embed"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -34,6 +35,7 @@ var quantity = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?(m|k|M|G|T|Ki|Mi|Gi|Ti)?$`)
 type Pods struct {
 	Namespace          string
 	CPU, Memory, Image string
+	Disk               int // GiB of ephemeral storage; 0 for the default
 	GPU                bool
 	Pool               map[string]string // labels of nodes
 	Queue              string
@@ -60,7 +62,7 @@ type Job struct {
 	*Pods
 	Title, Name, Recipe string
 	Run                 string // which may have several Jobs
-	Workers             int
+	Workers, DiskGiB    int
 	Data, Out           string // URLs
 }
 
@@ -71,6 +73,11 @@ func (p *Pods) Job(name, title string, r *recipe.Recipe, data, out string) (*Job
 	j := &Job{
 		Pods: p, Title: title, Name: jobName(name), Run: jobName(name), Workers: r.Workers, Recipe: string(text.Canonical()),
 		Data: cmp.Or(data, r.Data.Path), Out: out,
+	}
+	if j.DiskGiB = p.Disk; p.Disk == 0 {
+		if j.DiskGiB = 2; j.Data != "" {
+			j.DiskGiB = 10 // the most that GKE Autopilot gives an ordinary pod
+		}
 	}
 	if p.More != "" {
 		j.Name = jobName(name + "-" + p.More)
@@ -83,14 +90,26 @@ func (p *Pods) Job(name, title string, r *recipe.Recipe, data, out string) (*Job
 	case !pretrained.Shared(r.Model.Pretrained):
 		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy it to object storage and set model.pretrained to its URL, or to its name on huggingface.co", r.Model.Pretrained)
 	case j.Data != "" && !strings.Contains(j.Data, "://"):
-		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy the data set to object storage and give its URL with --data", j.Data)
+		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy the data set to object storage, as 'metrix data pack %s s3://BUCKET/NAME' does, and give its URL",
+			j.Data, usertext.Quote(j.Data))
 	}
 	return j, nil
 }
 
 // Small reports whether the run needs the object store of deploy/k8s/s3, whose only bucket is metrix.
-func (j *Job) Small() bool {
-	return strings.HasPrefix(j.Data, "s3://metrix/") || strings.HasPrefix(j.Out, "s3://metrix/")
+func (j *Job) Small() bool { return InSmallStore(j.Data) || InSmallStore(j.Out) }
+
+// CacheGiB is the half of a worker's disk that keeps images; the other is for weights, checkpoints and features. TmpGiB is the most
+// that it may write.
+func (j *Job) CacheGiB() int { return max(1, j.DiskGiB/2) }
+func (j *Job) TmpGiB() int   { return max(100, j.DiskGiB) }
+
+// Settings is a hash of all that a Job has been made with but the number of its workers.
+func (j *Job) Settings() string {
+	same := *j
+	same.Workers = 0
+	text, _ := json.Marshal(same) // of texts and numbers
+	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }
 
 // Manifests returns those of all Jobs, or nothing if two have one name.

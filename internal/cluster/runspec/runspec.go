@@ -27,6 +27,9 @@ func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Sp
 	if errors.Is(err, api.ErrConflict) {
 		err = retake(ctx, client, r, spec, err)
 	}
+	if errors.Is(err, api.ErrConflict) {
+		err = fmt.Errorf("%w (--set name=NAME names another run)", err)
+	}
 	if errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid) {
 		err = cli.Usage(err)
 	}

@@ -68,6 +68,12 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 	return &s3Store{p, client, &name, clientWith(p.completion)}, nil
 }
 
+// HasEndpoint reports whether the user has configured another store than Amazon's for s3://.
+func HasEndpoint(ctx context.Context) bool {
+	cfg, err := config.LoadDefaultConfig(ctx)
+	return err == nil && s3.NewFromConfig(cfg).Options().BaseEndpoint != nil
+}
+
 // wantsHosts reports whether a store takes the name of a bucket in that of the host alone. Alibaba's does.
 func wantsHosts(endpoint string) bool {
 	if style := os.Getenv(variableStyle); style != "" {

@@ -39,8 +39,11 @@
 {{- if $v.storageClass }}{{ $_ := set .spec "storageClassName" $v.storageClass }}{{ end }}
 {{- end }}
 {{- end }}
+{{- if and (eq $o.kind "NetworkPolicy") (eq $o.metadata.name "worker") (ne (int $v.storePort) 443) }}
+{{- $_ := set $o.spec "egress" (append $o.spec.egress (dict "ports" (list (dict "protocol" "TCP" "port" (int $v.storePort))))) }}
+{{- end }}
 ---
-{{ toYaml $o | replace "port: 443" (printf "port: %d" (int $v.storePort)) }}
+{{ toYaml $o }}
 {{- end }}
 {{- end }}
 {{- end }}

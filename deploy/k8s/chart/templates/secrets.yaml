@@ -1,5 +1,6 @@
 {{- /* Certificates like those of "metrix certs", and the key of the object store. They are made once. Those that somebody else has
 made stay as they are. */ -}}
+{{- if ne (toString .Values.createSecrets) "false" }}
 {{- $space := .Release.Namespace }}
 {{- $authority := genCAWithKey "metrix authority" 3650 (genPrivateKey "ecdsa") }}
 {{- $made := lookup "v1" "Secret" $space "worker-tls" }}
@@ -30,4 +31,5 @@ metadata:
   name: s3
   namespace: {{ $space }}
 data: {{ toJson (get $made "data" | default $data) }}
+{{- end }}
 {{- end }}

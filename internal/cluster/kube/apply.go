@@ -1,0 +1,51 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// immutable finds a Job that exists and cannot become what was asked for. kubectl words that differently for one Job and for several.
+var immutable = regexp.MustCompile(`(?:The Job|Job\.batch) "([^"]*)" is invalid: .*field is immutable`)
+
+// apply makes the Jobs, or changes the number of their workers.
+func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) error {
+	made, err := f.kubectl(ctx, manifests, "apply", "-f", "-")
+	fmt.Fprint(f.Out, made)
+	var said refusal
+	if !errors.As(err, &said) {
+		return err
+	}
+	found := immutable.FindAllStringSubmatch(string(said), -1)
+	if len(found) == 0 || strings.Count(string(said), "Error from server") > len(found) {
+		return fmt.Errorf("the Jobs could not be made: %w", err)
+	}
+	var others []string
+	for _, name := range found {
+		if i := slices.IndexFunc(jobs, func(j *Job) bool { return j.Name == name[1] }); i < 0 || !f.scale(ctx, jobs[i]) {
+			others = append(others, name[1])
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return cli.Usage(fmt.Errorf("there is a Job with other settings, which cannot be changed: 'kubectl -n %s delete job %s' stops it, and this command then makes it again",
+		usertext.Quote(f.Namespace), strings.Join(others, " ")))
+}
+
+// scale changes only the number of workers of a Job that was made with the same settings. Kueue adds tolerations to its pods, which
+// kubectl apply would take away.
+func (f *Follower) scale(ctx context.Context, j *Job) bool {
+	patch := fmt.Sprintf(`[{"op": "test", "path": "/metadata/annotations/metrix.dev~1settings", "value": %q},
+		{"op": "replace", "path": "/spec/parallelism", "value": %d}, {"op": "replace", "path": "/spec/completions", "value": %[2]d}]`, j.Settings(), j.Workers)
+	text, err := f.kubectl(ctx, "", "patch", "job", j.Name, "--type=json", "--patch", patch)
+	fmt.Fprint(f.Out, text)
+	return err == nil
+}

@@ -1,0 +1,92 @@
+package kube
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os/exec"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// InSmallStore reports whether a URL is in the bucket of deploy/k8s/s3, the small object store of a cluster.
+func InSmallStore(url string) bool { return strings.HasPrefix(url+"/", "s3://metrix/") }
+
+// ErrNoStore says that kubectl finds no small object store in a namespace.
+var ErrNoStore = errors.New("kubectl finds no small object store")
+
+// forwardPatience is how long kubectl may take to reach the store.
+const forwardPatience = 30 * time.Second
+
+// ForwardStore forwards a free port of 127.0.0.1 to the small object store of a namespace until stop is called. It returns the variables
+// with which a client of S3 reaches the store there.
+func ForwardStore(ctx context.Context, namespace string) (variables map[string]string, stop func(), err error) {
+	secrets, err := kubectl(ctx, namespace, "", "get", "secret", "s3", "storage", "--ignore-not-found", "--request-timeout=10s", "-o", "json")
+	if variables = storeKeys(secrets); err != nil || variables == nil {
+		return nil, nil, ErrNoStore
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	cmd := exec.CommandContext(ctx, "kubectl", "--namespace", namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
+	var said strings.Builder
+	cmd.Stderr, cmd.WaitDelay = &said, time.Second
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		cancel()
+		return nil, nil, err
+	}
+	late := time.AfterFunc(forwardPatience, cancel)
+	line, _ := bufio.NewReader(out).ReadString('\n') // without one, kubectl has ended
+	late.Stop()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_, _ = io.Copy(io.Discard, out) // a line for every connection
+		_ = cmd.Wait()                  // it is killed
+	}()
+	address := forwarded.FindStringSubmatch(line)
+	if address == nil && line == "" {
+		<-ended
+	}
+	if stop = func() { cancel(); <-ended }; address == nil {
+		stop()
+		return nil, nil, fmt.Errorf("kubectl cannot forward a port to the object store in the namespace %s (%w); see whether its pod s3-0 runs",
+			namespace, refusal(strings.TrimSpace(line+said.String())))
+	}
+	variables["AWS_ENDPOINT_URL"] = "http://" + address[1]
+	return variables, stop, nil
+}
+
+var forwarded = regexp.MustCompile(`^Forwarding from (127\.0\.0\.1:\d+) `)
+
+// storeKeys takes the key of the store from a list of the Secrets s3 and storage, of which the second has precedence. It is nil if there
+// is no store, or if workers use another one.
+func storeKeys(list string) map[string]string {
+	var secrets struct {
+		Items []struct {
+			Metadata struct{ Name string }
+			Data     map[string][]byte
+		}
+	}
+	_ = json.Unmarshal([]byte(list), &secrets) // then it has none
+	byName := map[string]map[string][]byte{}
+	for _, s := range secrets.Items {
+		byName[s.Metadata.Name] = s.Data
+	}
+	data := byName["s3"]
+	if endpoint := string(byName["storage"]["AWS_ENDPOINT_URL"]); data == nil || endpoint != "" && endpoint != "http://s3:7070" {
+		return nil
+	}
+	maps.Copy(data, byName["storage"])
+	return map[string]string{
+		"AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": string(data["AWS_ACCESS_KEY_ID"]), "AWS_SECRET_ACCESS_KEY": string(data["AWS_SECRET_ACCESS_KEY"]),
+		"AWS_SESSION_TOKEN": "", "AWS_PROFILE": "",
+	}
+}
