@@ -11,8 +11,8 @@ import (
 
 // The limits of a table, in bytes.
 const (
-	maxTableLine = 1 << 20 // with the line ends in its quoted cells
-	maxTableCell = 4096    // of a path or a label
+	maxTableLine = 512 << 10 // with the line ends in its quoted cells
+	maxTableCell = 4096      // of a path or a label
 )
 
 // tableLines reads the lines of a table, and stops reading at one that is too long.
@@ -30,8 +30,8 @@ func (t *tableLines) Read() ([]string, error) {
 	begin := t.InputOffset()
 	fields, err := t.Reader.Read()
 	if t.InputOffset()-begin > maxTableLine {
-		return nil, fmt.Errorf("the line after line %d is longer than the limit of %d MiB; look for a quote that is not closed, or remove "+
-			"large columns", t.line, maxTableLine>>20)
+		return nil, fmt.Errorf("the line after line %d is longer than the limit of %d KiB; look for a quote that is not closed, or remove "+
+			"large columns", t.line, maxTableLine>>10)
 	}
 	if err == nil {
 		t.line, _ = t.FieldPos(0)

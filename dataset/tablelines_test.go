@@ -14,7 +14,7 @@ func TestALongLineIsRefusedBeforeItIsRead(t *testing.T) {
 	} {
 		text := strings.NewReader(head + line)
 		_, _, err := Reading{}.parseTable(text, "t.csv")
-		require.ErrorContains(t, err, "the line after line 2 is longer than the limit of 1 MiB", name)
+		require.ErrorContains(t, err, "the line after line 2 is longer than the limit of 512 KiB", name)
 		require.Greater(t, text.Len(), 6<<20, name)
 	}
 	_, _, err := Reading{}.parseTable(strings.NewReader(head+"b.jpg,"+strings.Repeat("b", maxTableCell+1)+",\n"), "t.csv")
