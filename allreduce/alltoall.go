@@ -12,27 +12,27 @@ import (
 // the ring a sum takes one hop, what is sent is never a sum, which may need more bytes than its summands, and the work for
 // every other rank has a core of its own.
 
-// straight reports whether a long collective takes this way.
-func (r *Ring) straight() bool { return r.cfg.Apart && r.cfg.World <= smallWorld }
+// useAllToAll reports whether collectives of more than one frame use these algorithms instead of the ring.
+func useAllToAll(cfg Config) bool { return cfg.Apart && cfg.World <= smallWorld }
 
-// collect is a reduce-scatter: each rank adds what all others have of its segment.
-func (r *Ring) collect(ctx context.Context, c *call) error {
-	c.window = r.share
+// allToAllReduceScatter sends every segment to the rank that owns it, and sums what the others send of this rank's.
+func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
+	c.window = l.share
 	return both(ctx, func(ctx context.Context) error {
-		return r.withAll(ctx, func(ctx context.Context, to *peer) error { return r.deliver(ctx, to, c, int(to.rank)) })
+		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error { return sendSegment(ctx, l, to, c, int(to.rank)) })
 	}, func(ctx context.Context) error {
-		messages := make([]message, r.cfg.World)
-		for k := range c.chunks(int(r.cfg.Rank)) {
-			x, _ := c.nth(int(r.cfg.Rank), k)
-			err := r.withAll(ctx, func(ctx context.Context, from *peer) (err error) {
-				messages[from.rank], err = r.accept(ctx, from, c, x, k)
+		messages := make([]message, l.cfg.World)
+		for k := range c.chunks(int(l.cfg.Rank)) {
+			x, _ := c.nth(int(l.cfg.Rank), k)
+			err := forEachPeer(ctx, l, func(ctx context.Context, from *peer) (err error) {
+				messages[from.rank], err = receiveNth(ctx, l, from, c, x, k)
 				return err
 			})
 			if err == nil {
-				err = c.finish(x, append(messages[:r.cfg.Rank:r.cfg.Rank], messages[r.cfg.Rank+1:]...))
+				err = c.finish(x, append(messages[:l.cfg.Rank:l.cfg.Rank], messages[l.cfg.Rank+1:]...))
 			}
 			if err == nil {
-				err = r.withAll(ctx, func(ctx context.Context, from *peer) error { return r.release(ctx, from, messages[from.rank]) })
+				err = forEachPeer(ctx, l, func(ctx context.Context, from *peer) error { return l.release(ctx, from, messages[from.rank]) })
 			}
 			if err != nil {
 				return err
@@ -42,26 +42,26 @@ func (r *Ring) collect(ctx context.Context, c *call) error {
 	})
 }
 
-// spread is an all-gather: each rank sends its segment to all others.
-func (r *Ring) spread(ctx context.Context, c *call) error {
-	c.window = r.share
+// allToAllGather sends this rank's segment to all others and receives theirs.
+func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
+	c.window = l.share
 	if c.round {
-		own := c.segments[r.cfg.Rank]
+		own := c.segments[l.cfg.Rank]
 		RoundBFloat16(c.x[own.lo:own.hi])
 		c.round = false // it is read by several goroutines
 	}
 	return both(ctx, func(ctx context.Context) error {
-		return r.withAll(ctx, func(ctx context.Context, to *peer) error { return r.deliver(ctx, to, c, int(r.cfg.Rank)) })
+		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error { return sendSegment(ctx, l, to, c, int(l.cfg.Rank)) })
 	}, func(ctx context.Context) error {
-		return r.withAll(ctx, func(ctx context.Context, from *peer) error {
+		return forEachPeer(ctx, l, func(ctx context.Context, from *peer) error {
 			for k := range c.chunks(int(from.rank)) {
 				x, _ := c.nth(int(from.rank), k)
-				m, err := r.accept(ctx, from, c, x, k)
+				m, err := receiveNth(ctx, l, from, c, x, k)
 				if err != nil {
 					return err
 				}
 				c.wire.unpack(c.x[x.lo:x.hi], m.frame[headerBytes:])
-				if err := r.release(ctx, from, m); err != nil {
+				if err := l.release(ctx, from, m); err != nil {
 					return err
 				}
 			}
@@ -70,9 +70,9 @@ func (r *Ring) spread(ctx context.Context, c *call) error {
 	})
 }
 
-// withAll calls do for all other ranks at the same time.
-func (r *Ring) withAll(ctx context.Context, do func(context.Context, *peer) error) error {
-	return parallel(ctx, r.cfg.World-1, func(ctx context.Context, i int) error { return do(ctx, r.at(i+1)) })
+// forEachPeer calls do for all other ranks concurrently.
+func forEachPeer(ctx context.Context, l *peerLinks, do func(context.Context, *peer) error) error {
+	return parallel(ctx, l.cfg.World-1, func(ctx context.Context, i int) error { return do(ctx, l.at(i+1)) })
 }
 
 // parallel calls do for 0 ... n-1 at the same time. The first error ends the context of the others, and is returned.
@@ -98,37 +98,31 @@ func parallel(ctx context.Context, n int, do func(ctx context.Context, i int) er
 	}
 }
 
-// deliver sends a segment to a rank.
-func (r *Ring) deliver(ctx context.Context, to *peer, c *call, segment int) error {
-	if err := r.meet(ctx, to); err != nil {
+// sendSegment sends a segment to a rank.
+func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment int) error {
+	if err := l.handshake(ctx, to); err != nil {
 		return err
 	}
 	for k := range c.chunks(segment) {
 		x, _ := c.nth(segment, k)
-		if err := r.sendOwn(ctx, to, c, x); err != nil {
+		if err := l.sendOwn(ctx, to, c, x); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// accept receives chunk k, the elements x, from a rank.
-func (r *Ring) accept(ctx context.Context, from *peer, c *call, x span, k int) (message, error) {
-	err := r.meet(ctx, from)
+// receiveNth receives chunk k, the elements x, from a rank.
+func receiveNth(ctx context.Context, l *peerLinks, from *peer, c *call, x span, k int) (message, error) {
+	err := l.handshake(ctx, from)
 	var m message
 	if err == nil {
-		m, err = r.receiveChunk(ctx, from, c, x.len(), k == 0 && from == r.prev)
+		m, err = l.receiveChunk(ctx, from, c, x.len(), k == 0 && from == l.prev)
 	}
 	if err != nil {
 		return m, fmt.Errorf("receive from rank %d: %w", from.rank, err)
 	}
 	return m, nil
-}
-
-// release ends the use of a chunk.
-func (r *Ring) release(ctx context.Context, from *peer, m message) error {
-	r.recycle(from, m.frame)
-	return r.grant(ctx, from)
 }
 
 // leastPart is how many integers are worth a goroutine.

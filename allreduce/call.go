@@ -68,13 +68,13 @@ type hop struct {
 // call prepares a collective of elements of size bytes. What all ranks must give alike, beside the
 // operation and the phase, is agreed.
 func (r *Ring) call(o op, step run.Step, phase string, size int, agreed ...any) *call {
-	chunk := 4 * r.chunk / size
+	chunk := 4 * r.links.chunk / size
 	if size == 8 {
-		chunk = packedInts(4 * r.chunk)
+		chunk = packedInts(4 * r.links.chunk)
 	}
 	return &call{
 		op: o, step: step, phase: phase, id: hash(o, phase, agreed), first: -1,
-		size: size, chunk: chunk, window: r.cfg.Window, depth: r.depth,
+		size: size, chunk: chunk, window: r.cfg.Window, depth: ringDepth(r.cfg),
 	}
 }
 

@@ -31,12 +31,12 @@ func (r *Ring) AllGatherAs(ctx context.Context, step run.Step, phase string, x [
 		RoundBFloat16(x)
 	}
 	switch {
-	case r.brief(c, len(x)):
-		return r.do(ctx, c, r.inRounds(r.gatherRounds))
-	case r.straight():
-		return r.do(ctx, c, r.spread)
+	case fitsOneFrame(r.links, c, len(x)):
+		return r.do(ctx, c, r.doubling.allGather)
+	case useAllToAll(r.cfg):
+		return r.do(ctx, c, allToAllGather)
 	}
-	return r.do(ctx, c, r.around)
+	return r.do(ctx, c, ringPass)
 }
 
 // Broadcast copies x from the ranks that have it, one or more and with the same bits, to those that do not, chunk by
@@ -48,7 +48,7 @@ func (r *Ring) Broadcast(ctx context.Context, step run.Step, phase string, has [
 	c.whole(len(x)) // at once: in a chain nothing can wait for itself
 	if len(has) != r.cfg.World || !slices.Contains(has, true) {
 		c.invalid = fmt.Errorf("%v does not say which of %d ranks have the vector", has, r.cfg.World)
-		return r.do(ctx, c, r.around)
+		return r.do(ctx, c, ringPass)
 	}
 	send := !has[mod(int(r.cfg.Rank)+1, r.cfg.World)]
 	switch {
@@ -57,7 +57,7 @@ func (r *Ring) Broadcast(ctx context.Context, step run.Step, phase string, has [
 	case send:
 		c.first = 0
 	}
-	return r.do(ctx, c, r.around)
+	return r.do(ctx, c, ringPass)
 }
 
 // Barrier returns once every rank has entered it: a reduce-scatter of nothing.
@@ -117,13 +117,13 @@ func (r *Ring) AllReduce(ctx context.Context, step run.Step, phase string, x Int
 	c := r.call(opAllReduce, step, phase, 8, wire, parts)
 	c.sum = x
 	c.cut(parts, r.cfg.World, n)
-	if r.cfg.World == 1 || n > wholeInts || !r.brief(c, n) {
+	if r.cfg.World == 1 || n > wholeInts || !fitsOneFrame(r.links, c, n) {
 		if err := r.ReduceScatterIntegers(ctx, step, phase, x, parts); err != nil {
 			return err
 		}
 		return r.AllGatherAs(ctx, step, phase, sums, parts, wire)
 	}
-	err := r.do(ctx, c, r.inRounds(r.sumRounds))
+	err := r.do(ctx, c, r.doubling.allReduce)
 	if err == nil && wire == BFloat16 {
 		RoundBFloat16(sums)
 	}
@@ -137,15 +137,15 @@ func (r *Ring) reduce(ctx context.Context, o op, step run.Step, phase string, x 
 	c.cut(parts, r.cfg.World, n)
 	c.circulate(int(r.cfg.Rank)-1, r.cfg.World)
 	if r.cfg.World == 1 {
-		return r.do(ctx, c, func(context.Context, *call) error { return alone(x, n) })
+		return r.do(ctx, c, func(context.Context, *peerLinks, *call) error { return alone(x, n) })
 	}
 	switch {
-	case r.brief(c, n):
-		return r.do(ctx, c, r.inRounds(r.scatterRounds))
-	case r.straight():
-		return r.do(ctx, c, r.collect)
+	case fitsOneFrame(r.links, c, n):
+		return r.do(ctx, c, r.doubling.reduceScatter)
+	case useAllToAll(r.cfg):
+		return r.do(ctx, c, allToAllReduceScatter)
 	}
-	return r.do(ctx, c, r.around)
+	return r.do(ctx, c, ringPass)
 }
 
 // alone finishes n integers to which nobody else adds anything.

@@ -3,6 +3,12 @@
 // between processes and machines, and arranged over NATS shared memory between processes of one machine and
 // TCP connections between machines (Direct).
 //
+// # Layers
+//
+// Ring checks the arguments of a collective and picks its algorithm: recursive doubling (rounds.go), the ring
+// (alongring.go) or all-to-all (alltoall.go). The algorithms send and receive chunks through peerLinks (links.go), which
+// owns the peers and does handshakes, framing and flow control over the Transport.
+//
 // # Rounds
 //
 // What fits into one frame, as embeddings, scalars and barriers mostly do, reaches all ranks in ceil(log2 World) rounds
@@ -40,7 +46,7 @@
 // Exchange gives every rank a vector of every rank, of any lengths, and is for what only one rank
 // needs: the feature maps of mixed examples. A ring would carry them past all ranks in between, so
 // they go straight from rank to rank, in rounds: in round o rank r sends to r+o and receives from
-// r-o. Peers meet when they first exchange. Frames, sequence numbers, credits and errors are those of
+// r-o. Peers do their handshake when they first exchange. Frames, sequence numbers, credits and errors are those of
 // the ring, for each pair of ranks, and exchanges and collectives of the ring may follow each other in
 // any order. Between any two ranks at least an empty chunk travels, which compares what both are doing.
 //

@@ -44,7 +44,7 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 	own, world := int(r.cfg.Rank), r.cfg.World
 	leg := func(x []float32) *call { // x whole, sent to one rank or received from one
 		c := r.call(opExchange, step, phase, wire.size(), wire, len(x))
-		c.x, c.wire, c.window = x, wire, r.share
+		c.x, c.wire, c.window = x, wire, r.links.share
 		c.whole(len(x))
 		return c
 	}
@@ -53,29 +53,29 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 		c.invalid = fmt.Errorf("%d vectors to send and %d to receive do not fit %d ranks, or those of rank %d differ", len(send), len(recv), world, own)
 	}
 	for o := 1; o < world; o++ {
-		r.at(o) // from now on it is told if this ring dies
+		r.links.at(o) // from now on it is told if this ring dies
 	}
-	return r.do(ctx, c, func(ctx context.Context, _ *call) error {
+	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		copy(recv[own], send[own])
 		if wire == BFloat16 {
 			RoundBFloat16(recv[own])
 		}
 		return both(ctx, func(ctx context.Context) error {
 			for o := 1; o < world; o++ {
-				to := r.at(o)
-				l := leg(send[to.rank])
-				l.first = 0
-				if err := r.sendAll(ctx, to, l, nil); err != nil {
+				to := l.at(o)
+				out := leg(send[to.rank])
+				out.first = 0
+				if err := sendHops(ctx, l, to, out, nil); err != nil {
 					return err
 				}
 			}
 			return nil
 		}, func(ctx context.Context) error {
 			for o := 1; o < world; o++ {
-				from := r.at(-o)
-				l := leg(recv[from.rank])
-				l.hops, l.prompt = []hop{{segment: 0}}, o == 1
-				if err := r.receiveAll(ctx, from, l, nil); err != nil {
+				from := l.at(-o)
+				in := leg(recv[from.rank])
+				in.hops, in.prompt = []hop{{segment: 0}}, o == 1
+				if err := receiveHops(ctx, l, from, in, nil); err != nil {
 					return err
 				}
 			}

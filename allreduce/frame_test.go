@@ -88,7 +88,7 @@ func FuzzFrame(f *testing.F) {
 			binary.LittleEndian.PutUint32(frame[56:], checksum(frame[headerBytes:]))
 			binary.LittleEndian.PutUint32(frame[60:], checksum(frame[:60]))
 		}
-		m, stale, admitErr := ring.admit(ring.prev, frame)
+		m, stale, admitErr := ring.links.validate(ring.links.prev, frame)
 		h, payload, err := decode(frame)
 		if err != nil {
 			require.Error(t, admitErr)

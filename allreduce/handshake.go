@@ -8,23 +8,22 @@ import (
 	"time"
 )
 
-// meet waits until p is there and agrees with this rank's Config. Peers are met when a collective
-// first needs them: the neighbours by the first one around the ring, the others by the first
-// exchange. Both goroutines of a collective may come to meet the same peer.
-func (r *Ring) meet(ctx context.Context, p *peer) error {
+// handshake waits until p is reachable and agrees with this rank's Config; after one success it does nothing. A collective
+// calls it for each peer that it needs, possibly from its sending and its receiving goroutine at once.
+func (l *peerLinks) handshake(ctx context.Context, p *peer) error {
 	select {
-	case p.meeting <- struct{}{}:
-		defer func() { <-p.meeting }()
+	case p.handshaking <- struct{}{}:
+		defer func() { <-p.handshaking }()
 	case <-ctx.Done():
 		return fmt.Errorf("meet rank %d: %w", p.rank, context.Cause(ctx))
 	}
-	if p.met {
+	if p.connected {
 		return nil
 	}
-	if err := r.greet(ctx, p); err != nil {
+	if err := l.exchangeHellos(ctx, p); err != nil {
 		return fmt.Errorf("meet rank %d: %w", p.rank, err)
 	}
-	p.met = true
+	p.connected = true
 	return nil
 }
 
@@ -38,7 +37,7 @@ type hello struct {
 // errRetry is the cause of a wait that ends because the hello has to be repeated.
 var errRetry = errors.New("repeat the hello")
 
-// greet does the handshake with p.
+// exchangeHellos runs the handshake protocol with p.
 //
 // Core NATS drops what is published to nobody, so a rank may not send chunks before it knows that
 // its successor has subscribed. Each side says hello, and repeats it at growing intervals while
@@ -52,15 +51,15 @@ var errRetry = errors.New("repeat the hello")
 //	      <----  hello+heard     A is done
 //
 // Hellos that arrive later are repetitions and ignored.
-func (r *Ring) greet(ctx context.Context, p *peer) error {
-	mine := hello{World: uint32(r.cfg.World), ChunkFloats: uint32(r.chunk), Window: uint32(r.cfg.Window)}
+func (l *peerLinks) exchangeHellos(ctx context.Context, p *peer) error {
+	mine := hello{World: uint32(l.cfg.World), ChunkFloats: uint32(l.chunk), Window: uint32(l.cfg.Window)}
 	wait := 10 * time.Millisecond
 	for known := false; !known; {
-		if err := r.sendHello(ctx, p, mine); err != nil {
+		if err := l.sendHello(ctx, p, mine); err != nil {
 			return err
 		}
 		tick, stop := context.WithTimeoutCause(ctx, wait, errRetry)
-		m, err := r.take(tick, p, kindHello)
+		m, err := l.receive(tick, p, kindHello)
 		stop()
 		if errors.Is(err, errRetry) {
 			wait = min(2*wait, time.Second)
@@ -78,15 +77,15 @@ func (r *Ring) greet(ctx context.Context, p *peer) error {
 		}
 		mine.Heard, known = true, theirs.Heard
 	}
-	return r.sendHello(ctx, p, mine)
+	return l.sendHello(ctx, p, mine)
 }
 
-func (r *Ring) sendHello(ctx context.Context, p *peer, h hello) error {
+func (l *peerLinks) sendHello(ctx context.Context, p *peer, h hello) error {
 	frame, err := binary.Append(make([]byte, headerBytes), binary.LittleEndian, h)
 	if err != nil {
 		return err
 	}
-	return r.send(ctx, p, frame, nil, header{Kind: kindHello, Sum: checksum(frame[headerBytes:])})
+	return l.send(ctx, p, frame, nil, header{Kind: kindHello, Sum: checksum(frame[headerBytes:])})
 }
 
 // agree compares what both sides of a pair must have in common.

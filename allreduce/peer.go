@@ -19,14 +19,14 @@ type peer struct {
 
 	awaited atomic.Bool // nothing has come from it in a collective that waits for it, or waited when the ring died
 
-	meeting chan struct{} // full while someone meets the peer
-	met     bool          // owned by whoever fills meeting
+	handshaking chan struct{} // full during the handshake
+	connected   bool          // the handshake is done; owned by whoever fills handshaking
 
 	sent           uint64 // data frames sent to the peer; owned by the sender
 	charged, acked uint64 // those that needed credit, and were consumed there; likewise
 	got            uint64 // data frames consumed from the peer; owned by the receiver
 	used, granted  uint64 // those that needed credit, and were reported; likewise
-	heard          uint64 // the last collective in which a data frame came from it; likewise
+	lastCall       uint64 // the last collective in which a data frame came from it; likewise
 }
 
 // message is a frame that belongs to this ring.
@@ -36,7 +36,7 @@ type message struct {
 }
 
 func newPeer(rank run.Rank) *peer {
-	p := &peer{rank: rank, reading: make(chan struct{}, 1), meeting: make(chan struct{}, 1)}
+	p := &peer{rank: rank, reading: make(chan struct{}, 1), handshaking: make(chan struct{}, 1)}
 	p.queue[kindHello] = make(chan message, 4) // they are repeated
 	p.queue[kindData], p.queue[kindCredit] = make(chan message, peerQueue), make(chan message, peerQueue)
 	return p
@@ -54,8 +54,8 @@ type abortError struct {
 
 func (e *abortError) Error() string { return fmt.Sprintf("rank %d gave up: %s", e.origin, e.reason) }
 
-// take returns the next frame of a kind from p.
-func (r *Ring) take(ctx context.Context, p *peer, want kind) (message, error) {
+// receive returns the next frame of a kind from p.
+func (l *peerLinks) receive(ctx context.Context, p *peer, want kind) (message, error) {
 	for {
 		select {
 		case m := <-p.queue[want]:
@@ -66,7 +66,7 @@ func (r *Ring) take(ctx context.Context, p *peer, want kind) (message, error) {
 		}
 		var err error
 		if len(p.queue[want]) == 0 { // else the holder before us has put it there
-			err = r.read(ctx, p)
+			err = l.read(ctx, p)
 		}
 		<-p.reading
 		if err != nil {
@@ -76,18 +76,18 @@ func (r *Ring) take(ctx context.Context, p *peer, want kind) (message, error) {
 }
 
 // read puts the next frame of p into the queue of its kind. The caller holds the reading token.
-func (r *Ring) read(ctx context.Context, p *peer) error {
-	frame, err := r.t.Receive(ctx, p.rank)
+func (l *peerLinks) read(ctx context.Context, p *peer) error {
+	frame, err := l.transport.Receive(ctx, p.rank)
 	if err != nil {
 		return err
 	}
-	m, stale, err := r.admit(p, frame)
+	m, stale, err := l.validate(p, frame)
 	if err != nil {
 		return err
 	}
-	r.count(func(s *Stats) { s.FramesReceived++ })
+	l.count(func(s *Stats) { s.FramesReceived++ })
 	if stale {
-		r.recycle(p, frame)
+		l.recycle(p, frame)
 		return nil
 	}
 	select {
@@ -100,9 +100,9 @@ func (r *Ring) read(ctx context.Context, p *peer) error {
 	return nil
 }
 
-// admit decides whether a frame belongs to this ring: it does, it is left over from an older
-// generation (stale), or it has no business here, which is an error.
-func (r *Ring) admit(p *peer, frame []byte) (m message, stale bool, err error) {
+// validate decodes a frame from p and checks that it belongs to this ring. A frame of an older generation is stale; an
+// abort and any other foreign frame are errors.
+func (l *peerLinks) validate(p *peer, frame []byte) (m message, stale bool, err error) {
 	if len(frame) > headerBytes && !aligned(frame) {
 		frame = append(make([]byte, 0, len(frame)), frame...)
 	}
@@ -110,13 +110,13 @@ func (r *Ring) admit(p *peer, frame []byte) (m message, stale bool, err error) {
 	switch {
 	case err != nil:
 		return message{}, false, err
-	case h.Run != r.run:
-		return message{}, false, fmt.Errorf("frame belongs to another run than %s", r.cfg.Run)
-	case h.Generation < r.cfg.Generation:
+	case h.Run != l.run:
+		return message{}, false, fmt.Errorf("frame belongs to another run than %s", l.cfg.Run)
+	case h.Generation < l.cfg.Generation:
 		return message{}, true, nil
-	case h.Generation > r.cfg.Generation:
-		return message{}, false, fmt.Errorf("frame is of generation %d, this ring of generation %d is over", h.Generation, r.cfg.Generation)
-	case h.bare() && !r.shared.holds(p.rank, frame):
+	case h.Generation > l.cfg.Generation:
+		return message{}, false, fmt.Errorf("frame is of generation %d, this ring of generation %d is over", h.Generation, l.cfg.Generation)
+	case h.bare() && !l.shared.holds(p.rank, frame):
 		return message{}, false, errors.New("frame has no checksum of its payload, and does not lie in shared memory")
 	case h.Sender != uint32(p.rank):
 		return message{}, false, fmt.Errorf("frame says that rank %d sent it", h.Sender)

@@ -41,51 +41,55 @@ func roundsOf(world int) []round {
 // an all-gather, which need twice as many rounds and send less in each.
 const wholeInts = 1 << 15
 
-// brief reports whether all n elements of a collective fit into a frame, in two pieces if need be. Then it takes this way.
-func (r *Ring) brief(c *call, n int) bool { return c.payloadBytes(n)+blockHead <= 4*r.chunk }
+// fitsOneFrame reports whether all n elements of a collective fit into one frame, in two pieces if necessary. Such a
+// collective uses recursive doubling.
+func fitsOneFrame(l *peerLinks, c *call, n int) bool { return c.payloadBytes(n)+blockHead <= 4*l.chunk }
 
-// inRounds runs work once this rank has met all with which it has rounds.
-func (r *Ring) inRounds(work func(context.Context, *call) error) func(context.Context, *call) error {
-	return func(ctx context.Context, c *call) error {
-		c.free = true
-		if err := r.know(ctx); err != nil {
-			return err
-		}
-		return work(ctx, c)
-	}
+// doubling runs collectives by recursive doubling, in these rounds.
+type doubling struct {
+	rounds    []round
+	peers     []*peer // of all rounds; some occur twice, which is harmless
+	connected bool    // the handshakes with all of them are done
+	scratch   []int64 // for sums
 }
 
-// know meets all ranks with which this one has rounds, all at once: one after the other could wait in a circle.
-func (r *Ring) know(ctx context.Context) error {
-	if r.known {
+func newDoubling(l *peerLinks) doubling {
+	d := doubling{rounds: roundsOf(l.cfg.World)}
+	for _, s := range d.rounds {
+		d.peers = append(d.peers, l.at(s.distance), l.at(-s.distance))
+	}
+	return d
+}
+
+// begin exempts c from flow control and does the handshakes with the peers of all rounds. They run concurrently, because
+// in sequence they could deadlock.
+func (d *doubling) begin(ctx context.Context, l *peerLinks, c *call) error {
+	c.free = true
+	if d.connected {
 		return nil
 	}
-	var peers []*peer
-	for _, s := range r.rounds {
-		peers = append(peers, r.at(s.distance), r.at(-s.distance)) // some of them twice, which is harmless
-	}
-	err := parallel(ctx, len(peers), func(ctx context.Context, i int) error { return r.meet(ctx, peers[i]) })
-	r.known = err == nil
+	err := parallel(ctx, len(d.peers), func(ctx context.Context, i int) error { return l.handshake(ctx, d.peers[i]) })
+	d.connected = err == nil
 	return err
 }
 
-// tell sends a payload of n elements, which write writes, to the rank at an offset.
-func (r *Ring) tell(ctx context.Context, c *call, offset, n int, write func(payload []byte) int) error {
-	p, size := r.at(offset), headerBytes+c.payloadBytes(n)+blockHead
-	frame := r.shared.lend(p.rank, size)
+// sendRound sends a payload of n elements, which write writes, to the rank at an offset.
+func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write func(payload []byte) int) error {
+	p, size := l.at(offset), headerBytes+c.payloadBytes(n)+blockHead
+	frame := l.shared.lend(p.rank, size)
 	if frame == nil {
-		frame = r.pool.take(size)
+		frame = l.pool.take(size)
 	}
-	return r.sendChunk(ctx, p, c, frame[:headerBytes+write(frame[headerBytes:])], nil, 0)
+	return l.sendChunk(ctx, p, c, frame[:headerBytes+write(frame[headerBytes:])], nil, 0)
 }
 
-// hear gives read the payload of n elements that comes from the rank at an offset.
-func (r *Ring) hear(ctx context.Context, c *call, offset, n int, prompt bool, read func(payload []byte) error) error {
-	p := r.at(offset)
-	m, err := r.receiveChunk(ctx, p, c, n, prompt)
+// receiveRound receives a payload of n elements from the rank at an offset and passes it to read.
+func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, prompt bool, read func(payload []byte) error) error {
+	p := l.at(offset)
+	m, err := l.receiveChunk(ctx, p, c, n, prompt)
 	if err == nil {
 		err = read(m.frame[headerBytes:])
-		r.recycle(p, m.frame)
+		l.recycle(p, m.frame)
 	}
 	if err != nil {
 		return fmt.Errorf("receive from rank %d: %w", p.rank, err)
@@ -93,13 +97,13 @@ func (r *Ring) hear(ctx context.Context, c *call, offset, n int, prompt bool, re
 	return nil
 }
 
-// before returns the elements of n segments, of which the last one is that of the rank at an offset, in the order of the
+// segmentsUpTo returns the elements of n segments, of which the last one is that of the rank at an offset, in the order of the
 // segments. They lie in two pieces if they go around the end.
-func (r *Ring) before(c *call, offset, n int) (pieces []span, total int) {
-	last := mod(int(r.cfg.Rank)+offset, r.cfg.World)
+func segmentsUpTo(cfg Config, c *call, offset, n int) (pieces []span, total int) {
+	last := mod(int(cfg.Rank)+offset, cfg.World)
 	first := last - n + 1
 	if n > 0 && first < 0 {
-		pieces = append(pieces, span{c.segments[first+r.cfg.World].lo, c.segments[r.cfg.World-1].hi})
+		pieces = append(pieces, span{c.segments[first+cfg.World].lo, c.segments[cfg.World-1].hi})
 		first = 0
 	}
 	if n > 0 {
@@ -111,16 +115,19 @@ func (r *Ring) before(c *call, offset, n int) (pieces []span, total int) {
 	return pieces, total
 }
 
-// gatherRounds is an all-gather.
-func (r *Ring) gatherRounds(ctx context.Context, c *call) error {
+// allGather gives every rank all segments.
+func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
+	if err := d.begin(ctx, l, c); err != nil {
+		return err
+	}
 	if c.round {
-		own := c.segments[r.cfg.Rank]
+		own := c.segments[l.cfg.Rank]
 		RoundBFloat16(c.x[own.lo:own.hi])
 	}
-	for i, s := range r.rounds {
+	for i, s := range d.rounds {
 		more, skip := s.after-s.known, s.known-s.distance
-		send, n := r.before(c, -skip, more)
-		err := r.tell(ctx, c, s.distance, n, func(payload []byte) (at int) {
+		send, n := segmentsUpTo(l.cfg, c, -skip, more)
+		err := sendRound(ctx, l, c, s.distance, n, func(payload []byte) (at int) {
 			for _, x := range send {
 				c.wire.pack(payload[at:], c.x[x.lo:x.hi])
 				at += c.size * x.len()
@@ -130,8 +137,8 @@ func (r *Ring) gatherRounds(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		receive, n := r.before(c, -s.known, more)
-		err = r.hear(ctx, c, -s.distance, n, i == 0, func(payload []byte) error {
+		receive, n := segmentsUpTo(l.cfg, c, -s.known, more)
+		err = receiveRound(ctx, l, c, -s.distance, n, i == 0, func(payload []byte) error {
 			for _, x := range receive {
 				c.wire.unpack(c.x[x.lo:x.hi], payload)
 				payload = payload[c.size*x.len():]
@@ -145,9 +152,12 @@ func (r *Ring) gatherRounds(ctx context.Context, c *call) error {
 	return nil
 }
 
-// scatterRounds is a reduce-scatter.
-func (r *Ring) scatterRounds(ctx context.Context, c *call) error {
-	sums, own := r.integers(c)[0], c.segments[r.cfg.Rank]
+// reduceScatter gives every rank the sums of its own segment.
+func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) error {
+	if err := d.begin(ctx, l, c); err != nil {
+		return err
+	}
+	sums, own := d.vectors(c)[0], c.segments[l.cfg.Rank]
 	clear(sums[own.lo:own.hi])
 	for _, others := range []span{{0, own.lo}, {own.hi, len(sums)}} {
 		if others.len() > 0 {
@@ -156,10 +166,10 @@ func (r *Ring) scatterRounds(ctx context.Context, c *call) error {
 			}
 		}
 	}
-	for i, s := range slices.Backward(r.rounds) {
+	for i, s := range slices.Backward(d.rounds) {
 		more, skip := s.after-s.known, s.known-s.distance
-		send, n := r.before(c, -s.known, more)
-		err := r.tell(ctx, c, -s.distance, n, func(payload []byte) (at int) {
+		send, n := segmentsUpTo(l.cfg, c, -s.known, more)
+		err := sendRound(ctx, l, c, -s.distance, n, func(payload []byte) (at int) {
 			for _, x := range send {
 				at += packIntegers(payload[at:], sums[x.lo:x.hi])
 			}
@@ -168,8 +178,8 @@ func (r *Ring) scatterRounds(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		receive, n := r.before(c, -skip, more)
-		err = r.hear(ctx, c, s.distance, n, i == len(r.rounds)-1, func(payload []byte) error {
+		receive, n := segmentsUpTo(l.cfg, c, -skip, more)
+		err = receiveRound(ctx, l, c, s.distance, n, i == len(d.rounds)-1, func(payload []byte) error {
 			return addAll(payload, sums, receive)
 		})
 		if err != nil {
@@ -179,26 +189,29 @@ func (r *Ring) scatterRounds(ctx context.Context, c *call) error {
 	return c.sum.Finish(sums[own.lo:own.hi], own.lo)
 }
 
-// sumRounds gives every rank all sums.
-func (r *Ring) sumRounds(ctx context.Context, c *call) error {
-	all := span{0, c.segments[r.cfg.World-1].hi}
-	vectors := r.integers(c)
+// allReduce gives every rank all sums.
+func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
+	if err := d.begin(ctx, l, c); err != nil {
+		return err
+	}
+	all := span{0, c.segments[l.cfg.World-1].hi}
+	vectors := d.vectors(c)
 	own, sums, others := vectors[0], vectors[1], vectors[2]
 	if err := c.sum.Load(own, 0); err != nil {
 		return err
 	}
 	copy(sums, own)
-	for i, s := range r.rounds {
+	for i, s := range d.rounds {
 		send := sums
 		if s.distance < s.known {
 			subtract(others, sums, own)
 			send = others
 		}
-		err := r.tell(ctx, c, s.distance, all.hi, func(payload []byte) int { return packIntegers(payload, send) })
+		err := sendRound(ctx, l, c, s.distance, all.hi, func(payload []byte) int { return packIntegers(payload, send) })
 		if err != nil {
 			return err
 		}
-		err = r.hear(ctx, c, -s.distance, all.hi, i == 0, func(payload []byte) error { return addAll(payload, sums, []span{all}) })
+		err = receiveRound(ctx, l, c, -s.distance, all.hi, i == 0, func(payload []byte) error { return addAll(payload, sums, []span{all}) })
 		if err != nil {
 			return err
 		}
@@ -207,12 +220,12 @@ func (r *Ring) sumRounds(ctx context.Context, c *call) error {
 	return c.sum.Finish(others, 0)
 }
 
-// integers returns three vectors as long as what c sums, with anything in them. The next call returns the same memory.
-func (r *Ring) integers(c *call) (vectors [3][]int64) {
-	n := c.segments[r.cfg.World-1].hi
-	r.spare = slices.Grow(r.spare[:0], 3*n)
+// vectors returns three uninitialized vectors as long as what c sums. The next call returns the same memory.
+func (d *doubling) vectors(c *call) (vectors [3][]int64) {
+	n := c.segments[len(c.segments)-1].hi
+	d.scratch = slices.Grow(d.scratch[:0], 3*n)
 	for i := range vectors {
-		vectors[i] = r.spare[i*n : (i+1)*n]
+		vectors[i] = d.scratch[i*n : (i+1)*n]
 	}
 	return vectors
 }

@@ -24,24 +24,27 @@ type Stats struct {
 }
 
 // Stats returns what the ring has done so far. It may be called during a collective.
-func (r *Ring) Stats() Stats {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s := r.stats
+func (r *Ring) Stats() Stats { return r.links.snapshot() }
+
+// snapshot returns a copy of the statistics.
+func (l *peerLinks) snapshot() Stats {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.stats
 	s.Late = slices.Clone(s.Late)
 	return s
 }
 
 // count changes the statistics.
-func (r *Ring) count(change func(s *Stats)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	change(&r.stats)
+func (l *peerLinks) count(change func(s *Stats)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	change(&l.stats)
 }
 
-// waited notes that a collective waited since start for a rank to enter it, also in the trace of the caller.
-func (r *Ring) waited(ctx context.Context, c *call, rank run.Rank, start time.Time) {
-	r.count(func(s *Stats) { s.Late[rank] += time.Since(start) })
+// recordWait records that a collective waited since start for a rank to enter it, also in the trace of the caller.
+func (l *peerLinks) recordWait(ctx context.Context, c *call, rank run.Rank, start time.Time) {
+	l.count(func(s *Stats) { s.Late[rank] += time.Since(start) })
 	if s := trace.SpanFromContext(ctx); s.IsRecording() {
 		_, wait := s.TracerProvider().Tracer("github.com/metrixml/metrix/allreduce").Start(ctx, fmt.Sprintf("wait for rank %d", rank),
 			trace.WithTimestamp(start), trace.WithAttributes(attribute.String("collective", c.String())))

@@ -42,8 +42,8 @@ func linkUp(t testing.TB, all []*Ring) {
 		requireNone(t, together(all, func(_ int, r *Ring) error { return r.Barrier(t.Context(), 1, "meet") }))
 		up = true
 		for _, r := range all {
-			for _, p := range r.peers {
-				l := r.shared.peers[p.rank].link.Load()
+			for _, p := range r.links.peers {
+				l := r.links.shared.peers[p.rank].link.Load()
 				up = up && l != nil && l.up.Load()
 			}
 		}
@@ -60,11 +60,11 @@ func TestLinksCarryEverything(t *testing.T) {
 		checkAllGather(t, all, evenParts(world, world)) // which sends the other way
 		before := make([]uint64, world)
 		for i, r := range all {
-			before[i] = r.shared.links.NATS.Stats().OutMsgs
+			before[i] = r.links.shared.links.NATS.Stats().OutMsgs
 		}
 		checkAllGather(t, all, evenParts(3<<20, world))
 		for i, r := range all {
-			require.Equal(t, before[i], r.shared.links.NATS.Stats().OutMsgs, "rank %d", i)
+			require.Equal(t, before[i], r.links.shared.links.NATS.Stats().OutMsgs, "rank %d", i)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func TestLinkThatBreaks(t *testing.T) {
 	}
 	cut.mu.Unlock()
 	for _, r := range all { // else what is sent before a rank notices is lost, and the generation with it
-		for l := r.shared.peers[r.next.rank].link.Load(); l.up.Load(); {
+		for l := r.links.shared.peers[r.links.next.rank].link.Load(); l.up.Load(); {
 			runtime.Gosched()
 		}
 	}

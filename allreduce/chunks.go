@@ -1,0 +1,131 @@
+package allreduce
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Chunks are the data frames between two ranks. They have sequence numbers, and credits limit how many are in flight
+// ("Flow control" in the package comment).
+
+// sendOwn encodes this rank's elements x and sends them to p as one chunk.
+func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error {
+	if err := l.awaitCredit(ctx, p, c); err != nil { // then there is room in shared memory
+		return err
+	}
+	if body, form := c.inPlace(x); body != nil && l.shared.linked(p.rank) {
+		return l.sendChunk(ctx, p, c, make([]byte, headerBytes), body, form)
+	}
+	frame := l.shared.lend(p.rank, headerBytes+c.size*x.len())
+	bare := frame != nil
+	if !bare {
+		frame = l.pool.take(headerBytes + c.payloadBytes(x.len()))
+	}
+	n, form, err := c.load(frame[headerBytes:], x, bare)
+	if err != nil {
+		return err
+	}
+	return l.sendChunk(ctx, p, c, frame[:headerBytes+n], nil, form)
+}
+
+// sendChunk waits for credit, completes the frame and sends it to p, followed by body if that is not nil.
+func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame, body []byte, f form) error {
+	if err := l.awaitCredit(ctx, p, c); err != nil {
+		return err
+	}
+	h := header{Kind: kindData, Op: c.op, Form: f, Step: c.step, Collective: c.id, Sequence: p.sent}
+	switch {
+	case body != nil:
+		h.Sum = checksum(body)
+	case l.shared.holds(p.rank, frame):
+		h.Form |= formBare
+	default:
+		h.Sum = checksum(frame[headerBytes:])
+	}
+	if err := l.send(ctx, p, frame, body, h); err != nil {
+		return err
+	}
+	p.sent++
+	if !c.free {
+		p.charged++
+	}
+	return nil
+}
+
+// awaitCredit waits until the window has room for one more chunk to p.
+func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
+	for !c.free && p.charged-p.acked >= uint64(c.window) {
+		m, err := l.receive(ctx, p, kindCredit)
+		if err != nil {
+			return fmt.Errorf("wait for credit of rank %d: %w", p.rank, err)
+		}
+		if m.Sequence <= p.acked || m.Sequence > p.charged {
+			return fmt.Errorf("rank %d says it has consumed %d chunks after it said %d, of %d sent", p.rank, m.Sequence, p.acked, p.charged)
+		}
+		p.acked = m.Sequence
+	}
+	return nil
+}
+
+// receiveChunk waits for the next chunk from p and checks that it is the one that c expects, with n elements, so that no
+// other frame reaches the result. With prompt, p sends it as soon as it enters the collective, and the wait counts in
+// Stats.Late.
+func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, prompt bool) (message, error) {
+	start, first := time.Now(), p.lastCall != l.calls && (prompt || !c.free)
+	if first {
+		p.awaited.Store(true)
+	}
+	m, err := l.receive(ctx, p, kindData)
+	if first && err == nil {
+		p.lastCall = l.calls
+		p.awaited.Store(false)
+	}
+	if prompt {
+		l.recordWait(ctx, c, p.rank, start)
+	}
+	switch {
+	case err != nil:
+		return message{}, err
+	case m.Sequence != p.got:
+		return message{}, fmt.Errorf("frame %d came where frame %d was due: frames were lost, repeated or reordered", m.Sequence, p.got)
+	case m.Step != c.step || m.Op != c.op:
+		return message{}, fmt.Errorf("it is in %v of step %d: the workers do not run the same collectives", m.Op, m.Step)
+	case m.Collective != c.id:
+		return message{}, errors.New("it runs this collective with another phase, root, wire or lengths")
+	case !c.fits(m, n):
+		return message{}, fmt.Errorf("chunk of %d bytes came where %d elements were due", len(m.frame)-headerBytes, n)
+	}
+	p.got++
+	if !c.free {
+		p.used++
+	}
+	return m, nil
+}
+
+// grantCredit reports to p how many of its chunks have been consumed, every few chunks. Fewer than any window stay
+// unreported, so p always gets credit eventually.
+func (l *peerLinks) grantCredit(ctx context.Context, p *peer) error {
+	if p.used-p.granted < l.grantEvery {
+		return nil
+	}
+	if err := l.send(ctx, p, make([]byte, headerBytes), nil, header{Kind: kindCredit, Sequence: p.used}); err != nil {
+		return fmt.Errorf("grant credit: %w", err)
+	}
+	p.granted = p.used
+	return nil
+}
+
+// recycle returns the buffer of a frame from p to shared memory or to the pool.
+func (l *peerLinks) recycle(p *peer, b []byte) {
+	if !l.shared.giveBack(p.rank, b) {
+		l.pool.keep(b)
+	}
+}
+
+// release recycles a consumed chunk and grants credit for it.
+func (l *peerLinks) release(ctx context.Context, from *peer, m message) error {
+	l.recycle(from, m.frame)
+	return l.grantCredit(ctx, from)
+}

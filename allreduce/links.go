@@ -1,0 +1,137 @@
+package allreduce
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/run"
+)
+
+// peerLinks is the point-to-point layer between one rank and its peers, on which all algorithms are built. It frames and
+// checks messages (here and in peer.go), does the handshake (handshake.go) and controls the flow of chunks (chunks.go).
+// It works over any Transport, whether or not that has TCP connections of its own (Links).
+type peerLinks struct {
+	cfg        Config
+	transport  Transport        // may be nil if World == 1
+	shared     *directTransport // transport, if it shares memory with peers; or nil
+	pool       *pool
+	run        uint64 // hash of the run id
+	chunk      int    // floats of a full chunk
+	share      int    // chunks that may be in flight to one peer if all ranks send to it
+	grantEvery uint64 // consumed chunks for one credit frame, at most share
+
+	prev, next *peer  // the same one if World == 2; nil if World == 1
+	calls      uint64 // collectives begun; changes only between them
+
+	mu    sync.Mutex
+	peers map[run.Rank]*peer // created on first use
+	stats Stats
+}
+
+// newPeerLinks derives the chunk size and the windows from a valid cfg and the transport. It sends nothing.
+func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
+	l := &peerLinks{cfg: cfg, transport: t, run: hash(cfg.Run), chunk: cfg.ChunkBytes / 4}
+	l.stats.Late = make([]time.Duration, cfg.World)
+	if cfg.World == 1 {
+		return l, nil
+	}
+	if t == nil {
+		return nil, fmt.Errorf("ring: a world of %d ranks needs a transport", cfg.World)
+	}
+	l.shared, _ = t.(*directTransport)
+	l.chunk = min(cfg.ChunkBytes, t.MaxFrame()-headerBytes) / 4
+	if l.chunk < 4 {
+		return nil, fmt.Errorf("ring: the transport takes frames of %d bytes, but a header and 16 bytes need %d: raise max_payload of the NATS server", t.MaxFrame(), headerBytes+16)
+	}
+	l.share = max(1, min(cfg.Window, exchangeWindows*cfg.Window/(cfg.World-1)))
+	l.grantEvery = uint64(max(1, min(cfg.Window/4, l.share/2)))
+	l.pool = &pool{most: cfg.Window, size: headerBytes + 4*l.chunk}
+	if l.shared != nil {
+		l.pool = l.shared.pool
+	}
+	l.peers = map[run.Rank]*peer{}
+	l.prev, l.next = l.at(-1), l.at(1)
+	return l, nil
+}
+
+// at returns the peer offset ranks after this one, around the ring. From the first call on, abort notifies that peer.
+func (l *peerLinks) at(offset int) *peer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	rank := run.Rank(mod(int(l.cfg.Rank)+offset, l.cfg.World))
+	if l.peers[rank] == nil {
+		l.peers[rank] = newPeer(rank)
+	}
+	return l.peers[rank]
+}
+
+// awaited returns the rank whose first chunk a collective waits for, or waited for when it failed.
+func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for o := range l.cfg.World { // from the rank before this one on
+		rank = run.Rank(mod(int(l.cfg.Rank)-1-o, l.cfg.World))
+		if p := l.peers[rank]; p != nil && p.awaited.Load() {
+			return rank, true
+		}
+	}
+	return 0, false
+}
+
+// send completes h, writes it into the first bytes of frame and sends the frame. If body is not nil, it is appended on the
+// wire without a copy, which needs a TCP link; the caller keeps it.
+func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h header) (err error) {
+	h.Run, h.Generation, h.Sender = l.run, l.cfg.Generation, uint32(l.cfg.Rank)
+	size := len(frame) + len(body) // the frame is the transport's after Send
+	encodeHeader(frame, h, size-headerBytes)
+	if body == nil {
+		err = l.transport.Send(ctx, to.rank, frame)
+	} else {
+		err = l.shared.sendParts(ctx, to.rank, frame, body)
+	}
+	if err != nil {
+		return fmt.Errorf("send to rank %d: %w", to.rank, err)
+	}
+	l.count(func(s *Stats) { s.FramesSent, s.BytesSent = s.FramesSent+1, s.BytesSent+int64(size) })
+	return nil
+}
+
+// abortTime bounds how long a failed rank tries to notify its peers. smallWorld bounds how many ranks it notifies without
+// having used them: they may wait for it in an exchange that it has not begun. In larger worlds these find out when all
+// ranks wait, which saves a connection between every pair of ranks.
+const (
+	abortTime  = time.Second
+	smallWorld = 64
+)
+
+// abort notifies the peers that this rank has failed, so that a rank that waits for it fails at once instead of when its
+// context ends, and notifies its own peers in turn. An ended ctx is no failure: the caller is changing the generation. A
+// received abort is forwarded unchanged, except to its origin and to the peer that sent it.
+func (l *peerLinks) abort(ctx context.Context, err error) {
+	if ctx.Err() != nil || l.cfg.World == 1 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
+	defer cancel()
+	cause := &abortError{origin: l.cfg.Rank, via: l.cfg.Rank, reason: err.Error()}
+	errors.As(err, &cause)
+	for o := 1; o < min(l.cfg.World, smallWorld); o++ {
+		l.at(o)
+	}
+	l.mu.Lock()
+	peers := slices.Collect(maps.Values(l.peers))
+	l.mu.Unlock()
+	for _, p := range peers {
+		if p.rank == cause.via || p.rank == cause.origin {
+			continue
+		}
+		frame := append(make([]byte, headerBytes), cause.reason[:min(len(cause.reason), maxReason)]...)
+		// The ring is dead already; a peer that cannot be notified finds out by itself.
+		_ = l.send(ctx, p, frame, nil, header{Kind: kindAbort, Sequence: uint64(cause.origin), Sum: checksum(frame[headerBytes:])})
+	}
+}
