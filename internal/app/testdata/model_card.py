@@ -20,7 +20,7 @@ def differences(folder: str) -> list[float]:
     for file, want in zip(Path(folder + ".txt").read_text().splitlines(), numpy.load(folder + ".npy"), strict=True):
         names: dict[str, Any] = {"path": folder, "image": Image.open(file).convert("RGB")}
         for i, block in enumerate(blocks):
-            exec(block, names)
+            exec(block, names)  # noqa: S102 (the code of the card is what is tested)
             largest[i] = max(largest[i], float(abs(names.pop("embedding")[0].numpy() - want).max()))
     return largest
 
