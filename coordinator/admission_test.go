@@ -22,10 +22,10 @@ func TestLeftOut(t *testing.T) {
 		require.NoError(t, client.Join(c.ctx(), "demo", api.Member{Worker: name, Host: "host-" + name}))
 	}
 	beat := func(name, awaits string) {
-		node.beat(encode(t, api.Beat{Run: "demo", Worker: name, Progress: api.Progress{Waiting: 2, Awaits: awaits}}))
+		node.service.beat(encode(t, api.Beat{Run: "demo", Worker: name, Progress: api.Progress{Waiting: 2, Awaits: awaits}}))
 	}
 	regroup := func() {
-		plan, _ := node.fsm.plan("demo")
+		plan, _ := node.consensus.fsm.plan("demo")
 		beat("a", "c")
 		beat("b", "")
 		beat("c", "b")
@@ -36,12 +36,12 @@ func TestLeftOut(t *testing.T) {
 		regroup()
 	}
 	c.agree(members("demo", 3)) // a network may recover within seconds
-	node.paces.mu.Lock()
-	node.paces.runs["demo"].since = time.Now().Add(-enoughTime)
-	node.paces.mu.Unlock()
+	node.service.admission.paces.mu.Lock()
+	node.service.admission.paces.runs["demo"].since = time.Now().Add(-enoughTime)
+	node.service.admission.paces.mu.Unlock()
 	regroup()
 	c.agree(members("demo", 2))
-	plan, _ := node.fsm.plan("demo")
+	plan, _ := node.consensus.fsm.plan("demo")
 	require.False(t, plan.Has("c"))
 	require.Contains(t, plan.Reason, "4 generations in a row broke before a step")
 	absent := node.Status().Runs[0].Absent
@@ -105,7 +105,7 @@ func TestPaces(t *testing.T) {
 // TestAbsences: the waits of a host double until it has stayed long enough; workers that die together count once.
 func TestAbsences(t *testing.T) {
 	now := time.Unix(1000, 0)
-	var a absent
+	var a backoffs
 	here := place{"r", "here"}
 	for _, want := range []time.Duration{diedFor, 2 * diedFor, 4 * diedFor} {
 		a.died(here, "w", now)
@@ -163,12 +163,12 @@ func TestABrokenRingWaitsForNoStep(t *testing.T) {
 	a, _ := c.join("a"), c.join("b")
 	plan := a.until("two train", world(2))
 	for _, ago := range []time.Duration{time.Hour, 0} { // a step takes an hour
-		node.paces.step("demo", time.Now().Add(-ago))
+		node.service.admission.paces.step("demo", time.Now().Add(-ago))
 	}
 	c.join("c")
 	c.agree(members("demo", 3))
-	require.False(t, node.paces.rests("demo", time.Now(), time.Now().Add(time.Minute)))
-	require.True(t, node.news.held("demo"))
+	require.False(t, node.service.admission.paces.rests("demo", time.Now(), time.Now().Add(time.Minute)))
+	require.True(t, node.service.proposer.held.contains("demo"))
 	require.NoError(t, a.client.Regroup(c.ctx(), "demo", "a", plan.Generation, "ring: stalled"))
 	a.until("three train", world(3))
 }

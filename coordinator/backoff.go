@@ -10,9 +10,9 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// absent is who has to wait before joining a run again, as the leader remembers it: hosts whose workers were left out or
+// backoffs is who has to wait before joining a run again, as the leader remembers it: hosts whose workers were left out or
 // died soon after they joined. The wait doubles each time that happens again. The zero value is ready.
-type absent struct {
+type backoffs struct {
 	mu    sync.Mutex
 	hosts map[place]*absence
 }
@@ -40,37 +40,37 @@ const (
 )
 
 // leaveOut begins a wait of a host with which the ring broke, and returns how long it is.
-func (a *absent) leaveOut(at place, worker, reason string, now time.Time) time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	h := a.at(at, now)
+func (b *backoffs) leaveOut(at place, worker, reason string, now time.Time) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	h := b.at(at, now)
 	h.silent = true
 	return h.begin(worker, reason, leftOutFor, now)
 }
 
 // died begins a wait of a host whose worker died soon. Those that die together count once.
-func (a *absent) died(at place, worker string, now time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if h := a.at(at, now); !h.until.After(now) {
+func (b *backoffs) died(at place, worker string, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if h := b.at(at, now); !h.until.After(now) {
 		h.begin(worker, "its workers end soon after they have joined; see their logs", diedFor, now)
 	}
 }
 
 // at returns the absence of a host, and forgets those that are forgiven. The caller holds mu.
-func (a *absent) at(at place, now time.Time) *absence {
-	for p, h := range a.hosts {
+func (b *backoffs) at(at place, now time.Time) *absence {
+	for p, h := range b.hosts {
 		if h.forgiven(now) {
-			delete(a.hosts, p)
+			delete(b.hosts, p)
 		}
 	}
-	if a.hosts == nil {
-		a.hosts = map[place]*absence{}
+	if b.hosts == nil {
+		b.hosts = map[place]*absence{}
 	}
-	if a.hosts[at] == nil {
-		a.hosts[at] = &absence{}
+	if b.hosts[at] == nil {
+		b.hosts[at] = &absence{}
 	}
-	return a.hosts[at]
+	return b.hosts[at]
 }
 
 func (h *absence) begin(worker, reason string, base time.Duration, now time.Time) time.Duration {
@@ -84,28 +84,28 @@ func (h *absence) begin(worker, reason string, base time.Duration, now time.Time
 func (h *absence) forgiven(now time.Time) bool { return now.Sub(h.until) > h.until.Sub(h.last)+grace }
 
 // wait returns how long a host still has to wait.
-func (a *absent) wait(at place, now time.Time) time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if h := a.hosts[at]; h != nil {
+func (b *backoffs) wait(at place, now time.Time) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if h := b.hosts[at]; h != nil {
 		return max(0, h.until.Sub(now))
 	}
 	return 0
 }
 
 // onTrial reports whether a host was left out and is back.
-func (a *absent) onTrial(at place, now time.Time) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	h := a.hosts[at]
+func (b *backoffs) onTrial(at place, now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	h := b.hosts[at]
 	return h != nil && h.silent && !h.forgiven(now)
 }
 
 // of lists who has to wait, for a status.
-func (a *absent) of(id run.ID, now time.Time) (all []api.Absence) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for p, h := range a.hosts {
+func (b *backoffs) of(id run.ID, now time.Time) (all []api.Absence) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for p, h := range b.hosts {
 		if p.run == id && h.until.After(now) {
 			all = append(all, api.Absence{Worker: h.worker, Host: p.host, Reason: h.reason, Seconds: h.until.Sub(now).Seconds()})
 		}

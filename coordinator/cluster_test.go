@@ -83,7 +83,7 @@ func (c *cluster) grown(size int) {
 		require.NoError(c.t, err)
 		n = len(s.Nodes)
 		for _, node := range c.nodes {
-			ids, err := node.group()
+			ids, err := node.consensus.memberIDs()
 			require.NoError(c.t, err)
 			n = min(n, len(ids))
 		}
@@ -171,10 +171,10 @@ func (c *cluster) agree(check func(*State) bool) {
 func (c *cluster) agreed(check func(*State) bool) bool {
 	var first string
 	for _, n := range c.nodes {
-		n.fsm.mu.RLock()
-		b, err := n.fsm.state.Snapshot()
-		ok := check(&n.fsm.state)
-		n.fsm.mu.RUnlock()
+		n.consensus.fsm.mu.RLock()
+		b, err := n.consensus.fsm.state.Snapshot()
+		ok := check(&n.consensus.fsm.state)
+		n.consensus.fsm.mu.RUnlock()
 		require.NoError(c.t, err)
 		if first == "" {
 			first = string(b)

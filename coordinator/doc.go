@@ -35,6 +35,17 @@
 // time. Beats and progress never enter the log: the leader alone remembers them, and a new leader
 // begins every lease anew.
 //
+// # Parts of a node
+//
+// Each part has its own state and file, and uses only the parts above it:
+//
+//   - consensus is the raft instance with its store, transport and state machine.
+//   - membership bootstraps or joins the group, and adds and removes coordinators.
+//   - proposer commits commands and publishes plans.
+//   - admission tracks leases, and decides which workers may join and which are excluded.
+//   - service answers requests on NATS.
+//   - leadership follows elections and does the leader's periodic work.
+//
 // # Invariants
 //
 //   - State.Apply is a function of state and command: no clock, no network, no order of a map. Time

@@ -40,7 +40,7 @@ func TestLeaderKilled(t *testing.T) {
 
 	c.start(dead, nil)
 	c.agree(func(s *State) bool { return members("demo", 2)(s) }) // the joiners never beat
-	plan, _ := c.nodes[dead].fsm.plan("demo")
+	plan, _ := c.nodes[dead].consensus.fsm.plan("demo")
 	require.True(t, plan.Has("a") && plan.Has("b"), "who beats stays: %+v", plan)
 }
 
@@ -116,7 +116,7 @@ func TestDeafLeader(t *testing.T) {
 	require.True(t, c.conns[deaf].IsConnected())
 	require.EqualError(t, c.nodes[deaf].Ready(), "messages to itself do not return from NATS")
 	require.NotEqual(t, deaf, c.leader())
-	plan, _ := c.nodes[c.leader()].fsm.plan("demo")
+	plan, _ := c.nodes[c.leader()].consensus.fsm.plan("demo")
 	require.Equal(t, before.Revision, plan.Revision)
 	c.relays[deaf].Thaw()
 }

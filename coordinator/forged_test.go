@@ -49,10 +49,10 @@ func TestForgedRaftMessages(t *testing.T) {
 		"no certificate": nil, "a worker": load(ours, credentials.Worker), "a watcher": load(ours, credentials.Watcher),
 		"a NATS server": load(ours, credentials.NATS), "a coordinator of another authority": load(theirs, credentials.Coordinator),
 	} {
-		require.Error(t, forge(t, node.address, certs), name)
-		require.Less(t, node.raft.CurrentTerm(), uint64(1000), name)
+		require.Error(t, forge(t, node.consensus.address, certs), name)
+		require.Less(t, node.consensus.raft.CurrentTerm(), uint64(1000), name)
 		require.Equal(t, "n0", c.leader(), name)
 	}
-	require.NoError(t, forge(t, node.address, load(ours, credentials.Coordinator)))
-	require.GreaterOrEqual(t, node.raft.CurrentTerm(), uint64(1000), "the message does what it must not do from outside")
+	require.NoError(t, forge(t, node.consensus.address, load(ours, credentials.Coordinator)))
+	require.GreaterOrEqual(t, node.consensus.raft.CurrentTerm(), uint64(1000), "the message does what it must not do from outside")
 }

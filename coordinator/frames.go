@@ -10,16 +10,16 @@ import (
 // releasedFrames is the version of frames that workers speak which do not name one.
 const releasedFrames = 7
 
-// otherFrames refuses a worker that could not talk to those that train now. Who trained earlier does not count, so that a run
-// goes on with newer workers once the older ones have left.
-func (n *Node) otherFrames(r *record, joins *api.Member) *api.Error {
+// checkFrameVersion rejects a worker whose frames the current members could not read. Former members do not count, so that a
+// run continues with newer workers once the older ones have left.
+func (a *admission) checkFrameVersion(r *record, joins *api.Member) *api.Error {
 	if joins.Basis == nil {
 		return nil
 	}
 	own := cmp.Or(joins.Basis.Frames, releasedFrames)
 	joins.Basis.Frames = 0 // the command makes it part of the run, in which coordinators of earlier versions have none
 	for i, m := range r.Members {
-		p, _ := n.leases.pulse(r.lease(i), time.Now())
+		p, _ := a.leases.pulse(r.lease(i), time.Now())
 		if p.Frames == 0 && p.Step == 0 || m.Worker == joins.Worker {
 			continue // it may not have said anything yet
 		}

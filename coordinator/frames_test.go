@@ -17,7 +17,7 @@ func TestWorkersSpeakOneVersion(t *testing.T) {
 		return client.Join(c.ctx(), "demo", api.Member{Worker: name, Host: "host-" + name, Basis: basis(frames)})
 	}
 	beat := func(name string, p api.Progress) {
-		node.beat(encode(t, api.Beat{Run: "demo", Worker: name, Progress: p}))
+		node.service.beat(encode(t, api.Beat{Run: "demo", Worker: name, Progress: p}))
 	}
 	require.NoError(t, client.Create(c.ctx(), demo()))
 

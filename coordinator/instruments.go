@@ -51,10 +51,10 @@ func (n *Node) observe() (metric.Registration, error) {
 			leading = 1
 		}
 		o.ObserveInt64(leads, leading)
-		o.ObserveInt64(term, int64(n.raft.CurrentTerm()))
-		n.fsm.mu.RLock()
-		defer n.fsm.mu.RUnlock()
-		for _, r := range n.fsm.state.runs {
+		o.ObserveInt64(term, int64(n.consensus.raft.CurrentTerm()))
+		n.consensus.fsm.mu.RLock()
+		defer n.consensus.fsm.mu.RUnlock()
+		for _, r := range n.consensus.fsm.state.runs {
 			if !r.Phase.Over() {
 				name := metric.WithAttributes(attribute.String("run", string(r.Spec.Run)))
 				o.ObserveInt64(members, int64(len(r.Members)), name)

@@ -15,8 +15,8 @@ const (
 	joinPatience = time.Second
 )
 
-// news is which plans the leader holds back. The zero value is ready.
-type news struct {
+// heldPlans is the set of plans that the leader holds back. The zero value is ready.
+type heldPlans struct {
 	mu     sync.Mutex
 	bursts map[run.ID]burst
 }
@@ -25,40 +25,40 @@ type news struct {
 type burst struct{ first, last time.Time }
 
 // hold keeps the plan of a run back, as a worker has just joined.
-func (w *news) hold(id run.ID, now time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	b, known := w.bursts[id]
+func (h *heldPlans) hold(id run.ID, now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	b, known := h.bursts[id]
 	if !known {
 		b.first = now
 	}
 	b.last = now
-	if w.bursts == nil {
-		w.bursts = map[run.ID]burst{}
+	if h.bursts == nil {
+		h.bursts = map[run.ID]burst{}
 	}
-	w.bursts[id] = b
+	h.bursts[id] = b
 }
 
-// held reports whether the plan of a run is held back.
-func (w *news) held(id run.ID) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	_, held := w.bursts[id]
+// contains reports whether the plan of a run is held back.
+func (h *heldPlans) contains(id run.ID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_, held := h.bursts[id]
 	return held
 }
 
 // release ends that.
-func (w *news) release(id run.ID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	delete(w.bursts, id)
+func (h *heldPlans) release(id run.ID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.bursts, id)
 }
 
 // due returns the runs whose plans have waited long enough. rests says whether a run may be disturbed.
-func (w *news) due(now time.Time, rests func(id run.ID, since, now time.Time) bool) (ids []run.ID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for id, b := range w.bursts {
+func (h *heldPlans) due(now time.Time, rests func(id run.ID, since, now time.Time) bool) (ids []run.ID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for id, b := range h.bursts {
 		if (now.Sub(b.last) >= joinQuiet || now.Sub(b.first) >= joinPatience) && rests(id, b.first, now) {
 			ids = append(ids, id)
 		}

@@ -20,11 +20,11 @@ func leaves(n *Node) <-chan struct{} {
 	gone := make(chan struct{})
 	events := make(chan raft.Observation, 64)
 	observer := raft.NewObserver(events, false, nil)
-	n.raft.RegisterObserver(observer)
+	n.consensus.raft.RegisterObserver(observer)
 	go func() {
 		defer close(gone)
-		defer n.raft.DeregisterObserver(observer)
-		for n.raft.State() == raft.Leader {
+		defer n.consensus.raft.DeregisterObserver(observer)
+		for n.consensus.raft.State() == raft.Leader {
 			<-events
 		}
 	}()
@@ -79,14 +79,14 @@ func TestLostPush(t *testing.T) {
 	a := c.join("a")
 	seen := a.until("a waits", func(p api.Plan) bool { return p.Has("a") })
 	node := c.nodes["n0"]
-	answer := node.beat(encode(t, api.Beat{Run: "demo", Worker: "a", Revision: seen.Revision}))
+	answer := node.service.beat(encode(t, api.Beat{Run: "demo", Worker: "a", Revision: seen.Revision}))
 	require.Equal(t, api.Reply{}, answer, "nothing new is said in a few bytes")
-	answer = node.beat(encode(t, api.Beat{Run: "demo", Worker: "a", Revision: seen.Revision - 1}))
+	answer = node.service.beat(encode(t, api.Beat{Run: "demo", Worker: "a", Revision: seen.Revision - 1}))
 	require.Equal(t, seen.Revision, answer.Plan.Revision)
-	answer = node.beat(encode(t, api.Beat{Run: "demo", Worker: "z"}))
+	answer = node.service.beat(encode(t, api.Beat{Run: "demo", Worker: "z"}))
 	require.ErrorIs(t, answer.Error, api.ErrNotMember)
 	require.Equal(t, seen.Revision, answer.Plan.Revision)
-	answer = node.beat(encode(t, api.Beat{Run: "other", Worker: "a"}))
+	answer = node.service.beat(encode(t, api.Beat{Run: "other", Worker: "a"}))
 	require.ErrorIs(t, answer.Error, api.ErrUnknownRun)
 }
 

@@ -27,16 +27,16 @@ func watch(r *raft.Raft) watched {
 }
 
 // elections logs who leads.
-func (w *watched) elections(n *Node) {
-	_, id := n.raft.LeaderWithID()
+func (w *watched) elections(c *consensus) {
+	_, id := c.raft.LeaderWithID()
 	leader := string(id)
 	switch {
 	case leader == w.leader:
 		return
 	case leader == "":
-		n.log.Warn("this coordinator sees no leader", "before", w.leader)
-	case leader != n.cfg.ID: // takeOffice says it
-		n.log.Info("another coordinator leads the group", "leader", leader, "term", n.raft.CurrentTerm())
+		c.log.Warn("this coordinator sees no leader", "before", w.leader)
+	case leader != c.cfg.ID: // becomeLeader logs it
+		c.log.Info("another coordinator leads the group", "leader", leader, "term", c.raft.CurrentTerm())
 	}
 	w.leader = leader
 }

@@ -32,7 +32,7 @@ func TestHalfALog(t *testing.T) {
 			c.agree(func(s *State) bool { return s.find("demo") != nil })
 			known := size > 1
 			if name == "alone with a snapshot" {
-				require.NoError(t, c.nodes["n0"].raft.Snapshot().Error())
+				require.NoError(t, c.nodes["n0"].consensus.raft.Snapshot().Error())
 				known = true
 			}
 			log := closed(t, c, "n0")
@@ -60,13 +60,13 @@ func TestHalfALog(t *testing.T) {
 func TestAMissingLog(t *testing.T) {
 	c := newCluster(t, 1)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
-	require.NoError(t, c.nodes["n0"].raft.Snapshot().Error())
-	before := c.nodes["n0"].raft.CurrentTerm()
+	require.NoError(t, c.nodes["n0"].consensus.raft.Snapshot().Error())
+	before := c.nodes["n0"].consensus.raft.CurrentTerm()
 	require.NoError(t, os.Remove(closed(t, c, "n0")))
 	c.start("n0", nil)
 	c.grown(1)
 	c.agree(func(s *State) bool { return s.find("demo") != nil })
-	require.Greater(t, c.nodes["n0"].raft.CurrentTerm(), before)
+	require.Greater(t, c.nodes["n0"].consensus.raft.CurrentTerm(), before)
 }
 
 // TestFlippedBytes: whatever byte of a log is another one, a coordinator starts and leads.
@@ -145,7 +145,7 @@ func TestAFullDisk(t *testing.T) {
 	c := newCluster(t, 2)
 	c.crash("n1")
 	<-leaves(c.nodes["n0"])
-	c.nodes["n0"].store.disk.fault.Store(&fault{"it cannot write its log: no space left on device", time.Now()})
+	c.nodes["n0"].consensus.store.disk.fault.Store(&fault{"it cannot write its log: no space left on device", time.Now()})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	_, err = c.client().Status(ctx)

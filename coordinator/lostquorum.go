@@ -22,12 +22,12 @@ const rescueAfter = 5
 
 // mustRescue reports whether this node has to save the group: all nodes answer, so that none can come back with what it
 // knows; most of them hold nothing; and none of the others knows more.
-func (n *Node) mustRescue(answers map[string]api.Hello) bool {
-	ids, err := n.group()
+func (m *membership) mustRescue(answers map[string]api.Hello) bool {
+	ids, err := m.consensus.memberIDs()
 	if err != nil || len(ids) < 2 {
 		return false
 	}
-	empty, own := 0, n.raft.LastIndex()
+	empty, own := 0, m.consensus.raft.LastIndex()
 	for _, id := range ids {
 		hello, there := answers[id]
 		switch {
@@ -35,29 +35,29 @@ func (n *Node) mustRescue(answers map[string]api.Hello) bool {
 			return false
 		case hello.Empty:
 			empty++
-		case id != n.cfg.ID && (hello.Last > own || hello.Last == own && id < n.cfg.ID || hello.Version < 2):
+		case id != m.cfg.ID && (hello.Last > own || hello.Last == own && id < m.cfg.ID || hello.Version < 2):
 			return false
 		}
 	}
-	return 2*empty >= len(ids) && slices.Contains(ids, n.cfg.ID)
+	return 2*empty >= len(ids) && slices.Contains(ids, m.cfg.ID)
 }
 
-// rescue makes what the store holds the state of a group of this node alone.
-func (n *Node) rescue(config *raft.Config, transport raft.Transport) error {
-	term, err := n.store.stable.GetUint64([]byte(currentTerm))
+// recoverCluster rewrites the store so that its state belongs to a group of this node alone.
+func (c *consensus) recoverCluster(config *raft.Config, transport raft.Transport) error {
+	term, err := c.store.stable.GetUint64([]byte(currentTerm))
 	if err != nil { // the log was lost
 		term = 0
 	}
 	var refused error
 	scratch := &fsm{refused: func(err error) { refused = err }}
-	own := raft.Server{ID: raft.ServerID(n.cfg.ID), Address: n.address}
-	err = raft.RecoverCluster(config, scratch, n.store.logs, n.store.stable, n.store.snapshots, transport, raft.Configuration{Servers: []raft.Server{own}})
+	own := raft.Server{ID: raft.ServerID(c.cfg.ID), Address: c.address}
+	err = raft.RecoverCluster(config, scratch, c.store.logs, c.store.stable, c.store.snapshots, transport, raft.Configuration{Servers: []raft.Server{own}})
 	if err = errors.Join(refused, err); err != nil {
-		return fmt.Errorf("coordinator %s: begin a group with what is left: %w", n.cfg.ID, err)
+		return fmt.Errorf("coordinator %s: begin a group with what is left: %w", c.cfg.ID, err)
 	}
-	snapshots, err := n.store.snapshots.List()
+	snapshots, err := c.store.snapshots.List()
 	if err == nil && len(snapshots) > 0 && snapshots[0].Term > term { // terms never fall
-		err = n.store.stable.SetUint64([]byte(currentTerm), snapshots[0].Term)
+		err = c.store.stable.SetUint64([]byte(currentTerm), snapshots[0].Term)
 	}
 	return err
 }

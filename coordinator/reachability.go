@@ -12,55 +12,55 @@ import (
 // A leader asks once a second who is there. It learns two things that raft does not tell: whether the others, and so perhaps
 // the workers, are cut off from it by a broken route between NATS servers, and whether another group uses the same name.
 
-// survey goes on until the node ends. A leader that hears few of the group hands over, but each time later, as they may hear
-// no more than it does.
-func (n *Node) survey() {
-	patience, since := n.cfg.Lease, time.Time{}
+// probe runs until the node ends. A leader that reaches only a minority through NATS transfers leadership, with exponential
+// backoff, because the others may be no better connected.
+func (m *membership) probe() {
+	patience, since := m.cfg.Lease, time.Time{}
 	for {
 		select {
-		case <-n.life.Done():
+		case <-m.life.ctx.Done():
 			return
-		case <-time.After(attendance):
+		case <-time.After(probeInterval):
 		}
-		if !n.Leading() {
+		if !m.consensus.leading() {
 			since = time.Time{}
 			continue
 		}
-		answers, err := n.hear()
-		ids, groupErr := n.group()
+		answers, err := m.discoverAll()
+		ids, groupErr := m.consensus.memberIDs()
 		if err != nil || groupErr != nil {
 			continue
 		}
-		if err := n.rival(answers); err != nil {
-			n.fail(err)
+		if err := m.checkNameConflict(answers); err != nil {
+			m.life.fail(err)
 		}
 		switch now := time.Now(); {
-		case !n.few(answers, ids):
-			patience, since = n.cfg.Lease, time.Time{}
+		case !m.inMinority(answers, ids):
+			patience, since = m.cfg.Lease, time.Time{}
 		case since.IsZero():
 			since = now
 		case now.Sub(since) >= patience:
-			n.log.Warn("most coordinators of the group do not answer through NATS, though this one reaches them; handing leadership over")
+			m.log.Warn("most coordinators of the group do not answer through NATS, though this one reaches them; handing leadership over")
 			patience, since = min(2*patience, longestWait), time.Time{}
-			n.handOver()
+			m.consensus.transferLeadership()
 		}
 	}
 }
 
-// hear asks all coordinators of this group's name who they are.
-func (n *Node) hear() (answers []api.Hello, err error) {
-	ctx, cancel := context.WithTimeout(n.life, greeting)
+// discoverAll returns the answers of all coordinators that use this group's name and answer within discoveryTimeout.
+func (m *membership) discoverAll() (answers []api.Hello, err error) {
+	ctx, cancel := context.WithTimeout(m.life.ctx, discoveryTimeout)
 	defer cancel()
-	err = api.Greet(ctx, n.cfg.NATS, n.cfg.Group, func(hello api.Hello) bool {
+	err = api.Greet(ctx, m.cfg.NATS, m.cfg.Group, func(hello api.Hello) bool {
 		answers = append(answers, hello)
 		return true
 	})
 	return answers, err
 }
 
-// few reports whether less than half of the group answers.
-func (n *Node) few(answers []api.Hello, ids []string) bool {
-	heard := map[string]bool{n.cfg.ID: true}
+// inMinority reports whether less than half of the group answers.
+func (m *membership) inMinority(answers []api.Hello, ids []string) bool {
+	heard := map[string]bool{m.cfg.ID: true}
 	for _, hello := range answers {
 		if slices.Contains(ids, hello.ID) {
 			heard[hello.ID] = true
@@ -69,44 +69,44 @@ func (n *Node) few(answers []api.Hello, ids []string) bool {
 	return 2*len(heard) < len(ids)
 }
 
-// rival returns why this node must stop if another group of the same name is there: workers would join one or the other. The
-// group with the longer log stays, as it has more to lose.
-func (n *Node) rival(answers []api.Hello) error {
+// checkNameConflict returns an error if this node must stop because another group has the same name: workers would join
+// either. The group with the longer log stays, as it has more to lose.
+func (m *membership) checkNameConflict(answers []api.Hello) error {
 	for _, hello := range answers {
-		other := hello.ID != n.cfg.ID && !slices.Contains(hello.Nodes, n.cfg.ID)
-		twin := hello.ID == n.cfg.ID && hello.Instance != n.instance
+		other := hello.ID != m.cfg.ID && !slices.Contains(hello.Nodes, m.cfg.ID)
+		twin := hello.ID == m.cfg.ID && hello.Instance != m.instance
 		if !hello.Leading || !other && !twin {
 			continue
 		}
-		if own := n.raft.AppliedIndex(); hello.Index > own || hello.Index == own && hello.Instance > n.instance {
-			return rivalError(n.cfg, hello)
+		if own := m.consensus.raft.AppliedIndex(); hello.Index > own || hello.Index == own && hello.Instance > m.instance {
+			return nameConflict(m.cfg, hello)
 		}
-		n.log.Warn("another coordinator leads a group of the same name on this NATS server, and workers may go to it: stop it, or give it another --group", "id", hello.ID, "group", n.cfg.Group)
+		m.log.Warn("another coordinator leads a group of the same name on this NATS server, and workers may go to it: stop it, or give it another --group", "id", hello.ID, "group", m.cfg.Group)
 	}
 	return nil
 }
 
-func rivalError(cfg Config, other api.Hello) error {
+func nameConflict(cfg Config, other api.Hello) error {
 	return fmt.Errorf("coordinator %s cannot begin or go on: %s already leads a group %q on this NATS server: give this one another --group, or let it join that group with --peers and 'metrix coordinators add'",
 		cfg.ID, other.ID, cfg.Group)
 }
 
-// unrivalled returns an error if this node, which would be a group of its own, is not the first one of that name. One that is
-// just ending has a moment to do so.
-func (n *Node) unrivalled() error {
-	ctx, cancel := context.WithTimeout(n.life, greeting)
+// checkNameFree returns an error if a group of this name already has a leader. A node calls it before it runs as a group of
+// its own. A leader that is shutting down gets a moment to finish.
+func (m *membership) checkNameFree() error {
+	ctx, cancel := context.WithTimeout(m.life.ctx, discoveryTimeout)
 	defer cancel()
-	if _, err := n.cfg.NATS.RequestWithContext(ctx, api.SubjectFind(n.cfg.Group), nil); err != nil { // at once, if nobody is there
+	if _, err := m.cfg.NATS.RequestWithContext(ctx, api.SubjectFind(m.cfg.Group), nil); err != nil { // at once, if nobody is there
 		return nil
 	}
 	for tries := 0; ; tries++ {
-		answers, err := n.hear()
+		answers, err := m.discoverAll()
 		i := slices.IndexFunc(answers, func(hello api.Hello) bool { return hello.Leading })
 		switch {
 		case err != nil || i < 0:
 			return nil
 		case tries == 10:
-			return rivalError(n.cfg, answers[i])
+			return nameConflict(m.cfg, answers[i])
 		}
 	}
 }

@@ -35,20 +35,20 @@ func TestRivals(t *testing.T) {
 	require.ErrorContains(t, err, `n0 already leads a group "test" on this NATS server`)
 
 	n := c.nodes["n0"]
-	index := n.raft.AppliedIndex()
+	index := n.consensus.raft.AppliedIndex()
 	for _, other := range []api.Hello{
 		{ID: "x"}, // does not lead
 		{ID: "x", Leading: true, Nodes: []string{"n0", "x"}, Index: index + 1}, // leads the same group
 		{ID: "x", Leading: true, Nodes: []string{"x"}},                         // an earlier version
-		{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: n.instance, Index: index},
+		{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: n.membership.instance, Index: index},
 		{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: "twin", Index: index - 1},
 	} {
-		require.NoError(t, n.rival([]api.Hello{other}), "%+v", other)
+		require.NoError(t, n.membership.checkNameConflict([]api.Hello{other}), "%+v", other)
 	}
 	for _, other := range []api.Hello{
 		{ID: "x", Leading: true, Nodes: []string{"x"}, Index: index + 1},
 		{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: "twin", Index: index + 1},
 	} {
-		require.ErrorContains(t, n.rival([]api.Hello{other}), "give this one another --group", "%+v", other)
+		require.ErrorContains(t, n.membership.checkNameConflict([]api.Hello{other}), "give this one another --group", "%+v", other)
 	}
 }

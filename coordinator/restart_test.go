@@ -21,7 +21,7 @@ func TestSingleNodeRestarts(t *testing.T) {
 	a, b := c.join("a"), c.join("b")
 	before := a.until("both train", world(2))
 	require.NoError(t, client.Commit(c.ctx(), "demo", api.Checkpoint{Step: 10, Path: "/out/10", Hash: "h"}))
-	require.NoError(t, c.nodes["n0"].raft.Snapshot().Error())
+	require.NoError(t, c.nodes["n0"].consensus.raft.Snapshot().Error())
 	require.NoError(t, client.Score(c.ctx(), "demo", api.Score{Step: 10, RecallAt1: 0.5, Metrics: []byte(`{"map": 1}`)}))
 
 	require.NoError(t, c.nodes["n0"].Close())
@@ -107,8 +107,8 @@ func TestStatus(t *testing.T) {
 	c.join("b")
 	a.until("both train", world(2))
 	node := c.nodes["n0"]
-	node.beat(encode(t, api.Beat{Run: "demo", Worker: "a", Progress: api.Progress{Step: 5, Loss: 0.5, ImagesPerSecond: 100}}))
-	node.beat(encode(t, api.Beat{Run: "demo", Worker: "b", Progress: api.Progress{Step: 5, Loss: 0.5, ImagesPerSecond: 100}}))
+	node.service.beat(encode(t, api.Beat{Run: "demo", Worker: "a", Progress: api.Progress{Step: 5, Loss: 0.5, ImagesPerSecond: 100}}))
+	node.service.beat(encode(t, api.Beat{Run: "demo", Worker: "b", Progress: api.Progress{Step: 5, Loss: 0.5, ImagesPerSecond: 100}}))
 	status, err := c.client().Status(c.ctx())
 	require.NoError(t, err)
 	require.Equal(t, "test", status.Group)

@@ -3,8 +3,10 @@ package coordinator
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/nats-io/nats.go"
 
 	"github.com/metrixml/metrix/coordinator/api"
@@ -15,105 +17,118 @@ const (
 	drainPatience = time.Second // how long the NATS server may take to confirm that it sends no more
 )
 
-// startService subscribes to the node's subjects. Finding and beats have a goroutine of their own
+// service is the node's API on NATS. It dispatches requests to their handlers (handlers.go) if this node leads, and redirects
+// them to the leader otherwise.
+type service struct {
+	cfg        Config
+	log        hclog.Logger
+	life       *lifecycle
+	consensus  *consensus
+	membership *membership
+	proposer   *proposer
+	admission  *admission
+
+	inbox    chan *nats.Msg // find, echo and beat: answered from memory
+	work     chan *nats.Msg // command and query: may wait for a commit
+	changes  chan *nats.Msg // requests to add or remove a node; read by leadership
+	subs     []*nats.Subscription
+	lastEcho atomic.Pointer[time.Time] // when a message to itself last returned from NATS
+}
+
+// start subscribes to the node's subjects. Finding and beats have a goroutine of their own
 // and never wait; commands and queries are answered side by side, so that one waiting for a commit
 // holds up no other.
-func (n *Node) startService() error {
-	group, id := n.cfg.Group, n.cfg.ID
+func (s *service) start() error {
+	group, id := s.cfg.Group, s.cfg.ID
 	for subject, to := range map[string]chan *nats.Msg{
-		api.SubjectFind(group):            n.inbox,
-		api.Subject(group, id, "echo"):    n.inbox, // behind the beats that came before
-		api.Subject(group, id, "beat"):    n.inbox,
-		api.Subject(group, id, "admit"):   n.admission,
-		api.Subject(group, id, "command"): n.work,
-		api.Subject(group, id, "query"):   n.work,
+		api.SubjectFind(group):            s.inbox,
+		api.Subject(group, id, "echo"):    s.inbox, // behind the beats that came before
+		api.Subject(group, id, "beat"):    s.inbox,
+		api.Subject(group, id, "admit"):   s.changes,
+		api.Subject(group, id, "command"): s.work,
+		api.Subject(group, id, "query"):   s.work,
 	} {
-		sub, err := n.cfg.NATS.ChanSubscribe(subject, to)
+		sub, err := s.cfg.NATS.ChanSubscribe(subject, to)
 		if err != nil {
 			return fmt.Errorf("coordinator %s: subscribe to %s: %w", id, subject, err)
 		}
-		n.subs = append(n.subs, sub)
+		s.subs = append(s.subs, sub)
 	}
-	n.running.Go(n.serveInbox)
-	n.running.Go(n.serveWork)
+	s.life.running.Go(s.serveInbox)
+	s.life.running.Go(s.serveWork)
 	return nil
 }
 
-// stopService ends the subscriptions. When it returns, every message that the server still had for
+// stop ends the subscriptions. When it returns, every message that the server still had for
 // this node is in its channels, so that none is left without an answer.
-func (n *Node) stopService() error {
+func (s *service) stop() error {
 	var errs []error
-	for _, sub := range n.subs {
+	for _, sub := range s.subs {
 		if err := sub.Drain(); !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, nats.ErrBadSubscription) {
 			errs = append(errs, err)
 		}
 	}
-	if n.cfg.NATS.IsConnected() && len(n.subs) > 0 {
-		if err := n.cfg.NATS.FlushTimeout(drainPatience); err != nil {
-			n.log.Debug("last messages not fetched; their senders will ask again", "error", err)
+	if s.cfg.NATS.IsConnected() && len(s.subs) > 0 {
+		if err := s.cfg.NATS.FlushTimeout(drainPatience); err != nil {
+			s.log.Debug("last messages not fetched; their senders will ask again", "error", err)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (n *Node) serveInbox() {
+func (s *service) serveInbox() {
 	for {
 		select {
-		case <-n.life.Done():
-			n.dismiss(n.inbox)
+		case <-s.life.ctx.Done():
+			s.drain(s.inbox)
 			return
-		case m := <-n.inbox:
+		case m := <-s.inbox:
 			switch m.Subject {
-			case api.Subject(n.cfg.Group, n.cfg.ID, "echo"):
+			case api.Subject(s.cfg.Group, s.cfg.ID, "echo"):
 				now := time.Now()
-				n.heard.Store(&now)
-			case api.SubjectFind(n.cfg.Group):
-				hello := api.Hello{ID: n.cfg.ID, Leading: n.Leading(), Empty: n.raft.LastIndex() == 0,
-					Version: api.Version, Instance: n.instance, Index: n.raft.AppliedIndex(), Last: n.raft.LastIndex(), Fault: n.store.fault()}
-				if hello.Leading {
-					hello.Nodes, _ = n.group() // fails only when the node ends
-				}
-				n.respond(m, hello)
+				s.lastEcho.Store(&now)
+			case api.SubjectFind(s.cfg.Group):
+				s.respond(m, s.membership.hello())
 			default:
-				n.serve(m, n.beat)
+				s.serve(m, s.beat)
 			}
 		}
 	}
 }
 
-func (n *Node) serveWork() {
+func (s *service) serveWork() {
 	slots := make(chan struct{}, maxWorking)
 	for {
 		select {
-		case <-n.life.Done():
-			n.dismiss(n.work)
+		case <-s.life.ctx.Done():
+			s.drain(s.work)
 			return
 		case slots <- struct{}{}:
 		}
 		select {
-		case <-n.life.Done():
-			n.dismiss(n.work)
+		case <-s.life.ctx.Done():
+			s.drain(s.work)
 			return
-		case m := <-n.work:
-			n.running.Go(func() {
+		case m := <-s.work:
+			s.life.running.Go(func() {
 				defer func() { <-slots }()
-				if m.Subject == api.Subject(n.cfg.Group, n.cfg.ID, "command") {
-					n.serve(m, n.command)
+				if m.Subject == api.Subject(s.cfg.Group, s.cfg.ID, "command") {
+					s.serve(m, s.command)
 				} else {
-					n.serve(m, n.query)
+					s.serve(m, s.query)
 				}
 			})
 		}
 	}
 }
 
-// dismiss tells whoever still asks a node that ends to ask another.
-func (n *Node) dismiss(messages chan *nats.Msg) {
+// drain redirects the requests that are still queued when the node ends.
+func (s *service) drain(messages chan *nats.Msg) {
 	for {
 		select {
 		case m := <-messages:
-			if m.Subject != api.SubjectFind(n.cfg.Group) {
-				n.respond(m, n.notLeader())
+			if m.Subject != api.SubjectFind(s.cfg.Group) {
+				s.respond(m, s.consensus.notLeader())
 			}
 		default:
 			return
@@ -122,98 +137,27 @@ func (n *Node) dismiss(messages chan *nats.Msg) {
 }
 
 // serve answers a message if this node leads.
-func (n *Node) serve(m *nats.Msg, answer func(data []byte) api.Reply) {
-	if n.Leading() {
-		n.respond(m, answer(m.Data))
+func (s *service) serve(m *nats.Msg, answer func(data []byte) api.Reply) {
+	if s.consensus.leading() {
+		s.respond(m, answer(m.Data))
 	} else {
-		n.respond(m, n.notLeader())
+		s.respond(m, s.consensus.notLeader())
 	}
 }
 
 // respond answers a message. An answer that cannot be sent is the client's to miss and ask again.
-func (n *Node) respond(m *nats.Msg, v any) {
+func (s *service) respond(m *nats.Msg, v any) {
 	payload, err := api.Encode(v)
 	if err != nil {
 		payload, _ = api.Encode(refuse(api.Errorf(api.CodeInvalid, "the answer cannot be sent: %v", err)))
 	}
 	if err := m.Respond(payload); err != nil {
-		n.log.Debug("answer not sent", "subject", m.Subject, "error", err)
+		s.log.Debug("answer not sent", "subject", m.Subject, "error", err)
 	}
 }
 
-// command commits what a client asks for.
-func (n *Node) command(data []byte) api.Reply {
-	cmd, err := api.Decode[Command](data)
-	if err != nil {
-		return refuse(err)
-	}
-	if cmd.Op == api.OpExpire {
-		return refuse(api.Errorf(api.CodeInvalid, "only the leader ends memberships by expiry: leave instead"))
-	}
-	if reply, final := n.review(cmd); final {
-		return reply
-	}
-	gone := func() {}
-	if cmd.Op == api.OpLeave {
-		gone = n.partings([]api.Lease{{Run: cmd.Run, Worker: cmd.Worker}}, time.Now())
-	}
-	result, err := n.propose(cmd)
-	if err != nil {
-		n.log.Debug("command not committed", "op", cmd.Op, "run", cmd.Run, "error", err)
-		return n.notLeader() // the client repeats it under the same id
-	}
-	gone()
-	if cmd.Op == api.OpRegroup && n.news.held(cmd.Run) { // the ring for whose sake it was held back is broken
-		n.publish(cmd.Run)
-	}
-	return api.Reply{Error: result.Err}
-}
+// sendEcho sends this node a message through NATS. An error is not reported: it shows as a missing echo.
+func (s *service) sendEcho() { _ = s.cfg.NATS.Publish(api.Subject(s.cfg.Group, s.cfg.ID, "echo"), nil) }
 
-// beat renews a lease and tells the worker of a plan it does not know.
-func (n *Node) beat(data []byte) api.Reply {
-	b, err := api.Decode[api.Beat](data)
-	if err != nil {
-		return refuse(err)
-	}
-	lease, member, plan, refusal := n.fsm.lookup(b, n.news.held(b.Run))
-	if now := time.Now(); member && n.leases.beat(lease, b.Progress, now) {
-		n.paces.step(b.Run, now)
-	}
-	return api.Reply{Error: refusal, Plan: plan}
-}
-
-// query answers from the leader's state.
-func (n *Node) query(data []byte) api.Reply {
-	q, err := api.Decode[api.Query](data)
-	if err != nil {
-		return refuse(err)
-	}
-	switch q.What {
-	case api.AskStatus:
-		return api.Reply{Status: n.Status()}
-	case api.AskSpec:
-		if spec, ok := n.fsm.spec(q.Run); ok {
-			return api.Reply{Spec: spec}
-		}
-		return refuse(unknownRun(q.Run))
-	}
-	return refuse(api.Errorf(api.CodeInvalid, "%.40q is not a question: ask for %s or %s", q.What, api.AskSpec, api.AskStatus))
-}
-
-// notLeader sends a client to the leader, if this node knows one.
-func (n *Node) notLeader() api.Reply {
-	_, leader := n.raft.LeaderWithID()
-	reply := refuse(api.Errorf(api.CodeNotLeader, "coordinator %s does not lead group %s", n.cfg.ID, n.cfg.Group))
-	if string(leader) != n.cfg.ID {
-		reply.Leader = string(leader)
-	}
-	return reply
-}
-
-func refuse(err error) api.Reply {
-	var refusal *api.Error
-	if !errors.As(err, &refusal) {
-		refusal = api.Errorf(api.CodeInvalid, "%v", err)
-	}
-	return api.Reply{Error: refusal}
-}
+// echoLost reports whether no echo has returned for the length of a lease.
+func (s *service) echoLost(now time.Time) bool { return now.Sub(*s.lastEcho.Load()) > s.cfg.Lease }

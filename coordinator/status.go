@@ -12,41 +12,43 @@ import (
 const roomForMetrics = api.MaxMessage / 4
 
 // Status returns what this node knows. Progress is known to the leader only.
-func (n *Node) Status() api.Status {
-	_, leader := n.raft.LeaderWithID()
-	s := api.Status{
-		Group: n.cfg.Group, Leader: string(leader), Term: n.raft.CurrentTerm(), Index: n.raft.AppliedIndex(),
-		Nodes: n.nodes(leader), Runs: []api.RunStatus{},
+func (n *Node) Status() api.Status { return n.service.status() }
+
+func (s *service) status() api.Status {
+	_, leader := s.consensus.raft.LeaderWithID()
+	status := api.Status{
+		Group: s.cfg.Group, Leader: string(leader), Term: s.consensus.raft.CurrentTerm(), Index: s.consensus.raft.AppliedIndex(),
+		Nodes: s.consensus.nodes(leader), Runs: []api.RunStatus{},
 	}
 	now := time.Now()
 	room := roomForMetrics
-	n.fsm.mu.RLock()
-	defer n.fsm.mu.RUnlock()
-	for _, r := range n.fsm.state.runs {
+	s.consensus.fsm.mu.RLock()
+	defer s.consensus.fsm.mu.RUnlock()
+	for _, r := range s.consensus.fsm.state.runs {
 		rs := r.status()
 		for i := range rs.Members {
 			m := &rs.Members[i]
-			progress, silence := n.leases.pulse(r.lease(i), now)
+			progress, silence := s.admission.leases.pulse(r.lease(i), now)
 			m.Progress, m.Silence = progress, silence.Seconds()
 		}
 		summarize(&rs)
-		rs.Absent = n.absent.of(r.Spec.Run, now)
+		rs.Absent = s.admission.backoffs.of(r.Spec.Run, now)
 		rs.Best, room = fit(rs.Best, room)
 		rs.Last, room = fit(rs.Last, room)
-		s.Runs = append(s.Runs, rs)
+		status.Runs = append(status.Runs, rs)
 	}
-	return s
+	return status
 }
 
-func (n *Node) nodes(leader raft.ServerID) []api.Node {
-	future := n.raft.GetConfiguration()
+func (c *consensus) nodes(leader raft.ServerID) []api.Node {
+	future := c.raft.GetConfiguration()
 	if future.Error() != nil { // shutting down
 		return nil
 	}
 	var nodes []api.Node
 	for _, server := range future.Configuration().Servers {
 		addr := string(server.Address)
-		if current := n.cfg.Peers[string(server.ID)]; current != "" {
+		if current := c.cfg.Peers[string(server.ID)]; current != "" {
 			addr = current
 		}
 		nodes = append(nodes, api.Node{ID: string(server.ID), Address: addr, Leader: server.ID == leader})

@@ -1,0 +1,156 @@
+package coordinator
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/metrixml/metrix/coordinator/api"
+)
+
+// consensus is this node's raft instance, with its storage, its transport and the state machine that it replicates.
+type consensus struct {
+	cfg Config
+	log hclog.Logger
+	fsm *fsm
+
+	raft      *raft.Raft
+	store     *store
+	transport *raft.NetworkTransport // nil for a single node
+	stream    *stream                // likewise
+	address   raft.ServerAddress     // where the others reach this node
+
+	serving atomic.Bool // it leads and has applied all entries of earlier terms; set by leadership
+}
+
+// start opens the store and the transport, and starts raft. The transport rejects connections while admitted is false.
+// After an error the caller still has to call shutdown and close.
+func (c *consensus) start(admitted *atomic.Bool) error {
+	var err error
+	if c.store, err = openStore(c.cfg.DataDir, len(c.cfg.Peers) > 1, c.log); err != nil {
+		return err
+	}
+	transport, err := c.openTransport(admitted)
+	if err != nil {
+		return err
+	}
+	config := c.raftConfig()
+	if c.cfg.Rescue || c.store.lostLog {
+		if err := c.recoverCluster(config, transport); err != nil {
+			return err
+		}
+	}
+	if c.raft, err = raft.NewRaft(config, c.fsm, c.store.logs, c.store.stable, c.store.snapshots, transport); err != nil {
+		return fmt.Errorf("coordinator %s: start raft: %w", c.cfg.ID, err)
+	}
+	if c.stream != nil {
+		c.stream.raft.Store(c.raft)
+	}
+	return nil
+}
+
+// openTransport returns raft's network. A single node needs none.
+func (c *consensus) openTransport(admitted *atomic.Bool) (raft.Transport, error) {
+	if len(c.cfg.Peers) == 0 {
+		addr, memory := raft.NewInmemTransport(raft.ServerAddress(c.cfg.ID))
+		c.address = addr
+		return memory, nil
+	}
+	s, err := listen(c.cfg, admitted)
+	if err != nil {
+		return nil, err
+	}
+	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		ServerAddressProvider: s, Stream: s, MaxPool: 3, Logger: raftLogger(c.log),
+		Timeout: max(time.Second, 4*c.cfg.Heartbeat), MsgpackUseNewTimeFormat: true,
+		MaxRPCsInFlight: 1, // with more, Shutdown of raft 1.8 can wait for ever after an election
+	})
+	c.transport, c.stream, c.address = network, s, raft.ServerAddress(s.advertised)
+	return network, nil
+}
+
+// raftConfig derives raft's timeouts from the heartbeat. A leader that reaches no majority for one heartbeat steps down, and
+// a follower that hears no leader for 1-2 heartbeats starts an election, so a failover takes 1-2 heartbeats and an election.
+func (c *consensus) raftConfig() *raft.Config {
+	config := raft.DefaultConfig()
+	config.LocalID = raft.ServerID(c.cfg.ID)
+	config.HeartbeatTimeout = c.cfg.Heartbeat
+	config.ElectionTimeout = c.cfg.Heartbeat
+	config.LeaderLeaseTimeout = c.cfg.Heartbeat * 4 / 5
+	config.CommitTimeout = 20 * time.Millisecond
+	config.SnapshotThreshold = 2048
+	config.SnapshotInterval = 30 * time.Second
+	config.TrailingLogs = 1024
+	config.NoLegacyTelemetry = true
+	config.Logger = raftLogger(c.log)
+	return config
+}
+
+// leading reports whether this node is the leader and serves requests.
+func (c *consensus) leading() bool { return c.serving.Load() && c.raft.State() == raft.Leader }
+
+// notLeader returns a reply that redirects a client to the leader, if this node knows one.
+func (c *consensus) notLeader() api.Reply {
+	_, leader := c.raft.LeaderWithID()
+	reply := refuse(api.Errorf(api.CodeNotLeader, "coordinator %s does not lead group %s", c.cfg.ID, c.cfg.Group))
+	if string(leader) != c.cfg.ID {
+		reply.Leader = string(leader)
+	}
+	return reply
+}
+
+// memberIDs returns the sorted ids of the nodes in the latest raft configuration that this node has.
+func (c *consensus) memberIDs() ([]string, error) {
+	future := c.raft.GetConfiguration()
+	if err := future.Error(); err != nil {
+		return nil, fmt.Errorf("coordinator %s: reading the members of the group: %w", c.cfg.ID, err)
+	}
+	var ids []string
+	for _, s := range future.Configuration().Servers {
+		ids = append(ids, string(s.ID))
+	}
+	slices.Sort(ids)
+	return ids, nil
+}
+
+// transferLeadership makes another node the leader, if this one leads, without waiting for an election timeout.
+func (c *consensus) transferLeadership() {
+	if c.raft == nil || c.raft.State() != raft.Leader {
+		return
+	}
+	if ids, err := c.memberIDs(); err != nil || len(ids) < 2 {
+		return
+	}
+	if err := c.raft.LeadershipTransfer().Error(); err != nil {
+		c.log.Warn("leadership was not transferred; the others will elect a leader", "error", err)
+	}
+}
+
+// shutdown stops raft, which fails all pending calls to it.
+func (c *consensus) shutdown() error {
+	if c.store != nil && c.store.disk != nil {
+		c.store.disk.ending.Store(true)
+	}
+	if c.raft == nil {
+		return nil
+	}
+	return c.raft.Shutdown().Error()
+}
+
+// close releases the transport and the store. It follows shutdown, once no goroutine uses them.
+func (c *consensus) close() error {
+	var errs []error
+	if c.transport != nil {
+		c.transport.CloseStreams() // or others would go on reading from them
+		errs = append(errs, c.transport.Close())
+	}
+	if c.store != nil {
+		errs = append(errs, c.store.Close())
+	}
+	return errors.Join(errs...)
+}
