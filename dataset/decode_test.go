@@ -109,7 +109,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"nothing":    {nil, "it is empty"},
 		"web page":   {[]byte("<!DOCTYPE html><title>404</title>"), "it is a web page in place of an image"},
 		"Git LFS":    {[]byte("version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 5\n"), "fetch the images with `git lfs pull`"},
-		"raw WebP":   {webpChunks([]byte("VP8X\x0a\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00ANMF\x22\x00\x00\x00" + strings.Repeat("\x00", 16) + "VP8 \x0a\x00\x00\x00\x10\x00\x00\x9d\x01\x2a\xff\x3f\xff\x3f")), "its first frame is larger than the picture"},
+		"raw WebP":   {webpChunks([]byte("VP8X\x0a\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00ANMF\x22\x00\x00\x00" + strings.Repeat("\x00", 16) + "VP8 \x0a\x00\x00\x00\x10\x00\x00\x9d\x01\x2a\xff\x3f\xff\x3f")), "its first frame is larger than the image"},
 		"cut PNG":    {small[:len(small)/2], ""},
 		"cut JPEG":   {jpegBytes(t, picture(20, 10))[:300], ""},
 		"empty JPEG": {[]byte("\xff\xd8\xff"), ""},

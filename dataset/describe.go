@@ -237,7 +237,7 @@ func (s *SplitInfo) describe(b *strings.Builder, name string) {
 	}
 	fmt.Fprintf(b, ", %s, %s\n", count(s.Images, "image", "images"), byteCount(s.Bytes))
 	if s.Validation > 0 {
-		fmt.Fprintf(b, "  %s for validation, which %s the best network\n", count(s.Validation, "class is", "classes are"), word(s.Validation, "chooses", "choose"))
+		fmt.Fprintf(b, "  %s for validation, which %s the best model\n", count(s.Validation, "class is", "classes are"), word(s.Validation, "chooses", "choose"))
 	}
 	fmt.Fprintf(b, "  %s %s\n", word(len(s.Names), "class", "classes"), usertext.Line(firstOf(s.Names)))
 	describeQueries(b, s.Query, s.Gallery)

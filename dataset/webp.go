@@ -72,7 +72,7 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 		return nil, err
 	}
 	if size.Width > canvas.Width || size.Height > canvas.Height {
-		return nil, errors.New("its first frame is larger than the picture")
+		return nil, errors.New("its first frame is larger than the image")
 	}
 	img, err := decodeStill(still)
 	if err != nil {

@@ -74,7 +74,7 @@ func (e *Embedder) Decode(file []byte) (image.Image, error) { return e.encoder.D
 func (e *Embedder) Embed(pictures []image.Image) ([][]float32, error) {
 	for i, p := range pictures {
 		if p == nil || p.Bounds().Empty() {
-			return nil, fmt.Errorf("embed: picture %d has no pixels", i)
+			return nil, fmt.Errorf("embed: image %d has no pixels", i)
 		}
 	}
 	<-e.free

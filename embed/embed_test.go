@@ -100,7 +100,7 @@ func TestEmbed(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, none)
 	_, err = e.Embed([]image.Image{red, nil})
-	assert.ErrorContains(t, err, "picture 1 has no pixels")
+	assert.ErrorContains(t, err, "image 1 has no pixels")
 	require.NoError(t, e.Close())
 }
 

@@ -61,7 +61,7 @@ func pick[T any](column []T, rows []int32) (out []T) {
 func (r Rows) checkFinite(name string) error {
 	for i, v := range r.X {
 		if v-v != 0 {
-			return fmt.Errorf("retrieval: %s row %d holds %v at element %d: the network that made it has diverged",
+			return fmt.Errorf("retrieval: %s row %d holds %v at element %d: the model that made it has diverged",
 				name, i/r.Dim, v, i%r.Dim)
 		}
 	}

@@ -119,7 +119,7 @@ func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error
 		}
 	}
 	if rival != "" {
-		return "", fmt.Errorf("weights: they hold the network twice, as %s* and %s*: save the one that is meant by itself", best, rival)
+		return "", fmt.Errorf("weights: they hold the model twice, as %s* and %s*: save the one that is meant by itself", best, rival)
 	}
 	return best, nil
 }
@@ -213,16 +213,16 @@ func (a *applier) problem(network *model.Network) error {
 		faults = append(faults, "of another shape: "+abridged(a.misshapen))
 	}
 	if len(a.extra) > 0 {
-		faults = append(faults, "not in the network: "+abridged(a.extra))
+		faults = append(faults, "not in the model: "+abridged(a.extra))
 	}
 	if len(faults) == 0 {
 		return nil
 	}
 	hint := "check model.arch, model.width and model.dim"
 	if slices.ContainsFunc(a.extra, func(n string) bool { return strings.HasSuffix(n, ".running_mean") }) && network.NumBuffers() == 0 {
-		hint = "the weights are of a network with batch norm: set model.norm to batch"
+		hint = "the weights are of a model with batch norm: set model.norm to batch"
 	}
-	return fmt.Errorf("weights: they do not fit the network %s (%s): %s", network.Name, hint, strings.Join(faults, "; "))
+	return fmt.Errorf("weights: they do not fit the model %s (%s): %s", network.Name, hint, strings.Join(faults, "; "))
 }
 
 // abridged lists the first few names.

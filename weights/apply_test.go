@@ -80,7 +80,7 @@ func TestApplyWrapped(t *testing.T) {
 		assert.Equal(t, []string{"conv1.weight", "fc.bias", "fc.weight"}, report.Ignored)
 	}
 	_, err := Apply(n, want, wantBuffers, wrapped("encoder_q.", wrapped("encoder_k.")...))
-	assert.ErrorContains(t, err, "they hold the network twice, as encoder_k.* and encoder_q.*")
+	assert.ErrorContains(t, err, "they hold the model twice, as encoder_k.* and encoder_q.*")
 }
 
 // What does not fit at all is said in a few words.
@@ -90,7 +90,7 @@ func TestApplyToAnotherArchitecture(t *testing.T) {
 	for _, c := range []struct{ from, to *model.Network }{{conv4, resnet}, {resnet, conv4}} {
 		tensors := Tensors(c.from, make([]float32, c.from.NumParams()), make([]float32, c.from.NumBuffers()))
 		_, err := Apply(c.to, params, buffers, tensors)
-		require.ErrorContains(t, err, "they do not fit the network "+c.to.Name)
+		require.ErrorContains(t, err, "they do not fit the model "+c.to.Name)
 		assert.Less(t, len(err.Error()), 600, err)
 	}
 }
@@ -132,11 +132,11 @@ func TestApplyErrors(t *testing.T) {
 	reshaped := torchvision(t)
 	reshaped[0].Shape = []int{8, 3, 49, 1}
 	for want, tensors := range map[string][]checkpoint.Tensor{
-		"missing: bn1.bias, layer4.1.bn2.running_var":                                             drop("bn1.bias", "layer4.1.bn2.running_var"),
-		"of another shape: conv1.weight is [8 3 49 1] instead of [8 3 7 7]":                       reshaped,
-		"not in the network: layer3.5.conv1.weight":                                               append(torchvision(t), checkpoint.Tensor{Name: "layer3.5.conv1.weight", Shape: []int{1}, Data: []float32{1}}),
-		"missing: embedding.weight":                                                               append(torchvision(t), checkpoint.Tensor{Name: "embedding.bias", Shape: []int{8}, Data: make([]float32, 8)}),
-		"the network resnet18 (check model.arch, model.width and model.dim): missing: conv1.weig": nil,
+		"missing: bn1.bias, layer4.1.bn2.running_var":                                           drop("bn1.bias", "layer4.1.bn2.running_var"),
+		"of another shape: conv1.weight is [8 3 49 1] instead of [8 3 7 7]":                     reshaped,
+		"not in the model: layer3.5.conv1.weight":                                               append(torchvision(t), checkpoint.Tensor{Name: "layer3.5.conv1.weight", Shape: []int{1}, Data: []float32{1}}),
+		"missing: embedding.weight":                                                             append(torchvision(t), checkpoint.Tensor{Name: "embedding.bias", Shape: []int{8}, Data: make([]float32, 8)}),
+		"the model resnet18 (check model.arch, model.width and model.dim): missing: conv1.weig": nil,
 	} {
 		_, err := Apply(n, params, buffers, tensors)
 		assert.ErrorContains(t, err, want)
@@ -146,7 +146,7 @@ func TestApplyErrors(t *testing.T) {
 	group.Norm = "group"
 	g, params, _ := network(t, group)
 	_, err := Apply(g, params, nil, torchvision(t))
-	assert.ErrorContains(t, err, "set model.norm to batch): not in the network: bn1.running_mean, ")
+	assert.ErrorContains(t, err, "set model.norm to batch): not in the model: bn1.running_mean, ")
 }
 
 // A pooling and a norm that only our head has keep their start.

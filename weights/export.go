@@ -38,7 +38,7 @@ func (m Model) check() error {
 	for _, t := range Tensors(m.Network, m.Params, m.Buffers) {
 		for _, v := range t.Data {
 			if f := float64(v); math.IsNaN(f) || math.IsInf(f, 0) {
-				return fmt.Errorf("%s has a value that is not finite: the training has diverged", t.Name)
+				return fmt.Errorf("%s has a NaN or Inf value: the training has diverged", t.Name)
 			}
 		}
 	}

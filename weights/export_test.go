@@ -45,7 +45,7 @@ func TestExportWhole(t *testing.T) {
 	broken := m
 	broken.Params = slices.Clone(m.Params)
 	broken.Params[5] = float32(math.NaN())
-	require.ErrorContains(t, Export(path, ONNX, broken, true), "conv1.weight has a value that is not finite")
+	require.ErrorContains(t, Export(path, ONNX, broken, true), "conv1.weight has a NaN or Inf value")
 	content, err = os.ReadFile(path)
 	require.NoError(t, err)
 	assert.Equal(t, "mine", string(content))

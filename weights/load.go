@@ -45,7 +45,7 @@ func load(r *io.SectionReader) ([]checkpoint.Tensor, error) {
 		return readTorch(openZip, r)
 	case len(head) == 512 && bytes.Equal(head[257:262], []byte("ustar")):
 		return nil, fmt.Errorf("it is a tar archive; unpack it, unless it is of PyTorch before 0.1.10 (2017), whose files are not read: " +
-			"write it anew in Python, torch.save(torch.load(FILE, weights_only=False), FILE)")
+			"save it again in Python, torch.save(torch.load(FILE, weights_only=False), FILE)")
 	case len(head) > 8 && head[8] == '{':
 		return checkpoint.ReadTensors(r, r.Size())
 	case bytes.HasPrefix(head, []byte("\x80")):

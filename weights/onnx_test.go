@@ -138,7 +138,7 @@ func TestONNXErrors(t *testing.T) {
 	assert.ErrorContains(t, write(&bytes.Buffer{}, ONNX, Model{Network: external}), "layer mine is external")
 	m := varied(t, small)
 	m.Params[3] /= 0
-	assert.ErrorContains(t, write(&bytes.Buffer{}, ONNX, m), "conv1.weight has a value that is not finite")
+	assert.ErrorContains(t, write(&bytes.Buffer{}, ONNX, m), "conv1.weight has a NaN or Inf value")
 }
 
 func TestONNXOfNoLayers(t *testing.T) {

@@ -111,7 +111,7 @@ func (g *graph) write(w io.Writer, metadata map[string]string) error {
 		file.MetadataProps = append(file.MetadataProps, &onnx.StringStringEntryProto{Key: key, Value: metadata[key]})
 	}
 	if size := proto.Size(file); size > maxProto {
-		return fmt.Errorf("the network has %d bytes; an ONNX file holds at most %d: use safetensors", size, maxProto)
+		return fmt.Errorf("the model has %d bytes; an ONNX file holds at most %d: use safetensors", size, maxProto)
 	}
 	b, err := proto.Marshal(file)
 	if err != nil {

@@ -99,7 +99,7 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 		switch before, after, joint := strings.Cut(t.Name, ".attn.q."); {
 		case !biased && asksWithBias.MatchString(t.Name):
 			if slices.ContainsFunc(t.Data, func(v float32) bool { return v != 0 }) {
-				return nil, fmt.Errorf("weights: %s is not 0, and the network %s has no such bias", t.Name, network.Name)
+				return nil, fmt.Errorf("weights: %s is not 0, and the model %s has no such bias", t.Name, network.Name)
 			}
 			continue
 		case joint:
@@ -123,7 +123,7 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 			_, class := own["cls_token"]
 			t = resizePositions(t, own["pos_embed"].Shape, class, patchGrid(network))
 		case strings.HasSuffix(t.Name, "reg_token") && own["reg_token"].Size == 0 && len(t.Shape) == 3 && t.Shape[1] > 0:
-			return nil, fmt.Errorf("weights: they are of a network with register tokens: set model.registers to %d", t.Shape[1])
+			return nil, fmt.Errorf("weights: they are of a model with register tokens: set model.registers to %d", t.Shape[1])
 		}
 		out = append(out, t)
 	}

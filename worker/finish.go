@@ -32,7 +32,7 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	var refusal *api.Error
 	switch {
 	case err != nil && ctx.Err() == nil && !errors.As(err, &refusal):
-		t.log.Warn("the result is written, but no coordinator answers: for them the run goes on until a worker joins it again", "error", err)
+		t.log.Warn("the result is written, but no coordinator answers: they list the run as active until a worker joins it again", "error", err)
 	case err != nil:
 		return fmt.Errorf("telling the coordinator that the run is finished: %w", err)
 	}

@@ -101,7 +101,7 @@ func TestStartsFromAnotherRunsNetwork(t *testing.T) {
 
 		_, err := newTrainer(trainerConfig(t, t.TempDir(), "model.width=16", "model.pretrained="+path))
 		require.ErrorIs(t, err, ErrPretrained)
-		require.ErrorContains(t, err, path+": weights: they do not fit the network conv4")
+		require.ErrorContains(t, err, path+": weights: they do not fit the model conv4")
 	}
 }
 

@@ -64,7 +64,7 @@ func networkFirst(c *cobra.Command, args []string) error {
 		for i, word := range right {
 			right[i] = quote(word)
 		}
-		return fmt.Errorf("%s; the network comes first: %s %s", problem, c.CommandPath(), strings.Join(right, " "))
+		return fmt.Errorf("%s; the model comes first: %s %s", problem, c.CommandPath(), strings.Join(right, " "))
 	}
 	if len(args) == 0 {
 		return nil
@@ -83,11 +83,11 @@ func networkFirst(c *cobra.Command, args []string) error {
 		if c.Flag("index") != nil {
 			rest = append(rest, "--index", args[0])
 		}
-		return wrong(args[0]+" holds vectors", append(append([]string{network}, args[1:]...), rest...)...)
+		return wrong(args[0]+" holds embeddings", append(append([]string{network}, args[1:]...), rest...)...)
 	case len(args) == 1 && c.Flag("index") == nil && isImages(args[0]) && !holdsNetwork(args[0]):
-		return wrong("which network is to look at "+args[0]+"?", append([]string{exampleNetwork, args[0]}, rest...)...)
+		return wrong("which model should embed "+args[0]+"?", append([]string{exampleNetwork, args[0]}, rest...)...)
 	case len(args) == 2 && holdsNetwork(args[1]) && isImages(args[0]) && !holdsNetwork(args[0]):
-		return wrong(args[1]+" holds a network and no images", append([]string{args[1], args[0]}, rest...)...)
+		return wrong(args[1]+" holds a model and no images", append([]string{args[1], args[0]}, rest...)...)
 	}
 	return nil
 }

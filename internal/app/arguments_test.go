@@ -23,11 +23,11 @@ func TestCommandsSayWhatIsMeant(t *testing.T) {
 		{"the images are a flag: metrix train demo --data " + photos, []string{"train", "demo", photos}},
 		{"did you mean --index?", []string{"search", network, "--indx", index}},
 		{"see 'metrix data info --help'", []string{"data", "info", "--nothing"}},
-		{"the network comes first: metrix embed facebook/dinov2-small " + photos + " --out '" + out + "'", []string{"embed", photos, "--out", out}},
-		{"the network comes first: metrix embed " + network + " " + photos, []string{"embed", photos, network, "--out", out}},
-		{"the network comes first: metrix audit facebook/dinov2-small " + photos, []string{"audit", photos, "--out", out}},
-		{"the network comes first: metrix eval " + network + " " + photos, []string{"eval", photos, network}},
-		{"holds vectors; the network comes first: metrix serve " + network, []string{"serve", index}},
+		{"the model comes first: metrix embed facebook/dinov2-small " + photos + " --out '" + out + "'", []string{"embed", photos, "--out", out}},
+		{"the model comes first: metrix embed " + network + " " + photos, []string{"embed", photos, network, "--out", out}},
+		{"the model comes first: metrix audit facebook/dinov2-small " + photos, []string{"audit", photos, "--out", out}},
+		{"the model comes first: metrix eval " + network + " " + photos, []string{"eval", photos, network}},
+		{"holds embeddings; the model comes first: metrix serve " + network, []string{"serve", index}},
 	} {
 		_, _, code, err := execute(NewMetrix(), c.args...)
 		require.ErrorContains(t, err, c.want)

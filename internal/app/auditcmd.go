@@ -32,16 +32,16 @@ func newAudit() *cobra.Command {
 	o := auditOptions{worst: 100}
 	cmd := &cobra.Command{
 		Use:   "audit CHECKPOINT DATA --out FOLDER",
-		Short: "Find images with wrong labels, classes that look like one, and near-duplicates",
-		Long: `audit embeds a data set and writes to FOLDER:
+		Short: "Find mislabelled images, classes to merge, and near-duplicates",
+		Long: `audit embeds a dataset and writes to FOLDER:
 
-  index.html    the worst images whose embeddings contradict their label, classes that look like one, and
-                near-duplicates across classes and splits, with the similar images as evidence
-  clean.csv     the data set as a table without the images whose labels are wrong beyond doubt, for metrix train --data
+  index.html    likely mislabelled images, classes to merge, and near-duplicates across classes and splits,
+                with their nearest neighbours as evidence
+  clean.csv     the dataset as a table without the clearly mislabelled images, for metrix train --data
   vectors.npy   the embeddings, for metrix search
 
-On the page, you say which of the other labels are wrong and what is right, and save the table anew. With --relabel, the
-images whose labels are wrong beyond doubt get the class that they look like instead of being left out.`,
+On the page, you can review the other labels and save an updated table. With --relabel, clearly mislabelled
+images get their predicted class instead of being dropped.`,
 		Example: `  metrix audit runs/photos photos --out audit
   metrix train recipe.yaml --data audit/clean.csv`,
 		Args: cobra.RangeArgs(1, 2),
@@ -55,7 +55,7 @@ images whose labels are wrong beyond doubt get the class that they look like ins
 				return cli.Usage(err)
 			}
 			if o.checkpoint == "" {
-				return cli.Usage(fmt.Errorf("which network is to look at the images? Write: metrix audit CHECKPOINT %s --out FOLDER", quote(args[0])))
+				return cli.Usage(fmt.Errorf("the model is missing; write: metrix audit CHECKPOINT %s --out FOLDER", quote(args[0])))
 			}
 			return o.audit(cmd, args[len(args)-1])
 		}),
@@ -64,8 +64,8 @@ images whose labels are wrong beyond doubt get the class that they look like ins
 	f.StringVar(&o.checkpoint, "checkpoint", "", checkpointUsage)
 	f.StringVar(&o.out, "out", "", "folder to write (required)")
 	readingFlags(f, &o.reading)
-	f.Func("worst", "longest `length` of each list (default 100)", cli.Positive(&o.worst))
-	f.BoolVar(&o.relabel, "relabel", false, "in clean.csv, give images whose labels are wrong beyond doubt the class that they look like instead of leaving them out")
+	f.Func("worst", "maximum `length` of each list (default 100)", cli.Positive(&o.worst))
+	f.BoolVar(&o.relabel, "relabel", false, "in clean.csv, give clearly mislabelled images their predicted class instead of dropping them")
 	f.BoolVar(&o.json, "json", false, "print the lists as one JSON object")
 	o.flags(f)
 	_ = cmd.MarkFlagRequired("out") // the flag exists
@@ -116,7 +116,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	}
 	warn(cmd, set.LeftOut())
 	if slices.ContainsFunc(set.Pool().Images, func(im dataset.Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {
-		warn(cmd, auditTable+" will have no cameras or bounding boxes; take its labels over into your own table")
+		warn(cmd, auditTable+" will have no cameras or bounding boxes; copy its labels into your own table")
 	}
 	halved := set.Halved
 	if halved && division != recipe.ProtocolHalves && division != recipe.ProtocolLegacy { // it has no splits, and clean.csv gets none
@@ -164,8 +164,8 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	say.line("%d images that look like another class, %d pairs of classes that look like one, %d near-duplicates", len(r.Suspects), len(r.Pairs), len(r.Copies))
-	say.line("%d labels are wrong beyond doubt; say on the page which others are", r.Sure())
+	say.line("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", len(r.Suspects), len(r.Pairs), len(r.Copies))
+	say.line("%d labels are clearly wrong; review the others on the page", r.Sure())
 	say.line("page        %s\ntable       %s, for metrix train --data", out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable)))
 	say.next("train", out.Address(filepath.Join(o.out, auditTable)))
 	return nil

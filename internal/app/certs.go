@@ -18,17 +18,16 @@ func newCerts() *cobra.Command {
 	var renew time.Duration
 	cmd := &cobra.Command{
 		Use:   "certs DIR",
-		Short: "Make the certificates of a private cluster",
-		Long: `certs makes an authority for one cluster and a certificate for each role: the folders nats, coordinator, worker
-and watcher in DIR. Programs take the folder of their role with --tls. They then encrypt all that they tell each other,
-and accept only processes of the same authority, each in its role: a watcher (metrix status) can ask how runs go, but
-cannot read gradients, send anything to workers, or end a run. Only a coordinator's certificate can change the group
-of coordinators (metrix coordinators).
+		Short: "Create the TLS certificates of a cluster",
+		Long: `certs creates a certificate authority for one cluster and a certificate for each role, in the folders nats,
+coordinator, worker and watcher of DIR. Pass a program the folder of its role with --tls. Connections then use mutual
+TLS, and each role has its own permissions: a watcher (metrix status) can query runs, but cannot read gradients, send
+to workers or end a run. Only a coordinator's certificate can change the coordinator group (metrix coordinators).
 
-The certificates are valid for ten years. --renew replaces those in DIR by others of the same authority, valid for a time of your
-choice. Programs read them without a restart, and accept old and new ones beside each other. The folder authority in DIR is for this only:
-whoever can read it can take any role. With --kubernetes, certificates that are in DIR already are printed again, and without --renew also a
-key for the small object store of deploy/k8s.`,
+Certificates are valid for ten years. --renew replaces those in DIR with new ones of the same authority and the given
+lifetime. Programs reload them without a restart, and accept both old and new ones. Only --renew needs the folder
+authority in DIR: anyone who can read it can assume any role. --kubernetes also prints certificates that already exist
+in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
 		Example: `  metrix certs certs
   (cd certs/nats && nats-server --config DEPLOY/k8s/base/roles.conf)
   coordinator --id c0 --tls certs/coordinator --nats nats://HOST:4222
@@ -50,7 +49,7 @@ key for the small object store of deploy/k8s.`,
 			}
 			switch {
 			case cmd.Flags().Changed("renew") && renew < time.Minute:
-				err = fmt.Errorf("--renew is %v; give a time that lets programs read new certificates before the old ones end, such as 2160h", renew)
+				err = fmt.Errorf("--renew is %v; give a lifetime that lets programs reload certificates before they expire, such as 2160h", renew)
 			case renew > 0:
 				err = credentials.Renew(args[0], renew)
 			case !made:
@@ -71,7 +70,7 @@ key for the small object store of deploy/k8s.`,
 		},
 	}
 	cmd.Flags().BoolVar(&secrets, "kubernetes", false, "also print the Secrets that the pods of deploy/k8s mount, for kubectl apply")
-	cmd.Flags().DurationVar(&renew, "renew", 0, "replace the certificates in DIR by others that are valid for this `time`")
+	cmd.Flags().DurationVar(&renew, "renew", 0, "replace the certificates in DIR with new ones that are valid for this `time`")
 	cmd.Flags().StringVar(&namespace, "namespace", kube.DefaultNamespace, "Kubernetes namespace of these Secrets")
 	return cmd
 }

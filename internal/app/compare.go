@@ -18,13 +18,12 @@ func newCompare() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "compare RUN...",
-		Short: "Compare runs: differences of their recipes, scores with their errors, curves, neighbours",
-		Long: `compare prints the keys in which the recipes of runs differ, and their scores after the last evaluation, and writes
-a page with both, the curves of all runs in the same plots, and sample neighbours. RUN is the output folder of a run,
-which need not be finished.
+		Short: "Compare runs: recipe differences, scores with standard errors, curves, neighbours",
+		Long: `compare prints the recipe keys in which runs differ and their latest scores, and writes a page that adds their
+curves and sample neighbours. RUN is the output folder of a finished or unfinished run.
 
-Finished runs that differ only in their seed share a row, with the mean and standard deviation over the seeds. The
-error of a single run is the standard error over its queries; it does not cover what another seed would change.`,
+Finished runs that differ only in their seed share a row, with the mean and standard deviation over the seeds. A single
+run shows the standard error over its queries, which does not include the variance between seeds.`,
 		Example: "  metrix compare runs/icons runs/icons-2 --page icons.html",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -23,12 +23,12 @@ const admissionTime = 15 * time.Second
 func newCoordinators() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "coordinators",
-		Short: "List, add and remove coordinators while runs go on",
-		Long: `coordinators lists the nodes of a group. 'add' and 'remove' change the group; runs go on meanwhile.
+		Short: "List, add and remove coordinators without interrupting runs",
+		Long: `coordinators lists the nodes of a group. 'add' and 'remove' change the group without interrupting runs.
 
-To add a node, start it with --peers that list the other nodes and itself, and then run 'add'. To replace a lost
-node, remove it first. A node that was removed stops, and its data directory cannot be used again. With certificates,
-'add' and 'remove' need those of a coordinator.`,
+To add a node, start it with --peers listing itself and the other nodes, then run 'add'. To replace a lost node, remove
+it first. A removed node exits, and its data directory cannot be reused. With TLS, 'add' and 'remove' need a
+coordinator's certificate.`,
 		Example: `  coordinator --id c3 --raft-addr HOST:7000 --peers c0=...,c1=...,c2=...,c3=HOST:7000 ...
   metrix coordinators add c3=HOST:7000 --nats nats://nats.metrix:4222
   metrix coordinators remove c0 --nats nats://nats.metrix:4222`,
@@ -71,7 +71,7 @@ node, remove it first. A node that was removed stops, and its data directory can
 			}, credentials.Coordinator)(cmd)
 		},
 	}, &cobra.Command{
-		Use: "remove ID", Short: "Remove a coordinator, also one that is lost", Args: cobra.ExactArgs(1),
+		Use: "remove ID", Short: "Remove a coordinator, even an unreachable one", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return with(func(ctx context.Context, c *api.Client, s api.Status) error {
 				if !slices.ContainsFunc(s.Nodes, func(n api.Node) bool { return n.ID == args[0] }) {

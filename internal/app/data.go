@@ -15,8 +15,8 @@ import (
 func newData() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "data",
-		Short: "Make, check and describe data sets",
-		Long: `A data set is a folder in a published layout or with one folder per class, or a table:
+		Short: "Generate, verify, pack and describe datasets",
+		Long: `A dataset is a folder in the layout of a public benchmark or with one folder per class, or a table:
 
   sop      Stanford Online Products: Ebay_train.txt and Ebay_test.txt
   cub      CUB-200-2011: images.txt, image_class_labels.txt, images/; classes 1 to 100 train
@@ -30,7 +30,7 @@ func newData() *cobra.Command {
   pack     written by metrix data pack from any of the others
   table    a CSV file with the columns path and label, and optionally split, camera, super_class and a bounding box
 
-The layout is detected. docs/datasets.md says where to get the published sets.`,
+The layout is detected. docs/datasets.md says where to get the public datasets.`,
 	}
 	cmd.AddCommand(newDataSynth(), newDataVerify(), newDataInfo(), newDataPack())
 	return onlyCommands(cmd)
@@ -56,7 +56,7 @@ func newDataSynth() *cobra.Command {
 	cfg := dataset.SynthConfig{Classes: 120, Images: 8, Side: 64, Seed: 1}
 	cmd := &cobra.Command{
 		Use:   "synth DIR",
-		Short: "Generate product-like images in the layout of a published set",
+		Short: "Generate a synthetic dataset in the layout of a public benchmark",
 		Example: "  metrix data synth images\n" +
 			"  metrix data synth cars-fixture --layout cars --classes 8 --images 6 --side 64",
 		Args: cobra.ExactArgs(1),
@@ -85,9 +85,9 @@ func newDataVerify() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "verify DIR", SuggestFor: []string{"check", "validate", "test"},
-		Short: "Read every image and report missing, broken and duplicate ones",
+		Short: "Read every image and report missing, corrupt and duplicate ones",
 		Long: `Reads and decodes every image; in a pack, compares the checksums. With --as, also compares the numbers of
-images and classes with the published ones. The exit code is 1 if the data set cannot be used or differs
+images and classes with the published ones. The exit code is 1 if the dataset cannot be used or differs
 from the published one. With --out, writes a table of the images that can be used, for metrix train --data.`,
 		Example: "  metrix data verify CUB_200_2011 --as cub\n" +
 			"  metrix data verify photos --out clean.csv",
@@ -95,7 +95,7 @@ from the published one. With --out, writes a table of the images that can be use
 	}
 	readingFlags(cmd.Flags(), &reading)
 	cmd.Flags().StringVar(&as, "as", "", "compare with the published counts of sop, cub, cars, inshop or market")
-	cmd.Flags().StringVar(&out, "out", "", "table to write, `FILE.csv`, without missing and broken images")
+	cmd.Flags().StringVar(&out, "out", "", "table to write, `FILE.csv`, without missing and corrupt images")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, args []string) error {
 		return verify(cmd, args[0], reading, as, out, asJSON)
@@ -170,7 +170,7 @@ func newDataInfo() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "info DIR", SuggestFor: []string{"describe", "show", "list", "stats"},
-		Short: "Describe a data set: splits, classes, images per class",
+		Short: "Describe a dataset: splits, classes, images per class",
 		Args:  cobra.ExactArgs(1),
 	}
 	readingFlags(cmd.Flags(), &reading)

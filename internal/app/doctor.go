@@ -31,7 +31,7 @@ func newDoctor() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Show the hardware and libraries of this machine, and which engine a recipe would use",
-		Long: `doctor examines the processor, memory, GPUs and libraries of this machine and tries every engine. It loads
+		Long: `doctor examines the CPU, memory, GPUs and libraries of this machine and tries every engine. It loads
 the libraries of xla as training does, and runs one convolution with them. It says which engine a recipe with these
 settings would use here, and why it would not use a faster one.
 

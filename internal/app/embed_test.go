@@ -94,7 +94,7 @@ func TestEmbedUpdates(t *testing.T) {
 	require.NoError(t, err)
 	_, _, code, err := execute(NewMetrix(), "embed", network, photos, "--out", other, "--update")
 	require.Equal(t, cli.ExitUsage, code)
-	require.ErrorContains(t, err, "holds vectors of another network")
+	require.ErrorContains(t, err, "holds embeddings of another model")
 }
 
 // All images of a folder have a vector, wherever they lie; those of a split come first.

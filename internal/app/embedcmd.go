@@ -26,16 +26,16 @@ func newEmbed() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "embed CHECKPOINT IMAGES --out FILE",
 		Short: "Write the embeddings of a folder of images to a file",
-		Long: `embed writes a vector of unit length for each image to a file, with the image's path, class and split.
+		Long: `embed writes each image's L2-normalised embedding to a file, with its path, class and split.
 
-CHECKPOINT is a published network, such as facebook/dinov2-small, the folder of a run (its best checkpoint is used), a
-folder of checkpoints (the newest is used), or one checkpoint. IMAGES is a folder of images in any order, a data set of any layout, a pack or a table (docs/search.md).
+CHECKPOINT is a pretrained model such as facebook/dinov2-small, a run's folder (its best checkpoint), a folder of
+checkpoints (the newest), or one checkpoint. IMAGES is a folder of images, with or without labels, or any other dataset
+(docs/search.md).
 
-With --update, a file that exists becomes that of the images that are there now: new and changed ones are embedded, and
-those that are gone are removed. If many would be, or the folder is another one, embed refuses unless --force is given too.
-If embed is interrupted, the same command continues where it stopped. Images that cannot be read are named and left out,
-or keep the embedding that they have. The file contains hashes of the network and of the preprocessing, so that vectors
-of two networks are not mixed.`,
+--update embeds only new and changed images, and removes deleted ones from the file. Removing many, or updating from a
+different folder, also needs --force. After an interruption, the same command resumes. Unreadable images are reported
+and skipped, or keep their existing embedding. The file stores hashes of the model and the preprocessing, so that
+embeddings of different models are never mixed.`,
 		Example: `  metrix embed facebook/dinov2-small photos --out photos.npy
   metrix embed runs/photos photos --out photos.npy --update`,
 		Args: ordered(cobra.ExactArgs(2)),
@@ -45,7 +45,7 @@ of two networks are not mixed.`,
 	f.StringVar(&o.out, "out", "", "file to write: FILE.npy or FILE.parquet (required)")
 	readingFlags(f, &o.reading)
 	f.BoolVar(&o.force, "force", false, "replace the file if it exists; with --update, remove any number of images from it")
-	f.BoolVar(&o.update, "update", false, "bring the file up to date if it exists: only new and changed images are embedded")
+	f.BoolVar(&o.update, "update", false, "update the file if it exists, embedding only new and changed images")
 	o.flags(f)
 	_ = cmd.MarkFlagRequired("out") // the flag exists
 	return cmd

@@ -158,7 +158,7 @@ func TestEvalEmbeddingsRefusesWithASentence(t *testing.T) {
 		{[]string{"--embeddings", writeEmbeddings(t, x, labelsOf(1, 1.5))}, "has the value 1.5 at place 1; it must have whole numbers"},
 		{[]string{"--embeddings", writeEmbeddings(t, x, labelsOf(nan, 1))}, "has the value NaN at place 0"},
 		{[]string{"--embeddings", writeEmbeddings(t, embeddingsOf(1, 1, 0), labelsOf(1, 1))}, "row 1 of \"embeddings\" is all zeros"},
-		{[]string{"--embeddings", writeEmbeddings(t, embeddingsOf(1, nan, 1), labelsOf(1, 1))}, "row 0 of \"embeddings\" holds a value that is not finite"},
+		{[]string{"--embeddings", writeEmbeddings(t, embeddingsOf(1, nan, 1), labelsOf(1, 1))}, "row 0 of \"embeddings\" holds a NaN or Inf value"},
 		{[]string{"--embeddings", writeEmbeddings(t, embeddingsOf(1), labelsOf())}, "has shape [0 1]; it must be N x d"},
 		{[]string{"--embeddings", writeEmbeddings(t, checkpoint.Tensor{Name: "embeddings", Shape: []int{2}, Data: x.Data}, labelsOf(1, 1))}, "it must be N x d"},
 	} {

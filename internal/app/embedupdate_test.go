@@ -124,7 +124,7 @@ func TestEvalRefusesAGalleryOfAnotherNetwork(t *testing.T) {
 	require.NoError(t, err)
 	for want, maker := range map[string]vectors.Maker{
 		"":                        s.Maker,
-		"another network":         {Network: "other", Preprocessing: s.Preprocessing},
+		"another model":           {Network: "other", Preprocessing: s.Preprocessing},
 		"prepared in another way": {Network: s.Network, Preprocessing: "other"},
 	} {
 		gallery, table := filepath.Join(t.TempDir(), "gallery.npy"), s.Table

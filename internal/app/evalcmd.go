@@ -47,19 +47,18 @@ func newEval() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "eval CHECKPOINT DATA",
 		Short: "Evaluate a checkpoint or stored embeddings: Recall@K, MAP@R, mAP, TAR at FAR, NMI",
-		Long: `eval embeds images with the network of a checkpoint and measures retrieval. Every image is a query and is
-compared with all other images; in a data set with queries and a gallery (In-Shop), queries are compared with the
-gallery. The search is exact; of two equally similar images the one with the lower index comes first. An image whose
-class has no other image is not used as a query.
+		Long: `eval embeds images and computes retrieval metrics. Each image is a query against all others, or against the
+gallery if the dataset has one (In-Shop). The search is exact, and ties go to the lower index. Images that are alone in
+their class are not used as queries.
 
-CHECKPOINT is the folder of a run or a published network, such as facebook/dinov2-small. eval takes the test split of a
-data set; if that has the classes of the training split, the training images are the gallery. Of a folder or table without
-splits, it takes all classes, or, if the run halved them, the second half. With cameras, a query does not find the images
-of its class from its own camera. docs/search.md explains TAR, FAR and the threshold.
+CHECKPOINT is a run's folder, or a pretrained model such as facebook/dinov2-small for a zero-shot evaluation. eval scores
+the test split; if that has the training classes, the training images are the gallery. Without splits it scores all
+classes, or the second half if the run used halves. With cameras, same-class, same-camera matches are ignored.
+docs/search.md explains TAR, FAR and the threshold.
 
-With --embeddings it measures stored embeddings instead, from a file of metrix embed or a safetensors file with the
-tensors "embeddings" (N x d, normalised if necessary) and "labels" (N whole numbers). --gallery names a second such file
-to search in; it must not contain the queries.`,
+--embeddings scores precomputed embeddings instead: a file of metrix embed, or a safetensors file with the tensors
+"embeddings" (N x d, normalised if necessary) and "labels" (N integers). --gallery names a second such file to search
+in, which must not contain the queries.`,
 		Example: `  metrix eval runs/demo photos --recall 1,10,100,1000
   metrix eval --embeddings query.safetensors --gallery gallery.safetensors --json`,
 		Args: cobra.MaximumNArgs(2),
@@ -77,8 +76,8 @@ to search in; it must not contain the queries.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.checkpoint, "checkpoint", "", checkpointUsage)
-	f.StringVar(&o.data, "data", "", "data set, folder or table of images")
-	f.StringVar(&o.embeddings, "embeddings", "", "file of embeddings to measure, instead of a checkpoint and data")
+	f.StringVar(&o.data, "data", "", "dataset, folder or table of images")
+	f.StringVar(&o.embeddings, "embeddings", "", "file of embeddings to score, instead of a checkpoint and data")
 	f.StringVar(&o.gallery, "gallery", "", "file of embeddings to search in (default: the file of --embeddings)")
 	f.StringVar(&o.split, "split", "", "images to evaluate: test, train or all (default: test, or all if there are no splits)")
 	readingFlags(f, &o.reading)
@@ -188,7 +187,7 @@ func printEval(cmd *cobra.Command, e evalReport) error {
 	}
 	if g := e.Geometry; g != nil {
 		fmt.Fprintf(out, "alignment %.4f, uniformity %.4f, utilisation %.4f\n", g.Alignment, g.Uniformity, g.Utilisation)
-		fmt.Fprintf(out, "with mixed rows: alignment %.4f, uniformity %.4f, utilisation %.4f\n", *g.AlignmentMixed, *g.UniformityMixed, *g.UtilisationMixed)
+		fmt.Fprintf(out, "with mixed embeddings: alignment %.4f, uniformity %.4f, utilisation %.4f\n", *g.AlignmentMixed, *g.UniformityMixed, *g.UtilisationMixed)
 	}
 	return nil
 }

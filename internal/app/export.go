@@ -24,17 +24,17 @@ func newExport() *cobra.Command {
 	var o exportOptions
 	cmd := &cobra.Command{
 		Use:   "export [CHECKPOINT] --out FILE|FOLDER",
-		Short: "Write the network of a checkpoint as ONNX, as safetensors, or for timm and transformers",
-		Long: `export writes the network of a checkpoint for other programs.
+		Short: "Write the model of a checkpoint as ONNX, as safetensors, or for timm and transformers",
+		Long: `export writes a checkpoint's model for use in other programs.
 
-onnx         the whole network with head and L2 normalisation. The input is a batch of images (N x 3 x height x width,
-             float32, RGB, normalised), the output their embeddings (N x dim, of unit length; compare them with a
-             dot product). The metadata of the file say how to prepare images.
-safetensors  parameters and running statistics by name; those of ResNets have torchvision's names.
+onnx         the whole model with head and L2 normalisation. The input is a batch of images (N x 3 x height x width,
+             float32, RGB, normalised), the output their embeddings (N x dim; the dot product is the cosine
+             similarity). The file's metadata describe the preprocessing.
+safetensors  the state dict: parameters and running statistics by name. ResNets use torchvision's names.
 huggingface  a model folder that timm, transformers and metrix load: configuration, preprocessing, weights and a model
              card. The head is the classifier, so the normalised logits are the embeddings.
 
-If export fails, it leaves no incomplete file.`,
+A failed export leaves no partial file.`,
 		Example: `  metrix export runs/demo --out demo.onnx
   metrix export runs/photos --format huggingface --out photos-model
   metrix export facebook/dinov2-small --out dinov2.onnx`,
@@ -58,10 +58,10 @@ If export fails, it leaves no incomplete file.`,
 
 func (o *exportOptions) export(cmd *cobra.Command) error {
 	if o.checkpoint == "" {
-		return cli.Usage(errors.New("nothing to export: give a checkpoint or a published network (metrix export runs/demo --out demo.onnx)"))
+		return cli.Usage(errors.New("nothing to export: give a checkpoint or a pretrained model (metrix export runs/demo --out demo.onnx)"))
 	}
 	if o.output == "" {
-		return cli.Usage(errors.New("which file is to be written? Name it with --out, such as --out model.onnx"))
+		return cli.Usage(errors.New("the output file is missing; name it with --out, such as --out model.onnx"))
 	}
 	format, err := o.pickFormat()
 	if err != nil {

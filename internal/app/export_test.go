@@ -60,7 +60,7 @@ func TestExportUsage(t *testing.T) {
 		"the format is not clear from the name":                         {"--checkpoint", dir, "--output", out},
 		`--format is "tf"; it must be onnx, safetensors or huggingface`: {"--checkpoint", dir, "--output", out, "--format", "tf"},
 		"nowhere":            {"--checkpoint", "nowhere", "--output", out, "--format", "onnx"},
-		"Name it with --out": {dir},
+		"name it with --out": {dir},
 		"nothing to export":  {"--output", out},
 	} {
 		_, _, code, err := execute(newExport(), args...)

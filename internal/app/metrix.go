@@ -12,17 +12,16 @@ import (
 func NewMetrix() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "metrix",
-		Short: "Distributed deep metric learning: train, evaluate and export embedding networks",
-		Long: `metrix trains embedding networks with the Metrix mixup losses ("It Takes Two to Tango: Mixup for
-Deep Metric Learning", ICLR 2022) on one machine or many. The result of a run depends on
-its recipe and seed alone. It is the same for any number of workers, also if workers crash, join or leave, or if
-the run is stopped and resumed.
+		Short: "Distributed deep metric learning: train, evaluate and export embedding models",
+		Long: `metrix is distributed, fault-tolerant deep metric learning, with the Metrix mixup losses ("It Takes Two to Tango:
+Mixup for Deep Metric Learning", ICLR 2022). Training is bitwise reproducible: the result depends only on the recipe
+and seed, for any number of workers, and across crashes and resumes.
 
 Start with a folder of images:
 
-  metrix embed facebook/dinov2-small photos --out photos.npy    # a published network finds similar images
-  metrix serve facebook/dinov2-small --index photos.npy         # a page to search them by picture
-  metrix train photos                                           # a network that knows your classes`,
+  metrix embed facebook/dinov2-small photos --out photos.npy    # embed with a pretrained model
+  metrix serve facebook/dinov2-small --index photos.npy         # search by image in a browser
+  metrix train photos                                           # fine-tune on your classes`,
 		Version:           cli.Version(),
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}

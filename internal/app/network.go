@@ -76,4 +76,4 @@ func (o *encoding) openIndex(ctx context.Context, folder, file string) (*serve.E
 }
 
 // checkpointUsage says what --checkpoint takes.
-const checkpointUsage = "folder of a run (its best checkpoint is used), folder of checkpoints (the newest is used), one checkpoint, or a published network such as facebook/dinov2-small"
+const checkpointUsage = "folder of a run (its best checkpoint is used), folder of checkpoints (the newest is used), one checkpoint, or a pretrained model such as facebook/dinov2-small"

@@ -82,7 +82,7 @@ func TestKnownClassesFromTrainingToAnAnswer(t *testing.T) {
 	text := says(t, append([]string{"train", "shop", "--out", "run"}, tinyTrunk...)...)
 	require.Contains(t, text, "132 images of 12 classes (all/c00, all/c03, all/c06, all/c09, ...), layout nested")
 	require.Contains(t, text, "known classes: 36 queries of the test split, gallery of 96")
-	require.Contains(t, text, "This is the delivered model, fitted on all 96 training images.")
+	require.Contains(t, text, "This is the final model, fitted on all 96 training images.")
 	require.Regexp(t, `queries +SE\(R@1\)\n.*\n +chosen: .* 36 `, text)
 
 	result, err := rundir.ReadResult("run")

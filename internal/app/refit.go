@@ -28,7 +28,7 @@ func (o *runner) refitOf(ctx context.Context, own trial, j job) (*trial, error) 
 	if err != nil {
 		return nil, fmt.Errorf("the recipe of the refit: %w", err)
 	}
-	t := trial{Run: own.Run, title: fmt.Sprintf("refit on all %d images; the scores that it prints are of training images", len(j.plan.Final))}
+	t := trial{Run: own.Run, title: fmt.Sprintf("refit on all %d images; the scores that it prints are on training images", len(j.plan.Final))}
 	t.ID, t.Recipe, t.Out, t.Steps = rundir.RefitID(all), all, out, steps
 	if old, _ := rundir.Begun(out); old == nil || old.Hash() != all.Hash() { // of a shorter run, which has been resumed
 		return &t, o.stored.Discard(ctx, out)

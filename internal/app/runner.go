@@ -73,7 +73,7 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 		return err
 	}
 	if shards := j.recipe.Batch.Shards; workers > shards {
-		say.line("Note: the batch has %d shards, so %d of the %d workers are spares. More shards (batch.shards) let more work.", shards, workers-shards, workers)
+		say.line("Note: the batch has %d shards, so %d of the %d workers are spares. Raise batch.shards to use them.", shards, workers-shards, workers)
 	}
 	if old, err := rundir.Begun(o.out); old == nil && err == nil { // its twin may train first
 		if err := rundir.WriteRecipe(o.out, j.recipe); err != nil {
@@ -115,7 +115,7 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 	}
 	if j.recipe.KeepsFeatures() {
 		if err := featurecache.Trim(featurecache.Folder(), featurecache.Most); err != nil {
-			say.line("Old features cannot be deleted: %v", err)
+			say.line("Old cached features cannot be deleted: %v", err)
 		}
 	}
 	return o.conclude(waiting, cmd, trials, refit, j, say)
@@ -205,7 +205,7 @@ func (p *printer) heading(t *trial, workers int, data string) {
 	p.line("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
 		r.Model.Arch, size, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, data)
 	if r.KeepsFeatures() {
-		p.line("  the features of the images are computed first, once for this and later runs")
+		p.line("  extracting features, which are cached for later runs")
 	}
 }
 

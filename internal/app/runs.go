@@ -26,12 +26,12 @@ func newRuns() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "runs",
 		Short: "List the runs that the coordinators know, and remove them",
-		Long: `runs lists the runs of a group of coordinators. 'remove' makes the coordinators forget some: the name of a run is free
-then. Workers that still train it end; on Kubernetes, delete its Job first, as it would start others. Files of a run stay
-where they are, and a worker with the same recipe and output folder continues from them.
+		Long: `runs lists the runs of a coordinator group. 'remove' deletes runs from the coordinators, which frees their names and
+stops their workers. On Kubernetes, delete the Job first, or it starts new ones. A run's files are not deleted, and a
+worker with the same recipe and output folder resumes from them.
 
-The coordinators keep 256 runs. For another one they forget the run that has been over for longest, or else the one that
-nobody has trained for longest. With certificates, 'remove' needs those of a worker or a coordinator.`,
+The coordinators keep 256 runs. Beyond that they evict the run that ended first, or else the one that has been idle
+longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 		Example: `  metrix runs --nats nats://nats.metrix:4222
   metrix runs remove icons icons-2 --nats nats://nats.metrix:4222
   kubectl -n metrix exec coordinator-0 -- metrix runs remove icons`,
@@ -57,7 +57,7 @@ nobody has trained for longest. With certificates, 'remove' needs those of a wor
 	}
 	cmd.RunE = list
 	cmd.AddCommand(&cobra.Command{Use: "list", Short: "List the runs", Args: cobra.NoArgs, RunE: list}, &cobra.Command{
-		Use: "remove NAME...", Short: "End runs and make the coordinators forget them", Args: cobra.MinimumNArgs(1),
+		Use: "remove NAME...", Short: "End runs and delete them from the coordinators", Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return with(cmd, func(ctx context.Context, c *api.Client, _ api.Status) error {
 				for _, name := range names {

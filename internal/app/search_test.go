@@ -44,7 +44,7 @@ func TestSearchRefusesWithASentence(t *testing.T) {
 	w.train(t, "--out", filepath.Join(w.dir, "run"), "--set", "train.steps=1", "--workers", "1")
 	for want, args := range map[string][]string{
 		"usage: metrix search":                     {network, "--index", index},
-		"holds vectors of another network":         {filepath.Join(w.dir, "run"), "--index", index, photos + "/beach.jpg"},
+		"holds embeddings of another model":        {filepath.Join(w.dir, "run"), "--index", index, photos + "/beach.jpg"},
 		"`metrix embed` makes such a file":         {network, "--index", "nowhere.npy", photos + "/beach.jpg"},
 		"broken.jpg cannot be used: it is none of": {network, "--index", index, photos + "/cats/broken.jpg"},
 		"no such file":                             {network, "--index", index, photos + "/nowhere.jpg"},

@@ -26,13 +26,13 @@ type searchOptions struct {
 func newSearch() *cobra.Command {
 	o := searchOptions{top: serve.DefaultTop}
 	cmd := &cobra.Command{
-		Use:   "search CHECKPOINT --index FILE PICTURE...",
-		Short: "Find the images that are most similar to a picture",
-		Long: `search embeds each picture with the network of CHECKPOINT and lists the nearest images of a file that metrix embed has
-written with the same network. The search is exact. The similarity is the cosine: 1 for the same image.
+		Use:   "search CHECKPOINT --index FILE IMAGE...",
+		Short: "Find the nearest neighbours of an image",
+		Long: `search embeds each query image and lists its nearest neighbours in an index that metrix embed wrote with the same
+model. The search is exact, by cosine similarity.
 
-If the images have labels, it also says which class the picture is of: that of the nearest one, or "unknown" if their
-similarity is below the threshold that validation calibrated for the model.`,
+If the index has labels, it also predicts the class: that of the nearest neighbour, or "unknown" if the similarity is
+below the threshold calibrated in validation.`,
 		Example: "  metrix search facebook/dinov2-small --index photos.npy shoe.jpg --page similar.html",
 		Args:    ordered(cobra.MinimumNArgs(2)),
 		RunE:    cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.search(cmd, args[0], args[1:]) }),
@@ -40,7 +40,7 @@ similarity is below the threshold that validation calibrated for the model.`,
 	f := cmd.Flags()
 	f.StringVar(&o.index, "index", "", indexUsage)
 	f.Func("top", "`number` of images to find (default 10)", cli.Positive(&o.top))
-	f.StringVar(&o.page, "page", "", "also write a page with the pictures to this file")
+	f.StringVar(&o.page, "page", "", "also write an HTML page with thumbnails to this file")
 	f.BoolVar(&o.json, "json", false, "print one JSON object")
 	o.flags(f)
 	o.thresholdFlag(f)
@@ -49,7 +49,7 @@ similarity is below the threshold that validation calibrated for the model.`,
 }
 
 // indexUsage describes --index.
-const indexUsage = "file of vectors to search in, written by metrix embed (required)"
+const indexUsage = "file of embeddings to search in, written by metrix embed (required)"
 
 func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string) error {
 	ctx := cmd.Context()

@@ -120,13 +120,13 @@ func TestServe(t *testing.T) {
 	all.Wait()
 
 	for want, body := range map[string]string{
-		"it is none of":      "no picture",
-		"0 pictures":         "{}",
-		"fetches none":       `{"input": "https://example.org/cat.jpg"}`,
-		"no picture in base": `{"input": ["?"]}`,
-		"a list of them":     `{"input": 7}`,
-		"float or base64":    strings.Replace(text, "{", `{"encoding_format":"int8",`, 1),
-		"top is 5000":        strings.Replace(text, "{", `{"top":5000,`, 1),
+		"it is none of":        "no picture",
+		"0 images":             "{}",
+		"does not fetch":       `{"input": "https://example.org/cat.jpg"}`,
+		"not an image in base": `{"input": ["?"]}`,
+		"a list of them":       `{"input": 7}`,
+		"float or base64":      strings.Replace(text, "{", `{"encoding_format":"int8",`, 1),
+		"top is 5000":          strings.Replace(text, "{", `{"top":5000,`, 1),
 	} {
 		require.Equal(t, http.StatusBadRequest, s.call(t, "POST", "/v1/search", []byte(body), &e), want)
 		require.Contains(t, e.Error.Message, want)
@@ -196,7 +196,7 @@ func TestServeTakesUpNewVectors(t *testing.T) {
 	defer answer.Body.Close()
 	page, err := io.ReadAll(answer.Body)
 	require.NoError(t, err)
-	require.Contains(t, string(page), "6 pictures of 2 classes")
+	require.Contains(t, string(page), "6 images of 2 classes")
 	require.NotContains(t, string(page), "<b>&sun", "names are text")
 
 	other, err := os.ReadFile("../embeddings/vectors/testdata/format0.npy")
@@ -222,11 +222,11 @@ func TestServeAsksForItsToken(t *testing.T) {
 func TestServeRefusesWithASentence(t *testing.T) {
 	network, _ := savedNetwork(t)
 	for want, args := range map[string][]string{
-		"add --token or --cert":            {"--listen", ":0"},
-		"write it as HOST:PORT":            {"--listen", "localhost"},
-		"--cert and --key belong together": {"--cert", "x.pem"},
-		"--cert and --key: open x.pem":     {"--cert", "x.pem", "--key", "y.pem"},
-		"`metrix embed` makes such a file": {"--listen", "127.0.0.1:0", "--index", "nowhere.npy"},
+		"add --token or --cert":                   {"--listen", ":0"},
+		"write it as HOST:PORT":                   {"--listen", "localhost"},
+		"--cert and --key must be given together": {"--cert", "x.pem"},
+		"--cert and --key: open x.pem":            {"--cert", "x.pem", "--key", "y.pem"},
+		"`metrix embed` makes such a file":        {"--listen", "127.0.0.1:0", "--index", "nowhere.npy"},
 	} {
 		_, _, code, err := execute(NewMetrix(), append([]string{"serve", network}, args...)...)
 		require.ErrorContains(t, err, want)

@@ -27,24 +27,24 @@ func newServe() *cobra.Command {
 	var o serveOptions
 	cmd := &cobra.Command{
 		Use:   "serve CHECKPOINT --index FILE",
-		Short: "Serve embeddings and search over HTTP, with a page to search by picture",
-		Long: `serve answers requests with the network of CHECKPOINT:
+		Short: "Serve embeddings and search over HTTP, with a page to search by image",
+		Long: `serve runs an inference server for the model of CHECKPOINT:
 
-  POST /v1/embeddings   pictures in, vectors out, in the format of OpenAI's embeddings
-  POST /v1/search       pictures in, the nearest images of the index and the class, or "unknown", out
-  GET /                 a page on which you drop a picture
+  POST /v1/embeddings   embeds images, in OpenAI's format
+  POST /v1/search       returns each image's nearest neighbours in the index and its class, or "unknown"
+  GET /                 a page to search by image
 
-It listens on this machine only, unless you give a token or a certificate. Clients send the token as "Authorization: Bearer
-TOKEN", browsers ask for it as a password. Every flag can also be set by an environment variable: --token is METRIX_TOKEN.`,
+Without a token or a certificate, it listens only on localhost. Clients send the token as "Authorization: Bearer TOKEN";
+browsers prompt for it as a password. Every flag can also be set by an environment variable: --token is METRIX_TOKEN.`,
 		Example: `  metrix serve facebook/dinov2-small --index photos.npy
   curl --data-binary @shoe.jpg 'http://127.0.0.1:8080/v1/search?top=5'`,
 		Args: ordered(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.serve(cmd, args[0]) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.index, "index", "", "file of vectors to search in, written by metrix embed (default: only embeddings are served)")
+	f.StringVar(&o.index, "index", "", "file of embeddings to search in, written by metrix embed (default: only embeddings are served)")
 	f.StringVar(&o.listen, "listen", "127.0.0.1:8080", "address and port to listen on; port 0 takes a free one")
-	f.StringVar(&o.token, "token", "", "token that every request must have")
+	f.StringVar(&o.token, "token", "", "bearer token that every request must send")
 	f.StringVar(&o.cert, "cert", "", "certificate file for HTTPS")
 	f.StringVar(&o.key, "key", "", "key file of the certificate")
 	o.flags(f)
@@ -92,14 +92,14 @@ func (o *serveOptions) serve(cmd *cobra.Command, folder string) (err error) {
 // listener listens, on other machines' requests only if a token or a certificate is given.
 func (o *serveOptions) listener() (net.Listener, error) {
 	if (o.cert == "") != (o.key == "") {
-		return nil, errors.New("--cert and --key belong together: give both or none")
+		return nil, errors.New("--cert and --key must be given together")
 	}
 	address, err := net.ResolveTCPAddr("tcp", o.listen)
 	if err != nil {
 		return nil, fmt.Errorf("--listen %s: %w; write it as HOST:PORT", o.listen, err)
 	}
 	if !address.IP.IsLoopback() && o.token == "" && o.cert == "" {
-		return nil, fmt.Errorf("--listen %s would let every machine of the network in: add --token or --cert, or listen on 127.0.0.1", o.listen)
+		return nil, fmt.Errorf("--listen %s would allow unauthenticated remote access: add --token or --cert, or listen on 127.0.0.1", o.listen)
 	}
 	var secure *tls.Config
 	if o.cert != "" {

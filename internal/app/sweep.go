@@ -25,14 +25,13 @@ func newSweep() *cobra.Command {
 	o := sweepOptions{gridOptions: gridOptions{seeds: 3}}
 	cmd := &cobra.Command{
 		Use:   "sweep RECIPES...",
-		Short: "Train several recipes with several seeds and write a table of means and standard deviations",
-		Long: `sweep trains every recipe, with every combination of the --grid values, with the seeds 1 to N. It trains one run
-after the other, as metrix train does, each in its own folder below --out. After every run it updates a table with
+		Short: "Run a grid search over recipes, hyperparameters and seeds, and write a table of results",
+		Long: `sweep runs a hyperparameter grid search: every recipe with every combination of the --grid values and the seeds
+1 to N. Runs are trained sequentially, each in its own folder below --out. After each run, it updates a table with
 the mean and standard deviation over seeds: table.md, table.json, table.svg and table.png.
 
-Ctrl-C writes a checkpoint and stops. Repeat the command to continue: finished runs are kept, and an unfinished run
-continues from its checkpoint. You can also add seeds, recipes or grid values. If a run fails, the table says why and
-the other runs continue; the exit code is then 1.`,
+Ctrl-C saves a checkpoint and stops. Repeat the command to resume, optionally with more seeds, recipes or grid values;
+finished runs are skipped. If a run fails, the table says why, the others continue, and the exit code is 1.`,
 		Example: `  metrix sweep recipes/icons.yaml --data DIR --seeds 3 --grid mix.level=none,embed
   metrix sweep recipes/sop/*.yaml --data SOP --seeds 5 --out runs/table
   metrix sweep recipes/icons.yaml --data DIR --grid mix.weight=0.2,0.4 --grid mix.alpha=1,2`,
@@ -46,10 +45,10 @@ the other runs continue; the exit code is then 1.`,
 	f.Func("workers", "`number` of worker processes of a run (default: the recipe's workers)", cli.Positive(&o.workers))
 	f.StringVar(&o.out, "out", "runs/sweep", "folder of the runs and the table")
 	o.dataFlags(f)
-	f.StringVar(&o.data, "data", "", "folder of the data set (default: each recipe's data.path, or generated images)")
+	f.StringVar(&o.data, "data", "", "folder of the dataset (default: each recipe's data.path, or generated images)")
 	f.StringVar(&o.nats, "nats", "", "use the NATS server at this URL instead of embedded ones")
 	f.BoolVar(&o.json, "json", false, "print the table as one JSON object, and progress on standard error only")
-	f.IntVar(&o.Restarts, "max-restarts", 3, "how often a worker that died is replaced in a run")
+	f.IntVar(&o.Restarts, "max-restarts", 3, "maximum number of worker restarts in a run")
 	clockFlags(f, &o.Timeout, &o.CheckpointEvery)
 	return cmd
 }

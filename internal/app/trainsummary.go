@@ -52,7 +52,7 @@ func (o *runner) conclude(ctx context.Context, cmd *cobra.Command, trials []tria
 			say.line("Stopped before the test. To continue, %s.", say.again)
 			return cli.ErrInterrupted
 		} else if err != nil {
-			return fmt.Errorf("the run is finished, but its best network could not be tested: %w", err)
+			return fmt.Errorf("the run is finished, but its best model could not be tested: %w", err)
 		}
 	}
 	own := trials[len(trials)-1]
@@ -85,7 +85,7 @@ func (o *runner) conclude(ctx context.Context, cmd *cobra.Command, trials []tria
 		say.line("best        %s", own.result.BestCheckpoint)
 	}
 	if refit != nil {
-		say.line("refit       %s: trained alike on all %d images, parameters %.16s; other commands take this model", refit.result.BestCheckpoint, len(j.plan.Final), refit.result.ParameterHash)
+		say.line("refit       %s: retrained on all %d images, parameters %.16s; other commands use this model", refit.result.BestCheckpoint, len(j.plan.Final), refit.result.ParameterHash)
 	}
 	say.line("report      %s", page)
 	o.advise(own, j.data, say)
@@ -102,12 +102,12 @@ func (p *printer) searched(own trial, plan *protocol.Plan, table [][]string) err
 	if queries := chosen.Known.Queries + chosen.New.Queries; queries == 0 {
 		p.line("\nThere are too few images to validate a head, so the pretrained model is kept.")
 	} else {
-		p.line("\nValidation, which chooses the head (%d queries):\n", queries)
+		p.line("\nValidation, which selects the head (%d queries):\n", queries)
 		if err := report.Print(p.out, report.CandidateTable(final.Candidates)); err != nil {
 			return err
 		}
 	}
-	p.line("\nTest, with images that had no part in that:\n")
+	p.line("\nTest, on held-out images:\n")
 	if err := report.Print(p.out, report.Telling(table)); err != nil {
 		return err
 	}
@@ -115,9 +115,9 @@ func (p *printer) searched(own trial, plan *protocol.Plan, table [][]string) err
 	case chosen.Shrinkage == 0 && chosen.Steps == 0:
 		p.line("\nTraining did not help: no head was better in validation than the pretrained model, which is kept.")
 	case plan.Given:
-		p.line("\nThis is the delivered model, fitted on all %d training images.", len(plan.Final))
+		p.line("\nThis is the final model, fitted on all %d training images.", len(plan.Final))
 	default:
-		p.line("\nThe delivered model is this head, refitted on all %d images.", len(plan.Final))
+		p.line("\nThe final model is this head, refitted on all %d images.", len(plan.Final))
 	}
 	p.line("parameters  %.16s", own.result.ParameterHash)
 	return nil
@@ -132,35 +132,35 @@ func (p *printer) trained(own trial, table, test [][]string) error {
 	first, best, final := own.result.Untrained, own.result.Best, own.result.Final
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
-		p.line("\nThese are scores of images that were trained on.")
+		p.line("\nThese scores are on training images.")
 	case first != nil && best != nil && best.Compared().RecallAt1() <= first.RecallAt1():
 		kept := ""
 		if own.Recipe.Model.Pretrained != "" {
 			kept = ", which is kept as the best"
 		}
-		p.line("\nTraining did not help: no evaluation was better than that of the network with which the run began%s.", kept)
+		p.line("\nTraining did not help: no evaluation was better than that of the initial model%s.", kept)
 	}
 	if best != nil && final != nil && best.Step > 0 && best.Compared().RecallAt1() > final.Compared().RecallAt1() {
-		p.line("\nThe best network is that of step %d, with a Recall@1 of %.1f.", best.Step, 100*best.RecallAt1())
+		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f.", best.Step, 100*best.RecallAt1())
 		if test == nil {
-			p.line("The test split has chosen it, so its scores are optimistic; --set data.validation=0.1 lets other images choose.")
+			p.line("It was selected on the test split, so its scores are optimistic; --set data.validation=0.1 selects on a validation set.")
 		}
 		if mixingMayHelp(own.Recipe, best.RecallAt1()-final.Compared().RecallAt1()) {
-			p.line("Recall@1 fell since then. Mixed embeddings often prevent that: --set mix.level=embed --set mix.weight=1")
+			p.line("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
 	}
 	if int64(own.result.Steps) < own.Steps {
-		p.line("\nStopped after %d of %d steps: %d evaluations in a row had no higher Recall@1.", own.result.Steps, own.Steps, own.Recipe.Train.Patience)
+		p.line("\nEarly stopping after %d of %d steps: Recall@1 did not improve in %d evaluations.", own.result.Steps, own.Steps, own.Recipe.Train.Patience)
 	}
 	if test != nil {
-		p.line("\nThese are scores of the images held out for validation. Of the test split, with the best networks:\n")
+		p.line("\nThese are validation scores. Test scores of the best models:\n")
 		if err := report.Print(p.out, report.Telling(test)); err != nil {
 			return err
 		}
 	}
 	p.line("\n%d steps, %.0f images/s, parameters %s", own.result.Steps, own.result.ImagesPerSecond, own.result.ParameterHash[:16])
 	if n := own.result.Replaced; n > 0 {
-		p.line("%d images in the batches replaced broken ones; the logs name the broken files", n)
+		p.line("%d images in the batches replaced corrupt ones; the logs name the files", n)
 	}
 	return nil
 }

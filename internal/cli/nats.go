@@ -91,7 +91,7 @@ func WhileOpen(parent context.Context, connections ...*nats.Conn) (context.Conte
 }
 
 // ErrClosed says that a process has lost its connection for good.
-var ErrClosed = errors.New("the NATS server has closed the connection for good")
+var ErrClosed = errors.New("the NATS server has closed the connection permanently")
 
 // withoutSecrets leaves out what stands before the addresses of servers: user, password, token.
 func withoutSecrets(urls string) string {

@@ -51,7 +51,7 @@ func (n *news) options() []nats.Option {
 		}),
 		nats.NoCallbacksAfterClientClose(),
 		nats.ClosedHandler(func(nc *nats.Conn) {
-			n.say("the connection to NATS is closed for good", "connection", n.name, "reason", nc.LastError())
+			n.say("the connection to NATS is closed permanently", "connection", n.name, "reason", nc.LastError())
 		}),
 	}
 }

@@ -33,10 +33,10 @@ members, generations and checkpoints. Start one node, or three or five nodes wit
 them must be running. Workers reach the group through NATS. On SIGTERM a node hands over leadership and stops.
 
 A new group starts when all its nodes are running. A node that lost its data is restarted with the same command.
-'metrix coordinators' adds and removes nodes while runs go on. To be added, a node is started with --peers that list
+'metrix coordinators' adds and removes nodes without interrupting runs. To be added, a node is started with --peers that list
 the others and itself.
 
-The page at --http needs no certificate and no password, also in a cluster with certificates: everybody who can reach the
+The dashboard at --http has no authentication, even in a cluster with certificates: anyone who can reach the
 port sees the runs and sample images of their test data. With 127.0.0.1:9090 only this machine does.
 
 Every flag can also be set by an environment variable: --raft-addr is METRIX_RAFT_ADDR.`,
@@ -54,7 +54,7 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	f.BoolVar(&insecure, "insecure", false, "let other machines connect without certificates: any of them can destroy the group")
 	f.StringVar(&o.group, "group", cli.DefaultGroup, "name of the group")
 	f.StringVar(&o.dataDir, "data-dir", "", "folder for the log and snapshots of this node alone (default coordinators/ID)")
-	f.StringVar(&o.http, "http", "", "address for a page with the runs and sample test images, and for /healthz, /readyz and /metrics; whoever reaches it sees them (default: none)")
+	f.StringVar(&o.http, "http", "", "address for the unauthenticated dashboard, which shows sample test images, and for /healthz, /readyz and /metrics (default: none)")
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, _ []string) (err error) {
 		if err := cli.FromEnvironment(cmd); err != nil {
 			return err

@@ -59,7 +59,7 @@ func Read(file, other, split string) (queries, gallery retrieval.Rows, notes Not
 		}
 	}
 	if err == nil && s.rows.Dim != g.rows.Dim {
-		err = fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same network",
+		err = fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model",
 			file, s.rows.Dim, other, g.rows.Dim)
 	}
 	return s.rows, g.rows, notes, err
@@ -75,7 +75,7 @@ func normaliseRows(rows retrieval.Rows) (scaled bool, err error) {
 		lengths[i] = math.Sqrt(lengths[i])
 		switch {
 		case math.IsNaN(lengths[i]) || math.IsInf(lengths[i], 0):
-			return false, fmt.Errorf("row %d of %q holds a value that is not finite: the network that made it has diverged", i, embeddingsTensor)
+			return false, fmt.Errorf("row %d of %q holds a NaN or Inf value: the model that made it has diverged", i, embeddingsTensor)
 		case lengths[i] == 0:
 			return false, fmt.Errorf("row %d of %q is all zeros and cannot be normalised: leave it out", i, embeddingsTensor)
 		}

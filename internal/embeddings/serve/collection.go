@@ -104,9 +104,9 @@ func (s *Shelf) reload(info fs.FileInfo) bool {
 		err = s.put(index)
 	}
 	if err != nil {
-		slog.Warn("the new file of vectors is not used", "err", err)
+		slog.Warn("the new file of embeddings is not used", "err", err)
 	} else {
-		slog.Info("new vectors are searched", "file", s.path, "images", index.Len())
+		slog.Info("new embeddings are searched", "file", s.path, "images", index.Len())
 	}
 	return true
 }

@@ -23,7 +23,7 @@ const (
 
 var (
 	errBusy     = errors.New("the server has too many bytes in flight; send the request again in a moment")
-	errTooLarge = fmt.Errorf("the request is larger than %d MB; send fewer or smaller pictures", MaxBody>>20)
+	errTooLarge = fmt.Errorf("the request is larger than %d MB; send fewer or smaller images", MaxBody>>20)
 	errTooSlow  = fmt.Errorf("the request stalled for %v, or came at less than %d KB/s; send it again", stallTime, minimumRate>>10)
 )
 

@@ -35,19 +35,19 @@ func (in *inputs) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &list); err != nil {
 		list = make([]string, 1)
 		if err := json.Unmarshal(data, &list[0]); err != nil {
-			return errors.New("input must be a picture in base64 or a list of them")
+			return errors.New("input must be an image in base64 or a list of them")
 		}
 	}
 	for i, text := range list {
 		if strings.HasPrefix(text, "http:") || strings.HasPrefix(text, "https:") {
-			return fmt.Errorf("input %d is an address, and this server fetches none: send the picture itself in base64", i)
+			return fmt.Errorf("input %d is a URL, which this server does not fetch: send the image itself in base64", i)
 		}
 		if strings.HasPrefix(text, "data:") {
 			_, text, _ = strings.Cut(text, ",")
 		}
 		picture, err := base64.StdEncoding.DecodeString(text)
 		if err != nil {
-			return fmt.Errorf("input %d is no picture in base64: %w", i, err)
+			return fmt.Errorf("input %d is not an image in base64: %w", i, err)
 		}
 		*in = append(*in, picture)
 	}
@@ -85,7 +85,7 @@ func (s *Server) readQuestion(r *http.Request) (q question, err error) {
 	switch {
 	case err != nil:
 	case len(q.Input) == 0 || len(q.Input) > maxPictures:
-		err = fmt.Errorf("the request has %d pictures; it must have 1 to %d", len(q.Input), maxPictures)
+		err = fmt.Errorf("the request has %d images; it must have 1 to %d", len(q.Input), maxPictures)
 	default:
 		err = q.check(s.encoder.Dim)
 	}
@@ -111,7 +111,7 @@ func (q *question) readForm(form *multipart.Reader) error {
 		}
 		if part.FileName() != "" {
 			if q.Input = append(q.Input, data); len(q.Input) > maxPictures {
-				return fmt.Errorf("the request has more than %d pictures; it must have 1 to %[1]d", maxPictures)
+				return fmt.Errorf("the request has more than %d images; it must have 1 to %[1]d", maxPictures)
 			}
 		} else if err := q.set(part.FormName(), string(data)); err != nil {
 			return err
@@ -151,7 +151,7 @@ func (q *question) check(dim int) error {
 	case q.Format != "" && q.Format != "float" && q.Format != "base64":
 		return fmt.Errorf("encoding_format is %q; it must be float or base64", q.Format)
 	case q.Dimensions != 0 && q.Dimensions != dim:
-		return fmt.Errorf("dimensions is %d, and the vectors of this network have %d values: leave it out", q.Dimensions, dim)
+		return fmt.Errorf("dimensions is %d, and the embeddings of this model have %d values: leave it out", q.Dimensions, dim)
 	}
 	if q.Top == 0 {
 		q.Top = DefaultTop

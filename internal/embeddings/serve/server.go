@@ -165,9 +165,9 @@ func (s *Server) embed(ctx context.Context, pictures inputs, use func(ctx contex
 // pictureName says which picture of a request is meant.
 func pictureName(i, all int) string {
 	if all == 1 {
-		return "the picture"
+		return "the image"
 	}
-	return fmt.Sprintf("picture %d of %d", i+1, all)
+	return fmt.Sprintf("image %d of %d", i+1, all)
 }
 
 // vector embeds a picture. Decoded pictures are much larger than their files, so only some are in memory at a time.
@@ -246,7 +246,7 @@ func (s *Server) searchStored(r *http.Request) (any, error) {
 	index := s.shelf.current()
 	i := slices.Index(index.Paths, path)
 	if i < 0 {
-		return nil, badRequest{fmt.Errorf("there is no image %q; POST searches for a picture of your own", path)}
+		return nil, badRequest{fmt.Errorf("there is no image %q; POST searches for an image of your own", path)}
 	}
 	hits, err := s.searches.ask(r.Context(), search{index.X[i*index.Dim : (i+1)*index.Dim], q.Top, q.Class})
 	return map[string]any{"results": []Found{{Picture: path, Hits: hits}}, "model": s.encoder.Name}, err

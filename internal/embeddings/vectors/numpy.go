@@ -92,7 +92,7 @@ func readNumPy(f readerAt, size int64, visit visitor) (*Set, int, error) {
 		return nil, 0, err
 	}
 	if rows < 1 || dim < 1 || rows > size/(4*dim) {
-		return nil, 0, fmt.Errorf("it says that it has %d vectors of %d values, and it has %d bytes", rows, dim, size)
+		return nil, 0, fmt.Errorf("it says that it has %d embeddings of %d values, and it has %d bytes", rows, dim, size)
 	}
 	s, n := &Set{Dim: int(dim)}, int(rows)
 	if err := readNumPyTable(&s.Table, io.NewSectionReader(f, numpyHeader+4*rows*dim, size), size); err != nil || s.check(n) != nil {
@@ -123,7 +123,7 @@ func readNumPyTable(t *Table, r io.Reader, size int64) error {
 		return err
 	}
 	if none != 0 || length > size {
-		return errors.New("it says nothing about its vectors")
+		return errors.New("it says nothing about its embeddings")
 	}
 	text := make([]byte, length)
 	if _, err := io.ReadFull(r, text); err != nil {

@@ -66,7 +66,7 @@ func readParquet(f readerAt, size int64, visit visitor) (s *Set, rows int, err e
 	}
 	about, ok := file.Lookup(parquetKey)
 	if !ok {
-		return nil, 0, fmt.Errorf("it has no key %q that says which network made it", parquetKey)
+		return nil, 0, fmt.Errorf("it has no key %q that says which model made it", parquetKey)
 	}
 	s = &Set{}
 	if err := json.Unmarshal([]byte(about), &s.Table); err != nil || s.Format > Format {

@@ -130,7 +130,7 @@ func (p *Partial) AddOld(added func(rows int)) error {
 			return nil
 		}
 		if len(x) != len(keys)*p.dim {
-			return fmt.Errorf("its vectors have %d values and not %d", len(x)/len(keys), p.dim)
+			return fmt.Errorf("its embeddings have %d values and not %d", len(x)/len(keys), p.dim)
 		}
 		failed = p.Add(keys, x)
 		added(len(keys))

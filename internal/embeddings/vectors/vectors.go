@@ -35,11 +35,11 @@ type Maker struct {
 func (m Maker) Check(file string, other Maker) error {
 	switch {
 	case m.Network != other.Network:
-		return fmt.Errorf("%s holds vectors of another network (%.12s) than this one (%.12s), and the two cannot be compared; use the "+
+		return fmt.Errorf("%s holds embeddings of another model (%.12s) than this one (%.12s), and the two cannot be compared; use the "+
 			"checkpoint that made the file, or embed the images again", file, other.Network, m.Network)
 	case m.Preprocessing != other.Preprocessing:
-		return fmt.Errorf("the images of %s were prepared in another way (%.12s) than the recipe of this network says (%.12s), so its "+
-			"vectors cannot be compared; embed the images again", file, other.Preprocessing, m.Preprocessing)
+		return fmt.Errorf("the images of %s were prepared in another way (%.12s) than the recipe of this model says (%.12s), so its "+
+			"embeddings cannot be compared; embed the images again", file, other.Preprocessing, m.Preprocessing)
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (t *Table) Outdated(file string) string {
 	if pale == 0 {
 		return ""
 	}
-	return fmt.Sprintf("An earlier version made %s and may have read its WebP pictures (%d) with pale colours; `metrix embed --update` embeds them anew.", file, pale)
+	return fmt.Sprintf("An earlier version made %s and may have read its WebP images (%d) with pale colours; `metrix embed --update` embeds them again.", file, pale)
 }
 
 // Table says where vectors come from. Its columns have an entry for each image.
@@ -130,7 +130,7 @@ func (t *Table) File(i int) string {
 // check refuses columns that do not belong to n rows.
 func (t *Table) check(n int) error {
 	if n < 1 || t.Format > 0 && len(t.Contents) != n || len(t.Paths) != n || len(t.Labels) != n || len(t.Splits) != n || t.Network == "" {
-		return fmt.Errorf("it has %d vectors with %d paths, %d labels and %d splits, of network %q", n, len(t.Paths), len(t.Labels), len(t.Splits), t.Network)
+		return fmt.Errorf("it has %d embeddings with %d paths, %d labels and %d splits, of model %q", n, len(t.Paths), len(t.Labels), len(t.Splits), t.Network)
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ var formats = map[string]format{
 func formatOf(path string) (format, error) {
 	f, ok := formats[filepath.Ext(path)]
 	if !ok {
-		return f, fmt.Errorf("%s: the name of a file of vectors must end in .npy or .parquet", path)
+		return f, fmt.Errorf("%s: the name of a file of embeddings must end in .npy or .parquet", path)
 	}
 	return f, nil
 }

@@ -143,7 +143,7 @@ func TestFilesOfOtherVersions(t *testing.T) {
 		require.Empty(t, old.Contents)
 		require.Empty(t, old.Outdated("v"+extension))
 		old.Paths[0] = "beach.WebP"
-		require.Contains(t, old.Outdated("v.npy"), "v.npy and may have read its WebP pictures (1)")
+		require.Contains(t, old.Outdated("v.npy"), "v.npy and may have read its WebP images (1)")
 
 		path := filepath.Join(t.TempDir(), "v"+extension)
 		write(t, path, x, y, z)
@@ -160,7 +160,7 @@ func TestFilesOfOtherVersions(t *testing.T) {
 func TestVectorsOfTwoNetworksAreNotMixed(t *testing.T) {
 	m := sample().Maker
 	require.NoError(t, m.Check("v.npy", m))
-	require.ErrorContains(t, m.Check("v.npy", Maker{"a2", "b2"}), "v.npy holds vectors of another network (a2)")
+	require.ErrorContains(t, m.Check("v.npy", Maker{"a2", "b2"}), "v.npy holds embeddings of another model (a2)")
 	require.ErrorContains(t, m.Check("v.npy", Maker{"a1", "b3"}), "prepared in another way (b3)")
 }
 

@@ -120,7 +120,7 @@ func (c *Client) refusal(answer *http.Response, file string, a about) error {
 		return fmt.Errorf("%s is given only to those who have accepted its terms; accept them at %s/%s, and set HF_TOKEN or run `hf auth login`",
 			c.name, c.endpoint, c.name.Repo)
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusNotFound:
-		return fmt.Errorf("%s has no network %s that it gives to everybody (%s); check the name, and for a private one set HF_TOKEN", c.endpoint, c.name, answer.Status)
+		return fmt.Errorf("%s has no public model %s (%s); check the name, and for a private one set HF_TOKEN", c.endpoint, c.name, answer.Status)
 	case status >= 400 || !commitForm.MatchString(a.commit) || !hashForm.MatchString(a.etag):
 		return fmt.Errorf("%s answers %s to a request for %s of %s, and not as Hugging Face does; check HF_ENDPOINT and the proxy", c.endpoint, answer.Status, file, c.name)
 	}

@@ -44,11 +44,11 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 		cfg, err = pretrainedConfig(&n.Recipe.Data, t, m.Network.Dim)
 	}
 	if err != nil {
-		return nil, usererror.Mark(fmt.Errorf("timm and transformers cannot compute this network: %w; --format onnx exports any", err))
+		return nil, usererror.Mark(fmt.Errorf("timm and transformers cannot compute this model: %w; --format onnx exports any", err))
 	}
 	for _, x := range t.tensors {
 		if slices.ContainsFunc(x.Data, func(v float32) bool { return math.IsNaN(float64(v)) || math.IsInf(float64(v), 0) }) {
-			return nil, fmt.Errorf("%s has a value that is not finite: the training has diverged", x.Name)
+			return nil, fmt.Errorf("%s has a NaN or Inf value: the training has diverged", x.Name)
 		}
 	}
 	folder = filepath.Clean(folder)

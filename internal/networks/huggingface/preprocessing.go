@@ -69,7 +69,7 @@ func differences(d *recipe.Data) (notes []string) {
 		own = append(own, fmt.Sprint("data.store ", d.Store))
 	}
 	if len(own) > 0 {
-		notes = append(notes, fmt.Sprintf("The pixels of the run differ slightly from Pillow's (%s). For vectors that match Python's, give metrix embed this folder, not the run; "+
+		notes = append(notes, fmt.Sprintf("The pixels of the run differ slightly from Pillow's (%s). For embeddings that match Python's, give metrix embed this folder, not the run; "+
 			"JPEG files then need libjpeg-turbo.", strings.Join(own, "; ")))
 	}
 	return notes

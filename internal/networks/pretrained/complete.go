@@ -36,7 +36,7 @@ func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	settings = append(settings, "model.pretrained="+strconv.Quote(n.Name), "model.parent="+n.SHA256)
 	return recipe.ParseWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
-		return recipe.Completion{From: "the network in " + n.Name, Always: settings}, nil
+		return recipe.Completion{From: "the model in " + n.Name, Always: settings}, nil
 	}, n.Name, []byte("{name: "+strconv.Quote(n.short())+", model: {head: none}}"), nil)
 }
 

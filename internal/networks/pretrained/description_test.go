@@ -180,6 +180,6 @@ func TestValuesOutOfRange(t *testing.T) {
 	n, err := Find(t.Context(), configured(t, transformers("vit", "", `{"size": 2}`)), nil)
 	require.NoError(t, err)
 	_, err = n.Recipe(t.Context())
-	require.ErrorContains(t, err, "the network in "+n.Name)
+	require.ErrorContains(t, err, "the model in "+n.Name)
 	assert.NotContains(t, err.Error(), "--set")
 }

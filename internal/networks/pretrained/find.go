@@ -118,7 +118,7 @@ func missing(text string) error {
 	switch _, named := hub.Parse(text); {
 	case weightsOf(text):
 	case named:
-		return fmt.Errorf("%s is missing (%[1]s@main would be the network of that name on huggingface.co): %w", text, fs.ErrNotExist)
+		return fmt.Errorf("%s is missing (%[1]s@main would be the model of that name on huggingface.co): %w", text, fs.ErrNotExist)
 	case filepath.Base(text) == text:
 		return fmt.Errorf("%s is missing (%s): %w", text, nameForm, fs.ErrNotExist)
 	}

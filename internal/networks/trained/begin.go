@@ -131,7 +131,7 @@ func FillTensors(views, stored []checkpoint.Tensor) error {
 			return fmt.Errorf("tensor %q is missing", v.Name)
 		}
 		if len(s.Data) != len(v.Data) {
-			return fmt.Errorf("tensor %q has shape %v, the recipe's network needs %v", v.Name, s.Shape, v.Shape)
+			return fmt.Errorf("tensor %q has shape %v, the recipe's model needs %v", v.Name, s.Shape, v.Shape)
 		}
 		copy(v.Data, s.Data)
 	}

@@ -48,7 +48,7 @@ func Open(ctx context.Context, name string, progress hub.Progress) (*Network, er
 // describe fills in what a checkpoint of the published network would say.
 func (n *Network) describe(ctx context.Context, found *pretrained.Network) (err error) {
 	if n.Recipe, err = found.Recipe(ctx); err != nil {
-		return fmt.Errorf("no checkpoint, and no published network that metrix can use: %w", err)
+		return fmt.Errorf("no checkpoint, and no pretrained model that metrix can use: %w", err)
 	}
 	if dataset.HasTurbo() { // the pixels with which it was trained; no run depends on them
 		n.Recipe.Data.Decoder = dataset.DecoderTurbo

@@ -120,7 +120,7 @@ func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, sk
 	case err == nil, errors.Is(err, checkpoint.ErrNone):
 		return address, skipped, nil
 	case errors.Is(err, checkpoint.ErrNewer):
-		return "", nil, fmt.Errorf("%w to continue this run; this version can start it anew in another folder, with --out", err)
+		return "", nil, fmt.Errorf("%w to continue this run; this version can restart it in another folder, with --out", err)
 	}
 	return "", nil, fmt.Errorf("%w; start from the beginning in another folder, with --out", err)
 }

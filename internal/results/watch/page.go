@@ -148,7 +148,7 @@ func (r *Run) Verdict() string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("The network that training began with is better (Recall@1 %.1f %%) than what has become of it (%.1f %%), and is kept as the best.",
+	return fmt.Sprintf("The initial model is better (Recall@1 %.1f %%) than the trained one (%.1f %%), and is kept as the best.",
 		100*scores[0].RecallAt1, 100*scores[len(scores)-1].RecallAt1)
 }
 

@@ -66,7 +66,7 @@ func TestPageOfARunThatDoesNotLearn(t *testing.T) {
 	p := Page{Live: true, Runs: []*Run{{Name: "a", History: c}}}
 	var b strings.Builder
 	require.NoError(t, p.Write(&b))
-	require.Contains(t, b.String(), "began with is better (Recall@1 89.0 %) than what has become of it (37.6 %)")
+	require.Contains(t, b.String(), "initial model is better (Recall@1 89.0 %) than the trained one (37.6 %)")
 	require.NotRegexp(t, `>-[^<]*</text>`, b.String())
 	require.Equal(t, []float64{0, 1, 2}, Scale{Lo: 0, Hi: 2}.steps())
 	c.Score(history.Score{Step: 9, RecallAt1: 0.9})

@@ -30,7 +30,7 @@ func Count(path string, r *recipe.Recipe) (Data, *dataset.Split, error) {
 	if path == "" {
 		known, err := dataset.PublishedCounts(r.Data.Layout)
 		if err != nil {
-			return Data{}, nil, fmt.Errorf("recipe %s names no data set, and the number of images is unknown; give the folder of the data set with --data", r.Name)
+			return Data{}, nil, fmt.Errorf("recipe %s names no dataset, and the number of images is unknown; give the folder of the dataset with --data", r.Name)
 		}
 		return assume("no --data is given, so these are the published numbers of "+known.Name, known.Train, known.Test)
 	}

@@ -28,7 +28,7 @@ func Find(ctx context.Context, path string, r *recipe.Recipe, say func(string, .
 	case path != "":
 		return filepath.Abs(path)
 	case r.Data.Synth.Classes == 0:
-		return "", usererror.Mark(fmt.Errorf("recipe %s names no data set; give its folder with --data", r.Name))
+		return "", usererror.Mark(fmt.Errorf("recipe %s names no dataset; give its folder with --data", r.Name))
 	}
 	dir, cfg, err := SynthFolder(r.Data.Synth)
 	if err != nil {
