@@ -15,7 +15,7 @@ func newDataPack() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pack DIR PACK",
 		Short: "Decode and resize every image once, and store the pixels for training",
-		Long: `Decodes every image of the data set DIR, resizes it and writes the pixels to the folder PACK. To
+		Long: `Decodes every image of the dataset DIR, resizes it and writes the pixels to the folder PACK. To
 train on it, use --data PACK. A recipe that does not set data.store and data.decoder takes the values of --side and
 --decoder. With those, the result is the same, bit for bit, as with --data DIR, and images load about ten times as fast.`,
 		Args: cobra.ExactArgs(2),
@@ -23,9 +23,9 @@ train on it, use --data PACK. A recipe that does not set data.store and data.dec
 	f := cmd.Flags()
 	f.IntVar(&opt.Store, "side", opt.Store, "length of the shorter side in pixels; smaller images keep their size, and with 0 all do (recipe: data.store)")
 	f.StringVar(&opt.Decoder, "decoder", opt.Decoder, "decoder of JPEG files: go, or turbo for libjpeg-turbo, which gives the same pixels as Pillow (recipe: data.decoder)")
-	f.StringVar(&opt.ExifRotation, "exif-rotation", opt.ExifRotation, "rotate images as their EXIF data say: on, off or auto (recipe: data.exif_rotation)")
+	f.StringVar(&opt.ExifRotation, "exif-rotation", opt.ExifRotation, "apply the EXIF orientation: on, off or auto (recipe: data.exif_rotation)")
 	readingFlags(f, &reading)
-	f.IntVar(&opt.Threads, "threads", 0, "number of images decoded at the same time (default: number of cores)")
+	f.IntVar(&opt.Threads, "threads", 0, "number of images decoded in parallel (default: number of cores)")
 	var namespace string
 	namespaceFlag(cmd, &namespace)
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, args []string) error {
@@ -55,7 +55,7 @@ func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, o
 	opt.Progress = (&counter{say: say, what: "images packed"}).Count
 	if err := dataset.Pack(cmd.Context(), to, set, opt); err != nil {
 		if dataset.Unusable(err) {
-			err = fmt.Errorf("%w; mend the data set: `metrix data verify` lists all such files", err)
+			err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files", err)
 		}
 		return cli.Usage(err)
 	}

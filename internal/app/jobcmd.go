@@ -39,7 +39,7 @@ A recipe with compare: without_mixing becomes two Jobs, which write to the folde
 each recipe becomes a Job for every seed and every combination of values, as metrix sweep trains them. All flags can also be set
 by environment variables: --image is METRIX_IMAGE.
 
-With --wait, job prints no manifest but makes the Jobs itself, with kubectl, and says how they stand until all are over:
+With --wait, job prints no manifest but makes the Jobs itself, with kubectl, and reports their status until all have ended:
 which step they have reached, or why they do not start, and then their scores. Ctrl-C ends only this command.`,
 		Example: `  metrix job recipes/demo.yaml --out s3://BUCKET/runs | kubectl apply -f -
   metrix job recipes/demo.yaml --out s3://BUCKET/runs --wait
@@ -80,23 +80,23 @@ which step they have reached, or why they do not start, and then their scores. C
 	f.Func("set", "override a key of all recipes, `key=value`; may be repeated", cli.Setting(&o.set))
 	f.Func("workers", "`number` of workers of a run, which may change while it trains (default: the recipe's workers)", cli.Positive(&o.workers))
 	o.dataFlags(f)
-	f.StringVar(&o.data, "data", "", "URL of the data set in object storage (default: the recipe's data.path, or generated images)")
+	f.StringVar(&o.data, "data", "", "URL of the dataset in object storage (default: the recipe's data.path, or generated images)")
 	f.StringVar(&o.url, "out", "", "URL of a folder in object storage; each run has a folder with its name in it")
 	f.Func("seeds", "make a run for each of the seeds 1 to `N`", cli.Positive(&o.seeds))
 	f.StringArrayVar(&o.grid, "grid", nil, "values to try for a key of the recipes, `key=a,b,c`; if repeated, all combinations are trained")
 	f.StringVar(&o.CPU, "cpu", "1", "cores of a worker, as in Kubernetes")
 	f.StringVar(&o.Memory, "memory", "2Gi", "memory of a worker, as in Kubernetes")
 	f.Func("disk", "`GiB` of ephemeral storage that a worker requests; half of it caches images (default 10, or 2 for generated images)", cli.Positive(&o.Disk))
-	f.StringVar(&o.from, "from", "", "begin from the network of a run in object storage, or from a published one")
+	f.StringVar(&o.from, "from", "", "start from the weights of a run in object storage, or from a pretrained model")
 	f.StringVar(&o.Image, "image", "", "image of the workers (default metrix-worker:dev, with --gpu metrix-worker-gpu:dev)")
 	f.BoolVar(&o.GPU, "gpu", false, "give each worker an NVIDIA GPU, and train with the engine xla")
 	f.StringToStringVar(&o.Pool, "node-selector", nil, "train only on nodes with this label, `key=value`")
 	f.StringVar(&o.Queue, "queue", "", "`name` of the Kueue queue that admits the Jobs")
-	f.StringVar(&o.More, "more", "", "make Jobs with another `name` behind that of their run, whose workers join those who train it already")
+	f.StringVar(&o.More, "more", "", "create additional Jobs with this `name` as a suffix, whose workers join the existing run")
 	f.StringVar(&o.Namespace, "namespace", kube.DefaultNamespace, "namespace of the control plane, in which the Jobs run")
 	f.StringVar(&o.Place, "place", "spread", "spread the workers of a run over many nodes, or pack them on few")
-	f.BoolVar(&wait, "wait", false, "make the Jobs with kubectl, and follow them until they are over")
-	f.BoolVar(&o.AnyUser, "any-user", false, "leave the user id to the cluster, as OpenShift wants it")
+	f.BoolVar(&wait, "wait", false, "make the Jobs with kubectl, and wait for them to end")
+	f.BoolVar(&o.AnyUser, "any-user", false, "let the cluster assign the user id, as OpenShift requires")
 	return cmd
 }
 
@@ -125,7 +125,7 @@ func (o *jobOptions) conclude(cmd *cobra.Command, f *kube.Follower, jobs []*kube
 // jobs are those of all runs.
 func (o *jobOptions) jobs(paths []string) (jobs []*kube.Job, err error) {
 	if !strings.Contains(o.url, "://") {
-		return nil, errors.New("--out must be a URL of object storage, such as s3://BUCKET/runs; pods have no disk that stays")
+		return nil, errors.New("--out must be a URL of object storage, such as s3://BUCKET/runs; pods have no persistent disk")
 	}
 	if err := o.Validate(); err != nil {
 		return nil, err

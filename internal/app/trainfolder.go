@@ -76,7 +76,7 @@ func taken(path, name string) string {
 		return fmt.Sprintf("Training on the images in %s. recipes/%s.yaml is the recipe of that name.", path, filepath.Clean(path))
 	case err != nil && ofTheProgram:
 		file, _, _ := recipes.Find(path)
-		return fmt.Sprintf("Taking %s from the program.", file)
+		return fmt.Sprintf("Using the built-in recipe %s.", file)
 	}
 	return ""
 }

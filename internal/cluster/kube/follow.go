@@ -71,7 +71,7 @@ func (f *Follower) Follow(ctx context.Context, manifests string, jobs []*Job) er
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			fmt.Fprintln(f.Out, "The Jobs go on without this command.")
+			fmt.Fprintln(f.Out, "The Jobs continue without this command.")
 			return cli.ErrInterrupted
 		}
 	}

@@ -86,11 +86,11 @@ func (p *Pods) Job(name, title string, r *recipe.Recipe, data, out string) (*Job
 	case j.Run == "":
 		return nil, fmt.Errorf("%q has no letter or digit to name a Job by; give the recipe another name with --set name=NAME", name)
 	case j.Data == "" && r.Data.Synth.Classes == 0:
-		return nil, fmt.Errorf("recipe %s names no data set; give its URL with --data", r.Name)
+		return nil, fmt.Errorf("recipe %s names no dataset; give its URL with --data", r.Name)
 	case !pretrained.Shared(r.Model.Pretrained):
 		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy it to object storage and set model.pretrained to its URL, or to its name on huggingface.co", r.Model.Pretrained)
 	case j.Data != "" && !strings.Contains(j.Data, "://"):
-		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy the data set to object storage, as 'metrix data pack %s s3://BUCKET/NAME' does, and give its URL",
+		return nil, fmt.Errorf("workers on a cluster cannot read %s; copy the dataset to object storage, as 'metrix data pack %s s3://BUCKET/NAME' does, and give its URL",
 			j.Data, usertext.Quote(j.Data))
 	}
 	return j, nil
