@@ -30,7 +30,7 @@ func (s *step) backward(ctx context.Context) error {
 			}
 			continue
 		}
-		o := s.startOverlap(ctx)
+		o := s.reduction.startOverlap(ctx)
 		if err := o.finish(together(shards, func(i int) error { return propagate(i, o.announce) })); err != nil {
 			return err
 		}

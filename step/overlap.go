@@ -29,10 +29,10 @@ type overlap struct {
 var errBackwardFailed = errors.New("the backward pass of this worker failed")
 
 // startOverlap begins to wait for ranges. Until finish it alone uses the ring.
-func (s *step) startOverlap(ctx context.Context) *overlap {
+func (r *reduction) startOverlap(ctx context.Context) *overlap {
 	ctx, cancel := context.WithCancelCause(ctx)
-	o := &overlap{ready: make(chan engine.Part, len(s.cfg.Network.Params)), cancel: cancel, done: make(chan error, 1)}
-	go func() { o.done <- s.sumBuckets(ctx, o.ready) }()
+	o := &overlap{ready: make(chan engine.Part, r.params), cancel: cancel, done: make(chan error, 1)}
+	go func() { o.done <- r.sumBuckets(ctx, o.ready) }()
 	return o
 }
 
@@ -55,31 +55,31 @@ func (o *overlap) finish(failed error) error {
 
 // sumBuckets sums every bucket of the trunk over the workers once all of it that is trained has been announced, the
 // last bucket first. Where nothing is trained, nothing is summed.
-func (s *step) sumBuckets(ctx context.Context, ready <-chan engine.Part) error {
-	buckets := bucketsOf(s.blocks.Trunk)
-	if s.sumsAtOnce() {
+func (r *reduction) sumBuckets(ctx context.Context, ready <-chan engine.Part) error {
+	buckets := bucketsOf(r.blocks.Trunk)
+	if r.sumsAtOnce() {
 		buckets = nil
 	}
 	missing, wire := make([]int, len(buckets)), allreduce.Float32
-	if s.cfg.Short {
+	if r.short {
 		wire = allreduce.BFloat16
 	}
 	count := func(p engine.Part, each int) {
-		for _, t := range s.trained {
+		for _, t := range r.trained {
 			for i, b := range buckets {
 				missing[i] += each * max(0, min(p.Hi, t.Hi, b.Hi)-max(p.Lo, t.Lo, b.Lo))
 			}
 		}
 	}
-	count(s.blocks.Trunk, 1)
+	count(r.blocks.Trunk, 1)
 	summed := slices.Clone(missing)
-	if s.sumsHeadEarly() {
+	if r.sumsHeadEarly() {
 		p, open := <-ready // the way back is through the head
 		if !open {
 			return errBackwardFailed
 		}
 		count(p, -1)
-		if err := s.reduce(ctx, s.blocks.Head, wire); err != nil {
+		if err := r.reduce(ctx, r.blocks.Head, wire); err != nil {
 			return err
 		}
 	}
@@ -94,7 +94,7 @@ func (s *step) sumBuckets(ctx context.Context, ready <-chan engine.Part) error {
 			}
 			count(p, -1)
 		}
-		if err := s.reduce(ctx, b, wire); err != nil {
+		if err := r.reduce(ctx, b, wire); err != nil {
 			return err
 		}
 	}
@@ -103,8 +103,8 @@ func (s *step) sumBuckets(ctx context.Context, ready <-chan engine.Part) error {
 
 // sumsHeadEarly reports whether the gradients of the head are summed before those of the trunk, and not with all else: if they
 // are many, and not rounded together with those of proxies.
-func (s *step) sumsHeadEarly() bool {
-	return !s.headOnly && !s.cfg.Short && len(s.trained) > 0 && s.blocks.Head.Len() > fewFloats
+func (r *reduction) sumsHeadEarly() bool {
+	return !r.headOnly && !r.short && len(r.trained) > 0 && r.blocks.Head.Len() > fewFloats
 }
 
 // bucketsOf cuts a part into buckets, from its end. Their bounds are multiples of lastFloats, so that they cut no

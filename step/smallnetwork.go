@@ -12,16 +12,16 @@ const fewFloats = 1 << 17
 
 // sumsAtOnce reports whether the trunk's gradients wait for all else that a step sums, because the network is small:
 // workers then wait for each other once.
-func (s *step) sumsAtOnce() bool {
-	return s.place.World > 1 && !s.headOnly && !s.cfg.Short && len(s.trained) > 0 && len(s.blocks.Sums) <= fewFloats
+func (r *reduction) sumsAtOnce() bool {
+	return r.place.World > 1 && !r.headOnly && !r.short && len(r.trained) > 0 && len(r.blocks.Sums) <= fewFloats
 }
 
 // reduceAll sums all of Blocks.Sums.
-func (s *step) reduceAll(ctx context.Context) error {
-	return s.replica.Reduce(s.blocks.Trunk, func(trunk engine.Summands) error {
-		return s.replica.Reduce(s.blocks.Rest(), func(rest engine.Summands) error {
-			own := joined{trunk, rest, s.blocks.Trunk.Hi}
-			return s.place.sumGradients(ctx, s.batch.Step, own, s.blocks.Sums, allreduce.Float32)
+func (r *reduction) reduceAll(ctx context.Context) error {
+	return r.replica.Reduce(r.blocks.Trunk, func(trunk engine.Summands) error {
+		return r.replica.Reduce(r.blocks.Rest(), func(rest engine.Summands) error {
+			own := joined{trunk, rest, r.blocks.Trunk.Hi}
+			return r.place.sumGradients(ctx, r.at, own, r.blocks.Sums, allreduce.Float32)
 		})
 	})
 }

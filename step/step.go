@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
@@ -31,6 +30,7 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
 	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
 	s.residence = t.reside(place, b)
+	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.cfg.Short}
 	defer s.release()
 	if err := t.gatherProxies(b); err != nil {
 		return Outcome{}, err
@@ -60,20 +60,20 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 	return out, err
 }
 
-// step is one step in progress. Its stages and their parts are methods, and hence many, because they all work on the same
-// batch, tapes and sums; the files follow the order of the stages.
+// step is one step in progress. The files follow the order of the stages.
 type step struct {
 	*Trainer
 	residence
-	own      uploaded            // images, if they are on accelerators
-	maps     []engine.DeviceRows // and the feature maps of own shards, if they are kept
-	place    *Place
-	batch    *Batch
-	mix      metrix.Mix
-	headOnly bool          // the trunk is left as it is, and goes forward only
-	clean    []engine.Tape // by own shard; released already with the gradient cache
-	mixed    *mixing       // nil unless images or feature maps are mixed
-	loading  sync.Mutex    // of images, and of rows that are stored
+	reduction reduction
+	own       uploaded            // images, if they are on accelerators
+	maps      []engine.DeviceRows // and the feature maps of own shards, if they are kept
+	place     *Place
+	batch     *Batch
+	mix       metrix.Mix
+	headOnly  bool          // the trunk is left as it is, and goes forward only
+	clean     []engine.Tape // by own shard; released already with the gradient cache
+	mixed     *mixing       // nil unless images or feature maps are mixed
+	loading   sync.Mutex    // of images, and of rows that are stored
 }
 
 // gradient leaves in Blocks.Sums the gradient of the global loss with respect to all weights, each clipped
@@ -118,7 +118,7 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	}
 	s.cfg.Phase("backward")
 
-	err = s.reduceRest(ctx)
+	err = s.reduction.reduceRest(ctx)
 	s.cfg.Phase("reduce")
 	if err != nil {
 		return out, err
@@ -276,33 +276,3 @@ func (s *step) scatterRows(ctx context.Context, phase string, grads []float32, s
 
 // resized returns n elements, in the memory of x if that is large enough.
 func resized[T any](x []T, n int) []T { return slices.Grow(x[:0], n)[:n] }
-
-// reduceRest sums what backward has not summed yet: gradients, and figures that are never rounded.
-func (s *step) reduceRest(ctx context.Context) error {
-	rest := s.blocks.Rest()
-	if s.sumsAtOnce() {
-		return s.reduceAll(ctx)
-	}
-	if s.sumsHeadEarly() {
-		rest.Lo = s.blocks.Head.Hi
-	}
-	if !s.cfg.Short {
-		return s.reduce(ctx, rest, allreduce.Float32)
-	}
-	figures := s.blocks.Proxies.Hi
-	if err := s.reduce(ctx, engine.Part{Lo: rest.Lo, Hi: figures}, allreduce.BFloat16); err != nil {
-		return err
-	}
-	return s.reduce(ctx, engine.Part{Lo: figures, Hi: rest.Hi}, allreduce.Float32)
-}
-
-// reduce sums a part of Blocks.Sums over all workers: whole integers travel to the rank that owns a piece,
-// the piece's values travel to everybody as wire has them.
-func (s *step) reduce(ctx context.Context, part engine.Part, wire allreduce.Wire) error {
-	if s.place.World == 1 && wire == allreduce.Float32 {
-		return s.replica.Reduce(part, nil)
-	}
-	return s.replica.Reduce(part, func(own engine.Summands) error {
-		return s.place.sumGradients(ctx, s.batch.Step, own, part.Of(s.blocks.Sums), wire)
-	})
-}
