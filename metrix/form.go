@@ -90,6 +90,8 @@ type Form struct {
 	Listwise *Listwise
 	// Virtual lets Mix.Pairs SameClass add rows to the batch; then nothing else is mixed.
 	Virtual bool
+
+	pairs *PairLoss // see SetPairLoss
 }
 
 // NumProxies returns how many proxies the form needs for a number of classes.

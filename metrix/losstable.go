@@ -28,11 +28,11 @@ func contrastive() Row {
 		Reductions: []Reduction{MeanOverAnchors, MeanOverNonZero, MeanOverTerms},
 		Averaged:   map[string]float64{"positive_margin": 1, "hinge": 1},
 		Build: func(f *Form, c map[string]float64) {
-			f.Positive = Part{Rho: Line(-1, c["positive_margin"]), Sigma: Identity}
+			l := PairLoss{Positive: PairSum{Slope: -1, Shift: c["positive_margin"]}, Negative: PairSum{Term: TermHinge, Slope: 1, Shift: c["margin"]}}
 			if c["hinge"] != 0 {
-				f.Positive.Rho = Hinge(-1, c["positive_margin"])
+				l.Positive.Term = TermHinge
 			}
-			f.Negative = Part{Rho: Hinge(1, c["margin"]), Sigma: Identity}
+			f.SetPairLoss(l)
 		},
 	}
 }
@@ -46,21 +46,16 @@ func contrastiveEuclidean() Row {
 		Constants:  []Constant{shift("margin", 0.5)},
 		Reductions: []Reduction{MeanOverNonZero, MeanOverAnchors, MeanOverTerms},
 		Build: func(f *Form, c map[string]float64) {
-			f.Positive = Part{Rho: euclidean, Sigma: Identity}
-			f.Negative = Part{Sigma: Identity, Rho: func(s float64) (y, dy float64) {
-				d, slope := euclidean(s)
-				if d >= c["margin"] {
-					return 0, 0
-				}
-				return c["margin"] - d, -slope
-			}}
+			f.SetPairLoss(PairLoss{
+				Positive: PairSum{Term: TermDistanceHinge, Slope: 1}, Negative: PairSum{Term: TermDistanceHinge, Slope: -1, Shift: c["margin"]},
+			})
 		},
 	}
 }
 
 // multiSimilarity is (1/b) log(1 + SUM e^{-b(s-m)}) + (1/g) log(1 + SUM e^{g(s-m)}), over mined
-// pairs with miner = 1. The paper's constants suit its own experiments; those that the loss was published with learn better
-// on all data that we have tried (docs/results.md).
+// pairs with miner = 1. The paper's constants suit its own experiments; those that the loss was published with are
+// what recipes get by default.
 func multiSimilarity() Row {
 	return Row{
 		Name:      "multi_similarity",
@@ -68,11 +63,10 @@ func multiSimilarity() Row {
 		Preferred: map[string]float64{"beta": 2, "gamma": 50, "margin": 0.5},
 		Build: func(f *Form, c map[string]float64) {
 			b, g, m := c["beta"], c["gamma"], c["margin"]
-			f.Positive = Part{Rho: Line(-b, m), Exponential: true, Sigma: LogOnePlus(1 / b)}
-			f.Negative = Part{Rho: Line(g, m), Exponential: true, Sigma: LogOnePlus(1 / g)}
-			if c["miner"] != 0 {
-				f.Miner = MultiSimilarityMiner(c["epsilon"])
-			}
+			f.SetPairLoss(PairLoss{
+				Positive: PairSum{TermExp, -b, m, AggregateLog1p, 1 / b}, Negative: PairSum{TermExp, g, m, AggregateLog1p, 1 / g},
+				Mine: c["miner"] != 0, Epsilon: c["epsilon"],
+			})
 		},
 	}
 }
@@ -83,8 +77,8 @@ func binomialDeviance() Row {
 		Name:      "binomial_deviance",
 		Constants: []Constant{positive("beta", 2), positive("gamma", 50), shift("margin", 0.5)},
 		Build: func(f *Form, c map[string]float64) {
-			f.Positive = Part{Rho: Line(-c["beta"], c["margin"]), Exponential: true, Sigma: LogOnePlus(1)}
-			f.Negative = Part{Rho: Line(c["gamma"], c["margin"]), Exponential: true, Sigma: LogOnePlus(1)}
+			b, g, m := c["beta"], c["gamma"], c["margin"]
+			f.SetPairLoss(PairLoss{Positive: PairSum{TermExp, -b, m, AggregateLog1p, 1}, Negative: PairSum{TermExp, g, m, AggregateLog1p, 1}})
 		},
 	}
 }
@@ -95,9 +89,9 @@ func liftedStructure() Row {
 		Name:      "lifted_structure",
 		Constants: []Constant{shift("margin", 1)},
 		Build: func(f *Form, c map[string]float64) {
-			f.Tau = Hinge(1, 0)
-			f.Positive = Part{Rho: Line(-1, 0), Exponential: true, Sigma: Log(1)}
-			f.Negative = Part{Rho: Line(1, c["margin"]), Exponential: true, Sigma: Log(1)}
+			f.SetPairLoss(PairLoss{
+				Positive: PairSum{TermExp, -1, 0, AggregateLog, 1}, Negative: PairSum{TermExp, 1, c["margin"], AggregateLog, 1}, Outer: OuterHinge,
+			})
 		},
 	}
 }
@@ -109,8 +103,8 @@ func nca() Row {
 		Name:      "nca",
 		Constants: []Constant{positive("temperature", 1), flag("all")},
 		Build: func(f *Form, c map[string]float64) {
-			f.Positive = Part{Rho: Line(1/c["temperature"], 0), Exponential: true, Sigma: Log(-1)}
-			f.Negative = Part{Rho: Line(1/c["temperature"], 0), Exponential: true, Sigma: Log(1)}
+			slope := 1 / c["temperature"]
+			f.SetPairLoss(PairLoss{Positive: PairSum{TermExp, slope, 0, AggregateLog, -1}, Negative: PairSum{TermExp, slope, 0, AggregateLog, 1}})
 			f.AllInDenominator = c["all"] != 0
 		},
 	}
@@ -125,8 +119,7 @@ func proxyAnchor() Row {
 		Build: func(f *Form, c map[string]float64) {
 			a, d := c["alpha"], c["delta"]
 			f.Anchors = Proxy
-			f.Positive = Part{Rho: Line(-a, d), Exponential: true, Sigma: LogOnePlus(1)}
-			f.Negative = Part{Rho: Line(a, -d), Exponential: true, Sigma: LogOnePlus(1)}
+			f.SetPairLoss(PairLoss{Positive: PairSum{TermExp, -a, d, AggregateLog1p, 1}, Negative: PairSum{TermExp, a, -d, AggregateLog1p, 1}})
 			f.MeanOverPresent = true
 		},
 	}

@@ -37,7 +37,12 @@ func lossForms(t *testing.T) (forms []metrix.Form) {
 	forms[len(forms)-1].Fit([]int{20, 9, 1})
 	add("triplet", map[string]float64{"swap": 1}, "nonzero")
 	add("nt_xent", nil, "nonzero")
-	return forms
+	own := metrix.Form{Name: "a pair loss of a program"}
+	own.SetPairLoss(metrix.PairLoss{
+		Positive: metrix.PairSum{Term: metrix.TermExp, Slope: -2, Shift: 0.5, Scale: 0.1},
+		Negative: metrix.PairSum{Term: metrix.TermExp, Slope: 8, Shift: 0.25, Aggregate: metrix.AggregateLog}, Outer: metrix.OuterSoftplus,
+	})
+	return append(forms, own)
 }
 
 // lossMixes are the ways of mixing, by name.

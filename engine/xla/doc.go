@@ -11,7 +11,7 @@
 //
 // The loss is a program, too (loss.go, lossprogram.go). It is compiled for the sizes of a batch and takes labels, pairs and
 // lambdas as arguments, so one program serves a whole run, or two if a recipe mixes both types of pairs. The host
-// (package engine/host) evaluates what there is no program for: forms that a program has registered, triplets with swap,
+// (package engine/host) evaluates what there is no program for: registered forms that are no metrix.PairLoss, triplets with swap,
 // unlabelled images, and batches whose pairs need too much memory.
 //
 // The bits of a result depend on the plugin and the device. Programs are compiled with XLA's deterministic

@@ -1,5 +1,11 @@
 package xla
 
+import (
+	"cmp"
+
+	"github.com/metrixml/metrix/metrix"
+)
+
 // terms are what anchors are compared with, in tensors that begin with the dimension of the anchors: similarities,
 // labels (1 for positives, 0 for negatives, lambda for mixes), and 1 for those that take part, 0 for others, whose
 // label is 0, too.
@@ -15,23 +21,29 @@ type terms struct {
 type formula func(t terms, factors [2]tensor) (tensor, back)
 
 // sums is tau(sig+(SUM y rho+(s)) + sig-(SUM (1-y) rho-(s))), see package metrix.
-func sums(f pairSum) formula {
+func sums(f metrix.PairLoss, allInDenominator bool) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		others := t.member
-		if !f.all {
+		if !allInDenominator {
 			others = t.do("subtract", t.member, t.label)
 		}
-		p, byPositive := t.fold(f.positive, t.label)
-		n, byNegative := t.fold(f.negative, others)
+		p, byPositive := t.fold(f.Positive, t.label)
+		n, byNegative := t.fold(f.Negative, others)
 		y := t.do("add", t.do("multiply", p, factors[0]), t.do("multiply", n, factors[1]))
 		zero := t.number(y, 0)
-		above := t.compare("GT", y, zero)
-		if f.hinge {
+		inner, above := y, t.compare("GT", y, zero)
+		switch f.Outer {
+		case metrix.OuterHinge:
 			y = t.do("select", above, y, zero)
+		case metrix.OuterSoftplus:
+			y = t.softplus(y)
 		}
 		return y, func(d tensor) tensor {
-			if f.hinge {
+			switch f.Outer {
+			case metrix.OuterHinge:
 				d = t.do("select", above, d, zero)
+			case metrix.OuterSoftplus:
+				d = t.do("multiply", d, t.do("logistic", inner))
 			}
 			return t.do("add", byPositive(t.do("multiply", d, factors[0])), byNegative(t.do("multiply", d, factors[1])))
 		}
@@ -40,18 +52,18 @@ func sums(f pairSum) formula {
 
 // fold is sigma(SUM w rho(slope (s - shift))) of each anchor, in double precision. The greatest exponent is taken out
 // of sums of exponentials, which keeps them in range.
-func (t terms) fold(f pairSide, w tensor) (tensor, back) {
+func (t terms) fold(f metrix.PairSum, w tensor) (tensor, back) {
 	s, byDistance := t.s, t.number(t.s, 1)
-	if f.rho == rhoDistance {
+	if f.Term == metrix.TermDistanceHinge {
 		s, byDistance = t.distance(s)
 	}
-	x := t.scale(t.do("subtract", s, t.number(s, float64(f.shift))), float64(f.slope))
+	x := t.scale(t.do("subtract", s, t.number(s, f.Shift)), f.Slope)
 	zero := t.number(x, 0)
 	v, slope, top := x, t.number(x, 1), t.number(tensor{kind: "f64", dims: x.dims[:1]}, 0)
-	switch f.rho {
-	case rhoHinge, rhoDistance:
+	switch f.Term {
+	case metrix.TermHinge, metrix.TermDistanceHinge:
 		v, slope = t.do("maximum", x, zero), t.do("select", t.compare("GT", x, zero), byDistance, zero)
-	case rhoExponential:
+	case metrix.TermExp:
 		greatest := t.largest(t.do("select", t.compare("GT", w, zero), x, t.lowest(x)), behind(x)...)
 		greatest = t.do("maximum", greatest, t.number(greatest, -1e30)) // of nothing
 		v = t.do("exponential", t.do("minimum", t.do("subtract", x, t.spread(greatest, x, 0)), zero))
@@ -59,7 +71,7 @@ func (t terms) fold(f pairSide, w tensor) (tensor, back) {
 	}
 	y, dy := t.sigma(f, t.total(t.do("multiply", w, v)), top)
 	return y, func(d tensor) tensor {
-		d = t.spread(t.as("f32", t.scale(t.do("multiply", d, dy), float64(f.slope))), x, 0)
+		d = t.spread(t.as("f32", t.scale(t.do("multiply", d, dy), f.Slope)), x, 0)
 		return t.do("multiply", t.do("multiply", w, slope), d)
 	}
 }
@@ -76,33 +88,36 @@ func (t terms) distance(s tensor) (d, slope tensor) {
 	return t.do("select", apart, d, zero), t.do("select", apart, t.do("divide", t.number(s, -1), d), zero)
 }
 
-// above is form.above of a form whose terms are plain.
-func (f pairSum) above(t terms) (positive, negative tensor) {
-	side := func(f pairSide, w tensor) tensor {
+// termsAbove is form.above of a loss whose terms are plain.
+func termsAbove(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
+	side := func(t terms, f metrix.PairSum, w tensor) tensor {
 		s := t.s
-		if f.rho == rhoDistance {
+		if f.Term == metrix.TermDistanceHinge {
 			s, _ = t.distance(s)
 		}
-		x, zero := t.scale(t.do("subtract", s, t.number(s, float64(f.shift))), float64(f.slope)), t.number(s, 0)
+		x, zero := t.scale(t.do("subtract", s, t.number(s, f.Shift)), f.Slope), t.number(s, 0)
 		return t.do("and", t.compare("GT", x, zero), t.compare("GT", w, zero))
 	}
-	return side(f.positive, t.label), side(f.negative, t.do("subtract", t.member, t.label))
+	return func(t terms) (positive, negative tensor) {
+		return side(t, f.Positive, t.label), side(t, f.Negative, t.do("subtract", t.member, t.label))
+	}
 }
 
 // sigma applies a side's outer function to sum e^top. It returns the derivative with respect to sum, too.
-func (t terms) sigma(f pairSide, sum, top tensor) (y, dy tensor) {
-	scale, zero := t.number(sum, float64(f.scale)), t.number(sum, 0)
-	switch f.sigma {
-	case sigmaLog:
+func (t terms) sigma(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
+	scale, zero := t.number(sum, cmp.Or(f.Scale, 1)), t.number(sum, 0)
+	switch f.Aggregate {
+	case metrix.AggregateLog:
 		some := t.compare("GT", sum, zero)
 		y = t.do("multiply", scale, t.do("add", top, t.do("log", sum)))
 		return t.do("select", some, y, zero), t.do("select", some, t.do("divide", scale, sum), zero)
-	case sigmaLogOnePlus: // 1 + sum e^top = e^up (e^-up + sum e^(top-up))
+	case metrix.AggregateLog1p: // 1 + sum e^top = e^up (e^-up + sum e^(top-up))
 		up := t.do("maximum", top, zero)
 		rest := t.do("exponential", t.do("subtract", top, up))
 		inner := t.do("add", t.do("exponential", t.do("negate", up)), t.do("multiply", sum, rest))
 		return t.do("multiply", scale, t.do("add", up, t.do("log", inner))), t.do("divide", t.do("multiply", scale, rest), inner)
 	}
+	scale = t.do("multiply", scale, t.do("exponential", top))
 	return t.do("multiply", scale, sum), scale
 }
 
@@ -159,8 +174,8 @@ func (t terms) softplus(x tensor) tensor {
 func (t terms) softplusAbove(x tensor) tensor { return t.compare("GT", x, t.number(x, -745)) }
 
 // exponentials is log SUM w e^{s/t}.
-func exponentials(t float64) pairSide {
-	return pairSide{rho: rhoExponential, sigma: sigmaLog, slope: float32(1 / t), scale: 1}
+func exponentials(t float64) metrix.PairSum {
+	return metrix.PairSum{Term: metrix.TermExp, Slope: 1 / t, Aggregate: metrix.AggregateLog}
 }
 
 // supervisedContrast is the mean over positives of log SUM_x e^{s_x/t} - s_p/t.

@@ -15,6 +15,9 @@ type form struct {
 
 // formOf returns a form without a formula for losses of which there is no program.
 func formOf(f metrix.Form) form {
+	if l, ok := f.PairLoss(); ok {
+		return form{formula: sums(l, f.AllInDenominator), above: termsAbove(l), mine: l.Mine, epsilon: l.Epsilon}
+	}
 	c := f.Constants
 	if c == nil { // it may be any formula
 		return form{}
@@ -41,67 +44,5 @@ func formOf(f metrix.Form) form {
 			return triplets(c)
 		}
 	}
-	if pairs, ok := pairSumOf(f.Name, c); ok {
-		return form{formula: sums(pairs), above: pairs.above, mine: c["miner"] != 0, epsilon: c["epsilon"]}
-	}
 	return form{}
-}
-
-// What a side of a pair sum applies to slope (s - shift), and to the sum.
-const (
-	rhoLine, rhoHinge, rhoExponential, rhoDistance = 0, 1, 2, 3 // the last one is a hinge of the distance instead of s
-	sigmaIdentity, sigmaLogOnePlus, sigmaLog       = 0, 1, 2
-)
-
-// pairSide is the positives or the negatives of a pairSum: sigma(SUM rho(slope (s - shift))).
-type pairSide struct {
-	rho, sigma          int
-	slope, shift, scale float32
-}
-
-// pairSum is a form of package metrix that is a sum over pairs, in numbers instead of functions.
-type pairSum struct {
-	positive, negative pairSide
-	hinge              bool // the outermost function is max(x, 0)
-	all                bool // the negative sum runs over positives too
-}
-
-// pairSumOf returns the numbers of a form of package metrix, by its name and all of its parameters. It reports false
-// for the forms that are no such sums.
-func pairSumOf(name string, params map[string]float64) (form pairSum, ok bool) {
-	p := func(key string) float32 { return float32(params[key]) }
-	exponential := func(slope, shift, scale float32, sigma int) pairSide {
-		return pairSide{rho: rhoExponential, sigma: sigma, slope: slope, shift: shift, scale: scale}
-	}
-	switch name {
-	case "contrastive":
-		form.positive = pairSide{rho: rhoLine, slope: -1, shift: p("positive_margin"), scale: 1}
-		if params["hinge"] != 0 {
-			form.positive.rho = rhoHinge
-		}
-		form.negative = pairSide{rho: rhoHinge, slope: 1, shift: p("margin"), scale: 1}
-	case "contrastive_euclidean":
-		form.positive = pairSide{rho: rhoDistance, slope: 1, scale: 1}
-		form.negative = pairSide{rho: rhoDistance, slope: -1, shift: p("margin"), scale: 1}
-	case "multi_similarity":
-		form.positive = exponential(-p("beta"), p("margin"), 1/p("beta"), sigmaLogOnePlus)
-		form.negative = exponential(p("gamma"), p("margin"), 1/p("gamma"), sigmaLogOnePlus)
-	case "binomial_deviance":
-		form.positive = exponential(-p("beta"), p("margin"), 1, sigmaLogOnePlus)
-		form.negative = exponential(p("gamma"), p("margin"), 1, sigmaLogOnePlus)
-	case "lifted_structure":
-		form.positive = exponential(-1, 0, 1, sigmaLog)
-		form.negative = exponential(1, p("margin"), 1, sigmaLog)
-		form.hinge = true
-	case "nca", "proxy_nca":
-		form.positive = exponential(1/p("temperature"), 0, -1, sigmaLog)
-		form.negative = exponential(1/p("temperature"), 0, 1, sigmaLog)
-		form.all = params["all"] != 0
-	case "proxy_anchor":
-		form.positive = exponential(-p("alpha"), p("delta"), 1, sigmaLogOnePlus)
-		form.negative = exponential(p("alpha"), -p("delta"), 1, sigmaLogOnePlus)
-	default:
-		return pairSum{}, false
-	}
-	return form, true
 }

@@ -1,10 +1,6 @@
 package main
 
-import (
-	"math"
-
-	"github.com/metrixml/metrix/metrix"
-)
+import "github.com/metrixml/metrix/metrix"
 
 // circle is the circle loss (Sun et al. 2020) without its self-paced weights:
 //
@@ -20,9 +16,11 @@ func circle() metrix.Row {
 		},
 		Build: func(f *metrix.Form, c map[string]float64) {
 			g, m := c["scale"], c["margin"]
-			f.Tau = func(x float64) (y, dy float64) { return math.Log1p(math.Exp(x)), 1 / (1 + math.Exp(-x)) }
-			f.Positive = metrix.Part{Rho: metrix.Line(-g, 1-m), Exponential: true, Sigma: metrix.Log(1)}
-			f.Negative = metrix.Part{Rho: metrix.Line(g, -m), Exponential: true, Sigma: metrix.Log(1)}
+			f.SetPairLoss(metrix.PairLoss{
+				Positive: metrix.PairSum{Term: metrix.TermExp, Slope: -g, Shift: 1 - m, Aggregate: metrix.AggregateLog},
+				Negative: metrix.PairSum{Term: metrix.TermExp, Slope: g, Shift: -m, Aggregate: metrix.AggregateLog},
+				Outer:    metrix.OuterSoftplus,
+			})
 		},
 	}
 }

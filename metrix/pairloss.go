@@ -1,0 +1,121 @@
+package metrix
+
+import (
+	"cmp"
+	"math"
+)
+
+// PairLoss is the generalised loss as data, which the host and the engine xla both evaluate and differentiate:
+//
+//	l(a) = Outer( Positive over the positives of a + Negative over its negatives )
+type PairLoss struct {
+	Positive, Negative PairSum
+	Outer              Outer
+	// Mine selects the pairs with MultiSimilarityMiner(Epsilon).
+	Mine    bool
+	Epsilon float64
+}
+
+// PairSum is Scale x Aggregate( SUM Term( Slope (s - Shift) ) ) over pairs with similarities s.
+type PairSum struct {
+	Term         Term
+	Slope, Shift float64
+	Aggregate    Aggregate
+	Scale        float64 // 0 for 1
+}
+
+// Term is the function rho of a PairSum.
+type Term int
+
+// The terms, of x = Slope (s - Shift).
+const (
+	TermLinear        Term = iota // x
+	TermHinge                     // max(x, 0)
+	TermExp                       // e^x
+	TermDistanceHinge             // max(x, 0) with the Euclidean distance of unit rows in place of s
+)
+
+// Aggregate is the function sigma of a PairSum.
+type Aggregate int
+
+// The aggregates, of a sum x.
+const (
+	AggregateSum   Aggregate = iota // x
+	AggregateLog1p                  // log(1 + x)
+	AggregateLog                    // log x, and 0 of no terms
+)
+
+// Outer is the function tau of a PairLoss.
+type Outer int
+
+// The outer functions.
+const (
+	OuterIdentity Outer = iota // x
+	OuterHinge                 // max(x, 0)
+	OuterSoftplus              // log(1 + e^x)
+)
+
+// SetPairLoss sets Tau, Positive, Negative and Miner of a form from data. Unlike a form of arbitrary functions, it then runs on GPUs, too.
+func (f *Form) SetPairLoss(l PairLoss) {
+	f.pairs, f.Positive, f.Negative, f.Miner = &l, l.Positive.part(), l.Negative.part(), nil
+	f.Tau = map[Outer]Scalar{OuterHinge: Hinge(1, 0), OuterSoftplus: softplus}[l.Outer]
+	if l.Mine {
+		f.Miner = MultiSimilarityMiner(l.Epsilon)
+	}
+}
+
+func (s PairSum) part() Part {
+	p, scale := Part{Rho: Line(s.Slope, s.Shift), Exponential: s.Term == TermExp, Sigma: Identity}, cmp.Or(s.Scale, 1)
+	switch hinge := Hinge(s.Slope, s.Shift); s.Term {
+	case TermHinge:
+		p.Rho = hinge
+	case TermDistanceHinge:
+		p.Rho = func(similarity float64) (float64, float64) {
+			d, slope := euclidean(similarity)
+			y, dy := hinge(d)
+			return y, dy * slope
+		}
+	}
+	switch {
+	case s.Aggregate == AggregateLog1p:
+		p.Sigma = LogOnePlus(scale)
+	case s.Aggregate == AggregateLog:
+		p.Sigma = Log(scale)
+	case scale != 1:
+		p.Sigma = func(x Sum) (float64, float64) {
+			y, dy := Identity(x)
+			return scale * y, scale * dy
+		}
+	}
+	return p
+}
+
+// PairLoss returns what SetPairLoss was given. It reports false if there is no such data, or if functions of the form have been replaced
+// since, which it tells by their values at some points.
+func (f Form) PairLoss() (PairLoss, bool) {
+	if f.pairs == nil || f.Listwise != nil {
+		return PairLoss{}, false
+	}
+	var own Form
+	own.SetPairLoss(*f.pairs)
+	for s := -1.0; s <= 1; s += 1.0 / 16 {
+		if f.valuesAt(s) != own.valuesAt(s) {
+			return PairLoss{}, false
+		}
+	}
+	return *f.pairs, true
+}
+
+// valuesAt evaluates all functions of a form near a similarity.
+func (f Form) valuesAt(s float64) (v [9]float64) {
+	for i, p := range []Part{f.Positive, f.Negative} {
+		v[3*i], _ = p.Rho(s)
+		if v[3*i+1], _ = p.Sigma(Sum{Value: math.Exp(8 * s)}); p.Exponential {
+			v[3*i+2] = 1
+		}
+	}
+	if v[6], _ = f.tau(32 * s); f.Miner != nil {
+		v[7], v[8] = f.Miner(s, s+0.5, s-0.25, s+0.125)
+	}
+	return v
+}
