@@ -5,7 +5,7 @@ FUZZTIME ?= 10s
 BENCH    ?= .
 PKG      ?= ./...
 
-CHECKED_PYTHON = bench/real bench/large deploy/wheel internal/app/testdata/model_card.py
+CHECKED_PYTHON = bench/real bench/large deploy/wheel internal/app/testdata/model_card.py metrix/testdata
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build demo test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"math"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -101,7 +100,7 @@ func classesOf(name string) int {
 	return 4
 }
 
-// recorded are the values of the shared cases, so that the check stands without the file.
+// recorded are the values of the shared cases, which the documents show.
 var recorded = map[string]float64{
 	"contrastive_default":      1.2837192240110773,
 	"contrastive_metrix":       1.0225992481775277,
@@ -129,13 +128,9 @@ func TestValuesOfPytorchMetricLearning(t *testing.T) {
 	}
 }
 
-// Values and full gradients recorded from pytorch-metric-learning 2.8.1 in float64.
+// Values and full gradients recorded from pytorch-metric-learning 2.8.1 in float64, by testdata/record_pml.py.
 func TestGoldenFileOfPytorchMetricLearning(t *testing.T) {
-	dir := os.Getenv("METRIX_SHARED")
-	if dir == "" {
-		t.Skip("METRIX_SHARED is not set: it names the directory with golden/pml_losses_metrics.json")
-	}
-	raw, err := os.ReadFile(filepath.Join(dir, "golden", "pml_losses_metrics.json"))
+	raw, err := os.ReadFile("testdata/pml.json")
 	require.NoError(t, err)
 	var file struct {
 		Cases []struct {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"math"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -64,11 +63,7 @@ type goldenMetrics struct {
 }
 
 func TestMetricsAgreeWithRecordedOnes(t *testing.T) {
-	shared := os.Getenv("METRIX_SHARED")
-	if shared == "" {
-		t.Skip("METRIX_SHARED is not set: the recorded values of pytorch-metric-learning are not here")
-	}
-	src, err := os.ReadFile(filepath.Join(shared, "golden", "pml_losses_metrics.json"))
+	src, err := os.ReadFile("../metrix/testdata/pml.json")
 	require.NoError(t, err)
 	var golden struct{ Metrics []goldenMetrics }
 	require.NoError(t, json.Unmarshal(src, &golden))
