@@ -29,10 +29,20 @@ type Engine interface {
 	// Name is what a recipe calls the engine: "gorgonia", "onednn", "cuda", "xla".
 	Name() string
 	// Description says in a line what computes, and with it all that the engine's bits depend on: versions
-	// of libraries, the precision, the kind of processor or GPU. What version 0.1.0 left out is in square brackets.
+	// of libraries, the precision, the kind of processor or GPU. See also Descriptions.
 	Description() string
 	// Open prepares a replica. It refuses, with a sentence that names the layer, what it cannot compute.
 	Open(Config) (Replica, error)
+}
+
+// Descriptions returns the description of an engine, and then those that earlier releases gave it, the newest first. An engine whose description
+// has changed lists them in a method EarlierDescriptions.
+func Descriptions(e Engine) []string {
+	all := []string{e.Description()}
+	if changed, ok := e.(interface{ EarlierDescriptions() []string }); ok {
+		all = append(all, changed.EarlierDescriptions()...)
+	}
+	return all
 }
 
 // Precision is what convolutions and matrix products are computed in, under its name in recipes. Weights and their

@@ -21,6 +21,8 @@ type Config struct {
 	Threads int  // >= 1
 	Frozen  bool // batch norm keeps its running statistics
 
+	AsReleased bool // see engine.Training
+
 	Rows          int    // of the global batch
 	Shards        int    // that it is cut into
 	GradientCache bool   // tapes are made again for the backward, one shard at a time, unless accelerators have memory for all

@@ -97,6 +97,8 @@ func New(cfg Config) (*Trainer, error) {
 }
 
 // AsReleased goes on with a run of version 0.1.0, as engine.Training says.
+//
+// Deprecated: set Config.AsReleased, which is known before the replica is opened.
 func (t *Trainer) AsReleased() { *t.asReleased = true }
 
 // training says how the replica trains, but for the groups.
@@ -108,7 +110,7 @@ func (t *Trainer) training() (*engine.Training, error) {
 	}
 	out := &engine.Training{
 		Shards: cfg.Shards, Loss: engine.Supervised{Loss: loss}, Optimizer: cfg.Optimizer, Short: cfg.Short, ClipValue: cfg.ClipValue, ClipNorm: cfg.ClipNorm,
-		LossShards: cfg.LossShards, Threads: cfg.Threads,
+		AsReleased: cfg.AsReleased, LossShards: cfg.LossShards, Threads: cfg.Threads,
 	}
 	if cfg.Orthogonal {
 		out.Constrain = t.retract

@@ -43,7 +43,7 @@ func TestOnlySomeRunsOfTheReleaseNeedIt(t *testing.T) {
 		{"numerics 4, clip_norm of what is trained, frozen batch norm, frames 7", "", []string{"data.size=32", "data.resize=36", "model.frozen=layer1", "model.arch=resnet18", "model.norm=batch", "optimizer.clip_norm=1"}},
 	} {
 		cfg := &Config{Recipe: parse(t, c.set...), Data: images(t), Engine: named{name: c.engine}}
-		require.Equal(t, c.build, cfg.basis().Build, c.set)
+		require.Equal(t, c.build, cfg.basis(cfg.builds()[0]).Build, c.set)
 	}
 }
 
@@ -54,6 +54,8 @@ type asXLA struct {
 }
 
 func (*asXLA) Description() string { return "xla: card (cuda 12 [cudnn 9, nvcc 12])" }
+
+func (*asXLA) EarlierDescriptions() []string { return []string{"xla: card (cuda 12)"} }
 
 func (*asXLA) Corrections(*model.Network) []string { return []string{tokenAlone} }
 
@@ -73,7 +75,7 @@ func TestARunOfTheReleaseKeepsItsBits(t *testing.T) {
 		e := &asXLA{named: named{cfg.Engine, "xla"}}
 		cfg.Engine = e
 		if begun {
-			basis := cfg.basis()
+			basis := cfg.basis(cfg.builds()[0])
 			require.Equal(t, "numerics 4, loss on the device, class token alone, frames 7", basis.Build)
 			basis.Build, basis.Engine = "numerics 4, frames 7", "xla: card (cuda 12)"
 			require.NoError(t, c.client.Join(t.Context(), "run", api.Member{Worker: "old", Host: "h", Basis: basis}))

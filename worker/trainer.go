@@ -85,7 +85,7 @@ func stepConfig(cfg *Config, train *dataset.Split, s *sampler.Sampler) (c step.C
 	r := cfg.Recipe
 	o := r.Optimizer
 	c = step.Config{
-		Seed: r.Seed, Engine: cfg.Engine, Threads: cfg.Threads, Frozen: r.Model.BatchNorm == "frozen",
+		Seed: r.Seed, Engine: cfg.Engine, AsReleased: cfg.asReleased, Threads: cfg.Threads, Frozen: r.Model.BatchNorm == "frozen",
 		Rows: s.Rows(), Shards: r.Batch.Shards, GradientCache: r.Batch.GradientCache == "on", Scratch: cmp.Or(cfg.Scratch, cfg.Out),
 		Classes: len(train.Classes), SampledClasses: r.SampledClasses(len(train.Classes)), LossShards: r.Loss.Shards,
 		Mix:        step.Mix{MixConfig: r.Mix.Config(), WithinShards: r.Mix.Partners == "shard", FetchImages: r.Mix.Images == "fetch"},

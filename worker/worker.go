@@ -36,13 +36,29 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := newTrainer(&cfg)
-	if err != nil {
-		return nil, cfg.failRun(ctx, err)
+	builds := cfg.builds()
+	r, err := cfg.runAs(ctx, builds)
+	if other := (otherNumerics{}); errors.As(err, &other) {
+		return cfg.runAs(ctx, builds[other.build:])
 	}
-	t.out.notes = openNotes(ctx, cfg.Logger)
+	return r, err
+}
+
+// otherNumerics says that the run has admitted this worker as an earlier build, for which its replica must be opened anew.
+type otherNumerics struct{ build int }
+
+func (otherNumerics) Error() string { return "the run began with an earlier release" }
+
+// runAs opens a replica for the first of some builds, and trains.
+func (c *Config) runAs(ctx context.Context, builds []build) (*Result, error) {
+	c.asReleased = builds[0].asReleased
+	t, err := newTrainer(c)
+	if err != nil {
+		return nil, c.failRun(ctx, err)
+	}
+	t.out.notes = openNotes(ctx, c.Logger)
 	defer t.out.notes.close()
-	w := &member{cfg: &cfg, trainer: t, log: cfg.Logger, basis: cfg.basis()}
+	w := &member{cfg: c, trainer: t, log: c.Logger, builds: builds, basis: c.basis(builds[0])}
 	err = w.train(ctx)
 	return t.result(), errors.Join(err, t.close())
 }
@@ -52,7 +68,8 @@ type member struct {
 	cfg     *Config
 	trainer *trainer
 	log     *slog.Logger
-	basis   *api.Basis
+	builds  []build
+	basis   *api.Basis // of the one that the run has
 
 	joined    bool           // at some time
 	trainedIn run.Generation // last generation of this membership that was trained in
@@ -168,10 +185,11 @@ func (m *member) ended(plan api.Plan) (over bool, err error) {
 func (m *member) join(ctx context.Context) error {
 	me := api.Member{Worker: m.cfg.Name, Host: m.cfg.Host, Weight: m.cfg.Weight, Basis: m.basis}
 	err := m.cfg.Coordinator.Join(ctx, m.cfg.Run, me)
-	for _, me.Basis = range m.cfg.earlier() {
-		if errors.Is(err, api.ErrUnfit) && m.cfg.Coordinator.Join(ctx, m.cfg.Run, me) == nil {
-			if me.Basis.Build != m.basis.Build {
-				m.trainer.steps.AsReleased()
+	for i := 1; i < len(m.builds) && errors.Is(err, api.ErrUnfit); i++ {
+		if me.Basis = m.cfg.basis(m.builds[i]); m.cfg.Coordinator.Join(ctx, m.cfg.Run, me) == nil {
+			if m.builds[i].asReleased != m.cfg.asReleased {
+				m.sendLeave(ctx, "") // others need not wait while it opens its replica
+				return otherNumerics{i}
 			}
 			m.basis, err = me.Basis, nil
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"unsafe"
 )
@@ -16,6 +17,7 @@ type client struct {
 	platform       string // what the plugin calls its devices
 	kind           string // the device's name
 	version        string // see Plugin.version
+	pluginVersion  string // the plugin's own part of that
 	options        []byte // with which programs are compiled
 	several        bool   // the plugin has further devices in use, for which the same programs run
 	joint          []byte // of the first one: options of programs that run on all of them together
@@ -146,7 +148,8 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	description := ask(deviceDescription, c.device).first
 	id := uintptr(ask(deviceID, description).first)
 	c.kind = ask(deviceKind, description).text()
-	c.version = from.version(ask(platformVersion, c.client).text())
+	c.pluginVersion = strings.Join(strings.Fields(ask(platformVersion, c.client).text()), " ")
+	c.version = from.version(c.pluginVersion)
 	c.platform = ask(platformName, c.client).text()
 	fixed := []uint64{uint64(id)}
 	if c.several {

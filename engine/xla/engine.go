@@ -21,9 +21,18 @@ func (*device) Name() string { return "xla" }
 
 // Description implements engine.Engine.
 func (d *device) Description() string {
-	attention := ""
+	return fmt.Sprintf("%s [revision %d]", d.description(d.version), revision)
+}
+
+// EarlierDescriptions is for engine.Descriptions: the first revision had no number, and version 0.1.0 named no libraries.
+func (d *device) EarlierDescriptions() []string {
+	return []string{d.description(d.version), d.description(d.pluginVersion)}
+}
+
+func (d *device) description(version string) string {
+	text := fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v", d.kind, version, filepath.Base(d.path), d.minor, d.precision)
 	if d.fusesAttention() {
-		attention = ", fused attention"
+		text += ", fused attention"
 	}
-	return fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v%s [revision %d]", d.kind, d.version, filepath.Base(d.path), d.minor, d.precision, attention, revision)
+	return text
 }

@@ -70,7 +70,7 @@ func (p *Plugin) version(own string) string {
 		parts = append(parts, fmt.Sprintf("XLA_FLAGS %08x", crc32.ChecksumIEEE([]byte(flags))))
 	}
 	if len(parts) > 0 {
-		own += " [" + strings.Join(parts, ", ") + "]" // see engine.Engine
+		own += " [" + strings.Join(parts, ", ") + "]"
 	}
 	return own
 }

@@ -27,6 +27,9 @@ type several struct {
 	devices []engine.Engine
 }
 
+// EarlierDescriptions is for engine.Descriptions.
+func (e several) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
+
 // Close gives the devices back, if their engines are closed: the first one for all.
 func (e several) Close() error {
 	if c, ok := e.Engine.(io.Closer); ok {
