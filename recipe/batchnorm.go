@@ -40,5 +40,5 @@ func (r *Recipe) Advice() (found []string) {
 		found = append(found, fmt.Sprintf("batch norm normalises over each shard, here %d images of %d %s, which lowers Recall@K; set batch.shards to %d, or model.batchnorm to frozen if the weights are pretrained",
 			classes*r.Batch.Images, classes, what, better.Batch.Shards))
 	}
-	return found
+	return append(found, lossAdvice(r.Loss)...)
 }

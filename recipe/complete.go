@@ -11,6 +11,12 @@ type Completion struct {
 	From   string   // where they come from, as errors name it
 	Unset  []string // for keys that the recipe does not set
 	Always []string // in place of what the recipe says
+	// Also are the completions of further sources.
+	Also []Completion
+	// GPU, if not nil, says whether the recipe is for a run on GPUs, and whether those have bf16.
+	GPU func(r *Recipe) (gpus, bf16 bool)
+	// Explain, if not nil, hears where the value of each key came from.
+	Explain func(all []Origin)
 }
 
 // Completer completes a recipe, in which what is not set has its default; given tells the two apart.
@@ -46,32 +52,43 @@ func LoadFor(begun *Recipe, path string, set ...string) (*Recipe, error) {
 // gives reports whether a layer has set a key.
 func (d *decoder) gives(key string) bool { return d.given[key] != "" }
 
-// complete puts what fill says into r.
-func (d *decoder) complete(r *Recipe, fill Completer) error {
+// complete puts what fill says into r. It returns the completion, with the functions of those in Also.
+func (d *decoder) complete(r *Recipe, fill Completer) (Completion, error) {
 	given := d.gives
 	if complete(r, "", given) {
 		given = func(string) bool { return true }
 	}
 	more, err := fill(r, given)
 	if err != nil {
-		return err
+		return more, err
 	}
-	all := more.Always
-	for _, s := range more.Unset {
-		if key, _, _ := strings.Cut(s, "="); !given(key) {
-			all = append(all, s)
+	var always, unset [][2]string // settings with their sources
+	for _, c := range append([]Completion{more}, more.Also...) {
+		for _, s := range c.Always {
+			always = append(always, [2]string{s, c.From})
+		}
+		for _, s := range c.Unset {
+			if key, _, _ := strings.Cut(s, "="); !given(key) {
+				unset = append(unset, [2]string{s, c.From})
+			}
+		}
+		if c.GPU != nil {
+			more.GPU = c.GPU
+		}
+		if c.Explain != nil {
+			more.Explain = c.Explain
 		}
 	}
-	for _, s := range all {
-		if d.layer, err = override(s); err != nil {
-			return err
+	for _, s := range append(always, unset...) {
+		if d.layer, err = override(s[0]); err != nil {
+			return more, err
 		}
-		d.file = more.From
+		d.file = s[1]
 		if err := d.section(r, "", d.root); err != nil {
-			return err
+			return more, err
 		}
 	}
-	return nil
+	return more, nil
 }
 
 // Settings writes the values of some keys as overrides.

@@ -34,41 +34,41 @@ type Data struct {
 	Protocol     string
 	Refit        string  // where images were held out, `metrix train` then trains the delivered model on all of them; "no" delivers the one that was validated
 	Decoder      string  // decoder of JPEG files: "go", or "turbo" for libjpeg-turbo; their pixels differ slightly
-	Store        int     // if not 0, images are first resized once, so that their shorter side has this many pixels
+	Store        int     // if not 0, images are resized once, before all else, to this shorter side in pixels
 	ExifRotation string  // rotate images as their EXIF data say; "auto" does so for images of your own, but not for the published data sets
-	Validation   float64 // share of the training classes that is not trained on and chooses the best network, such as 0.1; the test split is then scored only at the end. With 0, a given test split chooses it, as in most publications, and a quarter is held out where there is none, or for model.search
+	Validation   float64 // fraction of the training classes that is held out for model selection, such as 0.1; the test split is then scored only at the end. With 0, a given test split selects the model, as in most publications, and a quarter is held out where there is none, or for model.search
 	Broken       string  // if a training image cannot be decoded: "end" the run, or "replace" it with another image of its class; test images that cannot be decoded are then left out
 	Synth        Synth   // images that are generated when Path holds none
-	Size         int     // side of the network's input in pixels; its height if data.width is set
-	Width        int     // width of the network's input in pixels, if it is not square; 0 for data.size. Not with the engine cuda
-	Resize       int     // for an evaluation, images are resized to this shorter side in pixels, then cropped; the default is 8/7 of data.size. With data.width, they are resized to cover this height and a width in the input's proportion
-	Fit          string  // for an evaluation, how an image gets the proportions of the input: "crop" cuts off the ends of the longer side; "crop_down" does so with a margin that is rounded down, as Hugging Face's transformers do; "squeeze" resizes both sides to data.resize
-	Filter       string  // filter with which images are resized: "bilinear"; "exact", which is bilinear with the bits of Pillow and slower; "bicubic" or "lanczos", with the bits of Pillow, too
+	Size         int     // input resolution in pixels; the height if data.width is set
+	Width        int     // input width in pixels, if it is not square; 0 for data.size. Not with the engine cuda
+	Resize       int     // for evaluation, images are resized to this shorter side in pixels before the centre crop. With data.width, they are resized to cover this height and a width in the input's aspect ratio
+	Fit          string  // for evaluation: "crop" is a centre crop; "crop_down" rounds its margin down, as transformers does; "squeeze" resizes both sides to data.resize
+	Filter       string  // interpolation for resizing: "bilinear"; "exact", which is bilinear with the pixels of Pillow, and slower; "bicubic" or "lanczos", also with the pixels of Pillow
 	Augment      Augment
-	Mean         []float64 // mean of each channel, subtracted from values in [0, 1]
-	Std          []float64 // standard deviation of each channel, by which the result is divided
+	Mean         []float64 // per-channel mean for normalisation, of values in [0, 1]
+	Std          []float64 // per-channel standard deviation for normalisation
 }
 
 // Synth describes generated images. They are used if no data set is given.
 type Synth struct {
-	Kind        string // what they show: "products" that look like photographs, or "characters" in many hands
+	Kind        string // what they show: "products" that look like photographs, or handwritten "characters"
 	Classes     int    // number of training classes; 0 generates no images
 	TestClasses int    // number of test classes; 0 for as many as training classes
 	Images      int    // maximum number of images per class
-	Side        int    // side of an image in pixels
+	Side        int    // resolution in pixels
 	Seed        uint64 // seed of the generated images; it is independent of the run's seed
 }
 
-// Augment is the random crop, flip and colour change of training images.
+// Augment is the data augmentation of training images.
 type Augment struct {
-	Scale []float64 // smallest and largest area of the crop, as a fraction of the image
-	Ratio []float64 // smallest and largest aspect ratio (width / height) of the crop; the default is 0.75 to 1.333 times that of the input
+	Scale []float64 // scale range of RandomResizedCrop, as a fraction of the image's area
+	Ratio []float64 // aspect ratio range (width / height) of RandomResizedCrop
 	Flip  float64   // probability of a horizontal flip
-	Color float64   // strength of random changes of brightness, contrast and saturation; 0 makes none
+	Color float64   // strength of colour jitter (brightness, contrast and saturation); 0 for none
 
 	RandAugment int     // number of random operations of torchvision's RandAugment, which usually takes 2; 0 for none
-	Magnitude   int     // strength of these operations
-	Erase       float64 // probability that a random rectangle of the image becomes noise
+	Magnitude   int     // magnitude of RandAugment
+	Erase       float64 // probability of random erasing
 }
 
 func (d *Data) fields() []field {

@@ -28,15 +28,18 @@ func (d *decoder) section(s section, path string, n *yaml.Node) error {
 		initialise(s)
 		maps.DeleteFunc(d.given, func(key, _ string) bool { return strings.HasPrefix(key, path+".") })
 	}
-	fields := s.fields()
+	fields, names := s.fields(), map[int]string{}
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, value := pair[0], pair[1]
-		i := slices.IndexFunc(fields, func(f field) bool { return f.key == key.Value })
+		i := slices.IndexFunc(fields, func(f field) bool { return f.key == key.Value || f.shownKey() == key.Value })
 		if i < 0 {
 			return fmt.Errorf("%s: %s has no key %s%s; its keys are %s",
 				d.at(key), orRecipe(path), quote(key.Value), cmp.Or(Suggestion(key.Value, keys(fields)), meant(path, key.Value)), strings.Join(keys(fields), ", "))
 		}
-		d.given[join(path, key.Value)] = d.at(key)
+		if other := cmp.Or(names[i], key.Value); other != key.Value {
+			return fmt.Errorf("%s: %s and %s are two names of one key; keep one of them", d.at(key), join(path, other), join(path, key.Value))
+		}
+		names[i], d.given[join(path, fields[i].key)] = key.Value, d.at(key)
 		if err := d.value(fields[i], join(path, key.Value), value); err != nil {
 			return err
 		}
@@ -56,6 +59,9 @@ func (d *decoder) value(f field, path string, n *yaml.Node) error {
 	}
 	if !assign(f.value, n) {
 		return fmt.Errorf("%s: %s is %s; it must be %s", d.at(n), path, show(n), f.valid)
+	}
+	if usual := f.usualValue; usual.name != "" && n.Value == usual.name {
+		*f.value.(*string) = usual.released
 	}
 	if f.ok != nil && !f.ok() {
 		return fmt.Errorf("%s: %s is %s; it must be %s%s", d.at(n), path, show(n), f.valid, nearest(f, n.Value))
@@ -110,7 +116,7 @@ func assign(to any, n *yaml.Node) bool {
 func keys(fields []field) []string {
 	names := make([]string, 0, len(fields))
 	for _, f := range fields {
-		names = append(names, f.key)
+		names = append(names, f.shownKey())
 	}
 	return names
 }

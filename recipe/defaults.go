@@ -10,81 +10,134 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// fillDependent sets the fields whose default depends on other fields, unless given says that the recipe sets them.
-func (r *Recipe) fillDependent(given func(path string) bool) {
-	if !given("data.protocol") && complete(r, "", given) { // written out before there was a choice
-		r.Data.Protocol = ProtocolLegacy
-	}
-	if !given("eval.queries") && complete(r, "", given) {
-		r.Eval.Queries = allQueries
-	}
-	r.fillNetwork(given)
-	r.fillBatch(given)
-	r.fillLoss(given)
-	r.fillLossShards(given)
-	r.fillMix(given)
+// A key's own default is declared with its field. Every default that depends on something else is a row of dependents.
+
+// dependent is a default that depends on other keys, on the pretrained model, on the data or on the hardware.
+type dependent struct {
+	key, value, when string // as the documents say it
+	// applies is the condition, or nil for always; set writes the value. Without set, a Completer has to: it takes files to know the value.
+	applies func(r *filling) bool
+	set     func(r *filling)
 }
 
-// fillNetwork: data.resize is 8/7 of data.size (256 for 224), crops have about the proportions of the input, model.norm and model.width are those of the architecture,
-// and model.dim without a new linear layer is the number of features.
-func (r *Recipe) fillNetwork(given func(path string) bool) {
-	if !given("data.resize") {
-		r.Data.Resize = (r.Data.Size*8 + 3) / 7
-	}
-	if d := &r.Data; d.Width > 0 && d.Size > 0 && !given("data.augment.ratio") {
-		aspect := float64(d.Width) / float64(d.Size)
-		d.Augment.Ratio = []float64{max(0.1, min(0.75*aspect, 10)), max(0.1, min(1.333*aspect, 10))}
-	}
-	if arch, ok := model.Find(r.Model.Arch); ok {
-		if !given("model.norm") {
-			r.Model.Norm = arch.Norm
-		}
-		if !given("model.width") {
-			r.Model.Width = arch.Width
-		}
-		r.fillPretrained(given)
-		if !given("model.dim") && !strings.HasSuffix(r.Model.Head, "linear") {
-			r.Model.Dim = r.spec().Pooled()
-		}
-	}
+// filling is a recipe that is getting its dependent defaults.
+type filling struct {
+	*Recipe
+	given func(key string) bool
+	gpu   func(r *Recipe) (gpus, bf16 bool)
 }
 
-// fillBatch: batch.shards is batch.classes, with live batch norm the most shards over which it normalises well, and the
-// number of micro-batches where batch.micro is set, which also turns batch.gradient_cache on. workers is at most the former.
-func (r *Recipe) fillBatch(given func(path string) bool) {
-	if !given("batch.shards") {
-		r.Batch.Shards = r.Batch.Classes
-		for r.normalisesLess(enough) {
-			r.Batch.Shards--
-		}
-		if r.live() { // others would have nothing to do
-			r.Workers = min(r.Workers, r.Batch.Shards)
-		}
-		if micro := r.Batch.Micro; micro > 0 && r.rows()%micro == 0 {
-			r.Batch.Shards = r.rows() / micro
-		}
-	}
-	if r.Batch.Micro > 0 && !given("batch.gradient_cache") {
-		r.Batch.GradientCache = "on"
-	}
+func (r *filling) arch() model.Architecture {
+	a, _ := model.Find(r.Model.Arch)
+	return a
 }
 
-// fillLoss: proxies learn at the rate with which the loss was published, at most 10 times that of the network where this is
-// the default, 10 times the published one. Constants whose default is not the best choice are written out; in a recipe that
-// gives every key, what loss.params leaves out keeps its first default.
-func (r *Recipe) fillLoss(given func(path string) bool) {
+func (r *filling) loss() metrix.Row {
 	row, _ := metrix.Find(r.Loss.Form)
-	if !given("optimizer.proxy_lr_scale") {
-		r.Optimizer.ProxyLRScale = cmp.Or(row.ProxyRate, 100)
-		if !given("optimizer.lr") {
-			r.Optimizer.ProxyLRScale = min(r.Optimizer.ProxyLRScale, 10)
+	return row
+}
+
+// The conditions that several defaults have.
+func knownArch(r *filling) bool  { return r.arch().Name != "" }
+func pretrained(r *filling) bool { return knownArch(r) && r.Model.Pretrained != "" }
+func inFull(r *filling) bool     { return complete(r.Recipe, "", r.given) }
+func hasMicro(r *filling) bool   { return r.Batch.Micro > 0 }
+
+const (
+	whenPretrained = "`model.pretrained` is set"
+	whenOld        = "the recipe sets every key of version 0.1.0, as `recipe.yaml` of a run does"
+)
+
+// dependents lists them in the order in which they are applied; of several for a key, the last that applies holds. None applies to a
+// key that the recipe sets.
+func dependents() []dependent {
+	return []dependent{
+		{key: "model.arch", value: "the model's, as are its width, registers, pooling and position embeddings", when: whenPretrained},
+		{key: "data.size", value: "the model's, as are `data.resize`, `fit`, `filter`, `mean` and `std`", when: whenPretrained},
+		{key: "batch.classes", value: "the number of training classes; built-in recipes are scaled down, too, unless `--set` changes the batch", when: "the data has fewer classes"},
+		{key: "batch.shards", value: "a few, by the number of classes", when: "`model.features` is `cached`"},
+
+		{"data.protocol", "`legacy`", whenOld, inFull, func(r *filling) { r.Data.Protocol = ProtocolLegacy }},
+		{"eval.queries", "all", whenOld, inFull, func(r *filling) { r.Eval.Queries = allQueries }},
+		{"data.resize", "8/7 of `data.size`", "always", nil, func(r *filling) { r.Data.Resize = (r.Data.Size*8 + 3) / 7 }},
+		{"data.augment.ratio", "0.75 to 1.333 times the input's aspect ratio", "`data.width` is set", func(r *filling) bool { return r.Data.Width > 0 && r.Data.Size > 0 }, func(r *filling) {
+			aspect := float64(r.Data.Width) / float64(r.Data.Size)
+			r.Data.Augment.Ratio = []float64{max(0.1, min(0.75*aspect, 10)), max(0.1, min(1.333*aspect, 10))}
+		}},
+		{"model.norm", "the architecture's", "always", knownArch, func(r *filling) { r.Model.Norm = r.arch().Norm }},
+		{"model.width", "the architecture's", "always", knownArch, func(r *filling) { r.Model.Width = r.arch().Width }},
+
+		// The pooled features of a pretrained model are a good embedding already, so fine-tuning begins with them and changes them slowly.
+		{"model.batchnorm", "`frozen`", whenPretrained + ", and the trunk has batch norm", func(r *filling) bool { return pretrained(r) && r.Model.Norm == "batch" },
+			func(r *filling) { r.Model.BatchNorm = "frozen" }},
+		{"schedule.name", "`cosine`", whenPretrained, pretrained, func(r *filling) { r.Schedule.Name = "cosine" }},
+		{"schedule.warmup_epochs", "1", whenPretrained, pretrained, func(r *filling) { r.Schedule.WarmupEpochs = 1 }},
+		{"train.epochs", "10", whenPretrained, pretrained, func(r *filling) { r.Train.Epochs = 10 }},
+		{"data.augment.scale", "[0.3, 1]", whenPretrained, pretrained, func(r *filling) { r.Data.Augment.Scale = []float64{0.3, 1} }},
+		{"model.head", "`residual`", whenPretrained + ", and `model.dim` is not", func(r *filling) bool { return pretrained(r) && !r.given("model.dim") },
+			func(r *filling) { r.Model.Head = "residual" }},
+		{"optimizer.trunk_lr_scale", "0.01 for transformers, 0.1 for convolutional networks", whenPretrained + ", and `optimizer.lr` is not",
+			func(r *filling) bool { return pretrained(r) && !r.given("optimizer.lr") }, func(r *filling) {
+				if r.Optimizer.TrunkLRScale = 0.1; r.arch().Patch > 0 {
+					r.Optimizer.TrunkLRScale = 0.01
+				}
+			}},
+		{"model.dim", "the number of pooled features", "`model.head` is `none` or `residual`", func(r *filling) bool { return knownArch(r) && !strings.HasSuffix(r.Model.Head, "linear") },
+			func(r *filling) { r.Model.Dim = r.spec().Pooled() }},
+
+		{"batch.shards", "`batch.classes`", "always", nil, func(r *filling) { r.Batch.Shards = r.Batch.Classes }},
+		{"batch.shards", "as many as leave each 8 classes and 32 images; `workers` is capped at that", "batch norm is `live`", func(r *filling) bool { return r.live() }, func(r *filling) {
+			for r.normalisesLess(enough) {
+				r.Batch.Shards--
+			}
+			r.Workers = min(r.Workers, r.Batch.Shards)
+		}},
+		{"batch.shards", "the batch size divided by `batch.micro`", "`batch.micro` is set", func(r *filling) bool { return hasMicro(r) && r.rows()%r.Batch.Micro == 0 },
+			func(r *filling) { r.Batch.Shards = r.rows() / r.Batch.Micro }},
+		{"batch.gradient_cache", "`on`", "`batch.micro` is set", hasMicro, func(r *filling) { r.Batch.GradientCache = "on" }},
+		{"batch.shards", "as many as leave each 64 images; `workers` is capped at that", "the run is for GPUs, and has neither live batch norm nor the gradient cache",
+			(*filling).wantsGPUShards, (*filling).setGPUShards},
+		{"engine.precision", "`bf16`", "the run is for GPUs that have it", func(r *filling) bool {
+			gpus, bf16 := r.gpu(r.Recipe)
+			return gpus && bf16
+		}, func(r *filling) { r.Engine.Precision = "bf16" }},
+
+		{"optimizer.proxy_lr_scale", "as published: 100 for `proxy_anchor`, 1 for the other proxy losses", "always", nil,
+			func(r *filling) { r.Optimizer.ProxyLRScale = cmp.Or(r.loss().ProxyRate, 100) }},
+		{"optimizer.proxy_lr_scale", "at most 10, as the default learning rate is ten times the published one", "`optimizer.lr` is not set",
+			func(r *filling) bool { return !r.given("optimizer.lr") }, func(r *filling) { r.Optimizer.ProxyLRScale = min(r.Optimizer.ProxyLRScale, 10) }},
+		{eachParameter, "as in [losses.md](losses.md)", "the recipe is not written out in full", func(r *filling) bool { return len(r.loss().Preferred) > 0 && !inFull(r) }, func(r *filling) {
+			params := maps.Clone(r.loss().Preferred)
+			maps.Copy(params, r.Loss.Params)
+			r.Loss.Params = params
+		}},
+		{"loss.shards", "one for every 256 images", "`batch.shards` and `batch.micro` are not set, and there are more than 256 shards or images are compared with proxies",
+			(*filling).wantsLossShards, func(r *filling) { r.Loss.Shards = max(1, r.rows()/lossShardRows) }},
+
+		{"mix.per", "`pair`", "the loss learns nothing from mixes with one lambda: `nca` and `proxy_nca`", func(r *filling) bool {
+			per, _ := r.leastMix()
+			return per != "step"
+		}, func(r *filling) { r.Mix.Per, _ = r.leastMix() }},
+		{eachLevelKey, "as in `mix`; `hardest` of images and feature maps is 1, or 2 if the loss learns nothing from a single mix", "always", nil, (*filling).setLevels},
+	}
+}
+
+// Rows for several keys, which look themselves at which of them are set.
+const eachParameter, eachLevelKey = "loss.params.*", "mix.LEVEL.*"
+
+// fillDependent applies the dependent defaults, and returns for each key the last one that did.
+func (r *Recipe) fillDependent(given func(path string) bool, gpu func(*Recipe) (gpus, bf16 bool)) (applied map[string]dependent) {
+	if gpu == nil {
+		gpu = func(*Recipe) (gpus, bf16 bool) { return false, false }
+	}
+	f, applied := &filling{r, given, gpu}, map[string]dependent{}
+	for _, d := range dependents() {
+		if d.set != nil && !given(d.key) && (d.applies == nil || d.applies(f)) {
+			d.set(f)
+			applied[d.key] = d
 		}
 	}
-	if len(row.Preferred) > 0 && !complete(r, "", given) {
-		params := maps.Clone(row.Preferred)
-		maps.Copy(params, r.Loss.Params)
-		r.Loss.Params = params
-	}
+	return applied
 }
 
 // complete reports whether a recipe sets all keys that recipes have always had, as Canonical does.
@@ -102,17 +155,17 @@ func complete(s section, path string, given func(path string) bool) bool {
 	return true
 }
 
-// fillMix: what mix.input, mix.feature and mix.embed do not set is as in mix, but input and feature mix with the one
-// hardest negative unless told otherwise. Where a loss learns nothing from mixes of one lambda or from a single one,
-// mix.per is pair, and the hardest negatives are two.
-func (r *Recipe) fillMix(given func(path string) bool) {
-	per, mixes := "step", 1
+// leastMix is metrix.Form.LeastMix of a recipe that mixes.
+func (r *filling) leastMix() (per string, mixes int) {
 	if f, err := r.Loss.NewForm(); err == nil && r.Mix.Level != "none" {
-		per, mixes = f.LeastMix()
+		return f.LeastMix()
 	}
-	if !given("mix.per") {
-		r.Mix.Per = per
-	}
+	return "step", 1
+}
+
+// setLevels gives mix.input, mix.feature and mix.embed what they do not set themselves.
+func (r *filling) setLevels() {
+	_, mixes := r.leastMix()
 	for level, own := range r.Mix.levels() {
 		from := r.Mix.MixLevel
 		if from.Hardest == 0 && level != "embed" {
@@ -121,19 +174,14 @@ func (r *Recipe) fillMix(given func(path string) bool) {
 				from.Hardest = mixes
 			}
 		}
-		inherit(own, &from, "mix."+level+".", given)
+		theirs := from.fields()
+		for i, f := range own.fields() {
+			if !r.given("mix." + level + "." + f.key) {
+				reflect.ValueOf(f.value).Elem().Set(reflect.ValueOf(theirs[i].value).Elem())
+			}
+		}
 	}
 }
 
 // rows is the number of rows of the global batch.
 func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
-
-// inherit sets what a level, whose keys begin with path, does not set itself.
-func inherit(own, from *MixLevel, path string, given func(path string) bool) {
-	theirs := from.fields()
-	for i, f := range own.fields() {
-		if !given(path + f.key) {
-			reflect.ValueOf(f.value).Elem().Set(reflect.ValueOf(theirs[i].value).Elem())
-		}
-	}
-}

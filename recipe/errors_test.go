@@ -41,7 +41,7 @@ func TestSentences(t *testing.T) {
 		{"optimizer: {lr: 0x10}", "optimizer.lr is 0x10; it must be a number"},
 		{"optimizer: {lr: 1_0}", "optimizer.lr is 1_0; it must be a number"},
 		{"optimizer: {lr: 1e999}", "optimizer.lr is 1e999; it must be a number"},
-		{"loss: {params: 3}", "r.yaml:1: loss.params is 3; it must be a mapping of constants to numbers"},
+		{"loss: {params: 3}", "r.yaml:1: loss.params is 3; it must be a mapping of parameters to numbers"},
 		{"loss:\n  params:\n    beta: high", "r.yaml:3: loss.params.beta is high; it must be a number"},
 		// ranges
 		{"name: a b", `r.yaml:1: name is "a b"; it must be 1 to 64 letters`},

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -24,6 +25,32 @@ type field struct {
 	before  string      // how runs from before the key was added behave: with this value it is not part of the hash
 	schema  schema      // what a JSON schema can say of the value beside its type
 	initial any         // the default; nil for a type's zero value
+	// usual and usualValue are the field's names for the key and for one of its values, which recipes can use and documents show.
+	// Canonical keeps the released ones, on which the hash depends.
+	usual      string
+	usualValue struct{ name, released string }
+}
+
+// usuallyCalled gives the key a second name.
+func (f field) usuallyCalled(key string) field {
+	f.usual = key
+	return f
+}
+
+// withUsualValue gives a value of a choice a second name.
+func (f field) withUsualValue(name, released string) field {
+	f.usualValue.name, f.usualValue.released = name, released
+	f.valid, f.schema = strings.Replace(f.valid, released, name, 1), schema{"enum": append(f.schema["enum"].([]string), name)}
+	return f
+}
+
+func (f field) shownKey() string { return cmp.Or(f.usual, f.key) }
+
+func (f field) shownValue() string {
+	if value := encodeValue(f.value); value != f.usualValue.released {
+		return value
+	}
+	return f.usualValue.name
 }
 
 // initially sets the default.

@@ -20,7 +20,7 @@ func lossExists(r *Recipe) *problem {
 	for _, name := range slices.Sorted(maps.Keys(l.Params)) { // one at a time, to know whose the error is
 		if _, err := metrix.NewForm(l.Form, map[string]float64{name: l.Params[name]}); err != nil {
 			key := join("loss.params", name)
-			return &problem{[]string{key, "loss.params", "loss.form"}, fmt.Sprintf("%s is %s: %s", key, number(l.Params[name]), why(err))}
+			return &problem{[]string{key, "loss.params", "loss.form"}, fmt.Sprintf("%s is %s: %s", key, number(l.Params[name]), why(err)) + pmlHint(l.Form)}
 		}
 	}
 	if _, err := metrix.NewForm(l.Form, l.Params); err != nil {
@@ -28,6 +28,25 @@ func lossExists(r *Recipe) *problem {
 	}
 	if _, err := l.NewForm(); err != nil {
 		return refuse("loss.reduction loss.form", "loss.reduction is %s: %s", l.Reduction, why(err))
+	}
+	return nil
+}
+
+// pmlHint says, after a semicolon, how pytorch-metric-learning's parameters of a loss differ from these, if they do.
+func pmlHint(form string) string {
+	switch form {
+	case "multi_similarity":
+		return "; pytorch-metric-learning's alpha is beta here, its beta is gamma, and its base is margin"
+	case "arcface", "subcenter_arcface":
+		return "; the margin is in radians here, and in degrees in pytorch-metric-learning (28.6 is 0.5)"
+	}
+	return ""
+}
+
+// lossAdvice warns of a value that was probably copied from pytorch-metric-learning. Published values of beta end at 18.
+func lossAdvice(l Loss) []string {
+	if beta := l.Params["beta"]; l.Form == "multi_similarity" && beta >= 25 {
+		return []string{fmt.Sprintf("loss.params.beta is %s, which is unusually large for the scale of the positives%s", number(beta), pmlHint(l.Form))}
 	}
 	return nil
 }

@@ -5,17 +5,17 @@ import "fmt"
 // gpuShardRows is how many rows a shard has at least by default on GPUs. With fewer, the launches of kernels take longer than these run.
 const gpuShardRows = 64
 
-// ForGPU gives a recipe whose run is being created the defaults for GPUs, where given does not say that it sets the key: bf16 on
-// tensor cores, and shards that are large unless live batch norm or the gradient cache decides their size. Neither depends on the
-// number of workers or GPUs, and the recipe of the run records both.
-func (r *Recipe) ForGPU(given func(key string) bool, tensorCores bool) {
-	if tensorCores && !given("engine.precision") {
-		r.Engine.Precision = "bf16"
+func (r *filling) wantsGPUShards() bool {
+	if r.Batch.GradientCache == "on" || r.Batch.Micro > 0 || r.live() {
+		return false
 	}
+	gpus, _ := r.gpu(r.Recipe)
+	return gpus
+}
+
+// setGPUShards makes shards large. Their number must not depend on that of the workers or GPUs, because the result depends on it.
+func (r *filling) setGPUShards() {
 	b := &r.Batch
-	if given("batch.shards") || b.GradientCache == "on" || b.Micro > 0 || r.live() {
-		return
-	}
 	for b.Shards > 1 && (b.Classes%b.Shards != 0 || r.Semi.Unlabelled%b.Shards != 0 || r.rows()/b.Shards < gpuShardRows) {
 		b.Shards--
 	}

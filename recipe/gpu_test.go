@@ -8,13 +8,10 @@ import (
 )
 
 func forGPU(t *testing.T, text string, tensorCores bool) *Recipe {
-	var given func(string) bool
-	r, err := ParseWith(func(_ *Recipe, g func(string) bool) (Completion, error) {
-		given = g
-		return Completion{}, nil
+	r, err := ParseWith(func(*Recipe, func(string) bool) (Completion, error) {
+		return Completion{GPU: func(*Recipe) (gpus, bf16 bool) { return true, tensorCores }}, nil
 	}, "r.yaml", []byte(text), nil)
 	require.NoError(t, err)
-	r.ForGPU(given, tensorCores)
 	return r
 }
 

@@ -13,16 +13,11 @@ const lossShardRows = 256
 // manyShards is above how many shards their exact sums are most of the cost of any loss.
 const manyShards = 256
 
-// fillLossShards: if the recipe leaves the shards to the default, and these are many or proxies are the candidates, the loss has
-// large shards of its own.
-func (r *Recipe) fillLossShards(given func(path string) bool) {
-	if given("loss.shards") || given("batch.shards") || r.Batch.Micro > 0 {
-		return
-	}
+// wantsLossShards reports whether the loss gets large shards of its own: if the recipe leaves the shards to the default, and these are
+// many or proxies are the candidates.
+func (r *filling) wantsLossShards() bool {
 	costly := r.Batch.Shards > manyShards || r.form().Candidates == metrix.Proxy
-	if shards := max(1, r.rows()/lossShardRows); costly && shards < r.Batch.Shards {
-		r.Loss.Shards = shards
-	}
+	return !r.given("batch.shards") && r.Batch.Micro == 0 && costly && max(1, r.rows()/lossShardRows) < r.Batch.Shards
 }
 
 // LossShards is the number of parts in which the loss is evaluated.

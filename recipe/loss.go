@@ -6,20 +6,20 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Loss chooses the loss and its constants. docs/method.md has the formulas.
+// Loss chooses the loss and its hyperparameters; docs/losses.md lists them.
 type Loss struct {
 	Form       string             // name of the loss
-	Params     map[string]float64 // constants that differ from the loss's defaults
-	Reduction  string             // how the terms are averaged (docs/method.md, "Reduction"); "default" is the usual way of this loss
+	Params     map[string]float64 // hyperparameters of the loss (docs/losses.md)
+	Reduction  string             // how the terms are averaged (docs/method.md); "default" is the usual reduction of this loss
 	SampleRate float64            // fraction of the classes whose proxies take part in a step (Partial FC): those of the batch, and others at random; 0 for no sampling
-	Shards     int                // number of parts in which the loss is evaluated, at most batch.shards, which 0 stands for; fewer are faster and round differently. If batch.shards and batch.micro are left out, there is one for every 256 rows if proxies are the candidates or the batch has more than 256 shards
+	Shards     int                // number of parts in which the loss is evaluated, at most batch.shards, which 0 stands for; fewer are faster and round differently
 }
 
 // Mix says how mixed examples are made and how they contribute to the loss, which is the mean over anchors of
 // [clean loss + mix.weight x mixed loss]. The settings hold at every level that has no setting of its own in
 // mix.input, mix.feature or mix.embed.
 type Mix struct {
-	Level string // what is mixed: images ("input"), feature maps ("feature") or embeddings ("embed"); "random" draws one of the three in each step
+	Level string // mixup of images ("input"), feature maps ("feature") or embeddings ("embed"); "random" draws one of the three in each step
 	MixLevel
 	Partners string // with "batch", images are mixed with any other of the global batch; with "shard", only with those of their own shard
 	Wire     string // format in which workers send feature maps to each other for mixing
@@ -42,13 +42,13 @@ type MixLevel struct {
 type Batch struct {
 	Classes       int    // number of classes in a batch (P in the paper)
 	Images        int    // number of images of each class (K in the paper)
-	Shards        int    // number of equal parts of the batch, which are assigned to workers; must divide batch.classes, which is also the default; with live batch norm, the default leaves each shard at least 8 classes and 32 images
-	GradientCache string // with "on", only one shard at a time needs memory for its backward pass, but every shard is embedded twice
-	Micro         int    // rows of a shard: sets batch.shards and turns on the gradient cache; 0 leaves both as they are
-	SuperClasses  int    // the classes of a batch come from so many super classes, as many from each; it must divide batch.classes. 0 takes them from all, as does data without super classes
+	Shards        int    // number of equal parts of the batch, which are assigned to workers and GPUs; must divide batch.classes
+	GradientCache string // gradient accumulation for losses over the whole batch (GradCache): with "on", the activations of only one shard are in memory at a time, and each shard has a second forward pass
+	Micro         int    // micro-batch size: sets batch.shards and turns on the gradient cache; 0 leaves both as they are
+	SuperClasses  int    // hierarchical sampling: the classes of a batch come from so many super classes, equally many from each; must divide batch.classes. 0 samples from all, as does data without super classes
 }
 
-// Memory is the cross-batch memory: embeddings of earlier steps, with which the anchors are also compared.
+// Memory is the cross-batch memory (XBM): embeddings of earlier steps, with which the anchors are also compared.
 type Memory struct {
 	Size      int   // number of embeddings in the memory; 0 for no memory
 	StartStep int64 // number of steps before the memory is used
@@ -57,7 +57,7 @@ type Memory struct {
 func (l *Loss) fields() []field {
 	return []field{
 		{key: "form", value: &l.Form, valid: "one of " + strings.Join(metrix.Forms(), ", "), schema: schema{"enum": metrix.Forms()}, initial: "multi_similarity"}, // lossExists checks it
-		{key: "params", value: &l.Params, valid: "a mapping of constants to numbers, such as {margin: 0.5}", initial: map[string]float64{}},
+		{key: "params", value: &l.Params, valid: "a mapping of parameters to numbers, such as {margin: 0.5}", initial: map[string]float64{}},
 		choice("reduction", &l.Reduction, "default", "paper", "nonzero", "mean"),
 		numberField("sample_rate", &l.SampleRate, 0, 1).addedWith("0"),
 		intField("shards", &l.Shards, 0, maxShards).addedWith("0"),

@@ -9,34 +9,30 @@ import (
 
 // Model describes the network.
 type Model struct {
-	Arch  string // architecture of the trunk
-	Dim   int    // dimension of the embedding; the default is 128, or with the heads "none" and "residual" the number of pooled features
-	Norm  string // "group" norm does not depend on the batch, "batch" norm does; the default is "group" for conv4 and "batch" for ResNets; vision transformers and ConvNeXt have "layer" norm
-	Width int    // number of channels of the first block, or of a token; the default is 32 for conv4, 64 for ResNets, 384 for vit_s16 and 768 for vit_b16
-	Pool  string // what the embedding is made of: for vision transformers the "class" token, the "mean" of the patches, or "both"; for other networks "mean" is the average of the feature map, to which "class" adds the maximum, and "gem" its generalised mean, whose exponent is trained; for CLIP, SigLIP and ConvNeXt "class" is what their makers take (docs/weights.md)
-	Head  string // what follows the pooling: a new "linear" layer; "norm_linear", a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a linear layer that is added to the features and is 0 at first
-	// "train" trains the trunk, too; "keep" leaves it as it is, computes the features of each image only once, from images that are
-	// prepared as for an evaluation, and trains what follows on them, in seconds (docs/finetune.md)
-	Features string
-	// with model.features keep and the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto", which is "none" for other heads), or among the
-	// first two ("whitening"), and the choice is refitted on all training images (docs/finetune.md)
-	Search     string
+	Arch       string  // architecture of the trunk
+	Dim        int     // embedding dimension
+	Norm       string  // normalisation layers of the trunk: "group" for conv4, "batch" for ResNets, "layer" for vision transformers and ConvNeXt
+	Width      int     // channels of the first block, or the hidden size of a transformer: 32 for conv4, 64 for ResNets, 384 for vit_s16, 768 for vit_b16
+	Pool       string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/weights.md)
+	Head       string  // embedding head after the pooling: a "linear" layer; "norm_linear", with a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a zero-initialised linear layer that is added to them
+	Features   string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/finetune.md)
+	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto", which is "none" for other heads), or among the first two ("whitening"), and the choice is refitted on all training images (docs/finetune.md)
 	Registers  int     // for vision transformers, number of register tokens; 4 for DINOv2 "with registers" and DINOv3
-	Positions  string  // how the positions of a vision transformer in model.pretrained are resized to the patches of data.size: "antialiased", as timm does it, or "plain", as Dinov2Model of Hugging Face does
-	LoRA       int     // for vision transformers, the rank of small matrices beside the weights of each attention, which are trained instead of the trunk; 0 for none
-	DropPath   float64 // for vision transformers and ConvNeXt, the probability with which an image skips a branch of the last block in a step of training; it falls evenly to 0 for the first block
-	Frozen     string  // layer, block or stage up to which the network is not trained, such as "blocks.5"; empty to train all of it
+	Positions  string  // how the position embeddings of a pretrained vision transformer are interpolated to data.size: "antialiased" as in timm, or "plain" as in transformers' Dinov2Model
+	LoRA       int     // LoRA rank of the attention layers of a vision transformer, whose other weights are then frozen; 0 for none
+	DropPath   float64 // stochastic depth rate of the last block of a vision transformer or ConvNeXt; it falls linearly to 0 for the first block
+	Frozen     string  // freezes the layers up to this layer, block or stage, such as "blocks.5"; empty to train all
 	BatchNorm  string  // "live" batch norm uses the statistics of each shard, "frozen" the running statistics; no effect on group norm
 	Cut        string  // layer or stage after which feature maps are mixed, such as "layer3"; the default is the last one before the pooling
-	Pretrained string  // initial weights: a published network such as facebook/dinov2-small, its files, or the folder of another run (docs/weights.md); random if empty
-	Parent     string  // hash of the weights in model.pretrained, which must be those; set when a run begins
+	Pretrained string  // initial weights: a pretrained model such as facebook/dinov2-small, its files, or the folder of another run (docs/weights.md); random initialisation if empty
+	Parent     string  // hash that the weights in model.pretrained must have; set when a run begins
 }
 
 // Engine says what computes the network.
 type Engine struct {
 	Name      string // "auto" takes the fastest engine that can be used
-	Precision string // precision of activations and products; tf32 needs cuda or xla, bf16 needs cuda, onednn or xla. Weights and gradients are always float32
-	ISA       string // processor instructions, the same for all workers of a run; "auto" takes those of the machine that creates the run
+	Precision string // mixed precision of activations and matrix products; tf32 needs cuda or xla, bf16 needs cuda, onednn or xla. Weights and gradients are always float32
+	ISA       string // CPU instruction set, the same for all workers of a run; "auto" takes that of the machine that creates the run
 	Threads   int    // number of cores for each worker; 0 divides the machine's cores among its workers
 }
 
@@ -49,10 +45,10 @@ func (m *Model) fields() []field {
 			ok: func() bool { return m.Width >= 8 && m.Width <= 1024 && m.Width%8 == 0 }},
 		choice("pool", &m.Pool, "class", "mean", "both", "gem").addedWith("class"),
 		choice("head", &m.Head, model.Heads()...).addedWith("linear"),
-		choice("features", &m.Features, "train", "keep").addedWith("train"),
+		choice("features", &m.Features, "train", "keep").addedWith("train").withUsualValue("cached", "keep"),
 		choice("search", &m.Search, "none", "auto", "whitening").addedWith("none"),
 		intField("registers", &m.Registers, 0, 16).addedWith("0"),
-		choice("positions", &m.Positions, "antialiased", "plain").addedWith("antialiased"),
+		choice("positions", &m.Positions, "antialiased", "plain").addedWith("antialiased").usuallyCalled("pos_embed_interpolation"),
 		intField("lora", &m.LoRA, 0, 256).addedWith("0"),
 		belowOneField("drop_path", &m.DropPath).addedWith("0"),
 		textField("frozen", &m.Frozen).addedWith(`""`),
@@ -88,11 +84,11 @@ func (r *Recipe) NewHead() (*model.Network, error) { return model.BuildHead(r.sp
 func featuresCanBeKept(r *Recipe) *problem {
 	m := r.Model
 	because := func(key, value, why string) *problem {
-		return refuse(key+" model.features", "%s is %s, which does not go with model.features keep: %s", key, value, why)
+		return refuse(key+" model.features", "%s is %s, which does not go with model.features cached: %s", key, value, why)
 	}
 	switch level := r.Mix.Level; {
 	case m.Search == "whitening" && !r.Searches():
-		return refuse("model.search model.features model.head", "model.search is %s; it needs model.features keep, model.head residual and all labels", m.Search)
+		return refuse("model.search model.features model.head", "model.search is %s; it needs model.features cached, model.head residual and all labels", m.Search)
 	case !r.KeepsFeatures():
 	case m.Head == "none":
 		return because("model.head", m.Head, "nothing would be left to train")

@@ -68,12 +68,17 @@ func decode(layers []layer, set []string, fill Completer) (*Recipe, error) {
 			return nil, err
 		}
 	}
+	var more Completion
 	if fill != nil {
-		if err := d.complete(r, fill); err != nil {
+		var err error
+		if more, err = d.complete(r, fill); err != nil {
 			return nil, err
 		}
 	}
-	r.fillDependent(d.gives)
+	applied := r.fillDependent(d.gives, more.GPU)
+	if more.Explain != nil {
+		more.Explain(origins(r, "", d.given, applied))
+	}
 	if p := r.problem(); p != nil {
 		return nil, fmt.Errorf("%s: %s", p.place(file, d.given), p.text)
 	}

@@ -6,7 +6,7 @@ import "reflect"
 // Validate.
 type Recipe struct {
 	Name      string // name of the run and of its folder
-	Seed      uint64 // seed of all random draws of the run
+	Seed      uint64 // random seed; with the recipe it determines the run bit for bit
 	Data      Data
 	Model     Model
 	Loss      Loss
@@ -19,7 +19,7 @@ type Recipe struct {
 	Train     Train
 	Eval      Eval
 	Compare   string // with "without_mixing", `metrix train` first trains the same recipe without mixing
-	Workers   int    // number of worker processes of `metrix train`, at most batch.shards; where live batch norm decides these, no more are started
+	Workers   int    // number of worker processes of `metrix train`, at most batch.shards
 	Engine    Engine
 }
 
@@ -27,7 +27,7 @@ type Recipe struct {
 func Default() *Recipe {
 	r := &Recipe{}
 	initialise(r)
-	r.fillDependent(func(string) bool { return false })
+	r.fillDependent(func(string) bool { return false }, nil)
 	return r
 }
 

@@ -46,7 +46,7 @@ func Reference() []Section {
 				inner = append(inner, f)
 				continue
 			}
-			found[at].Keys = append(found[at].Keys, Key{join(path, f.key), encodeValue(f.value), comments[variable(s, f.value)], f.valid})
+			found[at].Keys = append(found[at].Keys, f.explain(path, comments[variable(s, f.value)]))
 		}
 		for _, f := range inner {
 			visit(f.value.(section), join(path, f.key))
@@ -56,11 +56,37 @@ func Reference() []Section {
 	return found
 }
 
+// explain makes the explanation of a field in a section, with its released names.
+func (f field) explain(section, meaning string) Key {
+	k := Key{join(section, f.shownKey()), f.shownValue(), meaning, f.valid}
+	if f.usual != "" {
+		k.Meaning += ". Also called " + join(section, f.key) + ", as in a run's recipe.yaml"
+	}
+	if usual := f.usualValue; usual.name != "" {
+		k.Meaning += fmt.Sprintf(". A run's recipe.yaml has %q for %q", usual.released, usual.name)
+	}
+	return k
+}
+
+// usualPath gives the path of a key its usual name.
+func usualPath(s section, path string) string {
+	key, rest, _ := strings.Cut(path, ".")
+	for _, f := range s.fields() {
+		if sub, ok := f.value.(section); ok && f.key == key && rest != "" {
+			return key + "." + usualPath(sub, rest)
+		} else if f.key == path {
+			return f.shownKey()
+		}
+	}
+	return path
+}
+
 // Explain returns the sections, with their keys, that a path names: one key, a section with those in it, or ""
 // for all.
 func Explain(path string) ([]Section, error) {
 	var found []Section
 	var known []string
+	path = usualPath(Default(), path)
 	for _, s := range Reference() {
 		known = append(known, s.Path)
 		if path == "" || s.Path == path || strings.HasPrefix(s.Path, path+".") {
@@ -120,7 +146,7 @@ func schemaOf(s section, comments map[string]string) schema {
 		for k, v := range f.schema {
 			one[k] = v
 		}
-		keys[f.key] = one
+		keys[f.key], keys[f.shownKey()] = one, one
 	}
 	return schema{"type": "object", "description": comments[reflect.TypeOf(s).Elem().Name()], "properties": keys, "additionalProperties": false}
 }

@@ -15,7 +15,7 @@ var elsewhere = map[string]string{
 	"weight_decay": "optimizer.weight_decay=1e-4", "wd": "optimizer.weight_decay=1e-4",
 	"optimizer": "optimizer.name=adamw", "optim": "optimizer.name=adamw", "opt": "optimizer.name=adamw",
 	"batch_size": "batch.classes=16 batch.images=4", "bs": "batch.classes=16 batch.images=4", "train_batch_size": "batch.classes=16 batch.images=4",
-	"device": "engine.name=auto", "gpu": "engine.name=cuda", "gpus": "engine.name=cuda", "cuda": "engine.name=cuda", "cpu": "engine.name=onednn",
+	"device": "engine.name=auto", "gpu": "engine.name=xla", "gpus": "engine.name=xla", "cuda": "engine.name=xla", "cpu": "engine.name=onednn",
 	"precision": "engine.precision=bf16", "amp": "engine.precision=bf16", "bf16": "engine.precision=bf16", "fp16": "engine.precision=bf16",
 	"image_size": "data.size=224", "img_size": "data.size=224", "input_size": "data.size=224", "imgsz": "data.size=224",
 	"model": "model.arch=resnet50", "arch": "model.arch=resnet50", "backbone": "model.arch=resnet50",

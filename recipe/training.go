@@ -2,26 +2,26 @@ package recipe
 
 import "github.com/metrixml/metrix/optim"
 
-// Optimizer is the update rule, and the clipping of gradients before it.
+// Optimizer is the optimizer with its learning rates, gradient clipping and the EMA.
 type Optimizer struct {
-	Name         string    // update rule
-	LR           float64   // highest learning rate of the schedule
+	Name         string    // optimizer
+	LR           float64   // peak learning rate
 	WeightDecay  float64   // weight decay; not applied to biases and norms
 	Momentum     float64   // momentum of sgd
-	Betas        []float64 // decay rates of the two moments of adam and adamw
+	Betas        []float64 // betas of adam and adamw
 	Eps          float64   // epsilon of adam and adamw
-	TrunkLRScale float64   // factor between the learning rate of the trunk and that of the embedding layer
-	LayerDecay   float64   // factor between the learning rate of a block of the trunk and that of the next one; for fine-tuning, such as 0.75
-	ProxyLRScale float64   // factor between the learning rate of proxies and that of the network; the default is 1, but for proxy_anchor 100 where optimizer.lr is set and otherwise 10
-	ClipValue    float64   // each gradient value is clipped to [-clip_value, clip_value]; 0 does not clip
-	ClipNorm     float64   // the whole gradient is scaled down to at most this L2 norm; 0 does not scale
-	Average      float64   // if not 0, what is evaluated and saved is an exponential average of the weights over about 1 / (1 - average) steps, such as 0.999
+	TrunkLRScale float64   // learning rate of the trunk, as a multiple of that of the head
+	LayerDecay   float64   // layer-wise learning rate decay from one block of the trunk to the one before it, such as 0.75
+	ProxyLRScale float64   // learning rate of the proxies, as a multiple of that of the head
+	ClipValue    float64   // gradient clipping by value, to [-clip_value, clip_value]; 0 for none
+	ClipNorm     float64   // gradient clipping by the global L2 norm; 0 for none
+	Average      float64   // decay of the exponential moving average (EMA) of the weights, such as 0.999, which is then evaluated and saved; 0 for none
 }
 
 // Schedule is the learning rate schedule. Epochs count from the start of the run.
 type Schedule struct {
 	Name           string  // shape of the schedule
-	WarmupEpochs   float64 // epochs in which the learning rate rises linearly at the start
+	WarmupEpochs   float64 // epochs of linear warmup
 	EveryEpochs    int     // for step: number of epochs after which the learning rate is multiplied by schedule.factor
 	Factor         float64 // for step: factor of the learning rate
 	HeadOnlyEpochs float64 // number of first epochs that train only the embedding layer and the proxies
@@ -30,16 +30,14 @@ type Schedule struct {
 
 // Train says how long a run trains, and when it evaluates and writes checkpoints.
 type Train struct {
-	Epochs               int   // number of epochs
-	Steps                int64 // number of steps; if not 0, it is used instead of train.epochs
-	EvalEveryEpochs      int   // epochs between evaluations; 0 evaluates only at the end
-	EvalEverySteps       int64 // steps between additional evaluations; 0 makes none
-	CheckpointEverySteps int64 // steps between checkpoints; 0 writes them only with evaluations and at the end
-	Patience             int   // the run ends after so many evaluations in a row without a higher Recall@1; 0 goes through all steps
-	Keep                 int   // number of checkpoints to keep
-	// how workers send gradients to each other: "short" rounds them, which takes about half as many bytes; the result
-	// differs from that of "exact", but still does not depend on the number of workers
-	Wire string
+	Epochs               int    // number of epochs
+	Steps                int64  // number of steps; if not 0, it is used instead of train.epochs
+	EvalEveryEpochs      int    // epochs between evaluations; 0 evaluates only at the end
+	EvalEverySteps       int64  // steps between additional evaluations; 0 makes none
+	CheckpointEverySteps int64  // steps between checkpoints; 0 writes them only with evaluations and at the end
+	Patience             int    // early stopping: the run ends after so many evaluations without a higher Recall@1; 0 for none
+	Keep                 int    // number of checkpoints to keep
+	Wire                 string // gradient compression: "short" rounds gradients to about 16 bits, which halves the traffic; the result differs from that of "exact", but is still independent of the number of workers
 }
 
 // Eval says what an evaluation measures.
@@ -47,7 +45,7 @@ type Eval struct {
 	Recall    []int   // the values of K for Recall@K, in ascending order
 	Threshold float64 // similarity below which search and serve answer "unknown"; 0 lets validation calibrate it
 	Geometry  string  // whether to measure alignment, uniformity and utilisation as well, which also embeds the training images
-	Queries   int     // evaluations before the last take a fixed random sample of at most so many queries, on which the best one is chosen; 0 takes 10 000 of a test set with more than 65 536, and all of a smaller one
+	Queries   int     // intermediate evaluations, which choose the best checkpoint, take a fixed random sample of at most so many queries; 0 takes 10 000 of a test set with more than 65 536, and all of a smaller one
 }
 
 func (o *Optimizer) fields() []field {
@@ -63,7 +61,7 @@ func (o *Optimizer) fields() []field {
 		positiveField("proxy_lr_scale", &o.ProxyLRScale, 1e6).initially(100),
 		numberField("clip_value", &o.ClipValue, 0, 1e30).initially(10),
 		numberField("clip_norm", &o.ClipNorm, 0, 1e30),
-		belowOneField("average", &o.Average).addedWith("0"),
+		belowOneField("average", &o.Average).addedWith("0").usuallyCalled("ema_decay"),
 	}
 }
 

@@ -2,7 +2,7 @@
 #   runs/NAME` takes this recipe to go on from a run, such as one that `metrix train FOLDER` has
 #   made.
 # Reproduces: no result of the paper. docs/finetune.md explains it.
-# Score: depends on the images; docs/finetune.md has a table.
+# Score: depends on the images.
 # Time: minutes for some hundred photographs on two cores.
 # Command: metrix train recipes/finetune.yaml --data DIR
 name: finetune
@@ -10,7 +10,6 @@ data: {augment: {scale: [0.3, 1]}}
 model: {pretrained: facebook/dinov2-small, head: residual, batchnorm: frozen}
 loss: {form: multi_similarity}
 mix: {level: none}
-optimizer: {trunk_lr_scale: 0.01} # for ResNets, 0.1 is better
 schedule: {name: cosine, warmup_epochs: 1}
 train: {epochs: 10, eval_every_epochs: 1}
 eval: {recall: [1, 2, 4, 8]}

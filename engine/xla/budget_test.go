@@ -34,16 +34,13 @@ type idleRun struct {
 // newIdleRun takes a recipe with its overrides, and trains it past the steps that compile and upload the weights.
 func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
 	words := strings.Fields(recipeAndSettings)
-	var given func(key string) bool
-	r, err := recipe.LoadWith(func(_ *recipe.Recipe, g func(string) bool) (recipe.Completion, error) {
-		given = g
-		return recipe.Completion{}, nil
+	r, err := recipe.LoadWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
+		return recipe.Completion{GPU: func(*recipe.Recipe) (gpus, bf16 bool) { return true, true }}, nil
 	}, "../../recipes/"+words[0]+".yaml", words[1:]...)
 	require.NoError(t, err)
-	r.ForGPU(given, true)
 	o, rows := r.Optimizer, r.Batch.Classes*r.Batch.Images
 	c := step.Config{
-		Threads: 1, Frozen: r.Model.BatchNorm == "frozen", Rows: rows, Shards: r.Batch.Shards, GradientCache: r.Batch.GradientCache == "on",
+		Threads: 1, Frozen: r.Model.BatchNorm == "frozen", Rows: rows, Shards: r.Batch.Shards, LossShards: r.Loss.Shards, GradientCache: r.Batch.GradientCache == "on",
 		Classes: 11318, Mix: step.Mix{MixConfig: r.Mix.Config(), WithinShards: r.Mix.Partners == "shard"}, Optimizer: optim.DefaultConfig(), ProxyRate: 1,
 		Decay: o.WeightDecay, ClipValue: o.ClipValue, ClipNorm: o.ClipNorm, Average: o.Average, Schedule: optim.Schedule{Name: "constant", Base: o.LR, Epochs: 1}, PerEpoch: 1,
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/dryrun"
@@ -24,28 +23,9 @@ func thisMachine(r *recipe.Recipe) (gpus, bf16 bool) {
 	return gpus, gpus && engines.HasBF16()
 }
 
-// load reads the recipe of a run that is created for a target. Signals end the program at once until something has begun.
-func (on target) load(path string, set []string, from string, also ...recipe.Completer) (*recipe.Recipe, error) {
-	nothing := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) { return recipe.Completion{}, nil }
-	return on.complete(nothing, func(last recipe.Completer) (*recipe.Recipe, error) {
-		return trained.Load(context.Background(), path, set, from, fetching(), append(also, last)...)
-	})
-}
-
-// complete reads a recipe with fill, and then gives it the defaults of the target.
-func (on target) complete(fill recipe.Completer, read func(recipe.Completer) (*recipe.Recipe, error)) (*recipe.Recipe, error) {
-	var given func(key string) bool
-	r, err := read(func(r *recipe.Recipe, keys func(key string) bool) (recipe.Completion, error) {
-		given = keys
-		return fill(r, keys)
-	})
-	if err != nil {
-		return nil, err
-	}
-	if gpus, bf16 := on(r); gpus {
-		r.ForGPU(given, bf16)
-	}
-	return r, nil
+// completion gives a recipe the defaults of the target.
+func (on target) completion(*recipe.Recipe, func(key string) bool) (recipe.Completion, error) {
+	return recipe.Completion{GPU: on}, nil
 }
 
 // keepBegun takes back the defaults for GPUs if the checkpoints in out are of a run that began without them.

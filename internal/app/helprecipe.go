@@ -48,6 +48,11 @@ func addRecipeHelp(root *cobra.Command) {
 				}
 				for _, k := range s.Keys {
 					fmt.Fprintf(out, "  %s: %s\n      %s; %s\n", k.Path, k.Default, k.Meaning, k.Values)
+					for _, d := range recipe.Dependents() {
+						if d.Key == k.Path {
+							fmt.Fprintf(out, "      default: %s (%s)\n", d.Default, d.When)
+						}
+					}
 				}
 			}
 			return nil

@@ -10,7 +10,7 @@ import (
 func TestHelpExplainsRecipes(t *testing.T) {
 	out, _, _, err := execute(NewMetrix(), "help", "recipe", "optimizer.lr")
 	require.NoError(t, err)
-	require.Contains(t, out, "optimizer.lr: 0.001\n      highest learning rate")
+	require.Contains(t, out, "optimizer.lr: 0.001\n      peak learning rate")
 	out, _, _, err = execute(NewMetrix(), "help", "recipe", "--schema")
 	require.NoError(t, err)
 	require.True(t, json.Valid([]byte(out)))

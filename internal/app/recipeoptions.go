@@ -1,10 +1,10 @@
 package app
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"strconv"
@@ -27,9 +27,10 @@ type recipeOptions struct {
 	workers int
 	data    string
 
-	target target // nil for this machine
-	scale  bool   // batches may be smaller than the recipe says
-	fewer  string // says so, if they are
+	target  target          // nil for this machine
+	scale   bool            // batches may be smaller than the recipe says
+	fewer   string          // says so, if they are
+	origins []recipe.Origin // of the recipe that was loaded last
 }
 
 // settings are the overrides of the command line, and more.
@@ -44,19 +45,29 @@ func (o *recipeOptions) settings(more ...string) []string {
 // load reads a recipe with the overrides, of a run that begins from a network if one is given.
 func (o *recipeOptions) load(path, from string, more ...string) (*recipe.Recipe, error) {
 	o.scale = o.scales(path)
-	if o.target == nil {
-		o.target = thisMachine
+	// Signals end the program at once until something has begun.
+	return trained.Load(context.Background(), path, o.settings(more...), from, fetching(), o.asParent(from), o.asPacked, o.complete)
+}
+
+// complete completes a recipe for its images and its target, and notes where its values came from.
+func (o *recipeOptions) complete(r *recipe.Recipe, given func(key string) bool) (recipe.Completion, error) {
+	c, err := o.fit(r, given)
+	if c.GPU = o.target; o.target == nil {
+		c.GPU = thisMachine
 	}
-	return o.target.load(path, o.settings(more...), from, o.asParent(from), o.asPacked, o.fit)
+	c.Explain = func(all []recipe.Origin) { o.origins = all }
+	return c, err
 }
 
 // scales reports whether a recipe is one of the program and its batches are as large as the recipe says, not the user. Those of
-// published results have the batches of large data sets; taken by name, they fit smaller ones, too. Who saves memory with
+// published results have the batches of large data sets, and fit smaller ones, too, also as the unchanged file in a checkout. Who saves memory with
 // batch.micro has not chosen the size of batches.
 func (o *recipeOptions) scales(path string) bool {
-	_, _, found := recipes.Find(path)
-	info, err := os.Stat(path)
-	ofTheProgram := found && (err != nil || info.Mode()&fs.ModeType != 0)
+	_, builtIn, ofTheProgram := recipes.Find(path)
+	if info, err := os.Stat(path); ofTheProgram && err == nil && info.Mode().IsRegular() {
+		own, _ := os.ReadFile(path) // loading it says what is wrong
+		ofTheProgram = bytes.Equal(own, builtIn)
+	}
 	return ofTheProgram && !slices.ContainsFunc(o.set, func(s string) bool {
 		return strings.HasPrefix(s, "batch") && !strings.HasPrefix(s, "batch.micro=")
 	})
@@ -123,9 +134,9 @@ func (o *recipeOptions) fit(r *recipe.Recipe, given func(key string) bool) (c re
 		if len(settings) > 0 {
 			o.fewer = fmt.Sprintf("There are %d classes to train on, so batches are smaller than those of the recipe (%d classes).", len(train.Classes), r.Batch.Classes)
 		}
-		return recipe.Completion{From: path, Always: settings}, nil
+		return recipe.Completion{From: "the data in " + path, Always: settings}, nil
 	}
-	return recipe.Completion{From: path, Unset: trainset.Fitting(r, train)}, nil
+	return recipe.Completion{From: "the data in " + path, Unset: trainset.Fitting(r, train)}, nil
 }
 
 // job is a recipe whose data is there and fits.

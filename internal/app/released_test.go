@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -151,6 +152,15 @@ func TestReleasedNamesStay(t *testing.T) {
 		text, err := os.ReadFile(filepath.Join("testdata", commit, "names.txt"))
 		require.NoError(t, err)
 		for _, name := range strings.Split(strings.TrimSpace(string(text)), "\n") {
+			if setting, ok := strings.CutPrefix(name, "recipe "); ok && !slices.Contains(now, name) { // the reference shows its usual name
+				if key, _, hasValue := strings.Cut(setting, "="); hasValue {
+					_, err = recipe.Parse("r.yaml", []byte("seed: 1"), []string{setting})
+				} else {
+					_, err = recipe.Explain(key)
+				}
+				require.NoError(t, err)
+				continue
+			}
 			require.Contains(t, now, name)
 		}
 	}

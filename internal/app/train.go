@@ -22,6 +22,7 @@ import (
 type trainOptions struct {
 	recipeOptions
 	runner
+	explain bool
 	tasks   int
 	address string
 	from    string
@@ -78,6 +79,7 @@ While it trains, a live page shows curves, workers and sample neighbours; its ad
 	f.StringVar(&o.from, "from", "", "begin a new run from the network of a checkpoint: "+checkpointUsage)
 	f.BoolVar(&o.resume, "resume", false, "continue the run in the output folder")
 	f.BoolVar(&o.dryRun, "dry-run", false, "print what the run would train and need, without training")
+	f.BoolVar(&o.explain, "explain", false, "with --dry-run, also print every key of the recipe and where its value came from")
 	f.BoolVar(&o.json, "json", false, "print one JSON object at the end, and progress on standard error only")
 	f.IntVar(&o.Restarts, "max-restarts", 3, "how often a worker that died is replaced")
 	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun or torchrun, or 1)", cli.Positive(&o.tasks))
@@ -88,6 +90,9 @@ While it trains, a live page shows curves, workers and sample neighbours; its ad
 
 // train does the work of the command. stop is nil unless the caller listens to signals.
 func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, arg string) (err error) {
+	if o.explain && (!o.dryRun || o.resume) {
+		return cli.Usage(errors.New("--explain goes with --dry-run of a new run; a run that has begun takes every value from its recipe.yaml"))
+	}
 	say := newPrinter(cmd, o.json)
 	if o.stored, err = rundir.OpenMirror(ctx, &o.out); err != nil {
 		return cli.Usage(err)
@@ -163,9 +168,7 @@ func (o *trainOptions) read(path string) (*recipe.Recipe, error) {
 	if err == nil || !o.dryRun {
 		return r, err
 	}
-	plain, failed := target(thisMachine).complete(o.fit, func(fill recipe.Completer) (*recipe.Recipe, error) {
-		return recipe.LoadWith(fill, path, o.settings()...)
-	})
+	plain, failed := recipe.LoadWith(o.complete, path, o.settings()...)
 	if failed != nil {
 		return nil, err
 	}
@@ -184,6 +187,9 @@ func (o *trainOptions) plan(cmd *cobra.Command, r *recipe.Recipe) error {
 		return cli.Usage(err)
 	}
 	d.Advice = append(d.Advice, o.gpuAdvice(cmd.Context(), r, data.Folder)...)
+	if o.explain {
+		d.Origins = o.origins
+	}
 	fault := o.fault(r)
 	if data.Assumed != "" { // it could not begin anyway
 		if fault != nil {

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/workerprocess"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -38,7 +40,7 @@ wrong usage, recipe or data, or an output folder of another run (do not retry); 
 			}
 			switch {
 			case p.File != "":
-				if p.Recipe, err = target(thisMachine).load(p.File, p.Set, ""); err != nil {
+				if p.Recipe, err = trained.Load(context.Background(), p.File, p.Set, "", fetching(), target(thisMachine).completion); err != nil {
 					return cli.Usage(err)
 				}
 				keepBegun(p.Recipe, p.Out, p.File, p.Set)

@@ -1,7 +1,6 @@
 package trained
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -54,7 +53,7 @@ func Load(ctx context.Context, path string, set []string, from string, progress 
 			if err != nil {
 				return c, err
 			}
-			c.From, c.Unset, c.Always = cmp.Or(c.From, more.From), append(c.Unset, more.Unset...), append(c.Always, more.Always...)
+			c.Also = append(c.Also, more)
 		}
 		return c, nil
 	}, path, set...)

@@ -8,25 +8,27 @@ import (
 	"text/tabwriter"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
 )
 
 // Plan is what a run will do and about what it needs: the object that train --dry-run --json prints.
 type Plan struct {
-	Recipe      string   `json:"recipe"`
-	Settings    string   `json:"settings"` // the whole recipe, as YAML
-	Hash        string   `json:"recipe_hash"`
-	Runs        []string `json:"runs"` // titles; two if the recipe compares with its twin without mixing
-	Data        Data     `json:"data"`
-	Network     string   `json:"network"`
-	Parameters  int      `json:"parameters"`
-	Proxies     int      `json:"proxy_parameters"`
-	Batch       Batch    `json:"batch"`
-	PerEpoch    int      `json:"steps_per_epoch"`
-	Steps       int64    `json:"steps"`
-	Evaluations int64    `json:"evaluations"`
-	Search      Search   `json:"search"`
-	Advice      []string `json:"advice,omitempty"` // settings with which the run is worse than it could be
+	Recipe      string          `json:"recipe"`
+	Settings    string          `json:"settings"` // the whole recipe, as YAML
+	Hash        string          `json:"recipe_hash"`
+	Runs        []string        `json:"runs"` // titles; two if the recipe compares with its twin without mixing
+	Data        Data            `json:"data"`
+	Network     string          `json:"network"`
+	Parameters  int             `json:"parameters"`
+	Proxies     int             `json:"proxy_parameters"`
+	Batch       Batch           `json:"batch"`
+	PerEpoch    int             `json:"steps_per_epoch"`
+	Steps       int64           `json:"steps"`
+	Evaluations int64           `json:"evaluations"`
+	Search      Search          `json:"search"`
+	Advice      []string        `json:"advice,omitempty"`  // settings with which the run is worse than it could be
+	Origins     []recipe.Origin `json:"origins,omitempty"` // of all keys, if they were asked for
 	sizes
 
 	sampled int64 // of Proxies, in a step
@@ -123,6 +125,12 @@ func (d *Plan) Print(out io.Writer) error {
 	}
 	for _, advice := range d.Advice {
 		line("advice", "%s", advice)
+	}
+	if len(d.Origins) > 0 {
+		fmt.Fprintln(w, "\nkey\tvalue\tfrom")
+	}
+	for _, o := range d.Origins {
+		fmt.Fprintf(w, "%s\t%s\t%s\n", o.Key, o.Value, usertext.Line(o.From))
 	}
 	return w.Flush()
 }
