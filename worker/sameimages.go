@@ -128,7 +128,7 @@ func (g *generation) gatherSums(ctx context.Context, phase string, own uint64) (
 
 // otherImages says that this worker has other pictures than the run.
 func (s *state) otherImages(at []int) error {
-	what := fmt.Sprintf("its %s is another picture than the run's", s.cfg.images.File(at[0]))
+	what := fmt.Sprintf("its %s is not the run's image", s.cfg.images.File(at[0]))
 	if more := len(at) - 1; more > 0 {
 		what += fmt.Sprintf(", and so are %d more", more)
 	}

@@ -195,7 +195,7 @@ func (m *member) join(ctx context.Context) error {
 		}
 	}
 	if errors.Is(err, api.ErrUnfit) {
-		return fmt.Errorf("%w. If the run began with an older metrix, finish it with that one, or train a new run from its network with --from", err)
+		return fmt.Errorf("%w. If the run began with an older metrix, finish it with that one, or train a new run from its model with --from", err)
 	}
 	if me.Basis = m.basis; !errors.Is(err, api.ErrUnknownRun) {
 		return err
@@ -298,7 +298,7 @@ func (c *Config) failRun(ctx context.Context, err error) error {
 		err = fmt.Errorf("worker %s on host %s: %w", c.Name, c.Host, err)
 	}
 	if dataset.Unusable(err) {
-		err = fmt.Errorf("%w; mend the data set: `metrix data verify` lists all such files", err)
+		err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files", err)
 	}
 	if noImage || errors.Is(err, step.ErrDiverged) || errors.Is(err, ErrPretrained) && !missing {
 		return errors.Join(err, c.Coordinator.Fail(ctx, c.Run, err.Error()))

@@ -35,24 +35,23 @@ func newTrain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "train RECIPE|FOLDER",
 		Short: "Train on a folder of images, or a recipe",
-		Long: `train FOLDER learns from labelled images which of them are alike; classes are in folders, file names or a table
-(docs/data.md). It caches the features of a pretrained model, lets validation choose a head for them, tests that on
-held-out images and refits it on all (docs/finetune.md). With --from it fine-tunes all layers of a run.
+		Long: `train FOLDER trains on images that are labelled by folder, by file name or in a table (docs/data.md). It caches the
+features of a frozen pretrained backbone, selects a head by validation, tests it on held-out images and refits it on all
+(docs/finetune.md). With --from, it fine-tunes all layers of an earlier run.
 
-train RECIPE runs a whole recipe on this machine. It is a file, or the name of a recipe that the program has, such as demo: it starts a NATS server, a raft-backed coordinator and the
+train RECIPE trains a recipe file, or a built-in recipe such as demo. It starts a NATS server, a coordinator and the
 worker processes, shows progress, evaluates, and writes checkpoints, a step log and a report.
 
-The result depends on the recipe and its seed alone; --workers changes only the speed. A worker that dies is
-replaced. Ctrl-C writes a checkpoint and stops, and --resume continues from there with the same result as without
-the interruption. A second Ctrl-C stops at once.
+Training is bitwise reproducible; --workers changes only the speed. Failed workers are restarted. Ctrl-C saves a
+checkpoint and stops, and --resume gives the same result as an uninterrupted run. A second Ctrl-C stops at once.
 
---resume can also change the number of workers, the keys of train (more steps, other evaluations; with the schedule
-cosine not the number of steps) and eval.recall. To change anything else, begin a new run from the network with --from.
+--resume can also change the number of workers, eval.recall and the keys of train (except the number of steps with
+the cosine schedule). To change anything else, start a new run from the weights with --from.
 
-Under srun or torchrun --no-python, all tasks train one run in the shared folder --out, and continue it if it is there. On
-plain machines, start the command on each with --tasks N (docs/cluster.md). SIGUSR1 writes a checkpoint.
+Under srun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
+Without a launcher, start the command on each machine with --tasks N (docs/cluster.md). SIGUSR1 writes a checkpoint.
 
-While it trains, a live page shows curves, workers and sample neighbours; its address is printed first.
+It prints the URL of a live dashboard with curves, workers and sample neighbours.
 'metrix help recipe' explains the keys of recipes.`,
 		Example: `  metrix train photos
   metrix train photos --protocol known
@@ -73,15 +72,15 @@ While it trains, a live page shows curves, workers and sample neighbours; its ad
 	f.Func("workers", "`number` of worker processes (default: the recipe's workers; in each of several tasks, one for each of its GPUs)", cli.Positive(&o.workers))
 	f.Func("devices", engines.DevicesUsage, o.devices.Parse)
 	f.StringVar(&o.out, "out", "", "output folder (default runs/NAME, or runs/NAME-2 and so on)")
-	f.StringVar(&o.data, "data", "", "folder of the data set (default: the recipe's data.path, or generated images)")
+	f.StringVar(&o.data, "data", "", "folder of the dataset (default: the recipe's data.path, or generated images)")
 	o.dataFlags(f)
 	f.StringVar(&o.nats, "nats", "", "use the NATS server at this URL instead of an embedded one")
-	f.StringVar(&o.from, "from", "", "begin a new run from the network of a checkpoint: "+checkpointUsage)
-	f.BoolVar(&o.resume, "resume", false, "continue the run in the output folder")
+	f.StringVar(&o.from, "from", "", "start a new run from the weights of a checkpoint: "+checkpointUsage)
+	f.BoolVar(&o.resume, "resume", false, "resume the run in the output folder")
 	f.BoolVar(&o.dryRun, "dry-run", false, "print what the run would train and need, without training")
 	f.BoolVar(&o.explain, "explain", false, "with --dry-run, also print every key of the recipe and where its value came from")
 	f.BoolVar(&o.json, "json", false, "print one JSON object at the end, and progress on standard error only")
-	f.IntVar(&o.Restarts, "max-restarts", 3, "how often a worker that died is replaced")
+	f.IntVar(&o.Restarts, "max-restarts", 3, "maximum number of worker restarts")
 	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun or torchrun, or 1)", cli.Positive(&o.tasks))
 	f.StringVar(&o.address, "address", "", rendezvous.AddressUsage)
 	clockFlags(f, &o.Timeout, &o.CheckpointEvery)
@@ -133,8 +132,8 @@ func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cob
 	switch {
 	case r.Workers >= o.workers:
 	case r.Model.Norm == "batch" && r.Model.BatchNorm == "live":
-		say.line("%d workers are started, not %d: batch norm normalises over parts of the batch, which must not be smaller. A larger batch.classes, "+
-			"or model.norm group, lets more work.", r.Workers, o.workers)
+		say.line("%d workers are started, not %d: batch norm uses per-shard statistics, and the shards must not be smaller. A larger batch.classes, "+
+			"or model.norm group, allows more workers.", r.Workers, o.workers)
 	default:
 		say.line("%d workers are started, not %d: that is batch.shards, whose default on GPUs makes large shards. Set it, or a larger batch.classes, for more.", r.Workers, o.workers)
 	}

@@ -55,12 +55,12 @@ wrong usage, recipe or data, or an output folder of another run (do not retry); 
 	f := cmd.Flags()
 	f.StringVar(&p.NATS, "nats", nats.DefaultURL, "URL of the NATS server")
 	f.StringVar(&p.TLS, "tls", "", credentials.Usage)
-	f.BoolVar(&p.Insecure, "insecure", false, "without certificates, let workers on other machines connect all the same, and send gradients unencrypted")
+	f.BoolVar(&p.Insecure, "insecure", false, "without certificates, allow unencrypted connections between workers on different machines")
 	f.StringVar(&p.Group, "group", cli.DefaultGroup, "name of the group of coordinators")
 	f.StringVar(&p.File, "recipe", "", "recipe file; creates the run if needed")
 	f.Func("set", "override a key of the recipe, `key=value`; may be repeated", cli.Setting(&p.Set))
 	f.StringVar(&p.Run, "run", "", "name of the run (default: the recipe's name)")
-	f.StringVar(&p.Data, "data", "", "folder of the data set, or of a pack in an object store, s3://BUCKET/FOLDER (default: the recipe's data.path)")
+	f.StringVar(&p.Data, "data", "", "folder of the dataset, or of a pack in an object store, s3://BUCKET/FOLDER (default: the recipe's data.path)")
 	f.StringVar(&p.Out, "out", "", "folder of checkpoints and logs, shared by all workers, or one in an object store (default runs/NAME)")
 	f.StringVar(&p.Scratch, "scratch", "", "folder on a local disk for temporary files of large batches (default: --out)")
 	f.Int64Var(&p.Cache, "cache", bucket.CacheBytes>>30, "`GiB` of the local disk for images that are read from an object store")
@@ -70,7 +70,7 @@ wrong usage, recipe or data, or an output folder of another run (do not retry); 
 	f.IntVar(&p.Device, "device", engines.RankDevice, engines.DeviceUsage)
 	f.Func("devices", engines.DevicesUsage, p.Devices.Parse)
 	f.StringVar(&p.Name, "name", "", "unique name of this worker process (default: host, process id and time)")
-	f.StringVar(&p.Host, "host", "", "name of the machine, on which workers are neighbours in the ring (default: its host name)")
+	f.StringVar(&p.Host, "host", "", "name of the machine; workers with the same one get adjacent ranks (default: its host name)")
 	f.Float64Var(&p.Weight, "weight", 1, "speed relative to the other workers; a faster worker gets more shards")
 	f.StringVar(&p.HTTP, "http", "", "address for /healthz, /readyz and /metrics, such as :9090 (default: none)")
 	f.DurationVar(&p.WaitForGroup, "wait-for-coordinator", 2*time.Minute, "how long to wait for the NATS server, and then for a coordinator, at the start")
@@ -81,5 +81,5 @@ wrong usage, recipe or data, or an output folder of another run (do not retry); 
 // clockFlags are those of train and worker that limit time.
 func clockFlags(f *pflag.FlagSet, timeout, checkpointEvery *time.Duration) {
 	f.DurationVar(timeout, "timeout", launch.Timeout, "how long to wait for missing workers or a lost coordinator before ending with an error; 0 is no limit")
-	f.DurationVar(checkpointEvery, "checkpoint-every", launch.CheckpointEvery, "most time between two checkpoints; 0 leaves them to the recipe")
+	f.DurationVar(checkpointEvery, "checkpoint-every", launch.CheckpointEvery, "maximum time between two checkpoints; 0 leaves them to the recipe")
 }

@@ -36,7 +36,7 @@ func Load(ctx context.Context, path string, set []string, from string, progress 
 		if err != nil {
 			return c, err
 		}
-		c.From, c.Unset = "the network in "+o.name, o.settings
+		c.From, c.Unset = "the model in "+o.name, o.settings
 		if from != "" && !o.published {
 			parent, r.Model.Pretrained = o, ""
 			return c, nil

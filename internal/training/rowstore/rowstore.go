@@ -43,7 +43,7 @@ func (s *Store) Put(at int, rows []float32) error {
 		return err
 	}
 	if _, err := s.file.WriteAt(dtype.Bytes(rows), 4*int64(lo)); err != nil {
-		return fmt.Errorf("keeping rows that are mixed in %s: %w; worker --scratch names another folder", s.Dir, err)
+		return fmt.Errorf("spilling mixup inputs to %s: %w; worker --scratch names another folder", s.Dir, err)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (s *Store) Get(dst []float32, at int) error {
 		return nil
 	}
 	if _, err := s.file.ReadAt(dtype.Bytes(dst), 4*int64(lo)); err != nil {
-		return fmt.Errorf("reading rows that are mixed from %s: %w", s.Dir, err)
+		return fmt.Errorf("reading spilled mixup inputs from %s: %w", s.Dir, err)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (s *Store) open() error {
 		err = os.Remove(s.file.Name())
 	}
 	if err != nil {
-		return fmt.Errorf("making a file for rows that are mixed in %s: %w; worker --scratch names another folder", s.Dir, err)
+		return fmt.Errorf("creating a file for mixup inputs in %s: %w; worker --scratch names another folder", s.Dir, err)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func TestFileOfRowsThatCannotBe(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	s := &Store{Dir: file}
 	s.Reset(1, 1)
-	require.ErrorContains(t, s.Put(0, []float32{1}), "making a file for rows that are mixed in "+file)
+	require.ErrorContains(t, s.Put(0, []float32{1}), "creating a file for mixup inputs in "+file)
 	require.ErrorContains(t, s.Put(0, []float32{1}), "--scratch")
 	require.NoError(t, s.Close())
 }
