@@ -1,26 +1,26 @@
-# Trains: a ResNet-18 for person re-identification on Market-1501, at 128 x 64 pixels.
+# Trains: DINOv2 ViT-S/14 for person re-identification on Market-1501, at 126 x 56 pixels.
 # Reproduces: no result of the paper. The protocol is the benchmark's: cameras, junk images, mAP.
 # Score: docs/results.md has it beside published ones.
 # Time: docs/results.md.
 # Command: metrix train recipes/market1501.yaml --data DIR
 #
-# The learning rate, the pooling and the head were chosen in runs of 300 steps with data.validation
-# 0.1. The weights of timm's A1 procedure need a rate several times as high as usual.
+# Model and loss were chosen in runs of six minutes with data.validation 0.1. There this model tied
+# with a ResNet-18 after a quarter as many images. The schedule is what fits into an hour.
 name: market1501
 seed: 1
 data:
   layout: market
-  size: 128
-  width: 64
-  resize: 128
+  size: 126
+  width: 56
+  resize: 126
   fit: squeeze
   filter: bilinear
-  augment: {scale: [0.75, 1], ratio: [0.42, 0.6], flip: 0.5}
-model: {pretrained: timm/resnet18.a1_in1k, pool: mean, head: none, batchnorm: live}
-loss: {form: multi_similarity}
+  augment: {scale: [0.85, 1], ratio: [0.45, 0.55], flip: 0.5}
+model: {pretrained: facebook/dinov2-small, pool: class, head: none, features: train}
+loss: {form: supcon, params: {temperature: 0.05}}
 mix: {level: none}
-batch: {classes: 16, images: 4, shards: 1}
-optimizer: {name: adamw, lr: 3e-3, weight_decay: 0.05}
-schedule: {name: cosine, warmup_epochs: 0.5}
-train: {epochs: 14, eval_every_epochs: 0, checkpoint_every_steps: 500}
+batch: {classes: 16, images: 4, shards: 2}
+optimizer: {name: adamw, lr: 8e-5, trunk_lr_scale: 1, weight_decay: 0.05, clip_norm: 1}
+schedule: {name: cosine, warmup_epochs: 0.25}
+train: {epochs: 6, eval_every_epochs: 0, checkpoint_every_steps: 200}
 eval: {recall: [1, 5, 10]}

@@ -1,4 +1,4 @@
-"""Trains recipes/market1501.yaml in PyTorch, without mixing, and prints rank-1 and mAP.
+"""Trains bench/real/market.yaml in PyTorch, without mixing, and prints rank-1 and mAP.
 
     python bench/real/market_torch.py Market-1501-v15.09.15 --steps 300     # needs torch, torchvision and timm
 
