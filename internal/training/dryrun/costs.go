@@ -18,7 +18,7 @@ type Search struct {
 }
 
 // pairSeconds is the processor time for a query and a gallery row, as measured on a core with AVX2.
-func pairSeconds(dim int) float64 { return (1 + 0.0135*float64(dim)) * 1e-9 }
+func pairSeconds(dim int) float64 { return (1 + 0.025*float64(dim)) * 1e-9 }
 
 func (d *Plan) search(r *recipe.Recipe, dim int) Search {
 	s := Search{Queries: d.Data.Test.Images, Gallery: d.Data.Test.Images}

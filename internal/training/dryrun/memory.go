@@ -12,7 +12,7 @@ import (
 
 // Measured constants of a worker with the engine onednn; bench/large/memory.sh compares the estimate with the peak of runs.
 const (
-	programBytes = 72 << 20
+	programBytes = 62 << 20
 	indexBytes   = 260 // of an image: its path and class, the hash of its file, and its place in the sampler's plan
 	openingBytes = 450 // of an image while the data set is opened, before anything else is there
 	queryBytes   = 100 // of a test image in an evaluation, beside its embedding
