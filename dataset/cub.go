@@ -68,7 +68,7 @@ func readNumbered(file, what string, check func(text string) error) (map[int64]s
 			return fmt.Errorf("nothing follows the %s %d", what, n)
 		}
 		if out[n] != "" {
-			return fmt.Errorf("%s %d is there already; ids must be unique", what, n)
+			return fmt.Errorf("%s %d is a duplicate; ids must be unique", what, n)
 		}
 		out[n] = rest
 		if check != nil {

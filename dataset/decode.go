@@ -202,7 +202,7 @@ func decodeBytes(data []byte) (*image.RGBA, error) {
 // advise says what to do with a file of a rare kind of its format.
 func advise(f *format, err error) error {
 	if errors.As(err, new(tiff.UnsupportedError)) || errors.As(err, new(jpeg.UnsupportedError)) || errors.As(err, new(png.UnsupportedError)) || errors.Is(err, bmp.ErrUnsupported) {
-		return fmt.Errorf("it is a %s file of a kind that is not read (%w); convert it to PNG", f.name, err)
+		return fmt.Errorf("it is a %s file of an unsupported kind (%w); convert it to PNG", f.name, err)
 	}
 	return err
 }

@@ -104,7 +104,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"overflow":   {pngHeader(0x7fffffff, 0x7fffffff), ""},
 		"no pixels":  {pngHeader(0, 10), ""},
 		"text":       {[]byte("hello"), "it is none of JPEG, PNG, WebP, GIF, BMP, TIFF, PGM, PPM; convert it"},
-		"HEIC":       {[]byte("\x00\x00\x00\x18ftypheic"), "it is HEIC, which is not read; convert it to JPEG or PNG"},
+		"HEIC":       {[]byte("\x00\x00\x00\x18ftypheic"), "it is HEIC, which is not supported; convert it to JPEG or PNG"},
 		"cut GIF":    {[]byte("GIF89a......"), ""},
 		"nothing":    {nil, "it is empty"},
 		"web page":   {[]byte("<!DOCTYPE html><title>404</title>"), "it is a web page in place of an image"},

@@ -120,7 +120,7 @@ func (s *Set) openWhole(r Reading) error {
 		return err
 	}
 	if len(classesOf(items)) < 2 {
-		return fmt.Errorf("dataset: %s holds no classes, that is two folders with images or more, and no published set; "+
+		return fmt.Errorf("dataset: %s holds neither two or more class folders nor a public benchmark; "+
 			"put the images of each class into a folder, say with --pattern where file names have the class, or search them without classes (metrix embed)", s.Root)
 	}
 	s.Halved = true

@@ -135,7 +135,7 @@ func readable(head []byte) (*format, error) {
 		return nil, fmt.Errorf("it is none of %s; convert it", strings.Join(names, ", "))
 	}
 	if f.decode == nil {
-		return nil, fmt.Errorf("it is %s, which is not read; convert it to JPEG or PNG", f.name)
+		return nil, fmt.Errorf("it is %s, which is not supported; convert it to JPEG or PNG", f.name)
 	}
 	return f, nil
 }

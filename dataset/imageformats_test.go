@@ -64,6 +64,6 @@ func TestEveryFormatIsRead(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 6, info.Train.Sampled)
 	for _, text := range []string{r.String(), info.String()} {
-		require.Contains(t, text, "3 images are left out, since their format is not read; convert them to JPEG or PNG:\n    a b/IMG_1.HEIC\n")
+		require.Contains(t, text, "3 images are left out, since their format is not supported; convert them to JPEG or PNG:\n    a b/IMG_1.HEIC\n")
 	}
 }

@@ -33,7 +33,7 @@ func (r Reading) OpenImages(path string) (*Set, error) {
 		return nil, err
 	}
 	if len(files) == 0 {
-		return nil, withArchives(errors.New(strings.TrimSuffix(fmt.Sprintf("dataset: %s holds no image that is read; %s", path, set.LeftOut()), "; ")), path)
+		return nil, withArchives(errors.New(strings.TrimSuffix(fmt.Sprintf("dataset: %s holds no image in a supported format; %s", path, set.LeftOut()), "; ")), path)
 	}
 	rest := newSplit(path, set.rest(files, known))
 	if len(set.Test.Images) == 0 {

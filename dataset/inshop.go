@@ -96,7 +96,7 @@ func parseInShop(file string) ([]item, error) {
 		}
 		it, err := parseItem(text)
 		if err == nil && seen[it.path] {
-			err = fmt.Errorf("image %q is there already; an image has one line", clip(it.path))
+			err = fmt.Errorf("image %q is a duplicate; an image has one line", clip(it.path))
 		}
 		seen[it.path] = true
 		items = append(items, it)

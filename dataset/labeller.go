@@ -49,7 +49,7 @@ func parsePattern(text string) (*regexp.Regexp, error) {
 	const example = `such as '^(?P<label>.+)_\d+\.jpg$'`
 	pattern, err := regexp.Compile(text)
 	if err != nil {
-		return nil, fmt.Errorf("dataset: the pattern %q is no regular expression, %s: %w", clip(text), example, err)
+		return nil, fmt.Errorf("dataset: the pattern %q is not a regular expression, %s: %w", clip(text), example, err)
 	}
 	if pattern.NumSubexp() == 0 || pattern.SubexpIndex("label") < 0 && pattern.SubexpIndex("camera") == 1 {
 		return nil, fmt.Errorf("dataset: the pattern %q has no group for the class, %s", clip(text), example)

@@ -89,7 +89,7 @@ func (r Reading) open(path string, all bool) (*Set, error) {
 	case r.Label != "" && tableIn(path) != "":
 		return r.openTable(tableIn(path), all)
 	case r.Label != "":
-		return nil, fmt.Errorf("dataset: the label %q names a column, and %s is no table; give the CSV file", r.Label, path)
+		return nil, fmt.Errorf("dataset: the label %q names a column, and %s is not a table; give the CSV file", r.Label, path)
 	case r.Pattern != "" && layout != LayoutAuto && layout != LayoutNames:
 		return nil, fmt.Errorf("dataset: a pattern reads classes from file names, which the layout %s does not; leave out one of them", layout)
 	case r.Pattern != "", layout == LayoutFolder, layout == LayoutNested, layout == LayoutNames:
@@ -131,7 +131,7 @@ func find(path, name string) (found *Layout, root string, err error) {
 				continue
 			}
 			if found != nil {
-				return nil, "", fmt.Errorf("dataset: %s holds more than one set (%s and %s); give one of them",
+				return nil, "", fmt.Errorf("dataset: %s holds more than one dataset (%s and %s); give one of them",
 					path, filepath.Base(root), e.Name())
 			}
 			found, root = l, dir
@@ -157,8 +157,8 @@ func checkFolder(path string) error {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("dataset: %s does not exist; give the folder that holds %s, another published set or "+
-			"one folder per class, or make a set with `metrix data synth`", path, sopTrain)
+		return fmt.Errorf("dataset: %s does not exist; give the folder that holds %s, another public benchmark or "+
+			"one folder per class, or generate a dataset with `metrix data synth`", path, sopTrain)
 	case err != nil:
 		return fmt.Errorf("dataset: open %s: %w", path, err)
 	case !info.IsDir():

@@ -168,12 +168,12 @@ func TestCUBIndexErrorsNameTheLine(t *testing.T) {
 	for name, c := range map[string]struct{ images, labels, classes, want string }{
 		"no number":      {"x a.jpg", "1 1", "", `images.txt:1: the image id is "x"; it must be a whole number of 1 or more`},
 		"no path":        {"1", "1 1", "", "images.txt:1: nothing follows the image id 1"},
-		"twice":          {"1 a.jpg\n1 b.jpg", "1 1", "", "images.txt:2: image id 1 is there already"},
-		"leads out":      {"1 ../a.jpg", "1 1", "", "images.txt:1: path \"../a.jpg\" leads out of the set"},
+		"twice":          {"1 a.jpg\n1 b.jpg", "1 1", "", "images.txt:2: image id 1 is a duplicate"},
+		"leads out":      {"1 ../a.jpg", "1 1", "", "images.txt:1: path \"../a.jpg\" leads out of the dataset"},
 		"empty":          {"\n", "1 1", "", "images.txt:1: unexpected EOF"},
 		"zero class":     {"1 a.jpg", "1 0", "", `image_class_labels.txt:1: the class id is "0"`},
 		"unknown image":  {"1 a.jpg", "2 1", "", "images.txt and image_class_labels.txt in "},
-		"two classes":    {"1 a.jpg", "1 1\n1 2", "", "image_class_labels.txt:2: image id 1 is there already"},
+		"two classes":    {"1 a.jpg", "1 1\n1 2", "", "image_class_labels.txt:2: image id 1 is a duplicate"},
 		"more words":     {"1 a.jpg", "1 1 1", "", `image_class_labels.txt:1: "1" follows the class id`},
 		"no class":       {"1 a.jpg\n2 b.jpg", "1 1", "", "do not list the same images"},
 		"one class":      {"1 a.jpg\n2 b.jpg", "1 1\n2 1", "", "has 1 classes; it needs at least 2"},
@@ -206,11 +206,11 @@ func TestInShopIndexErrorsNameTheLine(t *testing.T) {
 		`:1: the first line is "3 4"`:                                       "3 4\n" + inShopHeader + "\n" + good,
 		`:2: the second line is "img/A/B/id_1/1.jpg id_1 train"`:            "3\n" + good,
 		"lists 3 images and says that it lists 4":                           "4\n" + inShopHeader + "\n" + good,
-		":6: image \"img/A/B/id_1/1.jpg\" is there already":                 "4\n" + inShopHeader + "\n" + good + "img/A/B/id_1/1.jpg id_1 train",
+		":6: image \"img/A/B/id_1/1.jpg\" is a duplicate":                   "4\n" + inShopHeader + "\n" + good + "img/A/B/id_1/1.jpg id_1 train",
 		`:3: the evaluation status is "test"; it must be train, query, gal`: "1\n" + inShopHeader + "\nimg/a id test",
 		":3: the line has 2 words":                                          "1\n" + inShopHeader + "\nimg/a id",
 		`:3: the image name is "a/b"; it must begin with img/`:              "1\n" + inShopHeader + "\na/b id train",
-		":3: path \"img/../../b\" leads out of the set":                     "1\n" + inShopHeader + "\nimg/../../b id train",
+		":3: path \"img/../../b\" leads out of the dataset":                 "1\n" + inShopHeader + "\nimg/../../b id train",
 		"lists no image as query":                                           "1\n" + inShopHeader + "\nimg/a id train",
 	} {
 		dir := t.TempDir()
@@ -224,13 +224,13 @@ func TestInShopIndexErrorsNameTheLine(t *testing.T) {
 func TestCarsIndexErrorsNameTheAnnotation(t *testing.T) {
 	list := func(annotations ...map[string]any) any { return annotations }
 	for want, v := range map[string]any{
-		"it has no struct array named annotations; it is not an ind":       1.0,
-		"annotation 1: relative_im_path: the path is missing":              list(map[string]any{"class": 1.0}),
-		"annotation 1: class is <nil>; it must be a whole number of 1 or ": list(map[string]any{"relative_im_path": "a"}),
-		"annotation 2: class is 0":                                         list(map[string]any{"relative_im_path": "a", "class": 1.0}, map[string]any{"relative_im_path": "b", "class": 0.0}),
-		"annotation 1: class is 1.5":                                       list(map[string]any{"relative_im_path": "a", "class": 1.5}),
-		`annotation 1: relative_im_path: path "/a" leads out of the set`:   list(map[string]any{"relative_im_path": "/a", "class": 1.0}),
-		`annotation 2: image "a" is annotation 1 already`:                  list(map[string]any{"relative_im_path": "a", "class": 1.0}, map[string]any{"relative_im_path": "a", "class": 2.0}),
+		"it has no struct array named annotations; it is not an ind":         1.0,
+		"annotation 1: relative_im_path: the path is missing":                list(map[string]any{"class": 1.0}),
+		"annotation 1: class is <nil>; it must be a whole number of 1 or ":   list(map[string]any{"relative_im_path": "a"}),
+		"annotation 2: class is 0":                                           list(map[string]any{"relative_im_path": "a", "class": 1.0}, map[string]any{"relative_im_path": "b", "class": 0.0}),
+		"annotation 1: class is 1.5":                                         list(map[string]any{"relative_im_path": "a", "class": 1.5}),
+		`annotation 1: relative_im_path: path "/a" leads out of the dataset`: list(map[string]any{"relative_im_path": "/a", "class": 1.0}),
+		`annotation 2: image "a" is annotation 1 already`:                    list(map[string]any{"relative_im_path": "a", "class": 1.0}, map[string]any{"relative_im_path": "a", "class": 2.0}),
 	} {
 		_, err := carsItems(map[string]any{"annotations": v}, "relative_im_path", "", nil)
 		require.ErrorContains(t, err, want)
@@ -288,7 +288,7 @@ func TestAutoRefusesToChoose(t *testing.T) {
 	write(t, dir, "a/"+sopTrain, "")
 	write(t, dir, "b/"+carsIndex, "")
 	_, err := Open(dir, LayoutAuto)
-	require.ErrorContains(t, err, "holds more than one set (a and b); give one of them")
+	require.ErrorContains(t, err, "holds more than one dataset (a and b); give one of them")
 }
 
 func FuzzInShop(f *testing.F) {

@@ -73,7 +73,7 @@ func OpenPack(path string) (*Set, error) {
 		src, size, err = openSource(path, packPixels)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("dataset: %s is no pack, or an old or incomplete one; a pack is a folder with %s and %s, made by `metrix data pack`", path, packAbout, packPixels)
+		return nil, fmt.Errorf("dataset: %s is not a pack, or an old or incomplete one; a pack is a folder with %s and %s, made by `metrix data pack`", path, packAbout, packPixels)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dataset: open pack %s: %w", path, err)

@@ -135,7 +135,7 @@ func TestDeliveryMustAgreeWithThePack(t *testing.T) {
 	_, err = set.With(Delivery{Decoder: "fast"})
 	require.ErrorContains(t, err, `unknown decoder "fast"; use go or turbo`)
 	require.ErrorContains(t, Pack(t.Context(), t.TempDir(), packed, PackOptions{}), "is a pack already, with side 16")
-	require.ErrorContains(t, Pack(t.Context(), dir, set, PackOptions{}), "is there already")
+	require.ErrorContains(t, Pack(t.Context(), dir, set, PackOptions{}), "already exists")
 	for _, layout := range []string{LayoutSOP, LayoutFolder, LayoutPack, ""} {
 		s, err := Open(dir, layout)
 		require.NoError(t, err)
@@ -143,7 +143,7 @@ func TestDeliveryMustAgreeWithThePack(t *testing.T) {
 		require.NoError(t, s.Close())
 	}
 	_, err = Open(set.Root, LayoutPack)
-	require.ErrorContains(t, err, "is no pack, or an old or incomplete one; a pack is a folder with pack.json and images.pack")
+	require.ErrorContains(t, err, "is not a pack, or an old or incomplete one; a pack is a folder with pack.json and images.pack")
 }
 
 func TestPackIsAFunctionOfTheFiles(t *testing.T) {
@@ -284,7 +284,7 @@ func TestPackRefusesHostileFiles(t *testing.T) {
 		"12 bytes, too few":           func(x *packIndex) { x.Train.Images[0].Height = 1 << 24 },
 		"has 4611686018427387904x4":   func(x *packIndex) { x.Train.Images[0].Width, x.Train.Images[0].Height = 1<<62, 4 },
 		"it is damaged":               func(x *packIndex) { x.Train.Images[0].Path = "a/3.jpg" },
-		"leads out of the set":        func(x *packIndex) { x.Train.Images[0].Path = "../../etc/passwd" },
+		"leads out of the dataset":    func(x *packIndex) { x.Train.Images[0].Path = "../../etc/passwd" },
 		"the path is missing":         func(x *packIndex) { x.Train.Images[0].Path = "" },
 	} {
 		x := smallIndex()

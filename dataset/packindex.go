@@ -86,7 +86,7 @@ func readPackIndex(dir string) (*packIndex, error) {
 	case in.err != nil:
 		return nil, in.err
 	case x.Version > packVersion:
-		return nil, fmt.Errorf("it was written by a newer metrix (its version is %d, and this program reads up to %d); it is whole, so open it with that metrix", x.Version, packVersion)
+		return nil, fmt.Errorf("it was written by a newer metrix (its version is %d, and this program reads up to %d); it is not damaged, so open it with that metrix", x.Version, packVersion)
 	case err != nil:
 		return nil, fmt.Errorf("%s is damaged: %w; copy it again, or pack the files again", packAbout, err)
 	case x.Resampling != storeVersion:

@@ -72,7 +72,7 @@ func packToStore(ctx context.Context, address string, set *Set, opt PackOptions)
 	empty := func() error {
 		files, err := to.List(ctx, "")
 		if err == nil && len(files) > 0 {
-			err = fmt.Errorf("dataset: pack: %s is there already; remove it or give another folder", address)
+			err = fmt.Errorf("dataset: pack: %s already exists; remove it or give another folder", address)
 		}
 		return err
 	}

@@ -17,7 +17,7 @@ func TestPackInAnObjectStore(t *testing.T) {
 	files, err := photos(t).With(Delivery{Store: 32})
 	require.NoError(t, err)
 	require.NoError(t, Pack(t.Context(), address, files, PackOptions{Delivery: Delivery{Store: 32}}))
-	require.ErrorContains(t, Pack(t.Context(), address, files, PackOptions{}), "is there already")
+	require.ErrorContains(t, Pack(t.Context(), address, files, PackOptions{}), "already exists")
 	for range 2 {
 		packed, err := Open(address, LayoutAuto)
 		require.NoError(t, err)

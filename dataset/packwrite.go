@@ -48,7 +48,7 @@ func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
 		return packToStore(ctx, dir, set, opt)
 	}
 	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("dataset: pack: %s is there already; remove it or give another folder", dir)
+		return fmt.Errorf("dataset: pack: %s already exists; remove it or give another folder", dir)
 	}
 	if err := writeFolder(dir, func(temp string) error { return writePack(ctx, temp, set, opt) }); err != nil {
 		return fmt.Errorf("dataset: pack %s: %w", set.Root, err)

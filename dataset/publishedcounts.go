@@ -44,7 +44,7 @@ func PublishedCounts(layout string) (Published, error) {
 		}
 		names = append(names, p.Layout)
 	}
-	return Published{}, fmt.Errorf("dataset: %q is no published set whose counts are known; use %s", layout, strings.Join(names, ", "))
+	return Published{}, fmt.Errorf("dataset: %q is not a public benchmark whose counts are known; use %s", layout, strings.Join(names, ", "))
 }
 
 // IsBenchmark reports whether a layout is that of a published set whose counts are known.
@@ -77,9 +77,9 @@ func (p Published) Differences(set *Set) []string {
 		compare("gallery", *gallery, p.Gallery)
 		return out
 	case published:
-		out = append(out, fmt.Sprintf("test does not tell queries from the gallery, as %s does; open it with layout %s", p.Name, p.Layout))
+		out = append(out, fmt.Sprintf("the test split has no queries and gallery, unlike %s; open it with layout %s", p.Name, p.Layout))
 	case divided:
-		out = append(out, fmt.Sprintf("test tells queries from a gallery, and %s does not", p.Name))
+		out = append(out, fmt.Sprintf("the test split has queries and a gallery, unlike %s", p.Name))
 	}
 	compare("test", Count{len(set.Test.Images), len(set.Test.Classes)}, p.Test)
 	return out

@@ -35,7 +35,7 @@ func TestPublishedCounts(t *testing.T) {
 		require.Empty(t, p.Differences(set))
 	}
 	_, err := PublishedCounts("folder")
-	require.EqualError(t, err, `dataset: "folder" is no published set whose counts are known; use sop, cub, cars, inshop, market`)
+	require.EqualError(t, err, `dataset: "folder" is not a public benchmark whose counts are known; use sop, cub, cars, inshop, market`)
 }
 
 func TestDifferencesAreSentences(t *testing.T) {
@@ -45,11 +45,11 @@ func TestDifferencesAreSentences(t *testing.T) {
 		"train has 5863 images, 1 fewer than the 5864 of CUB-200-2011",
 		"test has 101 classes, 1 more than the 100 of CUB-200-2011",
 	}, cub.Differences(&Set{Train: counted(Count{5863, 100}, 0), Test: counted(Count{5924, 101}, 0)}))
-	require.Equal(t, []string{"test tells queries from a gallery, and CUB-200-2011 does not"},
+	require.Equal(t, []string{"the test split has queries and a gallery, unlike CUB-200-2011"},
 		cub.Differences(&Set{Train: counted(cub.Train, 0), Test: counted(cub.Test, 7)}))
 	shop, err := PublishedCounts(LayoutInShop)
 	require.NoError(t, err)
-	require.Equal(t, []string{"test does not tell queries from the gallery, as In-Shop Clothes Retrieval does; open it with layout inshop"},
+	require.Equal(t, []string{"the test split has no queries and gallery, unlike In-Shop Clothes Retrieval; open it with layout inshop"},
 		shop.Differences(&Set{Train: counted(shop.Train, 0), Test: counted(shop.Test, 0)}))
 	require.Equal(t, []string{
 		"query has 14217 images, 1 fewer than the 14218 of In-Shop Clothes Retrieval",
@@ -67,5 +67,5 @@ func TestVerifyAsAPublishedSet(t *testing.T) {
 	require.Len(t, r.Differences, 4)
 	require.Contains(t, r.String(), "4 differences from CUB-200-2011 as published:\n    train has ")
 	_, err = Verify(t.Context(), set, "coco")
-	require.ErrorContains(t, err, `"coco" is no published set`)
+	require.ErrorContains(t, err, `"coco" is not a public benchmark`)
 }

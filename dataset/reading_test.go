@@ -79,11 +79,11 @@ func TestClassesAreFoundWherePeoplePutThem(t *testing.T) {
 func TestPatternsAreRefusedWithASentence(t *testing.T) {
 	dir := tree(t, "a_1.jpg b_1.jpg")
 	for reading, want := range map[Reading]string{
-		{Pattern: "("}:                         "is no regular expression",
+		{Pattern: "("}:                         "is not a regular expression",
 		{Pattern: `\w+`}:                       "has no group for the class",
 		{Pattern: `^(\d+)`}:                    "2 images are left out, whose names have no class by the pattern",
 		{Pattern: `(.)`, Layout: LayoutNested}: "leave out one of them",
-		{Label: "kind"}:                        "is no table",
+		{Label: "kind"}:                        "is not a table",
 	} {
 		_, err := reading.Open(dir)
 		require.ErrorContains(t, err, want)

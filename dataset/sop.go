@@ -65,7 +65,7 @@ func parseIndex(r io.Reader, name string) ([]item, error) {
 		}
 		id, it, err := parseLine(text)
 		if err == nil && seen[id] {
-			err = fmt.Errorf("image id %d is there already; ids must be unique", id)
+			err = fmt.Errorf("image id %d is a duplicate; ids must be unique", id)
 		}
 		seen[id] = true
 		items = append(items, it)
@@ -102,7 +102,7 @@ func checkPath(p string) error {
 	case strings.ContainsAny(p, "\\\x00"):
 		return fmt.Errorf("path %q holds a backslash or a zero byte; separate folders by /", clip(p))
 	case path.IsAbs(p), !filepath.IsLocal(filepath.FromSlash(p)):
-		return fmt.Errorf("path %q leads out of the set; it must be relative to the folder of the "+
+		return fmt.Errorf("path %q leads out of the dataset; it must be relative to the folder of the "+
 			"index and stay in it", clip(p))
 	}
 	return nil

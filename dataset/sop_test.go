@@ -50,12 +50,12 @@ func TestParseIndexErrorsNameTheLine(t *testing.T) {
 		"negative class":  {"1 -2 3 a", `index:2: the class_id is "-2"`},
 		"not a number":    {"1 2 x a", `index:2: the super_class_id is "x"`},
 		"too large":       {"1 99999999999999999999 3 a", `index:2: the class_id is "99999999999999999999"`},
-		"duplicate id":    {"1 2 3 a\n\n1 2 3 b", "index:4: image id 1 is there already; ids must be unique"},
+		"duplicate id":    {"1 2 3 a\n\n1 2 3 b", "index:4: image id 1 is a duplicate; ids must be unique"},
 		"no path":         {"1 2 3", "index:2: the path is missing"},
 		"short line":      {"1 2", `index:2: the super_class_id is ""`},
-		"absolute path":   {"1 2 3 /etc/passwd", `index:2: path "/etc/passwd" leads out of the set`},
-		"escaping path":   {"1 2 3 a/../../b", `index:2: path "a/../../b" leads out of the set`},
-		"only dots":       {"1 2 3 ..", `index:2: path ".." leads out of the set`},
+		"absolute path":   {"1 2 3 /etc/passwd", `index:2: path "/etc/passwd" leads out of the dataset`},
+		"escaping path":   {"1 2 3 a/../../b", `index:2: path "a/../../b" leads out of the dataset`},
+		"only dots":       {"1 2 3 ..", `index:2: path ".." leads out of the dataset`},
 		"backslash":       {`1 2 3 ..\b`, "index:2: path \"..\\\\b\" holds a backslash"},
 		"zero byte":       {"1 2 3 a\x00b", "index:2: path \"a\\x00b\" holds a backslash or a zero byte"},
 		"huge line":       {"1 2 3 a\n2 2 3 " + long, "index:3: the line is longer than 4096 bytes"},
@@ -104,7 +104,7 @@ func TestOpenSOP(t *testing.T) {
 	require.Equal(t, "mine", set.Name)
 	sopSet(t, filepath.Join(other, "yours"))
 	_, err = Open(other, LayoutAuto)
-	require.ErrorContains(t, err, "more than one set (mine and yours); give one of them")
+	require.ErrorContains(t, err, "more than one dataset (mine and yours); give one of them")
 }
 
 func TestOpenSaysWhatIsMissing(t *testing.T) {
@@ -116,7 +116,7 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 		{"half", "auto", "Ebay_test.txt is missing; unpack the whole archive"},
 		{"nowhere", "auto", "does not exist; give the folder that holds Ebay_train.txt"},
 		{"file", "auto", "is a file, not a folder; unpack it"},
-		{"empty", "auto", "holds no classes, that is two folders with images or more"},
+		{"empty", "auto", "holds neither two or more class folders"},
 		{"empty", "sop", "holds no Ebay_train.txt, nor does a folder in it; give the folder Stanford_Online_Products"},
 		{"empty", "coco", `unknown layout "coco"; use auto, sop, cub, cars, inshop, market, omniglot, folder, pack`},
 		{"empty", "cub", "holds no images.txt and image_class_labels.txt, nor does a folder in it; give the folder CUB_200_2011"},

@@ -129,11 +129,11 @@ func holds(dir string, m manifest) (bool, error) {
 	var old manifest
 	b, err := os.ReadFile(filepath.Join(dir, synthManifest))
 	if err != nil || json.Unmarshal(b, &old) != nil || old.Generator != m.Generator {
-		return false, fmt.Errorf("dataset: synth: %s holds something else than a synthetic set; give an "+
+		return false, fmt.Errorf("dataset: synth: %s holds files other than a synthetic dataset; give an "+
 			"empty or new folder", dir)
 	}
 	if old != m {
-		return false, fmt.Errorf("dataset: synth: %s holds another synthetic set (%+v, version %d); "+
+		return false, fmt.Errorf("dataset: synth: %s holds another synthetic dataset (%+v, version %d); "+
 			"remove it or give another folder", dir, old.Config, old.Version)
 	}
 	return true, nil

@@ -89,9 +89,9 @@ func TestSynthKeepsWhatIsThereAndRefusesOthers(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(set, sopTrain), "the set is there; nothing is to be drawn")
 	more := tiny
 	more.Images++
-	require.ErrorContains(t, Synth(t.Context(), set, more), "holds another synthetic set")
+	require.ErrorContains(t, Synth(t.Context(), set, more), "holds another synthetic dataset")
 	write(t, dir, "mine/notes.txt", "keep me")
-	require.ErrorContains(t, Synth(t.Context(), filepath.Join(dir, "mine"), tiny), "holds something else than a synthetic set")
+	require.ErrorContains(t, Synth(t.Context(), filepath.Join(dir, "mine"), tiny), "holds files other than a synthetic dataset")
 	require.ErrorContains(t, Synth(t.Context(), filepath.Join(dir, "mine", "notes.txt"), tiny), "not a folder")
 	for want, bad := range map[string]SynthConfig{
 		"classes is 1":      {Classes: 1, Images: 4, Side: 32},

@@ -157,7 +157,7 @@ func (c columns) parseLines(lines *tableLines, name string) (items []item, err e
 		case !utf8.ValidString(it.class.name):
 			return nil, fmt.Errorf("%s:%d: the label %q %s", name, line, clip(it.class.name), notUTF8)
 		case seen[key]:
-			return nil, fmt.Errorf("%s:%d: image %q is there already; an image has one line", name, line, clip(it.path))
+			return nil, fmt.Errorf("%s:%d: image %q is a duplicate; an image has one line", name, line, clip(it.path))
 		case it.part == "" && cell(columnSplit) != "":
 			return nil, fmt.Errorf("%s:%d: the split is %q; it must be train, val, test, query or gallery", name, line, clip(cell(columnSplit)))
 		}
@@ -221,7 +221,7 @@ func (s *Set) deal(root string, items []item) error {
 	case len(parts[partTest]) > 0 && len(parts[partTest]) < len(test):
 		return errors.New("some test images are queries or of the gallery, and others are neither; write query or gallery in place of test")
 	case (len(parts[partQuery]) == 0) != (len(parts[partGallery]) == 0):
-		return errors.New("queries need a gallery to be compared with, and a gallery queries; without the two write test")
+		return errors.New("the splits query and gallery must occur together; otherwise write test")
 	}
 	return nil
 }

@@ -59,9 +59,9 @@ func TestTableRefusesWithASentence(t *testing.T) {
 		"path\na.jpg": `has no column "label": its columns are path; name the one with the class with --label`,
 		"path,label,split\na,x,train\nb,y,test\nc,z,":                   "1 images, such as \"c\", have no split",
 		"path,label,split\na,x,train\nb,y,none":                         `list.csv:3: the split is "none"; it must be train, val, test, query or gallery`,
-		"path,label,split\na,x,train\nb,y,query":                        "queries need a gallery",
+		"path,label,split\na,x,train\nb,y,query":                        "query and gallery must occur together",
 		"path,label,split\na,x,train\nb,y,query\nc,y,gallery\nd,y,test": "write query or gallery in place of test",
-		"path,label\na,x\na,y":                                          `image "a" is there already`,
+		"path,label\na,x\na,y":                                          `image "a" is a duplicate`,
 		"path,label\n,x":                                                "list.csv:2: the path is missing",
 		"path,label\na,x,y":                                             "list.csv:2: the line has 3 cells, and the first line names 2",
 	} {
@@ -125,7 +125,7 @@ func TestOpenImagesInAnyOrder(t *testing.T) {
 	require.Equal(t, []string{"a.png=", "b/2.jpg=b", "b/x/1.jpg=b"}, paths(set.Test))
 	require.Equal(t, []string{"c.heic"}, set.Unread)
 	_, err = OpenImages(t.TempDir(), "")
-	require.ErrorContains(t, err, "holds no image that is read")
+	require.ErrorContains(t, err, "holds no image in a supported format")
 	_, err = OpenImages(dir, LayoutSOP)
 	require.ErrorContains(t, err, "holds no Ebay_train.txt")
 }

@@ -19,7 +19,7 @@ func decodeTIFF(r io.Reader) (image.Image, error) {
 	tags := exifNumbers(data, imagemeta.TIFF, "Compression", "PlanarConfiguration", "SamplesPerPixel", "FillOrder")
 	packed := tags["Compression"] >= 2 && tags["Compression"] <= 4 // for faxes, whose order of bits is heeded
 	if tags["PlanarConfiguration"] == 2 && tags["SamplesPerPixel"] > 1 || tags["FillOrder"] == 2 && !packed {
-		return nil, errors.New("its colours are in separate planes or its bits in reverse order, which is not read; convert it to PNG")
+		return nil, errors.New("its colours are in separate planes or its bits in reverse order, which is not supported; convert it to PNG")
 	}
 	return tiff.Decode(bytes.NewReader(data))
 }

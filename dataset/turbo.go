@@ -40,7 +40,7 @@ func openTurbo() (*turbo, error) {
 	if t == nil {
 		return nil, fmt.Errorf("dataset: decoder %s needs libjpeg-turbo, which is not installed; install it (Debian and Ubuntu: "+
 			"apt-get install libturbojpeg0, or libturbojpeg; macOS: brew install jpeg-turbo) or set data.decoder: %s, "+
-			"which is another run: its pixels differ slightly", DecoderTurbo, DecoderGo)
+			"which changes the result: its pixels differ slightly", DecoderTurbo, DecoderGo)
 	}
 	t.idle = make(chan uintptr, 2*runtime.GOMAXPROCS(0))
 	return t, nil

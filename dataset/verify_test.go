@@ -58,7 +58,7 @@ func TestVerifyFindsEveryFlaw(t *testing.T) {
 		"1 missing file:\n    a/6.png\n", "a/5.png: it is none of JPEG",
 		"1 class in both splits; a test class must not be trained on:\n    7\n",
 		"2 groups of files with equal content, 1 of them across the splits:\n    train a/1.png = train a/2.png\n",
-		"the set cannot be used as it is",
+		"the dataset cannot be used as it is",
 	} {
 		require.Contains(t, text, want)
 	}
@@ -70,7 +70,7 @@ func TestVerifyGoodSetHasEmptyListsInJSON(t *testing.T) {
 	r, err := Verify(t.Context(), set, "")
 	require.NoError(t, err)
 	require.True(t, r.OK)
-	require.Contains(t, r.String(), "the set can be used")
+	require.Contains(t, r.String(), "the dataset can be used")
 	b, err := json.Marshal(r)
 	require.NoError(t, err)
 	require.NotContains(t, string(b), "null")

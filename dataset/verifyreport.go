@@ -12,8 +12,8 @@ const maxNamed = 20
 
 // What Set.Unread is called.
 const (
-	unreadImage  = "image is left out, since its format is not read; convert it to JPEG or PNG"
-	unreadImages = "images are left out, since their format is not read; convert them to JPEG or PNG"
+	unreadImage  = "image is left out, since its format is not supported; convert it to JPEG or PNG"
+	unreadImages = "images are left out, since their format is not supported; convert them to JPEG or PNG"
 )
 
 // String returns the report as text.
@@ -37,9 +37,9 @@ func (r *Report) String() string {
 		}
 	}
 	if r.OK {
-		b.WriteString("the set can be used\n")
+		b.WriteString("the dataset can be used\n")
 	} else {
-		b.WriteString("the set cannot be used as it is: repair the missing and unreadable files and the " +
+		b.WriteString("the dataset cannot be used as it is: repair the missing and unreadable files and the " +
 			"classes in both splits\n")
 	}
 	return b.String()

@@ -23,19 +23,19 @@ const (
 	ProtocolAll    = "all"
 )
 
-// Data says which images a run trains on and how they are prepared for the network.
+// Data says which images a run trains on and how they are prepared for the model.
 type Data struct {
-	Layout  string // layout of the data set (docs/data.md); "auto" detects it
-	Path    string // folder of the data set, usually given by --data instead; not part of the recipe's hash
+	Layout  string // layout of the dataset (docs/data.md); "auto" detects it
+	Path    string // folder of the dataset, usually given by --data instead; not part of the recipe's hash
 	Pattern string // regular expression whose first group, or the one named label, finds the class in the name of a file; a group named camera is optional
 	Label   string // column of a table that has the class; empty detects it
 	// what is tested (docs/data.md): new images of "known" classes, "new" classes, or "both"; with "auto", given splits decide, and without them both are held out.
 	// "halves" trains on the first half of the sorted classes and tests the others; "legacy" also reads folders and tables as version 0.1 did; "all" trains on every image and scores some of them
 	Protocol     string
-	Refit        string  // where images were held out, `metrix train` then trains the delivered model on all of them; "no" delivers the one that was validated
+	Refit        string  // where images were held out, `metrix train` then refits the final model on all of them; "no" keeps the one that was validated
 	Decoder      string  // decoder of JPEG files: "go", or "turbo" for libjpeg-turbo; their pixels differ slightly
 	Store        int     // if not 0, images are resized once, before all else, to this shorter side in pixels
-	ExifRotation string  // rotate images as their EXIF data say; "auto" does so for images of your own, but not for the published data sets
+	ExifRotation string  // rotate images as their EXIF data say; "auto" does so for images of your own, but not for the published datasets
 	Validation   float64 // fraction of the training classes that is held out for model selection, such as 0.1; the test split is then scored only at the end. With 0, a given test split selects the model, as in most publications, and a quarter is held out where there is none, or for model.search
 	Broken       string  // if a training image cannot be decoded: "end" the run, or "replace" it with another image of its class; test images that cannot be decoded are then left out
 	Synth        Synth   // images that are generated when Path holds none
@@ -49,7 +49,7 @@ type Data struct {
 	Std          []float64 // per-channel standard deviation for normalisation
 }
 
-// Synth describes generated images. They are used if no data set is given.
+// Synth describes generated images. They are used if no dataset is given.
 type Synth struct {
 	Kind        string // what they show: "products" that look like photographs, or handwritten "characters"
 	Classes     int    // number of training classes; 0 generates no images

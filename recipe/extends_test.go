@@ -59,7 +59,7 @@ func TestExtendsErrors(t *testing.T) {
 		"missing.yaml": "/missing.yaml:2: open " + dir + "/no/such.yaml: no such file",
 		"list.yaml":    "/list.yaml:1: extends is [base.yaml]; it must be the path of a recipe, relative to this file",
 		"empty.yaml":   "/empty.yaml:1: extends is nothing; it must be",
-		"circle.yaml":  "/circle.yaml:2: extends leads in a circle",
+		"circle.yaml":  "/circle.yaml:2: extends is circular",
 	} {
 		_, err := Load(filepath.Join(dir, file))
 		require.ErrorContains(t, err, dir+want)

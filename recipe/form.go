@@ -72,7 +72,7 @@ func mixIsPossible(r *Recipe) *problem {
 	}
 	if err := metrix.CheckMix(r.form(), m.Config(), r.Batch.Images); err != nil {
 		return refuse(strings.ReplaceAll("AT.pairs mix.pairs AT.hardest mix.hardest AT.per mix.per mix.level loss.form", "AT", at),
-			"mix does not go with the rest: %s", strings.TrimPrefix(err.Error(), "metrix: "))
+			"mix conflicts with other settings: %s", strings.TrimPrefix(err.Error(), "metrix: "))
 	}
 	classes := r.Batch.Classes
 	if m.Partners == "shard" {
@@ -94,7 +94,7 @@ func memoryIsPossible(r *Recipe) *problem {
 		return refuse("memory.size loss.form", "memory.size is %d; loss.form %s compares with proxies and needs no memory", size, r.Loss.Form)
 	case size > 0 && f.Listwise != nil && f.Listwise.Between:
 		return refuse("memory.size loss.params",
-			"memory.size is %d; with these loss.params loss.form %s compares positives with negatives, which a memory cannot be", size, r.Loss.Form)
+			"memory.size is %d; with these loss.params loss.form %s compares positives with negatives, which the cross-batch memory does not support", size, r.Loss.Form)
 	case size == 0 && r.Mix.Memory == "yes":
 		return refuse("mix.memory", "mix.memory is yes; it needs memory.size above 0")
 	}

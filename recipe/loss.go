@@ -22,14 +22,14 @@ type Mix struct {
 	Level string // mixup of images ("input"), feature maps ("feature") or embeddings ("embed"); "random" draws one of the three in each step
 	MixLevel
 	Partners string // with "batch", images are mixed with any other of the global batch; with "shard", only with those of their own shard
-	Wire     string // format in which workers send feature maps to each other for mixing
-	Images   string // how a worker gets other workers' images for mixing: it loads them itself ("load"), or they are sent to it ("fetch")
+	Wire     string // format in which workers send feature maps to each other for mixup
+	Images   string // how a worker gets other workers' images for mixup: it loads them itself ("load"), or they are sent to it ("fetch")
 	Memory   string // whether embeddings are also mixed with those in the cross-batch memory
 
 	Input, Feature, Embed MixLevel
 }
 
-// MixLevel holds the settings of mixing at one level.
+// MixLevel holds the mixup settings at one level.
 type MixLevel struct {
 	Weight  float64 // weight of the mixed loss (w in the paper)
 	Alpha   float64 // the mixing factor lambda is drawn from Beta(alpha, alpha)

@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Model describes the network.
+// Model describes the trunk and the head.
 type Model struct {
 	Arch       string  // architecture of the trunk
 	Dim        int     // embedding dimension
@@ -28,7 +28,7 @@ type Model struct {
 	Parent     string  // hash that the weights in model.pretrained must have; set when a run begins
 }
 
-// Engine says what computes the network.
+// Engine selects the compute backend.
 type Engine struct {
 	Name      string // "auto" takes the fastest engine that can be used
 	Precision string // mixed precision of activations and matrix products; tf32 needs cuda or xla, bf16 needs cuda, onednn or xla. Weights and gradients are always float32
@@ -84,7 +84,7 @@ func (r *Recipe) NewHead() (*model.Network, error) { return model.BuildHead(r.sp
 func featuresCanBeKept(r *Recipe) *problem {
 	m := r.Model
 	because := func(key, value, why string) *problem {
-		return refuse(key+" model.features", "%s is %s, which does not go with model.features cached: %s", key, value, why)
+		return refuse(key+" model.features", "%s is %s, which conflicts with model.features cached: %s", key, value, why)
 	}
 	switch level := r.Mix.Level; {
 	case m.Search == "whitening" && !r.Searches():
@@ -95,9 +95,9 @@ func featuresCanBeKept(r *Recipe) *problem {
 	case m.LoRA > 0:
 		return because("model.lora", fmt.Sprint(m.LoRA), "it trains the trunk")
 	case m.Cut != "":
-		return because("model.cut", quote(m.Cut), "features are mixed as they are kept, after the pooling")
+		return because("model.cut", quote(m.Cut), "cached features are mixed after the pooling")
 	case level == metrix.LevelInput || level == metrix.LevelRandom:
-		return because("mix.level", level, "images are no part of a step; use none, feature or embed")
+		return because("mix.level", level, "input mixup needs the trunk in every step; use none, feature or embed")
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func load(path string) (layers []layer, err error) {
 	for range maxFiles {
 		src, err := read(path)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w%s; give the file of a recipe, or the name of one of the program: %s",
+			return nil, fmt.Errorf("%s: %w%s; give a recipe file, or the name of a built-in recipe: %s",
 				place, err, Suggestion(path, recipes.Names()), ofTheProgram())
 		}
 		root, err := parseRecipe(path, src)
@@ -125,7 +125,7 @@ func load(path string) (layers []layer, err error) {
 			path = filepath.Join(filepath.Dir(path), base.Value)
 		}
 	}
-	return nil, fmt.Errorf("%s: extends leads in a circle, or through more than %d files", place, maxFiles)
+	return nil, fmt.Errorf("%s: extends is circular, or chains more than %d files", place, maxFiles)
 }
 
 // ofTheProgram names the recipes of the program, those in folders by one of them.

@@ -6,7 +6,7 @@ import "reflect"
 // Validate.
 type Recipe struct {
 	Name      string // name of the run and of its folder
-	Seed      uint64 // random seed; with the recipe it determines the run bit for bit
+	Seed      uint64 // random seed; with the recipe it makes the run bitwise reproducible
 	Data      Data
 	Model     Model
 	Loss      Loss
@@ -18,7 +18,7 @@ type Recipe struct {
 	Schedule  Schedule
 	Train     Train
 	Eval      Eval
-	Compare   string // with "without_mixing", `metrix train` first trains the same recipe without mixing
+	Compare   string // with "without_mixing", `metrix train` first trains the same recipe without mixup
 	Workers   int    // number of worker processes of `metrix train`, at most batch.shards
 	Engine    Engine
 }

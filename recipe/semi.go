@@ -48,14 +48,14 @@ func semiIsPossible(r *Recipe) *problem {
 	case n == 0:
 	case s.Labelled == 1:
 		return refuse("semi.unlabelled semi.labelled",
-			"semi.unlabelled is %d; it must be 0 unless semi.labelled is below 1, which leaves images without label", n)
+			"semi.unlabelled is %d; it must be 0 unless semi.labelled is below 1, which leaves unlabelled images", n)
 	case n%r.Batch.Shards != 0:
 		return refuse("semi.unlabelled batch.shards", "semi.unlabelled is %d; batch.shards, which is %d, must divide it", n, r.Batch.Shards)
 	case r.Mix.Level != "none" && r.Mix.Level != "embed":
 		return refuse("semi.unlabelled mix.level",
-			"semi.unlabelled is %d; it goes with mix.level none or embed, not %s, since images without label are no partners", n, r.Mix.Level)
+			"semi.unlabelled is %d; it goes with mix.level none or embed, not %s, since unlabelled images are not mixup partners", n, r.Mix.Level)
 	case r.Memory.Size > 0:
-		return refuse("semi.unlabelled memory.size", "semi.unlabelled is %d; it does not go with memory.size, which is %d", n, r.Memory.Size)
+		return refuse("semi.unlabelled memory.size", "semi.unlabelled is %d; it conflicts with memory.size, which is %d", n, r.Memory.Size)
 	}
 	return nil
 }

@@ -62,5 +62,5 @@ func architecture(word string, known []string) string {
 	if best == "" {
 		return ""
 	}
-	return " (did you mean " + best + "? A published network and its weights are model.pretrained, such as facebook/dinov2-small)"
+	return " (did you mean " + best + "? A pretrained model is chosen with model.pretrained, such as facebook/dinov2-small)"
 }

@@ -109,7 +109,7 @@ func networkExists(r *Recipe) *problem {
 	why := func(err error) string { return strings.TrimPrefix(err.Error(), "model: ") }
 	spec.Cut = ""
 	if err := spec.Validate(); err != nil { // what is left after the fields: what an architecture needs
-		return refuse("data.size data.width model.arch", "data.size and model do not go together: %s", why(err))
+		return refuse("data.size data.width model.arch", "data.size and model are incompatible: %s", why(err))
 	}
 	if m.Frozen != "" {
 		if _, err := spec.End(m.Frozen); err != nil {
@@ -127,7 +127,7 @@ func networkExists(r *Recipe) *problem {
 	}
 	if r.Schedule.HeadOnlyEpochs > 0 && m.Cut != model.AfterPooling {
 		return refuse("model.cut schedule.head_only_epochs",
-			"model.cut is %s; it does not go with schedule.head_only_epochs, which is %s, since layers after the cut are part of the head",
+			"model.cut is %s; it conflicts with schedule.head_only_epochs, which is %s, since layers after the cut are part of the head",
 			quote(m.Cut), number(r.Schedule.HeadOnlyEpochs))
 	}
 	return nil

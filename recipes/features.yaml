@@ -3,10 +3,10 @@
 #   takes this recipe.
 # Reproduces: no result of the paper. docs/finetune.md explains it.
 # Score: depends on the images; docs/results.md has a table.
-# Time: seconds, and once the time in which the network embeds the images.
+# Time: seconds, and feature extraction once.
 # Command: metrix train recipes/features.yaml --data DIR
 name: features
-model: {pretrained: facebook/dinov2-small, head: residual, features: keep, search: auto}
+model: {pretrained: facebook/dinov2-small, head: residual, features: cached, search: auto}
 loss: {form: multi_similarity}
 mix: {level: none}
 optimizer: {weight_decay: 1}

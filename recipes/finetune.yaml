@@ -1,9 +1,9 @@
-# Trains: all layers of a network on photographs of your own. `metrix train FOLDER --from
+# Trains: all layers of a model on images of your own. `metrix train FOLDER --from
 #   runs/NAME` takes this recipe to go on from a run, such as one that `metrix train FOLDER` has
 #   made.
 # Reproduces: no result of the paper. docs/finetune.md explains it.
 # Score: depends on the images.
-# Time: minutes for some hundred photographs on two cores.
+# Time: minutes for some hundred images on two cores.
 # Command: metrix train recipes/finetune.yaml --data DIR
 name: finetune
 data: {augment: {scale: [0.3, 1]}}

@@ -1,5 +1,5 @@
 # Trains: a small convolutional network from scratch on Chinese characters in 34 fonts
-#   (bench/peers/glyphs.py makes the data set): 60 characters for training, 1 000 others for
+#   (bench/peers/glyphs.py makes the dataset): 60 characters for training, 1 000 others for
 #   testing, 8 images each, 190 epochs. First without mixing, then with embeddings mixed as
 #   published.
 # Reproduces: no result of the paper, but its observation that mixing embeddings improves the

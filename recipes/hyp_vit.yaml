@@ -1,7 +1,7 @@
 # Trains: a ViT-S/16 that DINO has pretrained, with distances of hyperbolic space ("Hyp-DINO", CVPR
 #   2022), on batches of up to 450 classes x 2 images.
 # Reproduces: the settings of its authors for SOP: github.com/htdt/hyp_metric, README.md and
-#   train.py. Smaller data sets get smaller batches.
+#   train.py. Smaller datasets get smaller batches.
 # Score: R@1 84.6 published for SOP; not yet reproduced here.
 # Time: not yet measured; docs/performance.md has the speed of a ViT-S/16.
 # Command: metrix train recipes/hyp_vit.yaml --data DIR

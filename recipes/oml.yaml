@@ -1,7 +1,7 @@
 # Trains: a ViT-S/16 that DINO has pretrained, with the hardest triplets of batches that have 32
 #   classes x 6 images of each of 3 super classes.
 # Reproduces: the settings of OML for SOP: github.com/OML-Team/open-metric-learning,
-#   pipelines/features_extraction/extractor_sop/train_sop.yaml. Smaller data sets get smaller
+#   pipelines/features_extraction/extractor_sop/train_sop.yaml. Smaller datasets get smaller
 #   batches.
 # Score: R@1 86.6 published for SOP; not yet reproduced here.
 # Time: not yet measured; docs/performance.md has the speed of a ViT-S/16.

@@ -1,6 +1,6 @@
 # Trains: ResNet-50 with the recall@k surrogate ("RS@k", CVPR 2022) on batches of up to 4000 images.
 # Reproduces: the settings of its authors for SOP: github.com/yash0307/RecallatK_surrogate,
-#   src/main.py and src/netlib.py. Smaller data sets get smaller batches, as there.
+#   src/main.py and src/netlib.py. Smaller datasets get smaller batches, as there.
 # Score: R@1 82.7 published for SOP; not yet reproduced here.
 # Time: about 6 days for SOP on two cores, by estimate (docs/datasets.md).
 # Command: metrix train recipes/rsk.yaml --data DIR

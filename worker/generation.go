@@ -110,7 +110,7 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 	switch c := plan.Checkpoint; {
 	case c == nil || !t.restored || t.step >= c.Step-1: // one step behind may be who trained on
 	case t.step > 0: // the newer ones are damaged
-		t.log.Warn("the last checkpoint cannot be used; the steps since an older one are done again, with the same result", "step", t.step, "last checkpoint", c.Path)
+		t.log.Warn("the last checkpoint cannot be used; the steps since an older one are repeated, with the same result", "step", t.step, "last checkpoint", c.Path)
 	default:
 		return fmt.Errorf("run %s has a checkpoint of step %d (%s), but the newest state in the output folder %s is of step %d: "+
 			"give the folder that has the checkpoint, or start again with another run name", plan.Run, c.Step, c.Path, t.cfg.folder.Address(t.cfg.Out), t.step)

@@ -72,7 +72,7 @@ func (s *shown) publish() {
 // tell publishes news. The run does not need those who watch.
 func (s *shown) tell(news string, v any) {
 	if err := s.cfg.Coordinator.Publish(s.cfg.Run, news, v); err != nil {
-		s.cfg.Logger.Debug("news of the run not published", "news", news, "error", err)
+		s.cfg.Logger.Debug("dashboard update not published", "news", news, "error", err)
 	}
 }
 

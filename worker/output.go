@@ -96,14 +96,14 @@ func (o *output) beginLog(ctx context.Context, g *generation) error {
 	o.events = append(o.events, tfevents.Begin(int64(o.step)+1)...)
 	err := o.deliver(ctx, g)
 	if n := g.journal.Damaged; n > 0 {
-		o.log.Warn("lines of the step log are damaged: what they said of their steps is lost, and nothing else", "lines", n, "log", rundir.JournalFile(o.cfg.Out))
+		o.log.Warn("lines of the step log are damaged: their records are lost, and nothing else", "lines", n, "log", rundir.JournalFile(o.cfg.Out))
 	}
 	return err
 }
 
 // errUnwritable ends the membership of a rank 0 that cannot write the output folder: it joins again, behind the others, the first of
 // whom may be able to.
-var errUnwritable = errors.New("another worker is to try it")
+var errUnwritable = errors.New("another worker takes over")
 
 // givesUp reports whether another worker is to try to write. If none can, they take turns ever more slowly.
 func (o *output) givesUp(g *generation) bool {
@@ -209,7 +209,7 @@ func (o *output) writeDue(g *generation) error {
 	}
 	o.bestNetwork = nil
 	if err := o.writeForPeople(); err != nil { // it must not hold up the log and the checkpoints
-		o.log.Warn("not written for people; trying again after the next step", "error", err)
+		o.log.Warn("the TensorBoard events or the sample neighbours could not be written; trying again after the next step", "error", err)
 	}
 	if o.checkpoint {
 		if err := o.steps.Averaged(o.step, o.writeCheckpoint); err != nil {

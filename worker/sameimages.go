@@ -84,7 +84,7 @@ func (s *state) chooseImage(ctx context.Context, g *generation, others []int, mi
 		s.log.Warn("workers have other images than this one; they cannot take part", "first", s.cfg.images.File(at))
 		return g.ring.Barrier(ctx, 0, "workers with other images leave") // which these never enter
 	case broken != nil:
-		return &dataset.FileError{File: s.cfg.images.File(at), Err: fmt.Errorf("%w; it is whole on another host", broken)}
+		return &dataset.FileError{File: s.cfg.images.File(at), Err: fmt.Errorf("%w; it is intact on another host", broken)}
 	}
 	if len(others) == 0 {
 		others = []int{at}

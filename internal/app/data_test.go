@@ -27,7 +27,7 @@ func TestDataInEveryPublishedLayout(t *testing.T) {
 		require.Contains(t, out, layout+" layout")
 		out, _, _, err = execute(NewMetrix(), "data", "verify", dir)
 		require.NoError(t, err)
-		require.Contains(t, out, "the set can be used")
+		require.Contains(t, out, "the dataset can be used")
 
 		out, _, code, err := execute(NewMetrix(), "data", "verify", dir, "--as", layout)
 		require.ErrorContains(t, err, "differs from the published "+name)
@@ -59,7 +59,7 @@ func TestTrainSaysWhatVerifySays(t *testing.T) {
 	require.NoError(t, os.Rename(filepath.Join(w.data, "test/shoe"), filepath.Join(w.data, "test/boot")))
 	out, _, _, err := execute(NewMetrix(), "train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"))
 	require.ErrorContains(t, err, "classes")
-	require.Contains(t, out, "1 image is left out, since its format is not read; convert it to JPEG or PNG (test/bag/IMG_1.HEIC is the first")
+	require.Contains(t, out, "1 image is left out, since its format is not supported; convert it to JPEG or PNG (test/bag/IMG_1.HEIC is the first")
 }
 
 func TestDataRefusesWrongLayouts(t *testing.T) {
@@ -90,7 +90,7 @@ func TestVerifyWritesATableWithoutBrokenImages(t *testing.T) {
 	require.Contains(t, errs, "metrix train RECIPE --data "+table+" --set data.exif_rotation=off")
 	out, _, _, err := execute(NewMetrix(), "data", "verify", table)
 	require.NoError(t, err)
-	require.Contains(t, out, "the set can be used")
+	require.Contains(t, out, "the dataset can be used")
 	_, _, code, err := execute(NewMetrix(), "data", "verify", w.data, "--out", table)
 	require.ErrorContains(t, err, "exists; choose another name")
 	require.Equal(t, cli.ExitUsage, code)

@@ -17,7 +17,7 @@ func newDataPack() *cobra.Command {
 		Short: "Decode and resize every image once, and store the pixels for training",
 		Long: `Decodes every image of the dataset DIR, resizes it and writes the pixels to the folder PACK. To
 train on it, use --data PACK. A recipe that does not set data.store and data.decoder takes the values of --side and
---decoder. With those, the result is the same, bit for bit, as with --data DIR, and images load about ten times as fast.`,
+--decoder. With those, the result is bitwise identical to that with --data DIR, and images load about ten times as fast.`,
 		Args: cobra.ExactArgs(2),
 	}
 	f := cmd.Flags()

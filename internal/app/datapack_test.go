@@ -40,7 +40,7 @@ func TestDataPack(t *testing.T) {
 	require.NoError(t, set.Close())
 
 	_, err = runPack(t.Context(), files, pack)
-	require.ErrorContains(t, err, "is there already; remove it or give another folder")
+	require.ErrorContains(t, err, "already exists; remove it or give another folder")
 	for want, args := range map[string][]string{
 		"store is -1":            {files, pack + "2", "--side", "-1"},
 		`unknown decoder "fast"`: {files, pack + "2", "--decoder", "fast"},

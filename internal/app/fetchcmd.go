@@ -31,7 +31,7 @@ the Kubernetes cluster, to which kubectl forwards a port.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
 			if !bucket.Is(args[0]) {
-				return cli.Usage(fmt.Errorf("%s is no address in object storage; write it like s3://BUCKET/runs/NAME", args[0]))
+				return cli.Usage(fmt.Errorf("%s is not a URL of object storage; write it like s3://BUCKET/runs/NAME", args[0]))
 			}
 			to := rundir.Default(path.Base(args[0]), false)
 			if len(args) > 1 {

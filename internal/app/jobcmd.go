@@ -105,7 +105,7 @@ func (o *jobOptions) conclude(cmd *cobra.Command, f *kube.Follower, jobs []*kube
 	say := newPrinter(cmd, false)
 	say.line("")
 	if table, err := f.Scores(cmd.Context(), jobs); err != nil {
-		say.line("No coordinator tells the scores: %v", err)
+		say.line("The scores cannot be read from a coordinator: %v", err)
 	} else if err := report.Print(say.out, table); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (o *jobOptions) jobs(paths []string) (jobs []*kube.Job, err error) {
 func (o *jobOptions) runs(paths []string) (runs []trial, err error) {
 	if len(paths) == 1 && isImages(paths[0]) {
 		if o.data != "" {
-			return nil, fmt.Errorf("%s is no recipe, and --data names other images: leave out one of them", paths[0])
+			return nil, fmt.Errorf("%s is not a recipe, and --data names other images: leave out one of them", paths[0])
 		}
 		paths = []string{o.useImages(paths[0], o.from)}
 	}

@@ -124,7 +124,7 @@ func TestErrorsAreOneSentenceWithARemedy(t *testing.T) {
 		args []string
 		want []string
 	}{
-		{[]string{"train", "missing.yaml"}, []string{"missing.yaml", "give the file of a recipe"}},
+		{[]string{"train", "missing.yaml"}, []string{"missing.yaml", "give a recipe file"}},
 		{[]string{"train", broken}, []string{"broken.yaml:2", "optimiser", "optimizer"}},
 		{[]string{"train", w.recipe, "--data", "nowhere"}, []string{"nowhere", "does not exist"}},
 		{[]string{"train", w.recipe}, []string{"--data"}},

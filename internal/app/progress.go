@@ -188,7 +188,7 @@ func (c *counter) Line(format string, args ...any) {
 // interrupted says how to go on if err is that of a command that a signal ended while it embedded images.
 func (c *counter) interrupted(err error) error {
 	if errors.Is(err, context.Canceled) {
-		c.Line("Interrupted; what was embedded is kept. Repeat the command to continue.")
+		c.Line("Interrupted; the embeddings so far are saved. Repeat the command to resume.")
 		return cli.ErrInterrupted
 	}
 	return err

@@ -187,7 +187,7 @@ func (o *runner) openPage(say *printer) (close func()) {
 		server, err = telemetry.Listen("127.0.0.1:0", page)
 	}
 	if err != nil {
-		say.line("There is no live page: %v", err)
+		say.line("The dashboard cannot start: %v", err)
 		return func() {}
 	}
 	say.line("live page   http://%s%s", server.Addr, path)

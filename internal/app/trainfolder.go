@@ -26,7 +26,7 @@ func (o *trainOptions) takeImages(path string) (string, error) {
 	case !isImages(path):
 		return path, nil
 	case o.data != "":
-		return "", fmt.Errorf("%s is no recipe, and --data names other images: leave out one of them", path)
+		return "", fmt.Errorf("%s is not a recipe, and --data names other images: leave out one of them", path)
 	case rundir.Holds(path):
 		return "", fmt.Errorf("%s is the folder of a run; repeat its command with --resume to continue it, or begin another with `metrix train IMAGES --from %s`",
 			path, quote(path))

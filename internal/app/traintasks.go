@@ -93,7 +93,7 @@ func (o *trainOptions) agree(ctx context.Context, arg string, leaders *recipe.Re
 	}
 	o.asBegun(r, leaders, path)
 	if changes := r.Changes(leaders); len(changes) > 0 {
-		return "", cli.Usage(fmt.Errorf("the recipe of this task differs from that of the leading task: %s; give all tasks the same recipe and settings",
+		return "", cli.Usage(fmt.Errorf("the recipe of this task differs from the leader's: %s; give all tasks the same recipe and settings",
 			strings.Join(changes[:min(3, len(changes))], ", ")))
 	}
 	return trainset.Find(ctx, o.data, r, (&printer{out: io.Discard}).line)

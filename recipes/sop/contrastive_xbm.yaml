@@ -1,5 +1,5 @@
 # Trains: ResNet-50 on SOP with the contrastive loss over a cross-batch memory.
-# Reproduces: the figure of cross-batch memory (XBM, CVPR 2020) on SOP with this network.
+# Reproduces: the figure of cross-batch memory (XBM, CVPR 2020) on SOP with this model.
 # Score: R@1 80.6 published; not yet reproduced here.
 # Time: about 5 days on two cores, by estimate (docs/datasets.md).
 # Command: metrix train recipes/sop/contrastive_xbm.yaml --data DIR

@@ -53,7 +53,7 @@ func (t *Task) stand(ctx context.Context, s rendezvous.State) (err error) {
 	t.leading, l.cluster = l, &Cluster{lead: l}
 	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates}
 	if t.reached { // the workers keep their group and certificates
-		t.Note("the leading task is gone; " + t.name() + " takes over")
+		t.Note("the leader is gone; " + t.name() + " takes over")
 	} else {
 		t.folder.RemoveOthers()
 		l.record.Group, l.record.Certificates = "job-"+rand.Text()[:12], fmt.Sprintf("certificates-%d", l.term)

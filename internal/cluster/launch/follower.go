@@ -90,13 +90,13 @@ func (t *Task) overdue(s rendezvous.State) error {
 		return nil
 	}
 	if s.Leader == nil {
-		return fmt.Errorf("no task has led the job for %v (--timeout); the logs of the other tasks may say why", t.Timeout)
+		return fmt.Errorf("the job has had no leader for %v (--timeout); the logs of the other tasks may say why", t.Timeout)
 	}
 	why := t.refused
 	if why == nil {
 		why = t.cluster.nc.LastError()
 	}
-	return fmt.Errorf("the leading task has not been reachable at %s for %v (--timeout): %v; allow TCP connections between the nodes, or choose another network with --address",
+	return fmt.Errorf("the leader has not been reachable at %s for %v (--timeout): %v; allow TCP connections between the nodes, or choose another network with --address",
 		s.Leader.Address, t.Timeout, why)
 }
 
@@ -134,7 +134,7 @@ func (f *follower) disconnect() {
 
 // start starts the workers of an assignment.
 func (t *Task) start(ctx context.Context, a rendezvous.Assignment) error {
-	r, err := recipe.Parse("recipe of the leading task", []byte(a.Recipe), nil)
+	r, err := recipe.Parse("the leader's recipe", []byte(a.Recipe), nil)
 	if err != nil {
 		return cli.Usage(fmt.Errorf("%w; all tasks must run the same version of metrix", err))
 	}

@@ -71,11 +71,11 @@ func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, note func(stri
 		case l.assembled:
 			return workers, nil
 		case t.Timeout > 0 && waited >= t.Timeout:
-			return 0, fmt.Errorf("only %d of %d tasks have come to %s within %v (--timeout), on %s; start all with the same --out, on a file system that they share",
+			return 0, fmt.Errorf("only %d of %d tasks have arrived in %s within %v (--timeout), on %s; start all with the same --out, on a file system that they share",
 				len(tasks), t.Job.Size, t.Out, t.Timeout, hosts(tasks))
 		case !said && waited >= precedence:
 			said = true
-			note(fmt.Sprintf("%d of %d tasks have come; waiting for the others (--tasks 1 trains without them)", len(tasks), t.Job.Size))
+			note(fmt.Sprintf("%d of %d tasks have arrived; waiting for the others (--tasks 1 trains without them)", len(tasks), t.Job.Size))
 		}
 		select {
 		case <-ctx.Done():

@@ -123,7 +123,7 @@ func (t *Task) look(ctx, waiting context.Context) {
 		return
 	}
 	if t.leading != nil && s.Term > t.leading.term {
-		t.Note("another task has taken the lead")
+		t.Note("another task has become the leader")
 		t.resign()
 	}
 	err := t.follow(ctx, waiting, s)

@@ -73,7 +73,7 @@ func ReadJournal(out string) ([]StepRecord, error) {
 		}
 	})
 	if err == nil && damaged > 0 && len(records) == 0 {
-		err = fmt.Errorf("%s is no step log", f.Name())
+		err = fmt.Errorf("%s is not a step log", f.Name())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("worker: %w", err)

@@ -10,11 +10,11 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Measured constants of a worker with the engine onednn; bench/large/memory.sh compares the estimate with the peak of runs.
+// Measured constants of a worker with the engine onednn; bench/large/memory.py compares the estimate with the peak of runs.
 const (
 	programBytes = 62 << 20
 	indexBytes   = 260 // of an image: its path and class, the hash of its file, and its place in the sampler's plan
-	openingBytes = 450 // of an image while the data set is opened, before anything else is there
+	openingBytes = 450 // of an image while the dataset is opened, before anything else is there
 	queryBytes   = 100 // of a test image in an evaluation, beside its embedding
 	decodedBytes = 72  // of a cached image, beside its pixels
 )
@@ -51,7 +51,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form) []By
 		seen := min(int64(d.Data.Train.Images), d.Steps*int64(d.Batch.Rows)/int64(r.Workers))
 		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
 	}
-	heap = append(heap, Bytes{"opening the data set", max(0, openingBytes*all-Total(heap))})
+	heap = append(heap, Bytes{"opening the dataset", max(0, openingBytes*all-Total(heap))})
 	return append(heap,
 		Bytes{"activations", held * (1 + images) * activations(r, n)},
 		Bytes{"garbage", Total(heap) * cli.GCPercent / 100 * 2 / 3}, // a short run has none, and a long one all

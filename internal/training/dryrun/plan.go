@@ -109,7 +109,7 @@ func (d *Plan) Print(out io.Writer) error {
 	for _, note := range d.Data.Notes {
 		line("note", "%s", note)
 	}
-	line("network", "%s, %d parameters, and %d of the proxies", d.Network, d.Parameters, d.Proxies)
+	line("model", "%s, %d parameters, and %d of the proxies", d.Network, d.Parameters, d.Proxies)
 	b := d.Batch
 	line("batch", "%d classes x %d images = %d rows, in %d shards; a worker owns at most %d", b.Classes, b.Images, b.Rows, b.Shards, b.Own)
 	line("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
