@@ -38,7 +38,7 @@ check: ## check formatting, vet and staticcheck only
 	@scripts/check.sh
 
 python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and mypy
-	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --target bin/python ruff mypy
+	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --target bin/python ruff==0.17.8 mypy==2.5.0
 	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON)
 	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
 

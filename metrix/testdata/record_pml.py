@@ -7,7 +7,7 @@ The tests of the packages metrix and retrieval compare with the file.
 """
 
 import json
-from typing import Any, Optional
+from typing import Any
 
 import pytorch_metric_learning
 import torch
@@ -20,7 +20,7 @@ COLUMNS = torch.arange(4, dtype=torch.float64)
 METRICS = ("precision_at_1", "mean_average_precision_at_r", "r_precision", "mean_reciprocal_rank")
 
 
-def case(name: str, loss: torch.nn.Module, epsilon: Optional[float] = None) -> dict[str, Any]:
+def case(name: str, loss: torch.nn.Module, epsilon: float | None = None) -> dict[str, Any]:
     """Evaluates a loss on the inputs of golden_test.go, with the multi-similarity miner if there is an epsilon."""
     rows = torch.arange(len(LABELS), dtype=torch.float64)[:, None]
     embeddings = torch.sin(0.7 * rows + 1.3 * COLUMNS + 0.1 * rows * COLUMNS).requires_grad_()
