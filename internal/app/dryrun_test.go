@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -101,4 +102,15 @@ func TestDryRunForPeople(t *testing.T) {
 		require.Contains(t, text, part)
 	}
 	t.Log("\n" + text)
+}
+
+func TestDryRunWarnsOfTooLittleMemory(t *testing.T) {
+	w := newWorkspace(t)
+	d := w.dryRun(t, "--data", w.data)
+	require.Empty(t, d.OutOfMemory(1, uint64(d.MemoryBytes)))
+	require.Len(t, d.OutOfMemory(2, uint64(d.MemoryBytes)), 1)
+	require.NotContains(t, strings.Join(d.Advice, "\n"), "out of memory")
+
+	terabytes := w.dryRun(t, "--data", w.data, "--set=model={arch: resnet50}", "--set=data.size=1024", "--set=data.resize=1024", "--set=batch={classes: 8, images: 2048}")
+	require.Regexp(t, "out of memory.*activations: set a small batch.micro", strings.Join(terabytes.Advice, "\n"))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/recipe"
@@ -147,6 +148,7 @@ type job struct {
 	plan    *protocol.Plan // whose images cannot be read any more
 	images  int            // that the run trains on
 	heldOut bool           // its evaluations are of a split for validation
+	needs   *dryrun.Plan
 }
 
 // prepare makes sure that recipe and data go together before anything is started.
@@ -171,7 +173,8 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, resume bo
 	if text := set.Faint(); text != "" {
 		say.line("Note: %s", text)
 	}
-	s, err := r.NewSampler(train)
+	counts, _ := dryrun.Describe(data, set, plan, r)
+	needs, err := dryrun.Of(r, titles(r), counts, train)
 	if err != nil {
 		return job{}, cli.Usage(err)
 	}
@@ -187,7 +190,7 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, resume bo
 			say.line("Note: %s", text)
 		}
 	}
-	return job{r, data, r.Steps(s.StepsPerEpoch()), plan, len(train.Images), set.HeldOut}, cli.Usage(err)
+	return job{r, data, needs.Steps, plan, len(train.Images), set.HeldOut, needs}, cli.Usage(err)
 }
 
 // seenByParent warns if a run begins from one that was trained on what it tests with.

@@ -1,10 +1,13 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -144,7 +147,7 @@ func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cob
 	if err != nil {
 		return err
 	}
-	for _, note := range append(o.gpuAdvice(ctx, r, j.data), o.otherEngine(r)...) {
+	for _, note := range slices.Concat(o.memoryAdvice(r, j.needs), o.gpuAdvice(ctx, r, j.data), o.otherEngine(r)) {
 		say.line("Note: %s", note)
 	}
 	if stop == nil {
@@ -185,7 +188,7 @@ func (o *trainOptions) plan(cmd *cobra.Command, r *recipe.Recipe) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
-	d.Advice = append(d.Advice, o.gpuAdvice(cmd.Context(), r, data.Folder)...)
+	d.Advice = slices.Concat(d.Advice, o.memoryAdvice(r, d), o.gpuAdvice(cmd.Context(), r, data.Folder))
 	if o.explain {
 		d.Origins = o.origins
 	}
@@ -203,6 +206,15 @@ func (o *trainOptions) plan(cmd *cobra.Command, r *recipe.Recipe) error {
 		err = d.Print(cmd.OutOrStdout())
 	}
 	return errors.Join(err, cli.Usage(fault))
+}
+
+// memoryAdvice warns of a run on this machine's CPU that exceeds its memory. The estimate holds neither for GPUs nor for the tasks of a job.
+func (o *trainOptions) memoryAdvice(r *recipe.Recipe, d *dryrun.Plan) []string {
+	if o.cluster != nil || r.Engine.Name == "xla" || engines.OnGPU(r) {
+		return nil
+	}
+	m := engines.ReadMachine(os.DirFS("/"))
+	return d.OutOfMemory(r.Workers, cmp.Or(m.LimitBytes, m.MemoryBytes))
 }
 
 // fault is why a run would not begin here: its network or its engine.

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -39,6 +40,12 @@ func Count(path string, r *recipe.Recipe) (Data, *dataset.Split, error) {
 		return Data{}, nil, err
 	}
 	defer set.Close()
+	data, train := Describe(path, set, plan, r)
+	return data, train, nil
+}
+
+// Describe is Count for what trainset.OpenPlan has opened.
+func Describe(path string, set *dataset.Set, plan *protocol.Plan, r *recipe.Recipe) (Data, *dataset.Split) {
 	count := func(s *dataset.Split) dataset.Count {
 		return dataset.Count{Images: len(s.Images), Classes: len(s.Classes)}
 	}
@@ -50,7 +57,7 @@ func Count(path string, r *recipe.Recipe) (Data, *dataset.Split, error) {
 	if _, packed := set.Packed(); !packed {
 		data.decoded = decodedSize(train)
 	}
-	return data, train, nil
+	return data, train
 }
 
 // photograph is the bytes of a decoded image that cannot be looked at.

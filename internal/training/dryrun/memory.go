@@ -1,7 +1,10 @@
 package dryrun
 
 import (
+	"cmp"
+	"fmt"
 	"math"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/training/loader"
@@ -18,6 +21,24 @@ const (
 	queryBytes   = 100 // of a test image in an evaluation, beside its embedding
 	decodedBytes = 72  // of a cached image, beside its pixels
 )
+
+// OutOfMemory warns if so many workers need more than the bytes that a machine has; 0 bytes are unknown.
+func (d *Plan) OutOfMemory(workers int, has uint64) []string {
+	needs := int64(workers) * d.MemoryBytes
+	if has == 0 || uint64(needs) <= has {
+		return nil
+	}
+	most := slices.MaxFunc(d.Memory, func(a, b Bytes) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	remedy := "use a smaller batch or model, or fewer workers"
+	switch most.What {
+	case "activations":
+		remedy = "set a small batch.micro"
+	case "proxies":
+		remedy = "set loss.sample_rate, or use fewer workers"
+	}
+	return []string{fmt.Sprintf("the run may run out of memory: it needs an estimated %s, and this machine has %s; the largest part is %s: %s",
+		BytesText(needs), BytesText(int64(has)), most.What, remedy)}
+}
 
 // memory lists what a worker holds at its peak. n is the network that steps train.
 func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form) []Bytes {
