@@ -74,7 +74,7 @@ func (r *reduction) sumBuckets(ctx context.Context, ready <-chan engine.Part) er
 	count(r.blocks.Trunk, 1)
 	summed := slices.Clone(missing)
 	if r.sumsHeadEarly() {
-		p, open := <-ready // the way back is through the head
+		p, open := <-ready // the backward pass is through the head
 		if !open {
 			return errBackwardFailed
 		}

@@ -27,10 +27,7 @@ type Outcome struct {
 
 // Step trains on one batch.
 func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, error) {
-	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
-	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
-	s.residence = t.reside(place, b)
-	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.cfg.Short}
+	s := t.newStep(place, b)
 	defer s.release()
 	if err := t.gatherProxies(b); err != nil {
 		return Outcome{}, err
@@ -74,6 +71,15 @@ type step struct {
 	clean     []engine.Tape // by own shard; released already with the gradient cache
 	mixed     *mixing       // nil unless images or feature maps are mixed
 	loading   sync.Mutex    // of images, and of rows that are stored
+}
+
+// newStep begins the step of a batch. Its release must be called.
+func (t *Trainer) newStep(place *Place, b *Batch) *step {
+	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
+	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
+	s.residence = t.reside(place, b)
+	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.cfg.Short}
+	return s
 }
 
 // gradient leaves in Blocks.Sums the gradient of the global loss with respect to all weights, each clipped

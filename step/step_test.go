@@ -44,7 +44,7 @@ func TestStepGradientAgainstDifferences(t *testing.T) {
 			tr, place := open(t, c), places(t, testShards)[0]
 			b := tr.blocks
 			loss := func() float64 {
-				s := &step{Trainer: tr, place: place, batch: batch(place, 0), mix: metrix.DrawMix(c.Mix.MixConfig, c.Seed, 0)}
+				s := tr.newStep(place, batch(place, 0))
 				defer s.release()
 				out, err := s.gradient(t.Context())
 				require.NoError(t, err)
