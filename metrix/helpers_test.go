@@ -2,6 +2,7 @@ package metrix_test
 
 import (
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -160,6 +161,11 @@ func cases() map[string]struct {
 		"ProxyNCA":                 {"proxy_nca", map[string]float64{"temperature": 1.0 / 9}},
 		"ProxyNCA++":               {"proxy_nca", map[string]float64{"temperature": 1.0 / 9, "all": 1}},
 	}
+}
+
+// builtIn are the forms without that of TestRegister.
+func builtIn() []string {
+	return slices.DeleteFunc(metrix.Forms(), func(name string) bool { return name == "test_only" })
 }
 
 // mixable are the forms that mix with negatives.

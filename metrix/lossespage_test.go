@@ -137,7 +137,7 @@ embeddings, and [x]+ is max(x, 0). A switch is 0 or 1. Names under "PML" are tho
 func TestLossesPage(t *testing.T) {
 	var index, page strings.Builder
 	index.WriteString(strings.ReplaceAll(lossesHead, "~", "`") + "| loss | compares images with | mixup | PML |\n|---|---|---|---|\n")
-	for _, name := range metrix.Forms() {
+	for _, name := range builtIn() {
 		row, _ := metrix.Find(name)
 		a, f := abouts[name], form(t, name, row.Preferred)
 		require.NotEmpty(t, a.formula, name)

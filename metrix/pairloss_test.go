@@ -10,7 +10,7 @@ import (
 
 // A form whose functions a program has replaced is no longer its data, so no engine evaluates those in its place.
 func TestPairLossIsWhatTheFunctionsCompute(t *testing.T) {
-	for _, name := range metrix.Forms() {
+	for _, name := range builtIn() {
 		f := form(t, name, nil)
 		_, isData := f.PairLoss()
 		require.Equal(t, f.Listwise == nil, isData, name)
