@@ -45,7 +45,11 @@ func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, layout, r.Data.Layout)
 			plan := workspace{recipe: file}.dryRun(t)
-			require.EqualValues(t, r.Train.CheckpointEverySteps, plan.PerEpoch, "%s: a checkpoint is written after every epoch", file)
+			if strings.HasSuffix(file, "gpu.yaml") { // whose epochs take seconds
+				require.Zero(t, int(r.Train.CheckpointEverySteps)%plan.PerEpoch, "%s: checkpoints are written after whole epochs of %d steps", file, plan.PerEpoch)
+			} else {
+				require.EqualValues(t, r.Train.CheckpointEverySteps, plan.PerEpoch, "%s: a checkpoint is written after every epoch", file)
+			}
 			settings := small
 			if strings.HasPrefix(r.Model.Arch, "vit") {
 				settings = append(slices.Clone(small), "model.arch=vit4")

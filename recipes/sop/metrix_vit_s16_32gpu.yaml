@@ -11,4 +11,4 @@ mix: {level: feature, weight: 0.4, hardest: 1, partners: shard}
 batch: {classes: 1024, images: 4, micro: 0, shards: 32} # tensor cores want a multiple of 8 images
 optimizer: {lr: 4.6e-3} # 1e-3 x sqrt(4096 / 192)
 schedule: {warmup_epochs: 5}
-train: {epochs: 100, eval_every_epochs: 5, checkpoint_every_steps: 130} # ten epochs
+train: {epochs: 100, eval_every_epochs: 5, checkpoint_every_steps: 120} # about ten epochs
