@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// leg is a program of the way back through a stage. That through a trunk is cut into several, so that gradients can leave
+// leg is a program of the backward pass through a stage. That through a trunk is cut into several, so that gradients can leave
 // the device while it computes the next ones. Where it is cut depends on the network alone, because the bits do.
 type leg struct {
 	program
@@ -32,7 +32,7 @@ type section struct {
 	still bool // nothing is trained up to its end
 }
 
-// sections writes the way through the layers of a stage, and cuts it for the way back, the last section first.
+// sections writes the way through the layers of a stage, and cuts it for the backward pass, the last section first.
 func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) {
 	lo, hi := l.network.StageRange(s)
 	l.reached = lo

@@ -25,7 +25,7 @@ type lowering struct {
 	statistics      map[model.Ref]tensor // of live batch norms
 }
 
-// back writes the way back through layers: from the gradient with respect to their output to that with
+// back writes the backward pass through layers: from the gradient with respect to their output to that with
 // respect to their input, or to nothing where nobody asks for it.
 type back func(dy tensor) tensor
 
@@ -253,7 +253,7 @@ func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, back, erro
 	}, nil
 }
 
-// maxPool takes the largest of the values that a window sees at each of its places. The way back looks
+// maxPool takes the largest of the values that a window sees at each of its places. The backward pass looks
 // where the largest was first, because a scatter would add in an order of its own.
 func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, back) {
 	k, s := layer.Kernel, layer.Stride

@@ -3,7 +3,7 @@ package xla
 // Some forms compare the positives of an anchor with its other candidates, one by one. Their programs are over
 // [anchors][positives][candidates].
 
-// own are the similarities of the positives that t.at lists, and that type. The way back takes gradients to those of all.
+// own are the similarities of the positives that t.at lists, and that type. The backward pass takes gradients to those of all.
 func (t terms) own() (own, all tensor, toTerms back) {
 	all = tensor{dims: []int{t.s.dims[0], t.at.dims[1], t.s.dims[1]}}
 	here, zero := t.compare("EQ", t.spread(t.at, all, 0, 1), t.numbering(all, 2)), t.number(tensor{kind: "f32", dims: all.dims}, 0)
@@ -13,7 +13,7 @@ func (t terms) own() (own, all tensor, toTerms back) {
 }
 
 // ranks are the smooth ranks of positives, 1 + SUM_{x != p} w_x sigma((s_x - s_p)/t), for each of some weights that are 1 for
-// positives. The way back takes the gradients with respect to them, which are 0 where t.at lists nothing.
+// positives. The backward pass takes the gradients with respect to them, which are 0 where t.at lists nothing.
 func (t terms) ranks(temperature float64, weights ...tensor) (ranks []tensor, back func(d ...tensor) tensor) {
 	own, all, toTerms := t.own()
 	each := func(x tensor) tensor { return t.spread(x, all, 0, 2) }

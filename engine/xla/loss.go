@@ -16,7 +16,7 @@ type terms struct {
 	margin           tensor // of each class, where a form has one
 }
 
-// formula writes the loss of each anchor, and the way back to the similarities. The two factors are those of
+// formula writes the loss of each anchor, and the backward pass to the similarities. The two factors are those of
 // metrix.Loss.Factors.
 type formula func(t terms, factors [2]tensor) (tensor, back)
 
@@ -127,7 +127,7 @@ func behind(x tensor) []int { return []int{1, 2}[:len(x.dims)-1] }
 // total adds up what belongs to each anchor, in double precision.
 func (t terms) total(x tensor) tensor { return t.sum(t.as("f64", x), behind(x)...) }
 
-// adjust writes a function of similarities, with the way back.
+// adjust writes a function of similarities, with the backward pass.
 type adjust func(t terms) (tensor, back)
 
 // asTheyAre changes nothing.

@@ -112,8 +112,8 @@ func (s *share) write() []tensor {
 	return results
 }
 
-// rows are those of the batch, with the way back. Where mixes of the same class belong to it, they are made by a product,
-// because the way back would otherwise be a scatter.
+// rows are those of the batch, with the backward pass. Where mixes of the same class belong to it, they are made by a product,
+// because the backward pass would otherwise be a scatter.
 func (s *share) rows() (tensor, back) {
 	x, b := s.of, s.of.Batch
 	rows := s.reshape(kept(s, "rows", func() []float32 { return b.Embeddings }), len(b.Embeddings)/b.Dim, b.Dim)
@@ -136,7 +136,7 @@ func (s *share) rows() (tensor, back) {
 	return s.product(mix, rows, 1, 0), func(d tensor) tensor { return s.product(mix, d, 0, 0) }
 }
 
-// proxies are those of the weights, as unit rows, with the way back.
+// proxies are those of the weights, as unit rows, with the backward pass.
 func (s *share) proxies() (side, back) {
 	b := s.of.blocks
 	raw := s.part(s.argument("f32", len(b.Weights), s.of.weights), b.Proxies)

@@ -25,7 +25,7 @@ type tape struct {
 type passed struct {
 	*stage
 	counted handle            // statistics of live batch norms
-	values  map[string]handle // for the way back
+	values  map[string]handle // for the backward pass
 }
 
 // Embeddings implements engine.Tape.

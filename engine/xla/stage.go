@@ -22,7 +22,7 @@ type stage struct {
 	saved   int64    // and their bytes
 	// statistics is the range of those in the block.
 	statistics engine.Part
-	legs       []leg // the way back, in the order in which they run
+	legs       []leg // the backward pass, in the order in which they run
 }
 
 // stage returns the programs for a key.

@@ -2,7 +2,7 @@
 //
 // Shards are dealt over the devices, which compute at the same time. Each device has the whole network and sums the
 // gradients of its own shards; since these sums are exact, it does not matter how many devices they come from. The devices
-// add them up among themselves, if they can, or the host does, while the way back through the first layers goes on. All
+// add them up among themselves, if they can, or the host does, while the backward pass through the first layers goes on. All
 // devices then make the same update.
 //
 // A call belongs to the device whose turn engine.Forward.Shard is. The loss and everything outside of steps is the first
