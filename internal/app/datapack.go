@@ -59,7 +59,7 @@ func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, o
 		}
 		return cli.Usage(err)
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; train on it with --data %s, which sets data.store: %d and data.decoder: %s\n",
+	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; train on it with --data %s (this sets data.store: %d and data.decoder: %s)\n",
 		to, quote(to), opt.Store, opt.Decoder)
 	return nil
 }

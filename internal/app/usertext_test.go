@@ -21,7 +21,7 @@ func TestPrintedCommandsAreQuoted(t *testing.T) {
 	}{
 		{"data info 'a; b'\n", []string{"synth", "a; b", "--classes=2", "--images=2", "--side=16"}},
 		{"--data 'a; b.csv'", []string{"verify", "a; b", "--out", "a; b.csv"}},
-		{"--data 'a; b pack',", []string{"pack", "a; b", "a; b pack"}},
+		{"--data 'a; b pack' ", []string{"pack", "a; b", "a; b pack"}},
 	} {
 		out, errs, _, err := execute(NewMetrix(), append([]string{"data"}, c.args...)...)
 		require.NoError(t, err)
