@@ -180,7 +180,7 @@ lose() { $LOSE; k taint node "$node" node.kubernetes.io/out-of-service=nodeshutd
 [ -z "${LOSE:-}" ] || during 2 "the node lost" lose
 
 say "the run is stopped, fetched and forgotten"
-k delete job faults >&2
+k delete job faults --cascade=foreground >&2 # the workers upload their log as they stop
 kill $watcher $keys
 fetch faults
 last=$(jq -s 'map(.step) | max' "$tmp/cluster-faults/steps.jsonl")
