@@ -29,6 +29,7 @@ func TestAFaultIsShown(t *testing.T) {
 func TestAStepIsWrittenOnce(t *testing.T) {
 	var out bytes.Buffer
 	b := (&printer{out: &out}).progress()
+	b.Update(&api.RunStatus{Phase: api.Running, Step: 2}, 10) // resumed, and without a loss yet
 	for range 2 {
 		b.last = time.Time{}
 		b.Update(&api.RunStatus{Phase: api.Running, Step: 3, Loss: 0.5}, 10)

@@ -78,7 +78,7 @@ func (b *bar) Update(s *api.RunStatus, total int64) {
 		b.doing(usertext.Line(s.Members[0].Progress.Doing))
 		return
 	}
-	if s.Phase != api.Running || step == 0 || total == 1 {
+	if resumed := s.Loss == 0 && s.ImagesPerSecond == 0; s.Phase != api.Running || step == 0 || total == 1 || resumed { // no loss is known yet
 		return
 	}
 	if b.first < 0 {
