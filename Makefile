@@ -28,7 +28,7 @@ bin/libmetrix_onednn.so: $(wildcard engine/onednn/shim/*)
 	@mkdir -p bin
 	@sh engine/onednn/shim/build.sh $@ >bin/shim.log 2>&1 || echo "build: no oneDNN engine ($$(tail -n 1 bin/shim.log)); run 'make setup'"
 
-demo: setup build ## train on generated images and compare Recall@K without and with mixing
+demo: setup build ## train on generated images and compare Recall@K without and with mixup
 	@bin/metrix train recipes/demo.yaml
 
 test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run all tests; CI adds the race detector and an emulated GPU (METRIX_TEST_ALL=yes)

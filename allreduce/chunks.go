@@ -89,13 +89,13 @@ func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, p
 	case err != nil:
 		return message{}, err
 	case m.Sequence != p.got:
-		return message{}, fmt.Errorf("frame %d came where frame %d was due: frames were lost, repeated or reordered", m.Sequence, p.got)
+		return message{}, fmt.Errorf("got frame %d, expected frame %d: frames were lost, repeated or reordered", m.Sequence, p.got)
 	case m.Step != c.step || m.Op != c.op:
 		return message{}, fmt.Errorf("it is in %v of step %d: the workers do not run the same collectives", m.Op, m.Step)
 	case m.Collective != c.id:
 		return message{}, errors.New("it runs this collective with another phase, root, wire or lengths")
 	case !c.fits(m, n):
-		return message{}, fmt.Errorf("chunk of %d bytes came where %d elements were due", len(m.frame)-headerBytes, n)
+		return message{}, fmt.Errorf("got a chunk of %d bytes, expected %d elements", len(m.frame)-headerBytes, n)
 	}
 	p.got++
 	if !c.free {

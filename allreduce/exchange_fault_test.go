@@ -91,7 +91,7 @@ func TestLostBetweenStrangers(t *testing.T) {
 		return one(frame)
 	}))
 	errs := exchangeWith(t, all, Float32, long)
-	require.ErrorContains(t, errs[3], "receive from rank 1: frame 4 came where frame 3 was due")
+	require.ErrorContains(t, errs[3], "receive from rank 1: got frame 4, expected frame 3")
 	for _, rank := range []int{0, 1} {
 		require.ErrorContains(t, errs[rank], "rank 3 gave up: receive from rank 1", "rank %d", rank)
 	}

@@ -98,11 +98,11 @@ func badFrames() []badFrame {
 		{"other collective", forged(func(h *header) { h.Collective++ }), "another phase, root, wire or lengths"},
 		{"without checksum", forged(func(h *header) { h.Form = formBare }), "no checksum of its payload, and does not lie in shared memory"},
 		{"unknown kind", forged(func(h *header) { h.Kind = 9 }), "unknown kind 9"},
-		{"wrong sequence", forged(func(h *header) { h.Sequence += 3 }), "frame 8 came where frame 5 was due"},
-		{"lost", func([]byte) [][]byte { return nil }, "frame 6 came where frame 5 was due"},
-		{"repeated", func(f []byte) [][]byte { return [][]byte{f, slices.Clone(f)} }, "frame 5 came where frame 6 was due"},
-		{"shorter chunk", func(f []byte) [][]byte { return one(shorten(f)) }, "chunk of 252 bytes came where 64 elements were due"},
-		{"floats for integers", forged(func(h *header) { h.Form = formFloats }), "chunk of 256 bytes came where"},
+		{"wrong sequence", forged(func(h *header) { h.Sequence += 3 }), "got frame 8, expected frame 5"},
+		{"lost", func([]byte) [][]byte { return nil }, "got frame 6, expected frame 5"},
+		{"repeated", func(f []byte) [][]byte { return [][]byte{f, slices.Clone(f)} }, "got frame 5, expected frame 6"},
+		{"shorter chunk", func(f []byte) [][]byte { return one(shorten(f)) }, "got a chunk of 252 bytes, expected 64 elements"},
+		{"floats for integers", forged(func(h *header) { h.Form = formFloats }), "got a chunk of 256 bytes, expected"},
 	}
 }
 
@@ -168,7 +168,7 @@ func TestReorderedFramesAreAnError(t *testing.T) {
 		}
 		return one(frame)
 	})))
-	require.ErrorContains(t, errs[2], "frame 6 came where frame 5 was due: frames were lost, repeated or reordered")
+	require.ErrorContains(t, errs[2], "got frame 6, expected frame 5: frames were lost, repeated or reordered")
 }
 
 // Frames that are left over from older generations are dropped and change nothing.

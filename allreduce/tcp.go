@@ -139,7 +139,7 @@ func (l *link) read(p *pool) error {
 		}
 		n := headerBytes + int(binary.LittleEndian.Uint32(header[headerBytes-12:]))
 		if n > p.size {
-			return fmt.Errorf("a frame of %d bytes came, more than the %d that were agreed", n, p.size)
+			return fmt.Errorf("a frame of %d bytes exceeds the negotiated limit of %d", n, p.size)
 		}
 		frame := p.take(n)
 		copy(frame, header[:])
@@ -149,7 +149,7 @@ func (l *link) read(p *pool) error {
 		select {
 		case l.frames <- frame:
 		default:
-			return fmt.Errorf("more than the %d frames came that fit the queue", peerQueue)
+			return fmt.Errorf("the receive queue of %d frames overflowed", peerQueue)
 		}
 	}
 }

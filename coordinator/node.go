@@ -113,7 +113,7 @@ func (n *Node) Ready() error {
 // when its disk hangs.
 func (n *Node) Alive() error {
 	if still := time.Since(*n.leadership.lastTick.Load()); still > time.Minute {
-		return fmt.Errorf("this coordinator has stood still for %v; its disk may hang", still.Round(time.Second))
+		return fmt.Errorf("this coordinator has been stalled for %v; its disk may hang", still.Round(time.Second))
 	}
 	return nil
 }

@@ -65,6 +65,6 @@ func (p *proposer) publish(id run.ID) {
 		err = p.cfg.NATS.Publish(api.SubjectPlan(p.cfg.Group, id), payload)
 	}
 	if err != nil {
-		p.log.Warn("the plan could not be pushed; workers learn of it from the replies to their beats", "run", id, "error", err)
+		p.log.Warn("the plan could not be pushed; workers learn of it from their heartbeat replies", "run", id, "error", err)
 	}
 }

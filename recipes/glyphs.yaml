@@ -1,10 +1,10 @@
 # Trains: a small convolutional network from scratch on Chinese characters in 34 fonts
 #   (bench/peers/glyphs.py makes the dataset): 60 characters for training, 1 000 others for
-#   testing, 8 images each, 190 epochs. First without mixing, then with embeddings mixed as
+#   testing, 8 images each, 190 epochs. First without mixup, then with embeddings mixed as
 #   published.
 # Reproduces: no result of the paper, but its observation that mixing embeddings improves the
 #   multi-similarity loss, here in long training on few classes (docs/results.md).
-# Score: R@1 10.8 untrained, 71.9 +- 0.7 without mixing, 74.7 +- 0.6 with it (seeds 1 to 10, with
+# Score: R@1 10.8 untrained, 71.9 +- 0.7 without mixup, 74.7 +- 0.6 with it (seeds 1 to 10, with
 #   data.decoder=turbo).
 # Time: 80 s for both runs on two cores of an AMD EPYC (Zen 4) with oneDNN, while other programs
 #   were running.

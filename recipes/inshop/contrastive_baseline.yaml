@@ -1,4 +1,4 @@
-# Trains: ResNet-50 on In-Shop with the contrastive loss, without mixing.
+# Trains: ResNet-50 on In-Shop with the contrastive loss, without mixup.
 # Reproduces: contrastive, baseline, in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 86.4, R@10 94.7, R@20 96.2 published; not yet reproduced here.
 # Time: about 2 days on two cores, by estimate (docs/datasets.md).

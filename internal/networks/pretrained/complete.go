@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/weights"
 )
 
-// Recipe is that of the untouched network, whose pooled features are the embedding.
+// Recipe is that of the pretrained model, whose pooled features are the embedding.
 func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 	r := recipe.Default()
 	r.Model.Pretrained = n.Name

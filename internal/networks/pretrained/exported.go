@@ -87,7 +87,7 @@ func (n *Network) restore(tensors []checkpoint.Tensor) ([]checkpoint.Tensor, err
 	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(n.export.Converted, t.Name) }), originals...), err
 }
 
-// exportedRecipe is that of the untouched network with its head. Its pixels are Pillow's, so that all who load the folder agree.
+// exportedRecipe is that of the pretrained model with its head. Its pixels are Pillow's, so that all who load the folder agree.
 func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 	begun := n.export.recipe
 	settings := append(OwnSettings(begun, begun, func(string) bool { return false }), begun.Settings("data.exif_rotation")...)
