@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -68,7 +69,7 @@ func (want File) read(path string, take func(r io.Reader) error) error {
 		return fmt.Errorf("is incomplete: it has %d bytes where the manifest says %d", size, want.Bytes)
 	}
 	hash := sha256.New()
-	if err := take(io.TeeReader(f, hash)); err != nil {
+	if err := take(io.TeeReader(progress.Reading(f, filepath.Base(path), size), hash)); err != nil {
 		return fmt.Errorf("is corrupt: %w", err)
 	}
 	if got := hex.EncodeToString(hash.Sum(nil)); got != want.SHA256 {

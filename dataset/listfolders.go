@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -65,8 +66,9 @@ func (s *Set) listImages(root, rel string) ([]string, error) {
 		return nil, fmt.Errorf("dataset: list %s: %w", filepath.Join(root, rel), err)
 	}
 	var paths []string
+	listed := progress.Logged("entries of "+usertext.Line(filepath.Join(root, rel))+" listed", len(entries))
 	for _, e := range entries {
-		if hidden(e.Name()) {
+		if listed(1); hidden(e.Name()) {
 			continue
 		}
 		p := path.Join(rel, e.Name())

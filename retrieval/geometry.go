@@ -159,6 +159,7 @@ func uniformity(ctx context.Context, rows Rows, opt Options) (float64, error) {
 				own[q] += math.Exp(4*float64(score) - 4)
 			}
 		})
+		opt.Progress(hi - lo)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("retrieval: uniformity of %d rows: %w", n, err)

@@ -77,8 +77,8 @@ type Options struct {
 	MAP bool
 	// Threads is the number of goroutines, 0 for one per core.
 	Threads int
-	// Progress, if not nil, is called with the number of queries of each finished block of Evaluate, Verify, Search and NMI, from
-	// several goroutines.
+	// Progress, if not nil, is called with the number of queries of each finished block of Evaluate, Verify, Search, NMI and
+	// MeasureGeometry, from several goroutines.
 	Progress func(queries int)
 
 	queryBlock, galleryBlock int    // rows; 0 means the defaults. For tests.

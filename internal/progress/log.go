@@ -21,21 +21,30 @@ func Log(log *slog.Logger) func(Status) {
 	}
 }
 
-// Reading returns r, a file of a size, and writes to the default log how far it has been read if that takes long. It is for
-// functions that have no context.
-func Reading(r io.Reader, name string, size int64) io.Reader {
-	return &reader{Reader: r, add: Begin(With(context.Background(), Log(slog.Default())), "MiB of "+name+" read", int(size>>20))}
+// Logged is Begin for functions that have no context: a long phase is written to the default log.
+func Logged(what string, total int) (add func(n int)) {
+	return Begin(With(context.Background(), Log(slog.Default())), what, total)
 }
 
-type reader struct {
-	io.Reader
+// Reading returns r, a file of a size, and logs how far it has been read if that takes long.
+func Reading(r io.Reader, name string, size int64) io.Reader {
+	return io.TeeReader(r, &mebibytes{add: Logged("MiB of "+name+" read", int(size>>20))})
+}
+
+// Writing is Reading for a file that is written.
+func Writing(w io.Writer, name string, size int64) io.Writer {
+	return io.MultiWriter(w, &mebibytes{add: Logged("MiB of "+name+" written", int(size>>20))})
+}
+
+// mebibytes counts what is written to it.
+type mebibytes struct {
 	add   func(n int)
 	bytes int64
 }
 
-func (r *reader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	r.add(int((r.bytes+int64(n))>>20 - r.bytes>>20))
-	r.bytes += int64(n)
-	return n, err
+func (m *mebibytes) Write(p []byte) (int, error) {
+	before := m.bytes >> 20
+	m.bytes += int64(len(p))
+	m.add(int(m.bytes>>20 - before))
+	return len(p), nil
 }

@@ -197,7 +197,11 @@ func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 // Geometry measures alignment, uniformity and utilisation, with and without mixes of the rows.
 func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe, threads int) (*retrieval.Geometry, error) {
 	train.IDs, train.Episodes = nil, nil // they number other images than those of test
-	g, err := retrieval.MeasureGeometry(ctx, test, train, mixEach(test, r, 1), mixEach(train, r, 0), retrieval.Options{Threads: threads})
+	mixedTest, mixedTrain := mixEach(test, r, 1), mixEach(train, r, 0)
+	rows := 5 * test.Len() // uniformity and utilisation, without and with mixed rows, which double those of uniformity
+	compared := progress.Begin(ctx, "embeddings compared for the geometry", rows)
+	defer compared(rows)
+	g, err := retrieval.MeasureGeometry(ctx, test, train, mixedTest, mixedTrain, retrieval.Options{Threads: threads, Progress: compared})
 	return &g, err
 }
 

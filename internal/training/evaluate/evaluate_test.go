@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -18,6 +19,17 @@ func TestUtilisationTakesEveryTrainingImage(t *testing.T) {
 	g, err := Geometry(t.Context(), rows, rows, r, 1)
 	require.NoError(t, err)
 	require.Zero(t, g.Utilisation)
+}
+
+func TestGeometryShowsProgress(t *testing.T) {
+	r, err := recipe.Load("../../../recipes/demo.yaml")
+	require.NoError(t, err)
+	rows := retrieval.Rows{X: []float32{1, 0, 0, 1, -1, 0, 0, -1}, Dim: 2, Labels: []int32{0, 0, 1, 1}}
+	var shown []progress.Status
+	_, err = Geometry(progress.With(t.Context(), func(s progress.Status) { shown = append(shown, s) }), rows, rows, r, 1)
+	require.NoError(t, err)
+	require.Equal(t, 4, shown[0].Done)
+	require.True(t, shown[len(shown)-1].Finished())
 }
 
 // A row of zeros stands for a broken image: it asks nothing, and is no right answer.
