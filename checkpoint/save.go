@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -118,13 +117,7 @@ func (create creator) fill(folder string, m Manifest, files map[string][]Tensor)
 	m.Format, m.Files = Format, make(map[string]File, len(files))
 	for group, tensors := range files {
 		name := group + extension
-		var size int64
-		for _, t := range tensors {
-			size += 4 * int64(len(t.Data))
-		}
-		f, err := create.write(filepath.Join(folder, name), func(w io.Writer) error {
-			return WriteTensors(progress.Writing(w, name, size), tensors)
-		})
+		f, err := create.write(filepath.Join(folder, name), func(w io.Writer) error { return WriteTensors(w, tensors) })
 		if err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/metrixml/metrix/engine/host"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/rowstore"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -160,9 +159,7 @@ func (t *Trainer) Initialize() error {
 	proxies := t.proxies()
 	classes := len(proxies) / t.dim
 	std := math.Sqrt(2 / float64(max(classes, 1))) // Kaiming's fan-out, as the authors of proxy anchor start
-	initialised := progress.Logged("proxies initialised", classes)
 	parallel.For(t.cfg.Threads, classes, func(_, c int) {
-		defer initialised(1)
 		r := random.Of(t.cfg.Seed, random.ProxyInit, uint64(c))
 		for i := range t.dim {
 			proxies[c*t.dim+i] = float32(std * r.Norm())

@@ -1,19 +1,18 @@
 """Time, traffic and memory of ArcFace with many classes, at 512 dimensions and a batch of 128.
 
-    python3 bench/large/classes.py FOLDER       # needs 8 GiB of memory and 10 GB of disk
+    python3 bench/large/classes.py FOLDER       # needs 16 GiB of memory and 10 GB of disk
 """
 
-import json
 import os
 import shutil
 import sys
 from pathlib import Path
 
-from measure import METRIX, records, run, table, train, workers_of
+from measure import METRIX, estimated_mib, records, run, table, train, workers_of
 
 STEPS = 40
 SETTINGS = f"loss.form=arcface batch.classes=128 batch.images=1 train.steps={STEPS}"
-ROWS = [(11_318, 0, 1), (1_000_000, 0.011318, 1), (11_318, 0, 2), (113_180, 0.1, 2)]  # classes, sample rate, workers
+ROWS = [(11_318, 0, 1), (1_000_000, 0.011318, 1), (11_318, 0, 2), (1_000_000, 0.011318, 2)]  # classes, sample rate, workers
 
 
 class StepTimer:
@@ -44,8 +43,7 @@ def main() -> None:
             run(work / "log", METRIX, "data", "pack", table(work, classes, 1), pack, "--side", 0)
         shutil.rmtree(out, ignore_errors=True)
         command = train(pack, out, f"{SETTINGS} loss.sample_rate={rate} workers={workers}")
-        run(work / "plan", *command, "--dry-run", "--json")
-        said, timer = json.loads((work / "plan").read_text())["memory_bytes"] >> 20, StepTimer(out)
+        said, timer = estimated_mib(command), StepTimer(out)
         peak = run(work / "log", *command, meanwhile=timer).mib
         sent = [r for r in records(out) if "loss" in r][-1].get("sent_bytes", 0) / 2**20
         print(f"{classes:8} {rate:12} {workers:8} {timer.milliseconds():15.0f} {sent:9.1f} {peak:10} {said:10}", flush=True)

@@ -49,6 +49,12 @@ def train(data: Path, out: Path, settings: str) -> list[object]:
     return [METRIX, "train", RECIPE, "--data", data, "--out", out, *(f"--set={s}" for s in settings.split())]
 
 
+def estimated_mib(command: list[object]) -> int:
+    """Returns the memory that --dry-run estimates for a worker of a training command."""
+    plan = subprocess.run([*map(str, command), "--dry-run", "--json"], check=True, capture_output=True).stdout
+    return int(json.loads(plan)["memory_bytes"]) >> 20
+
+
 def generate(folder: Path, scale: float) -> Path:
     """Generates images with the counts of SOP times a factor, unless they are there."""
     if not (folder / "Ebay_test.txt").exists():

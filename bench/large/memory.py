@@ -3,13 +3,11 @@
     python3 bench/large/memory.py FOLDER [WORD]     # the rows whose name has the word
 """
 
-import json
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
-from measure import run, table, train
+from measure import estimated_mib, run, table, train
 
 ARCFACE = "loss.form=arcface batch.classes=256 batch.images=1"
 RESNET = "model.arch=resnet50 model.width=64 data.size=224 data.resize=224 batch.classes=4"
@@ -39,8 +37,7 @@ def main() -> None:
         out = work / "run"
         shutil.rmtree(out, ignore_errors=True)
         command = train(table(work, classes, images), out, settings + " train.steps=2")
-        plan = subprocess.run([*map(str, command), "--dry-run", "--json"], check=True, capture_output=True).stdout
-        said, used = json.loads(plan)["memory_bytes"] >> 20, run(work / "log", *command).mib
+        said, used = estimated_mib(command), run(work / "log", *command).mib
         print(f"{name:30} {said:15} {used:10} {said / used:6.2f}", flush=True)
 
 

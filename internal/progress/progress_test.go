@@ -28,20 +28,18 @@ func TestAPhaseIsShownWithItsTimeLeftButNotTooOften(t *testing.T) {
 	})
 }
 
-func TestOnlyLongReadsAndWritesAreLogged(t *testing.T) {
+func TestOnlyALongReadIsLogged(t *testing.T) {
 	var log bytes.Buffer
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 	synctest.Test(t, func(t *testing.T) {
 		r := Reading(bytes.NewReader(make([]byte, 8<<20)), "index", 8<<20)
-		w := Writing(io.Discard, "model", 8<<20)
 		for range 8 {
 			time.Sleep(time.Second)
-			_, err := io.CopyN(w, r, 1<<20)
+			_, err := io.CopyN(io.Discard, r, 1<<20)
 			require.NoError(t, err)
 		}
 	})
-	require.Equal(t, 2, strings.Count(log.String(), "\n"))
+	require.Equal(t, 1, strings.Count(log.String(), "\n"))
 	require.Contains(t, log.String(), "4 of 8 MiB of index read, 5s left")
-	require.Contains(t, log.String(), "4 of 8 MiB of model written, 5s left")
 }
