@@ -41,6 +41,8 @@ type Manifest struct {
 
 	// Continues tells Save whether a run of another recipe comes to the same state at this step; nil if none does.
 	Continues func(recipe string) bool `json:"-"`
+	// Progress, if not nil, receives a copy of every tensor file while Save writes it.
+	Progress io.Writer `json:"-"`
 }
 
 // TrainedOn is the key in Manifest.Extra of the classes that the network was trained on, see dataset.Split.ClassDigest.

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -117,7 +118,9 @@ func (create creator) fill(folder string, m Manifest, files map[string][]Tensor)
 	m.Format, m.Files = Format, make(map[string]File, len(files))
 	for group, tensors := range files {
 		name := group + extension
-		f, err := create.write(filepath.Join(folder, name), func(w io.Writer) error { return WriteTensors(w, tensors) })
+		f, err := create.write(filepath.Join(folder, name), func(w io.Writer) error {
+			return WriteTensors(io.MultiWriter(w, cmp.Or(m.Progress, io.Discard)), tensors)
+		})
 		if err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}

@@ -54,6 +54,8 @@ type Config struct {
 
 	// Phase, if not nil, is called at the end of each phase of a step with its name.
 	Phase func(name string)
+	// Begin, if not nil, is called before long work outside a step. Several goroutines report their progress to the function it returns.
+	Begin func(what string, total int) (add func(n int))
 }
 
 // Mix says what is mixed, and how partners get together.

@@ -58,6 +58,9 @@ func New(cfg Config) (*Trainer, error) {
 	if cfg.Phase == nil {
 		cfg.Phase = func(string) {}
 	}
+	if cfg.Begin == nil {
+		cfg.Begin = func(string, int) func(int) { return func(int) {} }
+	}
 	if cfg.Rate != nil {
 		cfg.Network = cfg.Network.Freeze(func(p model.Param) bool { return cfg.Rate(p) == 0 })
 	}
@@ -159,7 +162,9 @@ func (t *Trainer) Initialize() error {
 	proxies := t.proxies()
 	classes := len(proxies) / t.dim
 	std := math.Sqrt(2 / float64(max(classes, 1))) // Kaiming's fan-out, as the authors of proxy anchor start
+	initialised := t.cfg.Begin("proxies initialised", classes)
 	parallel.For(t.cfg.Threads, classes, func(_, c int) {
+		defer initialised(1)
 		r := random.Of(t.cfg.Seed, random.ProxyInit, uint64(c))
 		for i := range t.dim {
 			proxies[c*t.dim+i] = float32(std * r.Norm())

@@ -19,6 +19,16 @@ func (t *trainer) showPhases() func(phase.Status) {
 	}
 }
 
+// beginPhase begins a phase that has no context and is seldom long. Its progress also counts for the watchdog.
+func (t *trainer) beginPhase(what string, total int) (add func(n int)) {
+	show := t.showPhases()
+	return phase.Begin(phase.With(context.Background(), func(s phase.Status) {
+		if t.progress.done.Add(1); s.Elapsed >= time.Second {
+			show(s)
+		}
+	}), what, total)
+}
+
 // await waits until all images are hashed, and shows how far that is.
 func (im *imageFiles) await(ctx context.Context, r *reading) error {
 	shown := im.read.Load() // the time left follows from the speed from now on

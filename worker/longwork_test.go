@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	phase "github.com/metrixml/metrix/internal/progress"
 )
@@ -28,5 +30,22 @@ func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {
 		require.Len(t, shown, 2)
 		require.Equal(t, "5 of 20 images hashed, 3s left", shown[0].String())
 		require.True(t, shown[1].Finished())
+	})
+}
+
+func TestALongPhaseIsShownAndCountsForTheWatchdog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var doing []string
+		tr := &trainer{onProgress: func(p api.Progress) { doing = append(doing, p.Doing) }}
+		tr.log, tr.phases = slog.New(slog.DiscardHandler), newPhases(nil)
+		tr.beginPhase("quick things", 1)(1)
+		require.Empty(t, doing)
+
+		add, before := tr.beginPhase("MiB written", 4), tr.progress.done.Load()
+		time.Sleep(2 * time.Second)
+		add(1)
+		require.Greater(t, tr.progress.done.Load(), before)
+		add(3)
+		require.Equal(t, []string{"1 of 4 MiB written, 6s left", ""}, doing)
 	})
 }

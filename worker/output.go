@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
@@ -40,6 +41,8 @@ type output struct {
 	next    time.Time     // when that is
 	given   int           // how often this worker has let another one write since it last could
 	changed func()        // is called when fault has changed
+
+	begin func(what string, total int) (add func(n int)) // see trainer.beginPhase
 }
 
 // The pause between two tries doubles from the first to the last.
@@ -242,6 +245,16 @@ func (o *output) writeCheckpoint() error {
 	}
 	files := map[string][]checkpoint.Tensor{rundir.ModelFile: o.modelTensors(now), optimizerFile: o.optimizerTensors(now)}
 	o.cfg.images.describe(&m, files)
+	var values int
+	for _, tensors := range files {
+		for _, t := range tensors {
+			values += len(t.Data)
+		}
+	}
+	mebibytes := 4 * values >> 20
+	written := o.begin("MiB of the checkpoint written", mebibytes)
+	defer written(mebibytes)
+	m.Progress = phase.Mebibytes(written)
 	address, err := o.cfg.folder.Save(m, files, o.cfg.Recipe.Train.Keep)
 	if err != nil {
 		return err

@@ -54,7 +54,7 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Phase = t.phases.done
+	c.Phase, c.Begin = t.phases.done, t.beginPhase
 	t.source = &loader.Source{
 		Seed: r.Seed, Sampler: t.sampler, Split: train, Images: train.Cache(loader.CacheBytes),
 		Transform: r.Data.Transform(), Threads: cfg.Threads, ByShard: c.GradientCache, Logger: cfg.Logger, Loaded: &t.progress.done,
@@ -63,7 +63,7 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 	if plan != nil {
 		t.search, c.Average = newSearch(cfg, plan, c.Network.Dim, epoch), 0 // its candidates have averages of their own
 	}
-	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged}
+	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged, begin: t.beginPhase}
 	if cfg.images != nil {
 		cfg.images.show = t.showPhases()
 	}

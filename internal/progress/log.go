@@ -28,15 +28,12 @@ func Logged(what string, total int) (add func(n int)) {
 
 // Reading returns r, a file of a size, and logs how far it has been read if that takes long.
 func Reading(r io.Reader, name string, size int64) io.Reader {
-	return io.TeeReader(r, &mebibytes{add: Logged("MiB of "+name+" read", int(size>>20))})
+	return io.TeeReader(r, Mebibytes(Logged("MiB of "+name+" read", int(size>>20))))
 }
 
-// Writing is Reading for a file that is written.
-func Writing(w io.Writer, name string, size int64) io.Writer {
-	return io.MultiWriter(w, &mebibytes{add: Logged("MiB of "+name+" written", int(size>>20))})
-}
+// Mebibytes returns a writer that discards its input, and counts it in whole MiB with add.
+func Mebibytes(add func(n int)) io.Writer { return &mebibytes{add: add} }
 
-// mebibytes counts what is written to it.
 type mebibytes struct {
 	add   func(n int)
 	bytes int64
