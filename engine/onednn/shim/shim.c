@@ -182,6 +182,14 @@ static void by_ourselves(convolution *c, const geometry *g) {
     c->own_pack = best()->direct_pack;
 }
 
+/* miscomputed says whether oneDNN's result would be wrong. Where it emulates bfloat16, its 1 x 1 kernel
+ * has too few registers for five pixels and five blocks of channels, as in a ViT with 2 x 2 patches. */
+static int miscomputed(const geometry *g) {
+    if (!g->bf16 || mx_bf16() != 1 || g->direction == BACKWARD_WEIGHTS) return 0;
+    return g->kernel_height * g->kernel_width == 1 && g->out_height * g->out_width == 5
+            && (g->direction == BACKWARD_DATA ? g->in : g->out) > 64;
+}
+
 /* by_pointwise sets c up as a product of matrices. */
 static void by_pointwise(convolution *c, const geometry *g) {
     by_ourselves(c, g);
@@ -207,7 +215,7 @@ void *mx_conv(const geometry *g, const convolution *like) {
         by_pointwise(c, g);
         return c;
     }
-    if (like && like->direct.rows) {
+    if ((like && like->direct.rows) || miscomputed(g)) {
         by_ourselves(c, g);
         return c;
     }
