@@ -92,18 +92,19 @@ func compare(m *model.Network, block []float32, want [][2]float64, salt int, wit
 
 // stepsOfResNet holds three steps of a ResNet-50 on an engine of single precision to those of PyTorch in double precision:
 // embeddings, losses, gradients of every layer, parameters. Adam divides by the size of a gradient, so where a
-// gradient is all but zero its rounding decides; hence the wider tolerance of the changes.
+// gradient is all but zero its rounding decides; hence the wider tolerance of the changes. Rounding also flips some ReLUs:
+// a change of the input in its last bit moves the error of the gradients between 1e-4 and 1.3e-3.
 func stepsOfResNet(t *testing.T, e engine.Engine) {
-	steps(t, e, resnet50Steps, model.Spec{Arch: "resnet50", Side: 64, Dim: 512}, "", 5e-2)
+	steps(t, e, resnet50Steps, model.Spec{Arch: "resnet50", Side: 64, Dim: 512}, "", 3e-3, 5e-2)
 }
 
 // stepsOfTransformer does the same with a small vision transformer of timm. Softmax ignores what is added to all keys
 // alike, so the true gradient with respect to the bias of the keys is 0, and Adam moves it as rounding decides.
 func stepsOfTransformer(t *testing.T, e engine.Engine) {
-	steps(t, e, vit4Steps, model.Spec{Arch: "vit4", Side: 24, Dim: 6, Width: 24}, "attn.qkv.bias", 1e-3)
+	steps(t, e, vit4Steps, model.Spec{Arch: "vit4", Side: 24, Dim: 6, Width: 24}, "attn.qkv.bias", 1e-3, 1e-3)
 }
 
-func steps(t *testing.T, e engine.Engine, record []byte, spec model.Spec, without string, most float64) {
+func steps(t *testing.T, e engine.Engine, record []byte, spec model.Spec, without string, mostGradients, mostChanges float64) {
 	if testing.Short() {
 		return
 	}
@@ -126,7 +127,7 @@ func steps(t *testing.T, e engine.Engine, record []byte, spec model.Spec, withou
 		t.Logf("step %d: loss %.7f, PyTorch %.7f", step, got, loss)
 		if step == 0 {
 			assert.InEpsilon(t, loss, got, 1e-4)
-			firstStep(t, tr, &want)
+			firstStep(t, tr, &want, mostGradients)
 		}
 	}
 	changes := tr.Params(t)
@@ -135,15 +136,15 @@ func steps(t *testing.T, e engine.Engine, record []byte, spec model.Spec, withou
 	}
 	worst, at, whole := compare(m, changes, want.Changes, 1<<33, without)
 	t.Logf("changes of parameters differ by %.2g at most (%s) and %.2g in all", worst, at, whole)
-	assert.LessOrEqual(t, whole, most, "changes of parameters")
+	assert.LessOrEqual(t, whole, mostChanges, "changes of parameters")
 }
 
 // firstStep compares embeddings and gradients.
-func firstStep(t *testing.T, tr *Trainer, want *recorded) {
+func firstStep(t *testing.T, tr *Trainer, want *recorded, most float64) {
 	embeddings := distance(tr.Rows, want.Embeddings)
 	assert.LessOrEqual(t, embeddings, 1e-4, "embeddings")
 	worst, at, whole := compare(tr.network, tr.Sums, want.Gradients, 1<<32, "")
 	t.Logf("embeddings differ by %.2g, gradients by %.2g at most (%s) and %.2g in all", embeddings, worst, at, whole)
 	assert.LessOrEqual(t, worst, 1e-2, "gradient with respect to %s", at)
-	assert.LessOrEqual(t, whole, 1e-3, "gradients")
+	assert.LessOrEqual(t, whole, most, "gradients")
 }
