@@ -117,7 +117,8 @@ func TestFeaturesAreComputedOnce(t *testing.T) {
 	requireUndisturbed(t, r, out, start(context.Background(), configure("again", "w3", out)))
 }
 
-// Nor do they on the fast engine, which folds batch norm into convolutions where nothing is trained.
+// Nor do they on the fast engine, which folds batch norm into convolutions where nothing is trained. Other protocols than
+// legacy cache each image once, with the rounding of a training step, so only their training has the same bits.
 func TestKeptFeaturesOnOneDNN(t *testing.T) {
 	set := small(t)
 	for _, arch := range []string{"{arch: conv4, width: 8, norm: batch, head: residual, batchnorm: frozen}", "{arch: vit4, width: 16, head: residual}"} {
@@ -127,10 +128,14 @@ func TestKeptFeaturesOnOneDNN(t *testing.T) {
 				if err != nil {
 					t.Skip(err)
 				}
-				with := unchanging("model=" + arch)
+				with := unchanging("model="+arch, "data.protocol=legacy")
 				want, wantResult := written(t, trainSet(t, set, e, 2, parse(t, append(with, "model.cut=pool")...), 1))
 				got, gotResult := written(t, trainSet(t, set, e, 1, parse(t, append(with, "model.features=keep")...), 3))
 				requireSameRun(t, want, got, wantResult, gotResult)
+
+				got, gotResult = written(t, trainSet(t, set, e, 1, parse(t, unchanging("model="+arch, "model.features=keep")...), 3))
+				require.Equal(t, losses(want), losses(got))
+				require.Equal(t, wantResult.ParameterHash, gotResult.ParameterHash)
 			})
 		}
 	}
