@@ -15,7 +15,7 @@ import (
 
 // A worker may be slow: the others wait for it as long as it makes progress. Progress is an image loaded, a frame
 // received from another worker, and every time that a computation asks its context whether to continue, as it
-// does for each shard and each block of an evaluation.
+// does for each shard and each block of an evaluation. So is a part of a checkpoint written, or of the proxies initialised.
 
 // patience is how long a worker waits for what may never come.
 type patience struct {
