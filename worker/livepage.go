@@ -76,8 +76,13 @@ func (s *shown) tell(news string, v any) {
 	}
 }
 
-// sample draws the neighbours of some queries; nil if an image cannot be read any more.
+// sample draws the neighbours of some queries; nil if that fails, which must not end training.
 func (t *trainer) sample(ctx context.Context, split *dataset.Split, test retrieval.Rows, results []retrieval.Result) *history.Neighbours {
+	defer func() {
+		if p := recover(); p != nil {
+			t.log.Warn("no sample neighbours for this evaluation", "step", t.step, "panic", p)
+		}
+	}()
 	n, err := evaluate.Neighbours(ctx, split, test, results, t.cfg.Threads)
 	if err != nil {
 		t.log.Warn("no sample neighbours for this evaluation", "step", t.step, "error", err)

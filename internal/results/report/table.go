@@ -252,8 +252,11 @@ func (t *Table) Save(out string) error {
 	}
 	files := map[string][]byte{"md": t.markdown(), "json": append(object, '\n')}
 	if t.comparable() {
-		if files["svg"], files["png"], err = t.draw(); err != nil {
-			return fmt.Errorf("plot of the sweep: %w", err)
+		for _, format := range []string{"svg", "png"} {
+			if files[format], err = t.draw(format); err != nil { // the sweep continues without its plot
+				delete(files, format)
+				files["md"] = fmt.Appendf(files["md"], "\ntable.%s could not be drawn: %v\n", format, err)
+			}
 		}
 	}
 	if err := os.MkdirAll(out, 0o755); err != nil {

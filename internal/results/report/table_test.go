@@ -1,6 +1,7 @@
 package report
 
 import (
+	"math"
 	"os"
 	"testing"
 
@@ -56,4 +57,16 @@ func TestSweepPlotOfLittle(t *testing.T) {
 	svg, err := os.ReadFile(TableFile(dir, "svg"))
 	require.NoError(t, err)
 	require.NotContains(t, string(svg), "NaN")
+}
+
+func TestAPlotThatFailsLeavesTheTable(t *testing.T) {
+	dir, table := t.TempDir(), Tabulate([]*Row{madeUp("a", 0.5, 0.6), madeUp("b", 0.4, 0.7)})
+	require.NoError(t, table.Save(dir))
+	require.FileExists(t, TableFile(dir, "png"))
+	dir, table.Rows[0].Recall[0].Mean = t.TempDir(), math.MaxFloat64 // infinite in percent
+	require.NoError(t, table.Save(dir))
+	require.NoFileExists(t, TableFile(dir, "png"))
+	text, err := os.ReadFile(TableFile(dir, "md"))
+	require.NoError(t, err)
+	require.Contains(t, string(text), "could not be drawn")
 }

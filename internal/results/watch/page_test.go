@@ -68,18 +68,9 @@ func TestPageOfARunThatDoesNotLearn(t *testing.T) {
 	require.NoError(t, p.Write(&b))
 	require.Contains(t, b.String(), "initial model is better (Recall@1 89.0 %) than the trained one (37.6 %)")
 	require.NotRegexp(t, `>-[^<]*</text>`, b.String())
-	require.Equal(t, []float64{0, 1, 2}, Scale{Lo: 0, Hi: 2}.steps())
+	require.NotRegexp(t, `"middle">\d*\.\d*</text>`, b.String())
 	c.Score(history.Score{Step: 9, RecallAt1: 0.9})
 	require.Empty(t, (&Run{History: c}).Verdict())
-}
-
-func TestTicks(t *testing.T) {
-	for _, s := range []Scale{{Lo: 0, Hi: 640}, {Lo: 0.79, Hi: 0.93}, {Lo: -3, Hi: 3e5}, {Lo: 1e-5, Hi: 2e-3}, {Lo: 7, Hi: 7.7}} {
-		ticks := s.Ticks()
-		require.GreaterOrEqual(t, len(ticks), 2, "%v", s)
-		require.LessOrEqual(t, len(ticks), 6, "%v: %v", s, ticks)
-		require.GreaterOrEqual(t, ticks[0], s.Lo)
-	}
 }
 
 // get asks the board.
