@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
-	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
@@ -53,38 +50,6 @@ const (
 
 // urgent reports whether something is due that others wait for.
 func (o *output) urgent() bool { return o.bestNetwork != nil || o.checkpoint || o.result != nil }
-
-// snapshot is a network to be saved.
-type snapshot struct {
-	manifest checkpoint.Manifest
-	tensors  []checkpoint.Tensor
-	copied   bool
-}
-
-// copy makes a copy of the tensors, which the next step will change.
-func (n *snapshot) copy() {
-	if n == nil || n.copied {
-		return
-	}
-	n.copied = true
-	for i := range n.tensors {
-		n.tensors[i].Data = slices.Clone(n.tensors[i].Data)
-	}
-}
-
-// holdBest holds the network at hand as that of the best evaluation. All ranks do until it is written: whoever is rank 0 by then has it.
-func (o *output) holdBest(e *Evaluation) error {
-	now, err := o.steps.State()
-	if err != nil {
-		return err
-	}
-	if len(now.ProxyState) > 0 { // too many for a copy, and of use only to a checkpoint
-		now.Proxies = nil
-	}
-	m, err := o.manifest(e)
-	o.bestNetwork = &snapshot{manifest: m, tensors: append(o.modelTensors(now), o.search.tensors(o.step)...)}
-	return err
-}
 
 // beginLog makes the step log end where the run is: with the last step, also if another rank did that one.
 func (o *output) beginLog(ctx context.Context, g *generation) error {
@@ -199,85 +164,6 @@ func (o *output) handLogIn(ctx context.Context) error {
 	defer cancel()
 	g := &generation{journal: o.cfg.folder.Journal()}
 	return errors.Join(o.insist(ctx, g), g.journal.Close())
-}
-
-func (o *output) writeDue(g *generation) error {
-	if err := g.journal.Write(o.step, o.evaluated, o.lines); err != nil {
-		return fmt.Errorf("step log: %w", err)
-	}
-	if n := o.bestNetwork; n != nil && n.manifest.Step == int64(o.bestAt) { // otherwise another rank 0 had a better one since
-		if err := o.cfg.folder.SaveBest(n.manifest, n.tensors); err != nil {
-			return err
-		}
-	}
-	o.bestNetwork = nil
-	if err := o.writeForPeople(); err != nil { // it must not hold up the log and the checkpoints
-		o.log.Warn("the TensorBoard events or the sample neighbours could not be written; trying again after the next step", "error", err)
-	}
-	if o.checkpoint {
-		if err := o.steps.Averaged(o.step, o.writeCheckpoint); err != nil {
-			return err
-		}
-		o.checkpoint = false
-	}
-	if o.result != nil {
-		if err := o.cfg.folder.WriteResult(o.result()); err != nil {
-			return err
-		}
-		o.result = nil
-	}
-	return nil
-}
-
-// writeCheckpoint writes the whole state.
-func (o *output) writeCheckpoint() error {
-	e := o.evaluation
-	if e != nil && e.Step != o.step {
-		e = nil
-	}
-	m, err := o.manifest(e)
-	if err != nil {
-		return err
-	}
-	now, err := o.steps.State()
-	if err != nil {
-		return err
-	}
-	files := map[string][]checkpoint.Tensor{rundir.ModelFile: o.modelTensors(now), optimizerFile: o.optimizerTensors(now)}
-	o.cfg.images.describe(&m, files)
-	var values int
-	for _, tensors := range files {
-		for _, t := range tensors {
-			values += len(t.Data)
-		}
-	}
-	mebibytes := 4 * values >> 20
-	written := o.begin("MiB of the checkpoint written", mebibytes)
-	defer written(mebibytes)
-	m.Progress = phase.Mebibytes(written)
-	address, err := o.cfg.folder.Save(m, files, o.cfg.Recipe.Train.Keep)
-	if err != nil {
-		return err
-	}
-	o.lastCheckpoint, o.savedAt, o.wanted = address, time.Now(), false
-	o.saved = &api.Checkpoint{Step: o.step, Path: address, Hash: o.parameterHash()}
-	return nil
-}
-
-// writeForPeople writes the events for TensorBoard and the sample neighbours.
-func (o *output) writeForPeople() error {
-	if err := o.eventFile.Append(o.events); err != nil {
-		return fmt.Errorf("events for TensorBoard: %w", err)
-	}
-	o.events = o.events[:0]
-	if o.neighbours == nil {
-		return nil
-	}
-	if err := o.cfg.folder.WriteNeighbours(o.neighbours); err != nil {
-		return err
-	}
-	o.neighbours = nil
-	return nil
 }
 
 // alarm tells everybody who may look that the output folder cannot be written, and why, or that it can again.

@@ -147,10 +147,10 @@ func ReadResult(out string) (*Result, error) {
 	return r, nil
 }
 
-// Finished reports whether the run in an output folder has reached its end.
+// Finished reports whether the workers of the run in an output folder have done their part, see Result.Ended.
 func Finished(out string) bool {
 	r, err := ReadResult(out)
-	return err == nil && r.Finished
+	return err == nil && r.Ended()
 }
 
 // ResultSoFar reads the result of the run in an output folder, or, if it is not finished, what its step log tells.

@@ -120,7 +120,13 @@ type Result struct {
 	Engine          string             `json:"engine"`
 	Generations     int                `json:"generations"`
 	Format          int                `json:"format,omitempty"` // of the file; 0 in that of the first release
+
+	// Pending names the stage that is still to come after training, "refit". Finished is false until that has ended.
+	Pending string `json:"pending,omitempty"`
 }
+
+// Ended reports whether the workers of the run have done their part, even if a later stage is pending.
+func (r *Result) Ended() bool { return r.Finished || r.Pending != "" }
 
 // TakeEvaluations takes over what the step log says of the evaluations and of broken images. The best network is in a folder.
 func TakeEvaluations(r *Result, best string, records []StepRecord) {
