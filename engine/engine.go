@@ -204,6 +204,9 @@ type Forward struct {
 	Stages Stages // Both or HeadOnly
 	Mode   Mode
 	Maps   bool // the tape gives feature maps out
+	// Pooled, with HeadOnly, says that the rows are pooled features: they skip the global pooling with which the head begins, and
+	// Backward returns the gradient with respect to them. Only feature mixup with all negatives needs it; an engine may refuse it.
+	Pooled bool
 	// DeviceMaps, if not nil, receives the feature maps in the memory of the Accelerator; the caller releases them.
 	DeviceMaps *DeviceRows
 	// Repeat says that the same rows have gone forward in this step: their statistics are not counted again.

@@ -137,8 +137,8 @@ func (m Mix) Lambdas(size int, first, second []int32) []float32 {
 // images of each class.
 func CheckMix(f Form, c MixConfig, images int) error {
 	for _, level := range c.levels() {
-		if level != LevelEmbed && c.At(level).Hardest == 0 {
-			return fmt.Errorf("metrix: mix hardest is 0, all negatives, at level %s, where every pair goes through the network; it must be >= 1", level)
+		if level == LevelInput && c.At(level).Hardest == 0 {
+			return fmt.Errorf("metrix: mix hardest is 0, all negatives, at level %s, where every pair goes through the whole network; it must be >= 1", level)
 		}
 		if err := f.checkPairs(level, c.At(level)); err != nil {
 			return err

@@ -129,18 +129,18 @@ func TestLambdasOfPairs(t *testing.T) {
 	}
 }
 
-// Where every pair goes through the network not all negatives can be mixed.
-func TestLevelsBeforeTheEmbeddingNeedHardest(t *testing.T) {
+// Where every pair goes through the whole network not all negatives can be mixed.
+func TestInputMixupNeedsHardest(t *testing.T) {
 	cfg := defaultMix()
 	cfg.Level = metrix.LevelFeature
 	check := func() error { return metrix.CheckMix(form(t, "multi_similarity", nil), cfg, 4) }
-	require.ErrorContains(t, check(), "mix hardest is 0, all negatives, at level feature")
-	own := cfg.At(metrix.LevelFeature)
-	own.Hardest = 1
-	cfg.Feature = &own
 	require.NoError(t, check())
 	cfg.Level = metrix.LevelRandom
 	require.ErrorContains(t, check(), "at level input")
+	own := cfg.At(metrix.LevelInput)
+	own.Hardest = 1
+	cfg.Input = &own
+	require.NoError(t, check())
 }
 
 func TestCheckMixOfEveryForm(t *testing.T) {

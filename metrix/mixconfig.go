@@ -8,7 +8,7 @@ type LevelConfig struct {
 	Alpha   float64 // lambda ~ Beta(Alpha, Alpha), > 0; 1 is uniform
 	Pairs   string  // "positive_negative", "anchor_negative", "both" (one of the two per step) or "same_class"
 	Per     string  // "step" or "pair": how often lambda is drawn
-	Hardest int     // negatives per row that are mixed; 0 = all, at the embedding level only
+	Hardest int     // negatives per row that are mixed; 0 = all, but not at the input level
 }
 
 // MixConfig is a run's choice of mixing. Its own five settings hold at every level that has none of

@@ -13,7 +13,13 @@ import (
 // completes them.
 func (s *step) backward(ctx context.Context) error {
 	propagate := s.backwardShard
-	if s.mixes(metrix.LevelFeature) && !s.headOnly {
+	switch {
+	case mixesAll(s.mix):
+		if err := s.mixed.backwardHeadsOfAll(ctx); err != nil || s.headOnly {
+			return err
+		}
+		propagate = s.backwardTrunk
+	case s.mixes(metrix.LevelFeature) && !s.headOnly:
 		if err := s.mixed.backwardHeads(ctx); err != nil {
 			return err
 		}
@@ -141,9 +147,12 @@ func (s *step) headAgain(i int) (engine.Tape, error) {
 func (s *step) backwardTrunk(i int, ready func(lo, hi int)) (err error) {
 	var dMaps []float32
 	opt := engine.Backward{Stages: engine.TrunkOnly, Whole: true, Ready: ready}
-	if s.onDevice {
+	switch {
+	case mixesAll(s.mix):
+		dMaps, err = s.mixed.mapGradientOfAll(i)
+	case s.onDevice:
 		opt.DeviceOut, err = s.mixed.mapGradientOnDevice(i)
-	} else {
+	default:
 		dMaps, err = s.mixed.mapGradient(i)
 	}
 	if err != nil {

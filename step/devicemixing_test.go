@@ -83,7 +83,7 @@ func (x cluster) train(t *testing.T, c Config) (state []float32, done *counts) {
 			for i, b := range batches[:testSteps] {
 				_, err := tr.Step(t.Context(), place, b)
 				assert.NoError(t, err, "rank %d, step %d", rank, i)
-				assert.True(t, x.passes == 0 || tr.ahead.batch == batches[i+1], "the next batch is on the device")
+				assert.True(t, x.passes == 0 || c.Mix.Hardest == 0 || tr.ahead.batch == batches[i+1], "the next batch is on the device")
 			}
 			s, err := tr.State()
 			if assert.NoError(t, err); rank == 0 {

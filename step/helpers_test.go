@@ -63,12 +63,15 @@ func open(t *testing.T, c Config) *Trainer {
 }
 
 // batch is a batch of noise, a class a shard; place owns the images that it gives.
-func batch(place *Place, at run.Step) *Batch {
+func batch(place *Place, at run.Step) *Batch { return batchOf(place, at, testRows, testShardRows) }
+
+// batchOf is batch with so many rows, and images of each class.
+func batchOf(place *Place, at run.Step, rows, images int) *Batch {
 	const size = 3 * testSide * testSide
 	b := &Batch{Step: at, Replaced: func() int { return 0 }}
-	for i := range testRows {
-		b.Items = append(b.Items, sampler.Item{Image: i, Class: i / testShardRows})
-		b.Labels = append(b.Labels, int32(i/testShardRows))
+	for i := range rows {
+		b.Items = append(b.Items, sampler.Item{Image: i, Class: i / images})
+		b.Labels = append(b.Labels, int32(i/images))
 	}
 	b.Load = func(_ context.Context, dst []float32, items []sampler.Item) error {
 		for i, it := range items {

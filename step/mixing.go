@@ -49,9 +49,12 @@ func (s *step) mixRows(ctx context.Context) (err error) {
 		return err
 	}
 	m.lambda = s.mix.Lambdas(len(s.batch.Labels), m.first, m.second)
-	if s.onDevice {
+	switch {
+	case mixesAll(s.mix):
+		err = m.gatherPacked(ctx)
+	case s.onDevice:
 		err = m.shareRows(ctx)
-	} else {
+	default:
 		m.partners, err = m.find(ctx)
 	}
 	if err != nil {
@@ -59,25 +62,36 @@ func (s *step) mixRows(ctx context.Context) (err error) {
 	}
 	m.rows, m.exact = resized(m.rows, len(m.first)*s.dim), resized(m.exact, len(m.first)*s.dim)
 	inBlocks(s.cfg.Threads, m.exact, func(block []int64) { clear(block) })
-	n := s.place.shardRows * m.k * s.dim
-	m.tapes = make([]engine.Tape, s.place.Own.Count)
-	if err := s.each(ctx, func(i int) (err error) {
-		m.tapes[i], err = m.forward(i, false)
-		return err
-	}, func(i int) error {
-		copy(m.rows[s.place.lo*m.k*s.dim+i*n:], m.tapes[i].Embeddings())
-		if s.cache {
-			m.tapes[i].Release()
-		}
-		return nil
-	}); err != nil {
+	if err := m.embedMixes(ctx); err != nil {
 		return err
 	}
 	return s.place.Ring.AllGather(ctx, s.batch.Step, "mixed embeddings", m.rows, s.place.batchParts(m.k*s.dim))
 }
 
+// embedMixes writes the embeddings of own mixes to m.rows.
+func (m *mixing) embedMixes(ctx context.Context) error {
+	if mixesAll(m.mix) {
+		return m.each(ctx, func(i int) error { return m.embedAll(ctx, i) }, func(int) error { return nil })
+	}
+	n := m.place.shardRows * m.k * m.dim
+	m.tapes = make([]engine.Tape, m.place.Own.Count)
+	return m.each(ctx, func(i int) (err error) {
+		m.tapes[i], err = m.forward(i, false)
+		return err
+	}, func(i int) error {
+		copy(m.rows[m.place.lo*m.k*m.dim+i*n:], m.tapes[i].Embeddings())
+		if m.cache {
+			m.tapes[i].Release()
+		}
+		return nil
+	})
+}
+
 // choose finds the pairs: each worker those of its own rows.
 func (m *mixing) choose(ctx context.Context) error {
+	if mixesAll(m.mix) {
+		return m.pairAll()
+	}
 	choice := metrix.PairChoice{Hardest: m.k, Threads: m.cfg.Threads}
 	if m.cfg.Mix.WithinShards {
 		choice.Blocks = m.cfg.Shards

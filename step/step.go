@@ -78,6 +78,7 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
 	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
 	s.residence = t.reside(place, b)
+	s.onDevice = s.onDevice && !mixesAll(s.mix) // the host pools those mixes
 	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.cfg.Short}
 	return s
 }

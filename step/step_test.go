@@ -154,21 +154,26 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 		t.Run(level+" behind frozen layers", func(t *testing.T) { check(t, testConfig(t, level, frozen("1", "2"))) })
 		t.Run(level+" of tokens", func(t *testing.T) { check(t, testConfig(t, level, transformer)) })
 	}
+	all := func(c *Config) { c.Mix.Hardest = 0 }
 	live := frozen() // batch norm, and nothing that stands still
 	proxies := func(c *Config) { c.Loss, _ = metrix.NewForm("proxy_anchor", nil) }
 	for name, edits := range map[string][]func(c *Config){
-		"input, live norm":                 {live},
-		"feature, live norm, proxies":      {live, proxies},
-		"input, still norm, proxies":       {live, proxies, func(c *Config) { c.Frozen = true }},
-		"embed, averages of all":           {live, proxies, func(c *Config) { c.Average = 0.8 }},
-		"none, several proxies of a class": {func(c *Config) { c.Loss, _ = metrix.NewForm("subcenter_arcface", nil) }},
-		"embed, lambda per pair":           {func(c *Config) { c.Mix.Per, c.Mix.Hardest = "pair", 3 }},
-		"feature, 2 maps":                  {func(c *Config) { c.Mix.Hardest, c.Mix.Wire = 2, allreduce.BFloat16 }},
-		"embed, short memory":              {func(c *Config) { c.Memory.Size, c.Mix.Memory = 5, true }},
-		"random, odd memory":               {func(c *Config) { c.Memory.Size, c.Mix.Memory = 31, true }},
-		"embed, long memory, read late":    {func(c *Config) { c.Memory = Memory{Size: 500, Start: 2} }},
-		"embed, orthonormal head, clipped": {func(c *Config) { c.Orthogonal, c.ClipNorm = true, 0.1 }},
-		"feature, SGD, first the head":     {func(c *Config) { c.Optimizer.Name, c.Schedule.HeadOnlyEpochs, c.PerEpoch = "sgd", 1, 2 }},
+		"input, live norm":                       {live},
+		"feature, live norm, proxies":            {live, proxies},
+		"input, still norm, proxies":             {live, proxies, func(c *Config) { c.Frozen = true }},
+		"embed, averages of all":                 {live, proxies, func(c *Config) { c.Average = 0.8 }},
+		"none, several proxies of a class":       {func(c *Config) { c.Loss, _ = metrix.NewForm("subcenter_arcface", nil) }},
+		"embed, lambda per pair":                 {func(c *Config) { c.Mix.Per, c.Mix.Hardest = "pair", 3 }},
+		"feature, all negatives":                 {all},
+		"feature, all, rounded, lambda per pair": {all, live, func(c *Config) { c.Mix.Wire, c.Short, c.Mix.Per = allreduce.BFloat16, true, "pair" }},
+		"feature, all, proxies, first the head":  {all, proxies, func(c *Config) { c.Schedule.HeadOnlyEpochs, c.PerEpoch = 1, 2 }},
+		"feature, all, frozen trunk":             {all, frozen("1", "2", "3", "4")},
+		"feature, 2 maps":                        {func(c *Config) { c.Mix.Hardest, c.Mix.Wire = 2, allreduce.BFloat16 }},
+		"embed, short memory":                    {func(c *Config) { c.Memory.Size, c.Mix.Memory = 5, true }},
+		"random, odd memory":                     {func(c *Config) { c.Memory.Size, c.Mix.Memory = 31, true }},
+		"embed, long memory, read late":          {func(c *Config) { c.Memory = Memory{Size: 500, Start: 2} }},
+		"embed, orthonormal head, clipped":       {func(c *Config) { c.Orthogonal, c.ClipNorm = true, 0.1 }},
+		"feature, SGD, first the head":           {func(c *Config) { c.Optimizer.Name, c.Schedule.HeadOnlyEpochs, c.PerEpoch = "sgd", 1, 2 }},
 	} {
 		level, _, _ := strings.Cut(name, ",")
 		t.Run(name, func(t *testing.T) { check(t, testConfig(t, level, edits...)) })

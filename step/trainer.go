@@ -7,6 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/training/rowstore"
@@ -42,6 +43,7 @@ type Trainer struct {
 	exact     []int64   // gradient with respect to them, summed exactly
 	grads     []float32 // that with respect to own rows, as floats
 	mixedRows mixedRows
+	all       allNegatives
 }
 
 // What the step itself sums over all workers, in engine.Layout.Extra.
@@ -66,6 +68,7 @@ func New(cfg Config) (*Trainer, error) {
 	}
 	t := &Trainer{cfg: cfg, dim: cfg.Network.Dim, memory: newMemory(cfg.Memory, cfg.Network.Dim, cfg.Rows)}
 	t.rows, t.exact = make([]float32, cfg.Rows*t.dim), make([]int64, cfg.Rows*t.dim)
+	t.all.Pooling = mixpool.Of(cfg.Network)
 	if cfg.Frozen {
 		t.mode = engine.Frozen
 	}

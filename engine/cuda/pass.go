@@ -53,6 +53,9 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	if r.closed {
 		return nil, errClosed
 	}
+	if opt.Pooled {
+		return nil, errors.New("cuda: feature mixup with all negatives is not implemented; use the engine xla, or set mix.hardest to 1 or more")
+	}
 	if err := x.Check(n, r.network.StageInput(stages[0])); err != nil {
 		return nil, fmt.Errorf("cuda: forward: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -16,8 +17,9 @@ func Open(c engine.Config, open func(network *model.Network, mem *Memory, thread
 		mem.Grads, mem.BufferSums = b.Params().Of(b.Sums), b.Statistics.Of(b.Sums)
 	}
 	r := &replica{mem: mem, blocks: b, network: c.Network, training: c.Training}
+	r.open = func(n *model.Network) (Net, error) { return open(n, mem, c.Threads) }
 	var err error
-	r.net, err = open(c.Network, mem, c.Threads)
+	r.net, err = r.open(c.Network)
 	return r, err
 }
 
@@ -30,6 +32,10 @@ type replica struct {
 	network  *model.Network
 	blocks   *engine.Blocks
 	training *engine.Training
+
+	open    func(*model.Network) (Net, error)
+	pooling *mixpool.Pooling
+	rest    Net // the head after its pooling; opened on first use
 
 	own    int     // shards of this worker
 	trunk  []int64 // exact sums of the trunk's gradients; empty if own is 1
@@ -56,6 +62,7 @@ func (r *replica) Begin(own int) error {
 // tape is a forward through one or both stages. A stage that has gone backward, or was left out, is nil.
 type tape struct {
 	of          *replica
+	net         Net
 	mode        engine.Mode
 	trunk, head Tape
 }
@@ -79,22 +86,25 @@ func (t *tape) Release() {
 
 // Forward implements engine.Replica.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
-	err := x.Check(n, r.network.StageInput(opt.Stages.List()[0]))
+	net, row, err := r.entrance(opt)
+	if err == nil {
+		err = x.Check(n, row)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
-	t, rows := &tape{of: r, mode: opt.Mode}, r.floats(x, n)
+	t, rows := &tape{of: r, net: net, mode: opt.Mode}, r.floats(x, n)
 	r.mem.Keep, r.mem.Maps = opt.Keep, opt.Maps || opt.Stages == engine.HeadOnly || r.training != nil && r.training.AsReleased
 	if opt.Stages == engine.Both {
 		if opt.Mode == engine.Train {
 			clear(r.blocks.Statistics.Of(r.blocks.Sums))
 		}
-		if t.trunk, err = r.net.Forward(model.Trunk, opt.In(model.Trunk), rows, n); err != nil {
+		if t.trunk, err = net.Forward(model.Trunk, opt.In(model.Trunk), rows, n); err != nil {
 			return nil, err
 		}
 		rows = t.trunk.Out()
 	}
-	if t.head, err = r.net.Forward(model.Head, opt.Mode, rows, n); err != nil {
+	if t.head, err = net.Forward(model.Head, opt.Mode, rows, n); err != nil {
 		t.Release()
 		return nil, err
 	}
@@ -106,6 +116,20 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		err = CountForward(r.blocks, r.training)
 	}
 	return t, err
+}
+
+// entrance returns the network that a forward pass enters, and the shape of its rows.
+func (r *replica) entrance(opt engine.Forward) (_ Net, row model.Shape, err error) {
+	if !opt.Pooled {
+		return r.net, r.network.StageInput(opt.Stages.List()[0]), nil
+	}
+	if r.rest == nil {
+		if r.pooling = mixpool.Of(r.network); r.pooling == nil {
+			return nil, row, errors.New("the head does not take pooled features")
+		}
+		r.rest, err = r.open(r.pooling.Rest)
+	}
+	return r.rest, r.pooling.Rest.Features, err
 }
 
 // floats are the rows of x as a network takes them.
@@ -133,21 +157,21 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 		return nil, errors.New("backward: the tape belongs to another replica, or to a forward in the mode Eval")
 	}
 	if opt.Stages != engine.TrunkOnly {
-		if dOut, err = r.backward(model.Head, &own.head, dOut, nil); err != nil {
+		if dOut, err = r.backward(own.net, model.Head, &own.head, dOut, nil); err != nil {
 			return nil, err
 		}
 		if err := r.endShard(model.Head, opt); err != nil || opt.Stages == engine.HeadOnly {
 			return dOut, err
 		}
 	}
-	if _, err := r.backward(model.Trunk, &own.trunk, dOut, opt.Ready); err != nil {
+	if _, err := r.backward(own.net, model.Trunk, &own.trunk, dOut, opt.Ready); err != nil {
 		return nil, err
 	}
 	return nil, r.endShard(model.Trunk, opt)
 }
 
 // backward takes a tape through its stage and consumes it.
-func (r *replica) backward(s model.Stage, t *Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
+func (r *replica) backward(net Net, s model.Stage, t *Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	if *t == nil {
 		return nil, fmt.Errorf("backward: the tape of the %v has been consumed", s)
 	}
@@ -157,7 +181,7 @@ func (r *replica) backward(s model.Stage, t *Tape, dOut []float32, ready func(lo
 	r.beginShard(s)
 	own := *t
 	*t = nil
-	return r.net.Backward(own, dOut, ready)
+	return net.Backward(own, dOut, ready)
 }
 
 // beginShard makes room for the gradients of another shard once those of the one before are summed.
@@ -208,4 +232,9 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 func (r *replica) Fetch() error { return nil }
 
 // Close implements engine.Replica.
-func (r *replica) Close() error { return r.net.Close() }
+func (r *replica) Close() (err error) {
+	if r.rest != nil {
+		err = r.rest.Close()
+	}
+	return errors.Join(err, r.net.Close())
+}

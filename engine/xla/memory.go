@@ -17,7 +17,7 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 		return false
 	}
 	for _, s := range []model.Stage{model.Trunk, model.Head} {
-		programs, err := newStage(a.network, a.precision, key{s, engine.Frozen, rows, a.fusesAttention()}, len(a.blocks.Weights))
+		programs, err := newStage(a.network, a.precision, key{s, engine.Frozen, rows, a.fusesAttention(), false}, len(a.blocks.Weights))
 		if err != nil {
 			return false
 		}

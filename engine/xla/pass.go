@@ -8,12 +8,14 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/model"
 )
 
 // tape is a forward whose intermediate values are on the device.
 type tape struct {
 	*replica
+	network  *model.Network // the replica's, or its head after the pooling
 	mode     engine.Mode
 	rows     int
 	hostMaps bool      // it took feature maps from the host, or gave them to it
@@ -52,8 +54,15 @@ const together = 32
 
 // Forward implements engine.Replica.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
-	t := &tape{replica: r, mode: opt.Mode, rows: n, hostMaps: x.Device == nil && opt.Stages == engine.HeadOnly || opt.Maps}
-	row := r.network.StageInput(opt.Stages.List()[0])
+	t := &tape{replica: r, network: r.network, mode: opt.Mode, rows: n, hostMaps: x.Device == nil && opt.Stages == engine.HeadOnly || opt.Maps}
+	if opt.Pooled {
+		pooling := mixpool.Of(r.network)
+		if pooling == nil {
+			return nil, errors.New("xla: forward: the head does not take pooled features")
+		}
+		t.network = pooling.Rest
+	}
+	row := t.network.StageInput(opt.Stages.List()[0])
 	var err error
 	if x.Device == nil {
 		if opt.Mode == engine.Eval {
@@ -95,7 +104,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	}
 	defer t.free(keep...)
 	for _, s := range opt.Stages.List() {
-		p, err := t.stage(key{s, opt.In(s), t.rows, t.fusesAttention()})
+		p, err := t.stage(key{s, opt.In(s), t.rows, t.fusesAttention(), opt.Pooled})
 		if err != nil {
 			return err
 		}

@@ -7,10 +7,11 @@ import (
 
 // key is what a stage's programs are made for.
 type key struct {
-	stage model.Stage
-	mode  engine.Mode
-	rows  int
-	fused bool // attention is cuDNN's
+	stage  model.Stage
+	mode   engine.Mode
+	rows   int
+	fused  bool // attention is cuDNN's
+	pooled bool // the head begins after its pooling
 }
 
 // stage is the programs of one stage.
@@ -26,13 +27,13 @@ type stage struct {
 }
 
 // stage returns the programs for a key.
-func (r *replica) stage(k key) (*stage, error) {
-	if s := r.stages[k]; s != nil {
+func (t *tape) stage(k key) (*stage, error) {
+	if s := t.replica.stages[k]; s != nil {
 		return s, nil
 	}
-	s, err := newStage(r.network, r.precision, k, len(r.blocks.Weights))
+	s, err := newStage(t.network, t.precision, k, len(t.blocks.Weights))
 	if err == nil {
-		r.stages[k] = s
+		t.replica.stages[k] = s
 	}
 	return s, err
 }

@@ -1,0 +1,81 @@
+package mixpool
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// Mixes are pooled mixes, with what their backward pass needs. The zero value is empty, and its memory is reused.
+type Mixes struct {
+	Pooled []float32 // pairs x channels
+
+	pairs metrix.Operator
+	slots [][lanes]int32 // of the maxima, by block and pair
+}
+
+// Mix pools the mixes of pairs of packed feature maps. It keeps pairs until the next call.
+func (p *Pooling) Mix(dst *Mixes, packed []float32, pairs metrix.Operator, threads int) {
+	channels, width, size := p.Channels(), p.Width(), p.slots*lanes
+	if cap(dst.Pooled) < len(pairs)*channels {
+		dst.Pooled, dst.slots = make([]float32, len(pairs)*channels), make([][lanes]int32, len(pairs)*p.blocks())
+	}
+	dst.Pooled, dst.pairs = dst.Pooled[:len(pairs)*channels], pairs
+	parallel.For(threads, p.blocks(), func(_, block int) {
+		var out [lanes]float32
+		for v, pair := range pairs {
+			a, b := packed[int(pair.I)*width+block*size:][:size], packed[int(pair.J)*width+block*size:][:size]
+			mixBlock(&out, &dst.slots[block*len(pairs)+v], a, b, pair.Lambda)
+			copy(dst.Pooled[v*channels+block*lanes:(v+1)*channels], out[:])
+		}
+	})
+}
+
+// mixBlockPlain pools the mix of two blocks, and finds the first slot with each channel's maximum. Products are rounded as in metrix.Operator.
+func mixBlockPlain(dst *[lanes]float32, slots *[lanes]int32, a, b []float32, lambda float32) {
+	mix := func(i int) float32 { return float32(lambda*a[i]) + float32((1-lambda)*b[i]) }
+	for l := range lanes {
+		if dst[l] = mix(l); len(a) == lanes {
+			continue
+		}
+		largest, slot := mix(lanes+l), 1
+		for i := 2*lanes + l; i < len(a); i += lanes {
+			if x := mix(i); x > largest {
+				largest, slot = x, i/lanes
+			}
+		}
+		dst[l], slots[l] = dst[l]+largest, int32(slot)
+	}
+}
+
+// MixBackward adds the gradient with respect to the packed feature maps to their exact sums, given that with respect to m.Pooled.
+// A feature map is in at most so many mixes of the whole batch. The error is exact.ErrRange.
+func (p *Pooling) MixBackward(sums []int64, m *Mixes, dPooled []float32, mixes, threads int) error {
+	limit := exact.Max(mixes)
+	for _, d := range dPooled {
+		if !(math.Abs(float64(d)) <= limit) {
+			return exact.ErrRange
+		}
+	}
+	channels, width, size := p.Channels(), p.Width(), p.slots*lanes
+	parallel.For(threads, p.blocks(), func(_, block int) {
+		for v, pair := range m.pairs {
+			a, b := sums[int(pair.I)*width+block*size:][:size], sums[int(pair.J)*width+block*size:][:size]
+			first, second := float64(pair.Lambda)/exact.Unit, float64(1-pair.Lambda)/exact.Unit
+			slots := &m.slots[block*len(m.pairs)+v]
+			for l, d := range dPooled[v*channels+block*lanes : v*channels+min((block+1)*lanes, channels)] {
+				da, db := int64(first*float64(d)), int64(second*float64(d))
+				a[l] += da
+				b[l] += db
+				if size > lanes {
+					at := int(slots[l])*lanes + l
+					a[at] += da
+					b[at] += db
+				}
+			}
+		}
+	})
+	return nil
+}

@@ -1,0 +1,174 @@
+package step
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// Feature mixup with all negatives has a mix for each ordered pair of images of different classes. Their feature maps are never
+// materialised: the host pools them (package mixpool), and the replica runs the rest of the head on a chunk of mixes at a time.
+// The backward pass recomputes each chunk. Workers gather packed feature maps and sum their gradients exactly, as they do
+// with embeddings.
+
+// chunkMixes is the most mixes in a forward pass. It is part of the numerics: the head's gradient is rounded after each chunk.
+const chunkMixes = 1024
+
+// allNegatives is the memory of such steps.
+type allNegatives struct {
+	*mixpool.Pooling
+	lo     int             // the first row of the batch that can be a partner of own rows
+	packed []float32       // the feature maps of these rows
+	sums   []int64         // gradient with respect to them
+	chunks []mixpool.Mixes // by device
+}
+
+// mixesAll reports whether feature maps are mixed with those of all negatives.
+func mixesAll(m metrix.Mix) bool {
+	return m.Weight > 0 && m.Level == metrix.LevelFeature && m.Hardest == 0
+}
+
+// pairAll lists the pairs of each row with all its negatives. Rows with fewer than k are filled up with pairs of the row with
+// itself, which the loss ignores.
+func (m *mixing) pairAll() error {
+	labels, block := m.batch.Labels, len(m.batch.Labels)
+	if m.cfg.Mix.WithinShards {
+		block = m.place.shardRows
+	}
+	negatives := make([][]int32, len(labels))
+	for i, class := range labels {
+		for j := i / block * block; j < (i/block+1)*block; j++ {
+			if labels[j] != class {
+				negatives[i] = append(negatives[i], int32(j))
+			}
+		}
+		m.k = max(m.k, len(negatives[i]))
+	}
+	if m.k == 0 {
+		return errors.New("no image has a negative among its partners; use more classes per shard, or mix.partners: batch")
+	}
+	for i, own := range negatives {
+		self := slices.Repeat([]int32{int32(i)}, m.k)
+		m.first, m.second = append(m.first, self...), append(append(m.second, own...), self[len(own):]...)
+	}
+	return nil
+}
+
+// gatherPacked packs own feature maps, and gathers those of the other workers if they are partners.
+func (m *mixing) gatherPacked(ctx context.Context) error {
+	a, g := &m.all, m.place
+	if a.Pooling == nil {
+		return errors.New("feature mixup with all negatives needs a head that begins with average or max pooling, or with the class token; set mix.hardest to 1 or more")
+	}
+	rows, width := len(m.batch.Labels), a.Width()
+	if m.cfg.Mix.WithinShards {
+		a.lo, rows = g.lo, g.hi-g.lo
+	}
+	a.packed, a.chunks = resized(a.packed, rows*width), resized(a.chunks, engine.Devices(m.replica))
+	own, features := a.packed[(g.lo-a.lo)*width:(g.hi-a.lo)*width], make([]float32, m.width())
+	for i := range g.hi - g.lo {
+		if err := m.stores.own.Get(features, i); err != nil {
+			return err
+		}
+		a.Pack(own[i*width:][:width], features)
+	}
+	if m.round(own); m.cfg.Mix.WithinShards {
+		return nil
+	}
+	return g.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", a.packed, g.batchParts(width), m.cfg.Mix.Wire)
+}
+
+// eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk with the number of its first mix.
+func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mixpool.Mixes, t engine.Tape) error) error {
+	a, n := &m.all, m.place.shardRows*m.k
+	pooled, v := &a.chunks[i%len(a.chunks)], m.place.lo*m.k+i*n
+	pairs := make(metrix.Operator, n)
+	for at := range pairs {
+		pairs[at] = metrix.Pair{I: m.first[v+at] - int32(a.lo), J: m.second[v+at] - int32(a.lo), Lambda: m.lambda[v+at]}
+	}
+	chunks := (n + chunkMixes - 1) / chunkMixes
+	for chunk := range slices.Chunk(pairs, (n+chunks-1)/chunks) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		a.Mix(pooled, a.packed, chunk, m.cfg.Threads)
+		t, err := m.replica.Forward(engine.Input{Floats: pooled.Pooled}, len(chunk), engine.Forward{Shard: i, Stages: engine.HeadOnly, Pooled: true, Mode: m.mode})
+		if err != nil {
+			return err
+		}
+		err = do(v, pooled, t)
+		if t.Release(); err != nil {
+			return err
+		}
+		v += len(chunk)
+	}
+	return nil
+}
+
+// embedAll writes the embeddings of the mixes of own shard i to m.rows.
+func (m *mixing) embedAll(ctx context.Context, i int) error {
+	return m.eachChunk(ctx, i, func(v int, _ *mixpool.Mixes, t engine.Tape) error {
+		copy(m.rows[v*m.dim:], t.Embeddings())
+		return nil
+	})
+}
+
+// backwardHeadsOfAll propagates gradients through the heads of own shards, mixed and clean. Unless only the head is trained, it leaves
+// those with respect to own feature maps in stores.mapGrads and all.sums.
+func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
+	a, g := &m.all, m.place
+	if !m.headOnly {
+		a.sums = resized(a.sums, len(a.packed))
+		inBlocks(m.cfg.Threads, a.sums, func(block []int64) { clear(block) })
+		m.stores.mapGrads.Reset(m.width(), g.hi-g.lo)
+	}
+	err := m.each(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) }, func(int) error { return nil })
+	if err != nil || m.headOnly || m.cfg.Mix.WithinShards || g.World == 1 {
+		return err
+	}
+	return g.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", a.sums, g.batchParts(a.Width()))
+}
+
+func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
+	if err := m.eachChunk(ctx, i, func(v int, pooled *mixpool.Mixes, t engine.Tape) error {
+		dOut := m.grads[(v-m.place.lo*m.k)*m.dim:][:len(t.Embeddings())]
+		d, err := m.replica.Backward(t, dOut, engine.Backward{Stages: engine.HeadOnly})
+		if err != nil || m.headOnly {
+			return err
+		}
+		m.loading.Lock()
+		defer m.loading.Unlock()
+		return m.all.MixBackward(m.all.sums, pooled, d, 2*len(m.batch.Labels), m.cfg.Threads)
+	}); err != nil {
+		return err
+	}
+	head, err := m.headAgain(i)
+	if err != nil {
+		return err
+	}
+	if m.cache {
+		defer head.Release()
+	}
+	d, err := m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly, Whole: true})
+	if err != nil || m.headOnly {
+		return err
+	}
+	return m.put(&m.stores.mapGrads, i*m.place.shardRows, d)
+}
+
+// mapGradientOfAll is the gradient with respect to the feature maps of own shard i.
+func (m *mixing) mapGradientOfAll(i int) ([]float32, error) {
+	a, n, width := &m.all, m.place.shardRows, m.width()
+	out := make([]float32, n*width)
+	if err := m.stores.mapGrads.Get(out, i*n); err != nil {
+		return nil, err
+	}
+	sums := a.sums[(m.place.lo+i*n-a.lo)*a.Width():]
+	parallel.For(m.cfg.Threads, n, func(_, row int) { a.PackBackward(out[row*width:][:width], sums[row*a.Width():]) })
+	return out, nil
+}
