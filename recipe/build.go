@@ -18,6 +18,7 @@ func (r *Recipe) NewSampler(train *dataset.Split) (*sampler.Sampler, error) {
 			n, r.Batch.Classes, n, n)
 	}
 	cfg := sampler.Config{Seed: r.Seed, Shards: r.Batch.Shards, Classes: r.Batch.Classes, Images: r.Batch.Images, Unlabelled: r.Semi.Unlabelled}
+	cfg.EpochByImages = r.Batch.Epoch == "images"
 	if supers := supersOf(train); slices.Max(supers) > 0 {
 		cfg.SuperClasses, cfg.Supers = r.Batch.SuperClasses, supers
 	}

@@ -118,7 +118,7 @@ func dependents() []dependent {
 			per, _ := r.leastMix()
 			return per != "step"
 		}, func(r *filling) { r.Mix.Per, _ = r.leastMix() }},
-		{eachLevelKey, "as in `mix`; `hardest` of images and feature maps is 1, or 2 if the loss learns nothing from a single mix", "always", nil, (*filling).setLevels},
+		{eachLevelKey, "as in `mix`; but for images and feature maps, `hardest` 0 becomes 1, or 2 if the loss learns nothing from a single mix, unless the recipe sets `mix.hardest: 0` with `mix.level: feature`", "always", nil, (*filling).setLevels},
 	}
 }
 
@@ -168,7 +168,8 @@ func (r *filling) setLevels() {
 	_, mixes := r.leastMix()
 	for level, own := range r.Mix.levels() {
 		from := r.Mix.MixLevel
-		if from.Hardest == 0 && level != "embed" {
+		all := level == "embed" || level == "feature" && r.Mix.Level == level && r.given("mix.hardest")
+		if from.Hardest == 0 && !all {
 			from.Hardest = 1
 			if r.Mix.mixesAt(level) {
 				from.Hardest = mixes

@@ -74,14 +74,10 @@ func mixIsPossible(r *Recipe) *problem {
 		return refuse(strings.ReplaceAll("AT.pairs mix.pairs AT.hardest mix.hardest AT.per mix.per mix.level loss.form", "AT", at),
 			"mix conflicts with other settings: %s", strings.TrimPrefix(err.Error(), "metrix: "))
 	}
-	classes := r.Batch.Classes
-	if m.Partners == "shard" {
-		classes /= r.Batch.Shards
-	}
 	for level, own := range m.levels() {
-		if m.mixesAt(level) && level != "embed" && own.Hardest > (classes-1)*r.Batch.Images {
+		if m.mixesAt(level) && level != "embed" && own.Hardest > r.negatives() {
 			return refuse("mix."+level+".hardest mix.hardest mix.partners",
-				"mix.%s.hardest is %d; a row has only %d negatives among its partners", level, own.Hardest, (classes-1)*r.Batch.Images)
+				"mix.%s.hardest is %d; a row has only %d negatives among its partners", level, own.Hardest, r.negatives())
 		}
 	}
 	return nil

@@ -35,7 +35,7 @@ type MixLevel struct {
 	Alpha   float64 // the mixing factor lambda is drawn from Beta(alpha, alpha)
 	Pairs   string  // which pairs are mixed; "both" draws positive_negative or anchor_negative in each step (for proxies always positive_negative)
 	Per     string  // draw one lambda for each "step" or for each "pair"
-	Hardest int     // number of hardest negatives that are mixed; 0 mixes all of them, which only the embedding level can do
+	Hardest int     // number of hardest negatives that are mixed; 0 mixes all of them, which input mixup cannot do
 }
 
 // Batch is the global batch of all workers: batch.classes x batch.images rows, divided into equal shards.
@@ -46,6 +46,7 @@ type Batch struct {
 	GradientCache string // gradient accumulation for losses over the whole batch (GradCache): with "on", the activations of only one shard are in memory at a time, and each shard has a second forward pass
 	Micro         int    // micro-batch size: sets batch.shards and turns on the gradient cache; 0 leaves both as they are
 	SuperClasses  int    // hierarchical sampling: the classes of a batch come from so many super classes, equally many from each; must divide batch.classes. 0 samples from all, as does data without super classes
+	Epoch         string // length of an epoch: whole passes over the "classes", as many as see about every image once; or as many batches as fit into the training "images", as in PyTorch with drop_last
 }
 
 // Memory is the cross-batch memory (XBM): embeddings of earlier steps, with which the anchors are also compared.
@@ -124,6 +125,7 @@ func (b *Batch) fields() []field {
 		choice("gradient_cache", &b.GradientCache, "off", "on").outsideRun(),
 		intField("micro", &b.Micro, 0, maxShards).outsideRun(),
 		intField("super_classes", &b.SuperClasses, 0, maxShards).addedWith("0"),
+		choice("epoch", &b.Epoch, "classes", "images").addedWith("classes"),
 	}
 }
 

@@ -48,6 +48,7 @@ func (r *Recipe) problem() *problem {
 	}
 	for _, rule := range []func(*Recipe) *problem{
 		sizesFit, lossExists, lossHasPairs, proxiesCanBeSampled, mixIsPossible, memoryIsPossible, networkExists, rateAndEngineArePossible, semiIsPossible, featuresCanBeKept,
+		allNegativesCanBeMixed,
 	} {
 		if p := rule(r); p != nil {
 			return p

@@ -5,7 +5,7 @@
 // Vocabulary. The global batch has P classes with K images each, P*K rows. It is made of S equal
 // shards; S divides P, so a shard contributes P/S classes to every step. A worker owns a contiguous
 // range of shards (Assign). An epoch consists of a number of passes; a pass shows every class. There are so
-// many that an epoch sees about every image once.
+// many that an epoch sees about every image once; with Config.EpochByImages it ends after as many batches as fit into the images.
 //
 // An epoch is planned from (seed, epoch) in three layers:
 //

@@ -14,7 +14,7 @@ type pick struct{ class, index, use int32 }
 // to one shard for the whole epoch, so its visits come in the order of the steps although shards
 // are walked one after the other.
 func (s *Sampler) newPlan(epoch int) []pick {
-	plan := make([]pick, s.StepsPerEpoch()*s.labelled())
+	plan := make([]pick, s.steps*s.passes*s.labelled())
 	sizes := make([]int, len(s.classes))
 	cursors := make([]cursor, len(s.classes))
 	for c, images := range s.classes {

@@ -26,6 +26,8 @@ type Config struct {
 	// Supers is an []int with the super class of each class given to New. A field of that type would keep programs from
 	// comparing Configs; as it is, only those that both have Supers cannot be compared.
 	Supers any
+	// EpochByImages makes an epoch as many batches as fit into the labelled images, at least one. Its last pass is cut short.
+	EpochByImages bool
 }
 
 // NoClass is the Item.Class of an image whose label is not known.
@@ -52,6 +54,7 @@ type Sampler struct {
 	supers     [][]int // classes of each super class, if batches are balanced over these
 	steps      int     // per pass
 	passes     int     // per epoch
+	cut        int     // steps that are left out of the last pass
 
 	plans  recent[[]pick] // by epoch
 	rounds recent[[]int]  // orders of the unlabelled images, by round
@@ -86,11 +89,16 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 		visits = s.steps * cfg.Classes
 	}
 	s.passes = max(1, int(math.Round(float64(images)/float64(visits*cfg.Images))))
+	if cfg.EpochByImages {
+		steps := max(1, images/s.labelled())
+		s.passes = ceilDiv(steps, s.steps)
+		s.cut = s.steps*s.passes - steps
+	}
 	return s, nil
 }
 
 // StepsPerEpoch returns the number of steps in every epoch, >= 1.
-func (s *Sampler) StepsPerEpoch() int { return s.steps * s.passes }
+func (s *Sampler) StepsPerEpoch() int { return s.steps*s.passes - s.cut }
 
 // Epoch returns the epoch of a step, counted from 0.
 func (s *Sampler) Epoch(step run.Step) int { return int(step / run.Step(s.StepsPerEpoch())) }

@@ -293,3 +293,22 @@ func BenchmarkPlanSOP(b *testing.B) {
 		epoch++
 	}
 }
+
+// With the sizes of In-Shop, an epoch by images has the 258 batches of a PyTorch loader, and begins like one of whole passes.
+func TestEpochByImages(t *testing.T) {
+	classes := make([][]int, 3997)
+	for i := range 25882 {
+		classes[i%len(classes)] = append(classes[i%len(classes)], i)
+	}
+	cfg := Config{Seed: 1, Shards: 4, Classes: 20, Images: 5}
+	passes, err := New(cfg, classes, nil)
+	require.NoError(t, err)
+	cfg.EpochByImages = true
+	s, err := New(cfg, classes, nil)
+	require.NoError(t, err)
+	require.Equal(t, 200, passes.StepsPerEpoch())
+	require.Equal(t, 258, s.StepsPerEpoch())
+	require.Equal(t, passes.Batch(199), s.Batch(199))
+	require.Equal(t, 0, s.Batch(257)[99].Epoch)
+	require.Equal(t, passes.Batch(200), s.Batch(258))
+}

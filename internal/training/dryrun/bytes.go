@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -69,6 +70,34 @@ func mixes(r *recipe.Recipe) (images, maps int64) {
 	return images, maps
 }
 
+// allNegatives is the number of mixes for each row of the batch if feature maps are mixed with all negatives, and the values of a
+// packed feature map, which workers gather in its place. Otherwise both are 0.
+func allNegatives(r *recipe.Recipe, n *model.Network) (mixes, packed int64) {
+	pooling, classes := mixpool.Of(n), r.Batch.Classes
+	if level := r.Mix.Level; level != metrix.LevelFeature && level != metrix.LevelRandom || r.Mix.Feature.Hardest > 0 || pooling == nil {
+		return 0, 0
+	}
+	if r.Mix.Partners == "shard" {
+		classes /= r.Batch.Shards
+	}
+	return int64((classes - 1) * r.Batch.Images), int64(pooling.Width())
+}
+
+// allNegativesBytes is the memory of that mixup: packed feature maps and their exact gradients, own feature maps and their gradients,
+// and the embeddings of the mixes.
+func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network) int64 {
+	mixes, packed := allNegatives(r, n)
+	if mixes == 0 {
+		return 0
+	}
+	rows := int64(d.Batch.Rows)
+	partners := rows
+	if r.Mix.Partners == "shard" {
+		partners = rows / int64(d.Batch.Shards) * int64(d.Batch.Own)
+	}
+	return 12*partners*packed + 12*d.held(r)*int64(n.Features.Size()) + 24*rows*mixes*int64(n.Dim)
+}
+
 // sent is what a worker sends in a step. Sums travel with 8 bytes a number and come back with 4.
 func (d *Plan) sent(r *recipe.Recipe, n *model.Network) []Bytes {
 	workers, rows := int64(r.Workers), int64(d.Batch.Rows)
@@ -84,14 +113,15 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network) []Bytes {
 	if r.Mix.Wire == "bfloat16" {
 		feature = 4
 	}
-	partners = max(partners, feature*maps*int64(n.Features.Size()))
+	all, packed := allNegatives(r, n)
+	partners = max(partners, feature*maps*int64(n.Features.Size()), (feature/2+8)*packed*workers)
 	if r.Mix.Partners == "shard" {
 		partners = 0
 	}
 	elsewhere := func(bytes int64) int64 { return bytes * (workers - 1) / workers }
 	return []Bytes{
 		{"gradients", elsewhere(12 * (int64(n.NumParams()+n.NumBuffers()) + d.sampled))},
-		{"embeddings", elsewhere(12 * rows * (1 + max(images, maps)) * int64(n.Dim))},
+		{"embeddings", elsewhere(12 * rows * (1 + max(images, maps, all)) * int64(n.Dim))},
 		{"images and feature maps", elsewhere(partners * rows / workers)},
 	}
 }

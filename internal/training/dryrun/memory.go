@@ -33,6 +33,8 @@ func (d *Plan) OutOfMemory(workers int, has uint64) []string {
 	switch most.What {
 	case "activations":
 		remedy = "set a small batch.micro"
+	case "mixed rows":
+		remedy = "mix fewer negatives with mix.hardest or mix.partners"
 	case "proxies":
 		remedy = "set loss.sample_rate, or use fewer workers"
 	}
@@ -61,7 +63,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form) []By
 		{"parameters, gradients and optimizer", perWeight * int64(n.NumParams())},
 		{"proxies", (perWeight+4)*d.sampled + stored},
 		{"images of three batches", 3 * held * loaded},
-		{"mixed rows", held * mixedInMemory(r, n)},
+		{"mixed rows", held*mixedInMemory(r, n) + d.allNegativesBytes(r, n)},
 		{"the loss", d.loss(r, form, dim)},
 		{"the index of the images", indexBytes * all},
 		{"embeddings of an evaluation", (4*dim + queryBytes) * int64(d.Data.Test.Images)},
