@@ -95,13 +95,14 @@ func (x *idleRun) cost(t testing.TB, card *target, wanted func(text string) bool
 	return total
 }
 
-// Little more than the 15 MB of images crosses the bus in a step of the paper's recipes.
+// Little more than the 15 MB of images crosses the bus in a step of the paper's recipes with the hardest negatives.
 func TestBudgetOfTheBus(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs gigabytes under the race detector")
 	}
 	for _, name := range []string{
-		"sop/multi_similarity_metrix_feature optimizer.clip_norm=1 optimizer.average=0.99", "sop/multi_similarity_metrix_input batch.gradient_cache=on", "sop/proxy_anchor_metrix_feature",
+		"sop/multi_similarity_metrix_feature mix.hardest=1 optimizer.clip_norm=1 optimizer.average=0.99", "sop/multi_similarity_metrix_input batch.gradient_cache=on",
+		"sop/proxy_anchor_metrix_feature mix.hardest=1",
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newIdleRun(t, 1, name)
@@ -131,9 +132,9 @@ func TestNVIDIABudgetsOfTrunks(t *testing.T) {
 	}
 }
 
-// A whole step of the paper's method on CUB, whose batch norm is frozen.
+// A whole step of feature mixup with the hardest negative on CUB, whose batch norm is frozen.
 func TestNVIDIABudgetOfCUB(t *testing.T) {
-	card, x := newTarget(t), newIdleRun(t, 1, "cub/multi_similarity_metrix_feature")
+	card, x := newTarget(t), newIdleRun(t, 1, "cub/multi_similarity_metrix_feature mix.hardest=1")
 	x.step(t)
 	requireWithin(t, cost{kernels: 1499, bytes: 36e9}, x.cost(t, card, func(string) bool { return true }))
 }
@@ -165,7 +166,8 @@ func BenchmarkRecipe(b *testing.B) {
 		devices int
 		recipe  string
 	}{
-		{1, "cub/multi_similarity_metrix_feature"}, {1, "sop/multi_similarity_metrix_feature"}, {1, "sop/proxy_anchor_metrix_feature"},
+		{1, "cub/multi_similarity_metrix_feature mix.hardest=1"}, {1, "sop/multi_similarity_metrix_feature mix.hardest=1"},
+		{1, "sop/proxy_anchor_metrix_feature mix.hardest=1"}, {1, "cars/multi_similarity_metrix_feature"},
 		{8, "sop/metrix_8gpu"}, {8, "sop/metrix_32gpu batch.classes=200 batch.shards=8"},
 		{8, "sop/metrix_vit_s16_32gpu batch.classes=256 batch.shards=8"},
 	} {

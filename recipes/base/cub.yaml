@@ -4,5 +4,5 @@ data: {layout: cub}
 model: {batchnorm: frozen}
 optimizer: {lr: 1e-4}
 schedule: {head_only_epochs: 5}
-train: {checkpoint_every_steps: 60} # an epoch
+train: {checkpoint_every_steps: 58} # an epoch
 eval: {recall: [1, 2, 4, 8]}

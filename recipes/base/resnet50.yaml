@@ -13,7 +13,7 @@ data:
   std: [0.229, 0.224, 0.225]
 model: {arch: resnet50, dim: 512, norm: batch, batchnorm: live, pretrained: timm/resnet50.tv_in1k}
 mix: {weight: 0.4, alpha: 2, pairs: both, per: step}
-batch: {classes: 20, images: 5}
+batch: {classes: 20, images: 5, epoch: images}
 optimizer:
   {name: adam, weight_decay: 1e-4, betas: [0.9, 0.999], proxy_lr_scale: 100, clip_value: 10}
 schedule: {name: step, warmup_epochs: 0}

@@ -8,6 +8,6 @@ name: cars_multi_similarity_metrix_feature
 loss:
   form: multi_similarity
   params: {beta: 17.97, gamma: 75.66, margin: 0.77, miner: 1, epsilon: 0.39}
-mix: {level: feature, hardest: 1}
+mix: {level: feature, hardest: 0}
 schedule: {every_epochs: 5, factor: 0.5}
 train: {epochs: 100}

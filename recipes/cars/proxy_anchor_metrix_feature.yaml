@@ -6,6 +6,6 @@
 extends: ../base/cars.yaml
 name: cars_proxy_anchor_metrix_feature
 loss: {form: proxy_anchor, params: {alpha: 32, delta: 0.1}}
-mix: {level: feature, pairs: positive_negative, hardest: 1}
+mix: {level: feature, pairs: positive_negative, hardest: 0}
 schedule: {every_epochs: 5, factor: 0.5}
 train: {epochs: 100}

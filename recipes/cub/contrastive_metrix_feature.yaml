@@ -6,6 +6,6 @@
 extends: ../base/cub.yaml
 name: cub_contrastive_metrix_feature
 loss: {form: contrastive_euclidean, params: {margin: 0.5}}
-mix: {level: feature, hardest: 1}
+mix: {level: feature, hardest: 0}
 schedule: {every_epochs: 10, factor: 0.1}
 train: {epochs: 60}

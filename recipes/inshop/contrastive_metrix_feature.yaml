@@ -7,7 +7,7 @@ extends: ../base/inshop.yaml
 name: inshop_contrastive_metrix_feature
 model: {batchnorm: frozen}
 loss: {form: contrastive_euclidean, params: {margin: 0.5}}
-mix: {level: feature, hardest: 1}
+mix: {level: feature, hardest: 0}
 optimizer: {lr: 1e-4}
 schedule: {every_epochs: 10, factor: 0.25, head_only_epochs: 5}
 train: {epochs: 60}

@@ -1,7 +1,6 @@
 # Trains: multi_similarity_metrix_feature.yaml on 32 GPUs, with a batch of 4000.
 # Reproduces: no published run. The rule is that of the recipe for 8 GPUs. An image is mixed with
-#   the hardest negative among the 125 of its shard, as the paper does among 100, so that no feature
-#   map leaves its GPU.
+#   the hardest negative among the 125 of its shard, so that no feature map leaves its GPU.
 # Score: not yet measured; the paper has R@1 81.0 with a batch of 100.
 # Time: docs/scaling.md has an estimate.
 # Command: metrix train recipes/sop/metrix_32gpu.yaml --data DIR --devices 8 --tasks 4
@@ -11,4 +10,4 @@ name: sop_metrix_32gpu
 mix: {partners: shard}
 batch: {classes: 800, shards: 32}
 optimizer: {lr: 3.8e-3} # 6e-4 x sqrt(4000 / 100)
-train: {checkpoint_every_steps: 150} # ten epochs
+train: {checkpoint_every_steps: 140} # ten epochs
