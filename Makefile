@@ -74,9 +74,9 @@ onnx-check: ## run exported networks with onnxruntime from a Python package
 		{ python3 -m venv bin/onnx && bin/onnx/bin/pip install -q onnxruntime onnx numpy; }
 	METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python $(GO) test -count=1 -v -run TestONNXRuntime ./weights/
 
-huggingface-check: ## load exported networks with timm and transformers from Python packages
-	@bin/timm/bin/python -c 'import timm, transformers' 2>/dev/null || \
-		{ python3 -m venv bin/timm && bin/timm/bin/pip install -q timm 'transformers>=5'; }
+huggingface-check: ## load exported networks with timm, transformers and sentence-transformers from Python packages
+	@bin/timm/bin/python -c 'import timm, sentence_transformers' 2>/dev/null || \
+		{ python3 -m venv bin/timm && bin/timm/bin/pip install -q timm 'transformers>=5' 'sentence-transformers>=6.3'; }
 	METRIX_TIMM_PYTHON=$(CURDIR)/bin/timm/bin/python $(GO) test -count=1 -v -run TestExportToHuggingFace ./internal/app/
 
 tensorboard-check: ## read the events of a run with TensorBoard's Python package

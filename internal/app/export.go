@@ -31,8 +31,8 @@ onnx         the whole model with head and L2 normalisation. The input is a batc
              float32, RGB, normalised), the output their embeddings (N x dim; the dot product is the cosine
              similarity). The file's metadata describe the preprocessing.
 safetensors  the state dict: parameters and running statistics by name. ResNets use torchvision's names.
-huggingface  a model folder that timm, transformers and metrix load: configuration, preprocessing, weights and a model
-             card. The head is the classifier, so the normalised logits are the embeddings.
+huggingface  a model folder that timm, transformers, sentence-transformers and metrix load, with preprocessing and a
+             model card. The head is the classifier, so the normalised logits are the embeddings.
 
 A failed export leaves no partial file.`,
 		Example: `  metrix export runs/demo --out demo.onnx

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,8 +84,8 @@ func patterned(t *testing.T) (folder string, files []string) {
 	return folder, files
 }
 
-// metrix loads what it has exported, and computes the same bits. With METRIX_TIMM_PYTHON (make huggingface-check), timm and transformers
-// run the code of the model card, and come within 1e-4.
+// metrix loads what it has exported, and computes the same bits. With METRIX_TIMM_PYTHON (make huggingface-check), timm, transformers
+// and sentence-transformers run the code of the model card, and come within 1e-4.
 func TestExportToHuggingFace(t *testing.T) {
 	trains(t)
 	images, files := patterned(t)
@@ -114,20 +115,26 @@ func TestExportToHuggingFace(t *testing.T) {
 	t.Run("Python", func(t *testing.T) {
 		python := os.Getenv("METRIX_TIMM_PYTHON")
 		if python == "" {
-			t.Skip("set METRIX_TIMM_PYTHON to a Python with timm and transformers, as make huggingface-check does")
+			t.Skip("set METRIX_TIMM_PYTHON to a Python with timm, transformers and sentence-transformers, as make huggingface-check does")
 		}
 		cmd := exec.Command(python, append([]string{"testdata/model_card.py"}, folders...)...)
 		var log strings.Builder
 		cmd.Env, cmd.Stderr = append(os.Environ(), "OMP_NUM_THREADS=1", "HF_HUB_OFFLINE=1", "HF_HUB_DISABLE_PROGRESS_BARS=1"), &log
 		text, err := cmd.Output()
 		require.NoError(t, err, log.String())
-		require.NotRegexp(t, "MISSING|UNEXPECTED|MISMATCH", log.String())
-		var got map[string][2]float64
+		require.NotRegexp(t, "MISSING|MISMATCH", log.String())
+		for line := range strings.Lines(log.String()) { // sentence-transformers has the classifier in another module
+			if strings.Contains(line, "|") && strings.Contains(line, "UNEXPECTED") {
+				require.Regexp(t, `^(timm_model\.)?(fc|head|head\.fc)\.(weight|bias) `, line)
+			}
+		}
+		var got map[string][]float64
 		require.NoError(t, json.Unmarshal(text, &got))
 		require.Len(t, got, len(folders))
 		for i, folder := range folders {
-			t.Logf("%-70s transformers %.1e, timm %.1e", exportable[i][0], got[folder][0], got[folder][1])
-			assert.Less(t, max(got[folder][0], got[folder][1]), 1e-4, exportable[i])
+			require.Len(t, got[folder], 3)
+			t.Logf("%-70s transformers, timm, sentence-transformers: %.1e", exportable[i][0], got[folder])
+			assert.Less(t, slices.Max(got[folder]), 1e-4, exportable[i])
 		}
 	})
 }
@@ -169,6 +176,8 @@ func TestTheFolderOfAnExport(t *testing.T) {
 	for _, want := range []string{result.ParameterHash, result.Recipe, "trained on 12 classes", fmt.Sprintf("| %.1f |", 100*result.Final.RecallAt1()), "\n      arch: vit4\n"} {
 		require.Contains(t, string(card), want)
 	}
+	metadata := strings.Split(string(card), "---\n")[1]
+	require.NotRegexp(t, "pipeline_tag|transformers", metadata, "from these the Hub generates code that drops the head")
 	w.train(t, "--out", run+"-2", "--from", folder, "--workers=1", "--set=train.steps=1", "--set=model.arch=vit4", "--set=model.norm=layer")
 
 	other := disturbed(t, "arch: vit4, width: 8", "size: 16")
@@ -181,6 +190,9 @@ func TestTheFolderOfAnExport(t *testing.T) {
 	require.NoError(t, err)
 	require.FileExists(t, filepath.Join(folder, "notes.txt"))
 	require.NoFileExists(t, filepath.Join(folder, "preprocessor_config.json"))
+	for _, name := range []string{"modules.json", "sentence_bert_config.json", "1_Dense/config.json", "1_Dense/model.safetensors"} {
+		require.FileExists(t, filepath.Join(folder, name))
+	}
 
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "model.safetensors"), first, 0o644))
 	_, _, _, err = execute(NewMetrix(), "embed", folder, w.data, "--out", filepath.Join(w.dir, "x.npy"))

@@ -14,7 +14,7 @@ from PIL import Image
 
 
 def differences(folder: str) -> list[float]:
-    """Returns that of each block of code: transformers, then timm."""
+    """Returns that of each block of code: transformers, timm, then sentence-transformers."""
     blocks = re.findall(r"```python\n(.*?)```", Path(folder, "README.md").read_text(), re.DOTALL)
     largest = [0.0] * len(blocks)
     for file, want in zip(Path(folder + ".txt").read_text().splitlines(), numpy.load(folder + ".npy"), strict=True):

@@ -1,5 +1,5 @@
-// Package huggingface writes a network as a model folder of the Hugging Face Hub, in timm's format. timm loads that, and so does
-// transformers, through its TimmWrapper. The embedding head is the classifier: the logits, normalised, are the embedding.
+// Package huggingface writes a network as a model folder of the Hugging Face Hub, in timm's format. timm loads that, and so do transformers,
+// through its TimmWrapper, and sentence-transformers. The embedding head is the classifier: the logits, normalised, are the embedding.
 package huggingface
 
 import (
@@ -97,6 +97,9 @@ func write(ctx context.Context, folder string, n *trained.Network, t *timmModel,
 			return err
 		}
 	}
+	if err := writeModules(folder, t); err != nil {
+		return err
+	}
 	text, err := card(ctx, n, t)
 	if err != nil {
 		return err
@@ -125,10 +128,10 @@ func writeJSON(path string, v any) error {
 
 // publish moves the files to their folder, the configuration last, and removes those that only an earlier export had.
 func publish(temp, folder string) error {
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(folder, denseFolder), 0o755); err != nil {
 		return err
 	}
-	for _, name := range []string{weightsFile, pretrained.OriginalsFile, processorFile, cardFile, configFile} {
+	for _, name := range []string{weightsFile, pretrained.OriginalsFile, processorFile, denseWeightsFile, denseConfigFile, transformerFile, modulesFile, cardFile, configFile} {
 		err := os.Rename(filepath.Join(temp, name), filepath.Join(folder, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			err = os.Remove(filepath.Join(folder, name))

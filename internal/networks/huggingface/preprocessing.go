@@ -46,6 +46,7 @@ func processorConfig(d *recipe.Data) map[string]any {
 		return nil
 	}
 	return map[string]any{
+		"processor_class":      "BitImageProcessorPil", // for AutoProcessor, which sentence-transformers calls
 		"image_processor_type": "BitImageProcessor", "do_convert_rgb": true,
 		"do_resize": true, "size": map[string]int{"shortest_edge": d.Transform().Resized().Y}, "resample": filters[d.Filter].number,
 		"do_center_crop": true, "crop_size": map[string]int{"height": d.Size, "width": d.Size},
