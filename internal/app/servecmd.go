@@ -129,7 +129,9 @@ func (o *serveOptions) answer(cmd *cobra.Command, listener net.Listener, web *ht
 		scheme = "https"
 	}
 	go func() { ended <- web.Serve(listener) }()
-	fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s://%s\n", name, scheme, listener.Addr())
+	if !cli.Announce("address", listener.Addr().String()) {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s://%s\n", name, scheme, listener.Addr())
+	}
 	select {
 	case err := <-ended:
 		return err

@@ -36,10 +36,13 @@ func Main(cmd *cobra.Command) int {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(GCPercent)
 	}
+	if driven() {
+		followParent()
+	}
 	Prepare(cmd)
 	err := cmd.ExecuteContext(context.Background())
 	code := ExitCode(err)
-	if code == ExitFailure || code == ExitUsage {
+	if (code == ExitFailure || code == ExitUsage) && !Announce("error", usererror.Sentence(err)) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", cmd.Name(), usererror.Sentence(err))
 	}
 	return code
@@ -97,7 +100,7 @@ func Interrupts(parent context.Context) (ctx context.Context, stop <-chan struct
 	signals := make(chan os.Signal, 4)
 	stopped, quit, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	repeated := os.Getenv("SLURM_JOB_ID") != "" || Supervised()
+	repeated := os.Getenv("SLURM_JOB_ID") != "" || Supervised() || driven()
 	go func() {
 		defer close(done)
 		for first := true; ; first = false {
