@@ -31,7 +31,7 @@
 // matches per thread: no N x M matrix. Stanford Online Products with 128 dimensions takes about 14
 // core-seconds and 55 MB in all.
 //
-// The result of a query depends on the query and the gallery alone, bit for bit: not on the range, the
+// The result of a query depends on the query and the gallery alone (with Options.Rerank, on all queries), bit for bit: not on the range, the
 // blocks, the threads or the machine, as every kernel sums an inner product in the same order. So
 // workers that evaluate ranges of the queries (Range) need no padding, and their results joined in the
 // order of ranks are those of one worker.

@@ -33,6 +33,14 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 		return nil, err
 	}
 	opt = opt.fill(hi - lo)
+	rescore := func([]int32) func(q, row int, similarity float32) float32 { return nil }
+	if opt.Rerank && lo < hi {
+		r, err := newReranking(ctx, queries, gallery, opt)
+		if err != nil {
+			return nil, err
+		}
+		rescore, opt.queryBlock = r.rescore, min(opt.queryBlock, 2*lanes) // a block has a value for each query and gallery row
+	}
 	// Queries of a class go into the same blocks, so that a block has few matches to look up.
 	order := byLabel(queries.Labels[lo:hi])
 	for i := range order {
@@ -42,7 +50,7 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 	out := make([]Result, hi-lo)
 	err := opt.blocks(ctx, len(order), opt.queryBlock, func(first, last int) {
 		n, block := last-first, order[first:last]
-		r := &ranker{queries, gallery, block, newScorer(opt, queries, block), make([]track, n), make([]float32, n)}
+		r := &ranker{queries, gallery, block, newScorer(opt, queries, block), make([]track, n), make([]float32, n), rescore(block)}
 		r.run(ctx, classes)
 		for q, i := range r.block {
 			out[int(i)-lo] = r.tracks[q].result()
@@ -167,6 +175,7 @@ type ranker struct {
 	scorer           *scorer
 	tracks           []track // of the block's queries
 	floors           []float32
+	rescore          func(q, row int, similarity float32) float32 // nil without re-ranking
 }
 
 // run fills the tracks; classes lists the gallery rows of each label.
@@ -186,6 +195,11 @@ func (r *ranker) run(ctx context.Context, classes map[int32][]int32) {
 		r.floors[q] = r.tracks[q].floor()
 	}
 	r.scorer.sweep(ctx, r.gallery.X, func(row int, scores []float32) {
+		if r.rescore != nil {
+			for q, similarity := range scores {
+				scores[q] = r.rescore(q, row, similarity)
+			}
+		}
 		for q, floor := range r.floors {
 			if scores[q] >= floor {
 				r.count(q, row, scores[q])
@@ -202,6 +216,9 @@ func (r *ranker) findMatches(first, last int, rows []int32) {
 			for q := first; q < last; q++ {
 				if !excluded(r.queries, r.gallery, r.block[q], row) {
 					m := match{scores[j*r.scorer.width+q], row}
+					if r.rescore != nil {
+						m.score = r.rescore(q, int(row), m.score)
+					}
 					r.tracks[q].matches = append(r.tracks[q].matches, m)
 				}
 			}

@@ -75,6 +75,9 @@ type Options struct {
 	Recall []int
 	// MAP also measures the average precision over the whole ranking, as re-identification does. It takes longer.
 	MAP bool
+	// Rerank has Evaluate and Measure rank by the k-reciprocal distance (Zhong et al. 2017; k1 20, k2 6, lambda 0.3). The result of a
+	// query then depends on all other queries, too. Queries and gallery are first searched twice among themselves, and Progress counts each query three times.
+	Rerank bool
 	// Threads is the number of goroutines, 0 for one per core.
 	Threads int
 	// Progress, if not nil, is called with the number of queries of each finished block of Evaluate, Verify, Search, NMI and

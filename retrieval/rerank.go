@@ -1,0 +1,169 @@
+package retrieval
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"sync/atomic"
+)
+
+// k-reciprocal re-ranking (Zhong, Zheng, Cao and Li, CVPR 2017), with that paper's constants. Queries and gallery form one set:
+//
+//	d(i, j)  = |x_i - x_j|^2 / max_k |x_i - x_k|^2
+//	R(i, k)  = those of the k+1 nearest of i, itself included, that have i among theirs
+//	R*(i)    = R(i, k1), and R(j, k1/2) of each j in it of which more than 2/3 lie in R(i, k1)
+//	V_i[j]   = exp(-d(i, j)) for j in R*(i), normalised to a sum of 1, then averaged over the k2 nearest of i
+//	distance = (1 - lambda) Jaccard(V_q, V_g) + lambda d(q, g)
+//
+// V is sparse, so it takes memory for a few hundred values per row, and two searches of the whole set in itself.
+const (
+	rerankK1, rerankK2 = 20, 6
+	rerankLambda       = 0.3
+)
+
+// entry is a non-zero value of a sparse vector.
+type entry struct {
+	at    int32
+	value float32
+}
+
+// reranking is what the re-ranked scores of all queries are computed from.
+type reranking struct {
+	gallery  int
+	rowOf    []int32   // of each query in the whole set, which begins with the gallery
+	farthest []float32 // by row: the largest squared distance
+	v        [][]entry // by row
+	inverted [][]entry // by column of V: the gallery rows
+}
+
+// newReranking reports its searches to opt.Progress, as two times the number of queries in all.
+func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*reranking, error) {
+	all, rowOf := union(queries, gallery)
+	n, opposite, report := all.Len(), all, opt.Progress
+	var searched atomic.Int64
+	opt.queryBlock, opt.Progress = 0, func(rows int) {
+		done := int(searched.Add(int64(rows)))
+		report(done*queries.Len()/n - (done-rows)*queries.Len()/n)
+	}
+	opposite.X = make([]float32, len(all.X))
+	for i, x := range all.X {
+		opposite.X[i] = -x
+	}
+	nearest, err := Search(ctx, all, all, 0, n, rerankK1+1, opt)
+	if err != nil {
+		return nil, err
+	}
+	farthest, err := Search(ctx, opposite, all, 0, n, 1, opt)
+	if err != nil {
+		return nil, err
+	}
+	r := &reranking{gallery: gallery.Len(), rowOf: rowOf, farthest: make([]float32, n), v: make([][]entry, n), inverted: make([][]entry, n)}
+	own := make([][]entry, n)
+	for i := range n {
+		r.farthest[i] = max(2+2*farthest[i][0].Score, 1e-12)
+		own[i] = r.weigh(all, i, expanded(nearest, int32(i)))
+	}
+	for i := range n {
+		near, sums := nearest[i][:min(rerankK2, len(nearest[i]))], map[int32]float32{}
+		for _, j := range near {
+			for _, e := range own[j.Index] {
+				sums[e.at] += e.value / float32(len(near))
+			}
+		}
+		for _, at := range slices.Sorted(maps.Keys(sums)) {
+			if r.v[i] = append(r.v[i], entry{at, sums[at]}); i < r.gallery {
+				r.inverted[at] = append(r.inverted[at], entry{int32(i), sums[at]})
+			}
+		}
+	}
+	return r, nil
+}
+
+// union is the gallery followed by the queries that are not in it, and the row of each query there. It has no IDs, so that a row
+// is its own nearest neighbour.
+func union(queries, gallery Rows) (all Rows, rowOf []int32) {
+	all = Rows{X: slices.Clone(gallery.X), Dim: gallery.Dim}
+	if queries.Episodes != nil {
+		all.Episodes = slices.Clone(gallery.Episodes)
+	}
+	byID := maps.Collect(groups(gallery.IDs))
+	for q := range queries.Len() {
+		var same []int32
+		if queries.IDs != nil {
+			same = byID[queries.IDs[q]]
+		}
+		if i := slices.IndexFunc(same, func(g int32) bool { return slices.Equal(gallery.row(int(g)), queries.row(q)) }); i >= 0 {
+			rowOf = append(rowOf, same[i])
+			continue
+		}
+		rowOf, all.X = append(rowOf, int32(all.Len())), append(all.X, queries.row(q)...)
+		if all.Episodes != nil {
+			all.Episodes = append(all.Episodes, queries.Episodes[q])
+		}
+	}
+	return all, rowOf
+}
+
+// reciprocal is R(i, k).
+func reciprocal(nearest [][]Neighbor, i int32, k int) (set []int32) {
+	top := func(i int32) []Neighbor { return nearest[i][:min(k+1, len(nearest[i]))] }
+	for _, j := range top(i) {
+		if slices.ContainsFunc(top(j.Index), func(n Neighbor) bool { return n.Index == i }) {
+			set = append(set, j.Index)
+		}
+	}
+	return set
+}
+
+// expanded is R*(i), in ascending order.
+func expanded(nearest [][]Neighbor, i int32) []int32 {
+	base := reciprocal(nearest, i, rerankK1)
+	set := slices.Clone(base)
+	for _, j := range base {
+		theirs, shared := reciprocal(nearest, j, rerankK1/2), 0
+		for _, k := range theirs {
+			if slices.Contains(base, k) {
+				shared++
+			}
+		}
+		if 3*shared > 2*len(theirs) {
+			set = append(set, theirs...)
+		}
+	}
+	slices.Sort(set)
+	return slices.Compact(set)
+}
+
+// weigh is V_i before the average.
+func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
+	out, sum := make([]entry, len(set)), float32(0)
+	for n, j := range set {
+		var similarity float64
+		for k, x := range all.row(int(j)) {
+			similarity += float64(x) * float64(all.X[i*all.Dim+k])
+		}
+		out[n] = entry{j, float32(math.Exp((2*similarity - 2) / float64(r.farthest[i])))}
+		sum += out[n].value
+	}
+	for n := range out {
+		out[n].value /= sum
+	}
+	return out
+}
+
+// rescore returns what replaces the similarity of query block[q] and a gallery row by their negated distance.
+func (r *reranking) rescore(block []int32) func(q, row int, similarity float32) float32 {
+	shared := make([]float32, r.gallery*len(block)) // sum of min(V_q, V_g)
+	for q, i := range block {
+		for _, own := range r.v[r.rowOf[i]] {
+			for _, g := range r.inverted[own.at] {
+				shared[int(g.at)*len(block)+q] += min(own.value, g.value)
+			}
+		}
+	}
+	return func(q, row int, similarity float32) float32 {
+		m, d := shared[row*len(block)+q], (2-2*similarity)/r.farthest[r.rowOf[block[q]]]
+		return float32((1-rerankLambda)*(m/(2-m)-1)) - float32(rerankLambda*d)
+	}
+}
