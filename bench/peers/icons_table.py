@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Prints the table of the runs that bench/icons.sh has kept.
+"""Prints the table of the runs that bench/vit.sh has kept.
 
-    python3 bench/peers/icons_table.py bench/out/icons
+    python3 bench/peers/icons_table.py FOLDER
 
 A run is a file LOSS-LEVEL-WHO-sSEED.json: the --json of metrix train (ours) or of icons_train.py (twin).
 """
