@@ -1,7 +1,6 @@
 package semi
 
 import (
-	"fmt"
 	"math"
 	"testing"
 
@@ -186,38 +185,4 @@ func TestMinedTripletsHelpAHead(t *testing.T) {
 	_, unseen := mined.average(t, 3)
 	t.Logf("Recall@1 on unseen classes: labels only %.3f, triplets of labelled rows %.3f, of all rows %.3f", labels, control, unseen)
 	require.Greater(t, unseen, max(labels, control)+0.01)
-}
-
-// BenchmarkSettings reports Recall@1, mean of ten seeds, for settings of the mining; run it with
-// -benchtime 1x. docs/semi.md has the table.
-func BenchmarkSettings(b *testing.B) {
-	for _, labels := range []float64{0.1, 0.3} {
-		for _, rate := range []float32{1, 2} {
-			try := func(name string, change func(*setting)) {
-				s := standard(labels)
-				s.rate = rate
-				change(&s)
-				b.Run(fmt.Sprintf("labels=%.1f/rate=%v/%s", labels, rate, name), func(b *testing.B) {
-					var trained, unseen float64
-					for b.Loop() {
-						trained, unseen = s.average(b, 10)
-					}
-					b.ReportMetric(trained, "trained-R@1")
-					b.ReportMetric(unseen, "unseen-R@1")
-				})
-			}
-			try("labels-only", func(*setting) {})
-			try("labels-only/free", func(s *setting) { s.orthogonal = false })
-			for _, weight := range []float64{0.1, 0.3, 1} {
-				name := fmt.Sprintf("weight=%v", weight)
-				try("margin/"+name, func(s *setting) { s.weight = weight })
-				try("margin/free/"+name, func(s *setting) { s.weight, s.orthogonal = weight, false })
-				try("margin/signed/"+name, func(s *setting) { s.weight, s.cfg.Signed = weight, true })
-				try("angular/"+name, func(s *setting) { s.weight, s.cfg.Form = weight, Angular })
-				// What triplets of the labelled rows alone are worth.
-				try("margin/no-unlabelled/"+name, func(s *setting) { s.weight, s.unlabelled = weight, 0 })
-				try("margin/free/no-unlabelled/"+name, func(s *setting) { s.weight, s.unlabelled, s.orthogonal = weight, 0, false })
-			}
-		}
-	}
 }
