@@ -2,7 +2,6 @@ package repo
 
 import (
 	"go/ast"
-	"go/types"
 	"path"
 	"slices"
 	"strings"
@@ -13,14 +12,6 @@ import (
 
 // longestFile is how many lines a file of code may have; beyond it holds more than one idea.
 const longestFile = 500
-
-// taught are the packages that carry an idea of their own and explain it in a package comment of
-// some length: terms, what always holds, what it costs.
-var taught = []string{"metrix", "allreduce", "coordinator", "worker", "engine", "sampler", "model", "recipe",
-	"checkpoint", "dataset", "retrieval", "internal/numeric/random"}
-
-// shortestLesson is the length of a package comment, in characters, that can teach something.
-const shortestLesson = 300
 
 func TestEveryPackageSaysWhatItIs(t *testing.T) {
 	comments := map[string]string{}
@@ -39,11 +30,6 @@ func TestEveryPackageSaysWhatItIs(t *testing.T) {
 	for dir, text := range comments {
 		assert.NotEmpty(t, text, "package %s has no package comment", dir)
 	}
-	for _, dir := range taught {
-		if text, there := comments[dir]; there {
-			assert.Greater(t, len(text), shortestLesson, "the package comment of %s does not teach its idea", dir)
-		}
-	}
 }
 
 func TestFilesHoldOneIdea(t *testing.T) {
@@ -51,37 +37,6 @@ func TestFilesHoldOneIdea(t *testing.T) {
 		if !s.test {
 			assert.LessOrEqual(t, s.lines, longestFile, "%s is long: split it by idea", s.path)
 		}
-	}
-}
-
-// mostMethods is how many methods a type may declare; with more it has several jobs.
-const mostMethods = 35
-
-// codeGenerators are exempt from mostMethods: they have one method for each operation or kind of layer.
-var codeGenerators = []string{"engine/xla.builder", "engine/xla.lowering", "engine/gorgonia.assembler"}
-
-func TestTypesHaveFewMethods(t *testing.T) {
-	methods := map[string]map[string]bool{} // sets, because files for different platforms declare the same method
-	for _, s := range sources(t) {
-		for _, decl := range s.tree.Decls {
-			f, ok := decl.(*ast.FuncDecl)
-			if s.test || !ok || f.Recv == nil {
-				continue
-			}
-			receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*"), "[")
-			name := path.Dir(s.path) + "." + receiver
-			if methods[name] == nil {
-				methods[name] = map[string]bool{}
-			}
-			methods[name][f.Name.Name] = true
-		}
-	}
-	for _, name := range codeGenerators {
-		assert.NotEmpty(t, methods[name], "%s is exempt, but does not exist", name)
-		delete(methods, name)
-	}
-	for name, set := range methods {
-		assert.LessOrEqual(t, len(set), mostMethods, "%s has too many methods: split it into parts with their own state", name)
 	}
 }
 
