@@ -14,10 +14,6 @@ shim=$PWD/bin/libmetrix_onednn.so # so that not every package compiles one
 [ ! -f "$shim" ] || export METRIX_ONEDNN_SHIM=$shim
 
 scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || [ -z "$all" ] || code=1
-if [ -n "$all" ] && [ "$*" = ./... ]; then
-    scripts/gpu-test.sh 2>&1 | tee -a "$log" || code=1
-    scripts/xla-check.sh 2>&1 | tee -a "$log" || code=1
-fi
 
 # run [FLAGS...] runs the tests of the packages on standard input, more at a time than there are cores: many wait for elections,
 # leases or processes.
@@ -48,6 +44,10 @@ if [ -n "$all" ]; then
     starting "$@" | sed -nE "${computes}p" | run "${race[@]}" || code=1
     starting "$@" | sed -E "${computes}d" | run "${race[@]}" \
         -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact}}=-race=false || code=1
+fi
+if [ -n "$all" ] && [ "$*" = ./... ]; then
+    scripts/gpu-test.sh 2>&1 | tee -a "$log" || code=1
+    scripts/xla-check.sh 2>&1 | tee -a "$log" || code=1
 fi
 echo "Together:"
 awk '/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/ { passed += $1; failed += $3; skipped += $5 }
