@@ -1,6 +1,6 @@
 """Makes a wheel of the folder that scripts/release.sh has filled, beside that folder, and prints its path.
 
-usage: build.py VERSION FOLDER
+usage: build.py VERSION GLIBC FOLDER, where GLIBC is the oldest version with which the programs run
 """
 
 import base64
@@ -14,6 +14,7 @@ from pathlib import Path
 NAME = "metrixml"
 PROGRAMS = ["metrix", "coordinator", "worker"]
 XLA = ">=0.10"  # the last for Python 3.11
+XLA_PYTHON = "3.11"
 
 
 def python_version(version: str) -> str:
@@ -28,25 +29,32 @@ def metadata(version: str, readme: str) -> str:
         "Metadata-Version: 2.1",
         f"Name: {NAME}",
         f"Version: {version}",
-        "Summary: Distributed deep metric learning: the programs of metrix, with oneDNN",
+        "Summary: Distributed deep metric learning: the programs of metrix, with oneDNN, and their Python API",
         "License: Apache-2.0",
-        "Requires-Python: >=3.8",
+        "Requires-Python: >=3.9",
+        "Requires-Dist: numpy>=1.21",
         "Description-Content-Type: text/markdown",
     ]
     for extra in "cuda12", "cuda13":
-        lines += [f"Provides-Extra: {extra}", f'Requires-Dist: jax-{extra}-plugin[with-cuda]{XLA}; extra == "{extra}"']
+        when = f'extra == "{extra}" and python_version'
+        lines += [
+            f"Provides-Extra: {extra}",
+            f'Requires-Dist: jax-{extra}-plugin[with-cuda]{XLA}; {when} >= "{XLA_PYTHON}"',
+            # Wheels cannot show a message, but installers print a requirement that they cannot meet.
+            f'Requires-Dist: {NAME}==0+gpu.extras.need.python.{XLA_PYTHON}.or.newer; {when} < "{XLA_PYTHON}"',
+        ]
     return "\n".join([*lines, "", readme])
 
 
-def build(version: str, folder: Path) -> Path:
-    # The libraries in the folder need the C library of the machine that has built them.
-    tag = f"py3-none-manylinux_{platform.libc_ver()[1].replace('.', '_')}_{platform.machine()}"
+def build(version: str, glibc: str, folder: Path) -> Path:
+    tag = f"py3-none-manylinux_{glibc.replace('.', '_')}_{platform.machine()}"
     info = f"{NAME}-{version}.dist-info"
     scripts = "".join(f"{p} = {NAME}:{p}\n" for p in PROGRAMS)
-    files = {f"{NAME}/__init__.py": (Path(__file__).parent / NAME / "__init__.py").read_bytes()}
+    package = Path(__file__).parent / NAME
+    files = {f"{NAME}/{p.name}": p.read_bytes() for p in [*sorted(package.glob("*.py")), package / "py.typed"]}
     files |= {f"{NAME}/bin/{p.name}": p.read_bytes() for p in sorted((folder / "bin").iterdir())}
-    licenses = [folder / "LICENSE", *sorted((folder / "licenses").iterdir())]
-    files |= {f"{info}/licenses/{p.name}": p.read_bytes() for p in licenses}
+    files[f"{info}/licenses/LICENSE"] = (folder / "LICENSE").read_bytes()
+    files |= {f"{info}/{p.relative_to(folder)}": p.read_bytes() for p in sorted(folder.glob("licenses/**/*")) if p.is_file()}
     files[f"{info}/METADATA"] = metadata(version, (folder / "README.md").read_text("utf-8")).encode()
     files[f"{info}/WHEEL"] = f"Wheel-Version: 1.0\nGenerator: metrix\nRoot-Is-Purelib: false\nTag: {tag}\n".encode()
     files[f"{info}/entry_points.txt"] = f"[console_scripts]\n{scripts}".encode()
@@ -66,6 +74,6 @@ def build(version: str, folder: Path) -> Path:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 4:
         sys.exit(__doc__)
-    print(build(python_version(sys.argv[1]), Path(sys.argv[2])))
+    print(build(python_version(sys.argv[1]), sys.argv[2], Path(sys.argv[3])))

@@ -22,7 +22,7 @@ import (
 const EnvPlugin = "METRIX_XLA_PLUGIN"
 
 // ErrNoPlugin says that no plugin is installed, and how to install one.
-var ErrNoPlugin = errors.New(`xla: no PJRT plugin is installed: for NVIDIA GPUs, run pip install "jax-cuda12-plugin[with-cuda]"; for AMD GPUs, pip install jax-rocm7-pjrt`)
+var ErrNoPlugin = errors.New(`xla: no PJRT plugin is installed: for NVIDIA GPUs, run pip install "jax-cuda12-plugin[with-cuda]" in a virtual environment of Python 3.11 or newer without PyTorch, whose cuDNN and NCCL it can overwrite; for AMD GPUs, pip install jax-rocm7-pjrt`)
 
 // Plugin is a plugin that is installed.
 type Plugin struct {
