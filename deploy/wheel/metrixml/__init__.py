@@ -1,33 +1,17 @@
-"""Starts the programs of metrix, which lie in the folder bin of this package together with oneDNN."""
+"""Deep metric learning with metrix: train, embed, search and export.
 
-import importlib.util
-import os
-import signal
-import sys
-from pathlib import Path
-from typing import NoReturn
+    run = metrixml.train("photos")
+    with metrixml.load(run) as model:
+        vectors = model.embed(["shoe.jpg"])
+        hits = model.search("shoe.jpg", model.index("photos", "photos.npy"))
 
+Every call drives the program `metrix`, so results are bitwise identical to those of the command line.
+"""
 
-def start(program: str) -> NoReturn:
-    """Replaces this process with a program, so that it gets the signals of a launcher."""
-    # XLA's plugin is that of this environment, also if the environment is not activated.
-    plugins = importlib.util.find_spec("jax_plugins")
-    for folder in (plugins.submodule_search_locations or []) if plugins else []:
-        if any(Path(folder).glob("*/*plugin*.so")):
-            os.environ.setdefault("METRIX_XLA_PLUGIN", str(Path(folder).parent))
-    for ignored in signal.SIGPIPE, signal.SIGXFSZ:  # by Python, and so by what it starts
-        signal.signal(ignored, signal.SIG_DFL)
-    path = Path(__file__).parent / "bin" / program
-    os.execv(path, [program, *sys.argv[1:]])
+from ._model import Hits, Model, load
+from ._process import MetrixError
+from ._programs import coordinator, metrix, start, worker  # noqa: F401 (the console scripts)
+from ._run import Run
+from ._train import train
 
-
-def metrix() -> NoReturn:
-    start("metrix")
-
-
-def coordinator() -> NoReturn:
-    start("coordinator")
-
-
-def worker() -> NoReturn:
-    start("worker")
+__all__ = ["Hits", "MetrixError", "Model", "Run", "load", "train"]

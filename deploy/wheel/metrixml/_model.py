@@ -1,0 +1,161 @@
+"""Inference: embed, index, search and export."""
+
+from __future__ import annotations
+
+import base64
+import collections
+import os
+import threading
+from collections.abc import Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypedDict
+
+from ._images import Image, batches, encode, is_image
+from ._process import call, flags
+from ._server import Server
+from ._train import DataFrame, dataset
+
+if TYPE_CHECKING:
+    import numpy
+    from numpy.typing import NDArray
+    from typing_extensions import Self
+
+IN_FLIGHT = 2  # requests, so that the server never waits for the next
+
+
+class Hit(TypedDict):
+    path: str  # relative to the indexed folder
+    label: str
+    similarity: float  # cosine
+    image: int  # row of the index
+
+
+class Hits(list[Hit]):
+    """The nearest images, most similar first.
+
+    Attributes:
+        prediction: `class` (None for unknown), `nearest_class`, `similarity` and `threshold`; None without labels.
+    """
+
+    prediction: dict[str, Any] | None = None
+
+
+class Model:
+    """A model in a private server process, as `load` returns it. Calls from several threads take turns."""
+
+    def __init__(self, source: str | os.PathLike[str], engine: str, threads: int | None, progress: bool) -> None:
+        self._source = os.path.abspath(source) if os.path.exists(source) else os.fspath(source)
+        self._flags = flags(engine=engine, threads=threads)
+        self._progress = progress
+        self._lock = threading.RLock()
+        self._closed = False
+        self._index: tuple[str, int, int] | None = None  # path, inode and time of the file that the server has
+        self._server = self._start("")
+
+    def _start(self, index: str) -> Server:
+        return Server([*self._flags, f"--index={index}", "--", self._source], self._progress)
+
+    def _serving(self, index: str | os.PathLike[str] | None = None) -> Server:
+        """Returns the server, after restarting it if it has ended or does not have the index."""
+        if self._closed:
+            raise ValueError("the model is closed; load it again")
+        wanted = None
+        if index is not None:
+            status = os.stat(index)
+            wanted = (os.path.abspath(index), status.st_ino, status.st_mtime_ns)
+        if not self._server.process.poll() or wanted not in (None, self._index):
+            self._server.close()
+            self._server, self._index = self._start(wanted[0] if wanted else ""), wanted
+        return self._server
+
+    def embed(self, images: Iterable[Image]) -> NDArray[numpy.float32]:
+        """Returns the L2-normalised embeddings of paths, bytes or PIL images, as an array of N x dim (0 x 0 for none)."""
+        import numpy  # here, so that the console scripts start without it
+
+        if is_image(images):
+            raise TypeError("embed takes a list of images: write [image] for one, and use Model.index for a folder")
+        rows: list[NDArray[numpy.float32]] = []
+        pending: collections.deque[Future[Any]] = collections.deque()
+
+        def collect(leave: int) -> None:
+            while len(pending) > leave:
+                answer = pending.popleft().result()
+                rows.extend(numpy.frombuffer(base64.b64decode(row["embedding"]), "<f4") for row in answer["data"])
+
+        with self._lock:
+            server = self._serving()
+            pool = ThreadPoolExecutor(IN_FLIGHT)
+            try:
+                for batch in batches(images):
+                    pending.append(pool.submit(server.post, "/v1/embeddings", batch, encoding_format="base64"))
+                    collect(IN_FLIGHT)
+                collect(0)
+            except KeyboardInterrupt:
+                server.close()  # ends the requests in flight; the next call starts another
+                raise
+            finally:
+                pool.shutdown(cancel_futures=True)
+        return numpy.stack(rows) if rows else numpy.empty((0, 0), numpy.float32)
+
+    def index(
+        self, images: str | os.PathLike[str] | DataFrame, out: str | os.PathLike[str], *, force: bool = False
+    ) -> Path:
+        """Embeds a folder, table or DataFrame into the .npy or .parquet file out, for `search`, and returns its path.
+
+        Only new and changed images are embedded. force replaces another model's file, and allows removing many images.
+        """
+        options = flags(out=out, update=True, force=force)
+        call(["embed", *self._flags, *options, "--", self._source, dataset(images)], self._progress)
+        return Path(out).absolute()
+
+    def search(
+        self, image: Image, index: str | os.PathLike[str], *, top: int = 10, threshold: float | None = None
+    ) -> Hits:
+        """Returns the top nearest neighbours of an image in an index, which `index` or `metrix embed` has written.
+
+        threshold overrides the similarity below which the predicted class is unknown.
+        """
+        with self._lock:
+            answer = self._serving(index).post("/v1/search", [encode(image, 0)], top=top, threshold=threshold)
+        found = answer["results"][0]
+        hits = Hits(found["hits"] or [])
+        hits.prediction = found.get("prediction")
+        return hits
+
+    def export(self, out: str | os.PathLike[str], *, format: str | None = None, force: bool = False) -> Path:
+        """Writes the model as "onnx", "safetensors" or "huggingface", by default by the extension, and returns its path."""
+        call(["export", *flags(out=out, format=format, force=force), "--", self._source], self._progress)
+        return Path(out).absolute()
+
+    def close(self) -> None:
+        """Ends the server. That also happens when the model is garbage-collected or the interpreter ends."""
+        with self._lock:
+            self._closed = True
+            self._server.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"Model({self._source!r})"
+
+
+def load(
+    source: str | os.PathLike[str], /, *, engine: str = "auto", threads: int | None = None, progress: bool = True
+) -> Model:
+    """Loads a model for inference. Use it in a `with` statement, or call `close`.
+
+    Args:
+        source: A `Run`, a run's folder, a checkpoint, an exported folder, or a name such as "facebook/dinov2-small".
+        engine: "auto", "xla", "onednn" or "gorgonia".
+        threads: The number of cores; by default all.
+        progress: Shows metrix's messages and progress bars.
+
+    Raises:
+        MetrixError: The model cannot be loaded.
+    """
+    return Model(source, engine, threads, progress)
