@@ -35,6 +35,9 @@ type Image struct {
 	// Camera numbers the cameras of a set from 1; 0 where they are unknown. A query is not compared with the images of its class
 	// that its own camera took.
 	Camera int `json:",omitempty"`
+	// Group numbers sets of related images, such as the frames of a video, from 1; 0 for an image that has none. A split keeps a
+	// group on one side, and a query is not compared with its own group.
+	Group int `json:",omitempty"`
 	// Episode numbers few-shot episodes from 1; 0 where there are none. A query is compared only with the gallery of its episode.
 	Episode int `json:",omitempty"`
 	// Box is the part of the file that is the image, in pixels after the EXIF rotation; it is empty for all of it.

@@ -13,6 +13,7 @@ type item struct {
 	class           class
 	super           int
 	camera, episode int
+	group           int
 	box             image.Rectangle
 	part            string // of the set: train, test, query or gallery
 }
@@ -47,7 +48,7 @@ func newSplit(root string, items []item) *Split {
 	}
 	for _, it := range items {
 		n, _ := slices.BinarySearchFunc(classes, it.class, class.compare)
-		s.Images = append(s.Images, Image{Path: it.path, Class: n, Super: it.super, Camera: it.camera, Episode: it.episode, Box: it.box})
+		s.Images = append(s.Images, Image{Path: it.path, Class: n, Super: it.super, Camera: it.camera, Group: it.group, Episode: it.episode, Box: it.box})
 	}
 	return s
 }

@@ -16,6 +16,7 @@ type labeller struct {
 	pattern *regexp.Regexp // has a group
 	supers  numbering
 	cameras numbering
+	groups  numbering
 }
 
 // numbering numbers names from 1 in the order in which they come; "" is 0.
@@ -99,6 +100,9 @@ func (l *labeller) label(below string, paths []string) (items []item, left []str
 			parent = path.Dir(it.class.name)
 		case LayoutNames:
 			parent, it.camera = path.Dir(rel), l.cameras.of(l.group(rel, "camera"))
+			if at := l.pattern.SubexpIndex("group"); at > 1 || l.pattern.SubexpIndex("label") > 0 { // otherwise it is the class
+				it.group = l.groups.of(l.group(rel, "group"))
+			}
 		}
 		if parent != "." {
 			it.super = l.supers.of(parent)

@@ -5,7 +5,7 @@ type Reading struct {
 	// Layout is one of Layouts; "" is LayoutAuto.
 	Layout string
 	// Pattern is a regular expression that finds the class in the name of a file (LayoutNames): in its group "label", or else in its
-	// first. A group "camera" is optional. A pattern with a slash is matched with the path below the folder of the split.
+	// first. Groups "camera" and "group" are optional. A pattern with a slash is matched with the path below the folder of the split.
 	Pattern string
 	// Label is the column of a table that has the class.
 	Label string

@@ -27,6 +27,7 @@ import (
 //	label        its class; images without one are left out
 //	split        train, val, test, query or gallery; without this column the first half of the sorted classes is the training split
 //	camera       that took the image, for re-identification
+//	group        of related images, such as a video
 //	super_class  such as the kind of a product
 //
 // and four for a bounding box; tablecolumns.go has their other names. It is the layout for images that lie anywhere, and for a set
@@ -107,7 +108,7 @@ func (r Reading) parseTable(text io.Reader, name string) ([]item, columns, error
 
 // parseLines reads the lines of a table after its first.
 func (c columns) parseLines(lines *tableLines, name string) (items []item, err error) {
-	var cameras, supers numbering
+	var cameras, supers, groups numbering
 	type crop struct {
 		path string
 		box  image.Rectangle
@@ -136,7 +137,7 @@ func (c columns) parseLines(lines *tableLines, name string) (items []item, err e
 			return strings.Clone(usertext.Cell(fields[c.at[column]]))
 		}
 		it := item{path: cell(columnPath), class: class{name: cell(columnLabel)}, part: partOf(cell(columnSplit))}
-		it.camera, it.super = cameras.of(cell(columnCamera)), supers.of(cell(columnSuper))
+		it.camera, it.super, it.group = cameras.of(cell(columnCamera)), supers.of(cell(columnSuper)), groups.of(cell(columnGroup))
 		if it.box, err = c.parseBox(fields); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", name, line, err)
 		}

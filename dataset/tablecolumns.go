@@ -16,6 +16,7 @@ const (
 	columnSplit  = "split"
 	columnCamera = "camera"
 	columnSuper  = "super_class"
+	columnGroup  = "group"
 
 	// Some programs write these for what they call validation; of a table without them, both are empty.
 	columnQuery   = "is_query"
@@ -27,6 +28,7 @@ var otherNames = map[string][]string{
 	columnPath:   {"file_name", "filename", "file_path", "filepath", "image_path", "img_path", "file", "image", "image_name", "img", "fname", "image_id", "img_id", "id"},
 	columnLabel:  {"labels", "class", "class_name", "class_id", "label_group", "individual_id", "identity", "person_id", "pid", "product_id", "item_id", "landmark_id", "target"},
 	columnCamera: {"camera_id", "camid", "cam_id", "cam"},
+	columnGroup:  {"group_id", "sequence", "sequence_id", "seq_id", "video", "video_id", "recording", "recording_id", "tracklet", "tracklet_id"},
 	columnSuper:  {"super_class_id", "superclass", "supercategory", "coarse_label", "category"},
 }
 
@@ -97,6 +99,9 @@ func (r Reading) findColumns(header []string) columns {
 			delete(c.at, columnSuper)
 		}
 	}
+	if !r.Legacy { // last, as the only other column is the label, whatever its name
+		take(columnGroup, append([]string{columnGroup}, otherNames[columnGroup]...)...)
+	}
 	return c
 }
 
@@ -111,7 +116,7 @@ func (c columns) names() string { return clip(strings.Join(c.header, ", ")) }
 // taken says which columns count, unless all have the names that the documents give them.
 func (c columns) taken() string {
 	var all []string
-	for _, column := range []string{columnPath, columnLabel, columnCamera, columnSuper} {
+	for _, column := range []string{columnPath, columnLabel, columnCamera, columnSuper, columnGroup} {
 		if at, ok := c.at[column]; ok && columnKey(c.header[at]) != column {
 			all = append(all, fmt.Sprintf("%s is the %s", clip(c.header[at]), strings.ReplaceAll(column, "_", " ")))
 		}

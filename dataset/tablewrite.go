@@ -21,6 +21,10 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 	if annotated {
 		rows[0] = append(append(rows[0], columnCamera), boxColumns[0].names[:]...)
 	}
+	grouped := slices.ContainsFunc(s.Pool().Images, func(im Image) bool { return im.Group > 0 })
+	if grouped {
+		rows[0] = append(rows[0], columnGroup)
+	}
 	for _, part := range []struct {
 		split  *Split
 		report *SplitReport
@@ -46,6 +50,11 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 			}
 			if annotated {
 				row = append(row, im.cells()...)
+			}
+			if im.Group > 0 {
+				row = append(row, strconv.Itoa(im.Group))
+			} else if grouped {
+				row = append(row, "")
 			}
 			rows = append(rows, row)
 		}

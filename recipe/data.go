@@ -21,18 +21,19 @@ const (
 	ProtocolHalves = "halves"
 	ProtocolLegacy = "legacy"
 	ProtocolAll    = "all"
+	ProtocolTrain  = "train"
 )
 
 // Data says which images a run trains on and how they are prepared for the model.
 type Data struct {
 	Layout  string // layout of the dataset (docs/data.md); "auto" detects it
 	Path    string // folder of the dataset, usually given by --data instead; not part of the recipe's hash
-	Pattern string // regular expression whose first group, or the one named label, finds the class in the name of a file; a group named camera is optional
+	Pattern string // regular expression whose first group, or the one named label, finds the class in the name of a file; groups named camera and group are optional
 	Label   string // column of a table that has the class; empty detects it
 	// what is tested (docs/data.md): new images of "known" classes, "new" classes, or "both"; with "auto", given splits decide, and without them both are held out.
-	// "halves" trains on the first half of the sorted classes and tests the others; "legacy" also reads folders and tables as version 0.1 did; "all" trains on every image and scores some of them
+	// "halves" trains on the first half of the sorted classes and tests the others; "legacy" also reads folders and tables as version 0.1 did; "all" trains on every image and scores some of them; "train" does the same, but keeps a given test split out
 	Protocol     string
-	Refit        string  // where images were held out, `metrix train` then refits the final model on all of them; "no" keeps the one that was validated
+	Refit        string  // where images were held out, the final model is then refitted on all of them; "no" keeps the one that was tested
 	Decoder      string  // decoder of JPEG files: "go", or "turbo" for libjpeg-turbo; their pixels differ slightly
 	Store        int     // if not 0, images are resized once, before all else, to this shorter side in pixels
 	ExifRotation string  // rotate images as their EXIF data say; "auto" does so for images of your own, but not for the published datasets
@@ -77,7 +78,7 @@ func (d *Data) fields() []field {
 		textField("path", &d.Path).outsideRun(),
 		textField("pattern", &d.Pattern).addedWith(`""`).outsideRun(),
 		textField("label", &d.Label).addedWith(`""`).outsideRun(),
-		choice("protocol", &d.Protocol, ProtocolAuto, ProtocolKnown, ProtocolNew, ProtocolBoth, ProtocolHalves, ProtocolLegacy, ProtocolAll).addedWith(ProtocolLegacy),
+		choice("protocol", &d.Protocol, ProtocolAuto, ProtocolKnown, ProtocolNew, ProtocolBoth, ProtocolHalves, ProtocolLegacy, ProtocolAll, ProtocolTrain).addedWith(ProtocolLegacy),
 		choice("refit", &d.Refit, "yes", "no").addedWith("yes").outsideRun(),
 		choice("decoder", &d.Decoder, "go", "turbo"),
 		intField("store", &d.Store, 0, maxStore),

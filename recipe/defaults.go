@@ -58,6 +58,7 @@ func dependents() []dependent {
 		{key: "batch.shards", value: "a few, by the number of classes", when: "`model.features` is `cached`"},
 
 		{"data.protocol", "`legacy`", whenOld, inFull, func(r *filling) { r.Data.Protocol = ProtocolLegacy }},
+		{"version", "1", whenOld, inFull, func(r *filling) { r.Version = 1 }},
 		{"eval.queries", "all", whenOld, inFull, func(r *filling) { r.Eval.Queries = allQueries }},
 		{"data.resize", "8/7 of `data.size`", "always", nil, func(r *filling) { r.Data.Resize = (r.Data.Size*8 + 3) / 7 }},
 		{"data.augment.ratio", "0.75 to 1.333 times the input's aspect ratio", "`data.width` is set", func(r *filling) bool { return r.Data.Width > 0 && r.Data.Size > 0 }, func(r *filling) {

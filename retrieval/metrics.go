@@ -23,6 +23,15 @@ type Metrics struct {
 	Skipped        int        `json:"skipped"` // without a possible match
 	// SampledFrom, if not 0, says that the queries are a random sample of so many.
 	SampledFrom int `json:"sampled_from,omitempty"`
+
+	// Summarize leaves the rest at 0, since it takes the classes of the queries. Runs and metrix eval fill it in.
+
+	Classes      int     `json:"classes,omitempty"`                       // of the queries
+	LargestClass float64 `json:"largest_class_share,omitempty"`           // of the queries
+	MacroRecall  float64 `json:"recall_at_1_mean_over_classes,omitempty"` // every class counts the same
+	// RecallError and MAPAtRError are standard errors that take classes and groups of related images as the independent units.
+	RecallError float64 `json:"recall_at_1_standard_error,omitempty"`
+	MAPAtRError float64 `json:"map_at_r_standard_error,omitempty"`
 }
 
 // Measure evaluates all queries and summarizes them for opt.Recall.
@@ -77,8 +86,11 @@ func (m Metrics) RecallAt(k int) (float64, bool) {
 	return m.Recall[i].Value, true
 }
 
-// StandardError is that of Recall@1 over the queries, taken as independent hits and misses.
+// StandardError is that of Recall@1: RecallError, or without one that of independent hits and misses.
 func (m Metrics) StandardError() float64 {
+	if m.RecallError > 0 {
+		return m.RecallError
+	}
 	p, _ := m.RecallAt(1)
 	return math.Sqrt(p * (1 - p) / float64(max(m.Queries, 1)))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
@@ -29,7 +30,7 @@ func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
 	m := checkpoint.Manifest{
 		Run: string(s.cfg.Run), RecipeHash: r.Hash(), Recipe: string(r.Canonical()), Step: int64(s.step), Seed: r.Seed,
 		Extra: map[string]string{
-			"best_recall_at_1": strconv.FormatFloat(s.best, 'g', -1, 64), "best_step": strconv.FormatInt(int64(s.bestAt), 10),
+			"best_recall_at_1": strconv.FormatFloat(s.best.Best, 'g', -1, 64), "best_step": strconv.FormatInt(int64(s.best.BestAt), 10),
 			"evaluated": strconv.FormatBool(s.evaluated), checkpoint.TrainedOn: s.classes.ClassDigest(),
 		},
 		Continues: func(begun string) bool { return continues(r, begun) },
@@ -40,10 +41,7 @@ func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
 		classes = s.classes.Classes
 	}
 	s.inherited.Write(&m, classes)
-	if s.search != nil && !s.search.Plan.Given {
-		trained.WriteHeldOut(&m, s.search.Plan.Split(s.search.Plan.Test))
-	}
-	if floor, err := json.Marshal(s.floor); err == nil && s.floor != (rundir.Jobs{}) {
+	if floor, err := json.Marshal(s.best.Floor); err == nil && s.best.Floor != (rundir.Jobs{}) {
 		m.Extra[floorKey] = string(floor)
 	}
 	var err error
@@ -149,13 +147,16 @@ func (s *state) load(path string) error {
 	s.step = run.Step(m.Step)
 	s.evaluated = m.Extra["evaluated"] == "true"
 	if best, err := strconv.ParseFloat(m.Extra["best_recall_at_1"], 64); err == nil {
-		s.best = best
+		s.best.Best = best
 	}
 	if at, err := strconv.ParseInt(m.Extra["best_step"], 10, 64); err == nil {
-		s.bestAt = run.Step(at)
+		s.best.BestAt = run.Step(at)
 	}
-	_ = json.Unmarshal([]byte(m.Extra[floorKey]), &s.floor) // most runs have none
+	_ = json.Unmarshal([]byte(m.Extra[floorKey]), &s.best.Floor) // most runs have none
 	s.inherited = trained.ClassesOf(m)
+	if record := workflow.RecordOf(m, files[workflow.RecordFile]); record != nil {
+		s.seenBefore = record.Before
+	}
 	s.cfg.images.remember(m, files)
 	s.warnOfEngine(m)
 	s.lastCheckpoint = s.cfg.folder.Address(path)
@@ -175,7 +176,7 @@ var ErrOtherRecipe = errors.New("belongs to another recipe or seed; choose anoth
 // loadPretrained starts the network from the weights that a recipe names. The embedding layer is left
 // at its random start where they have none of its shape.
 func (s *state) loadPretrained() error {
-	m := s.cfg.Recipe.Model
+	m, head := workflow.Start(s.cfg.Recipe, s.plan, s.cfg.Data.HeldOut)
 	if m.Pretrained == "" {
 		return nil
 	}
@@ -184,11 +185,11 @@ func (s *state) loadPretrained() error {
 		return err
 	}
 	whole := s.whole(now)
-	report, classes, err := trained.Begin(m, whole.Network, whole.Params, whole.Buffers, s.cfg.Data.HeldOut)
-	s.inherited = classes
+	start, err := trained.Begin(m, whole.Network, whole.Params, whole.Buffers, head)
+	s.inherited, s.seenBefore = trained.ClassesOf(start.Manifest), start.Record.SeenWith(head)
 	s.written(now)
 	if err == nil {
-		s.log.Info("pretrained", "weights", m.Pretrained, "applied", report.String())
+		s.log.Info("pretrained", "weights", m.Pretrained, "applied", start.Report.String())
 	}
 	return err
 }

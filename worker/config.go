@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -26,6 +27,8 @@ type Config struct {
 	// Recipe is the run's recipe; Data the images it trains and is evaluated on.
 	Recipe *recipe.Recipe
 	Data   *dataset.Set
+	// Plan is the split that Data was made from. Only the metrix command sets it; without it, the run has no test stage after its last step.
+	Plan *protocol.Plan
 	// Engine computes, with Threads cores (>= 1).
 	Engine  engine.Engine
 	Threads int

@@ -18,6 +18,7 @@
 // A trainer has parts that can be read by themselves:
 //
 //	state      what all workers hold alike: weights, step, best score; how they compare and hand it over, save and load it
+//	method     training steps, or a head search: what leads to the next state, and how the best one is tested
 //	timetable  after which steps an evaluation or a checkpoint is due, and when the run is over
 //	output     what is due in the output folder, and what happens if it cannot be written
 //	shown      what people see while the run goes on

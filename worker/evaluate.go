@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -32,42 +33,44 @@ func (g *generation) dealImages(n int) []engine.Part {
 func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, sample *history.Neighbours, err error) {
 	begin := time.Now()
 	ctx = phase.With(ctx, t.showPhases())
-	split, known := t.cfg.Data.Test, evaluate.Known(t.cfg.Data.Train, t.cfg.Data.Test)
-	var test retrieval.Rows
-	if s := t.search; s != nil {
-		split, known = s.Plan.Split(s.Plan.Test), s.Plan.Test.Known
-		test, err = s.embedTest(ctx, t.step)
-	} else {
-		test, err = t.embedSplit(ctx, g, split, "test embeddings")
-	}
+	test, err := t.method.embed(ctx, g)
 	if err != nil {
 		return nil, nil, err
 	}
-	e, results, err := t.scoreSplit(ctx, g, split, test, known)
+	e, results, err := t.scoreSplit(ctx, g, test.split, test.rows, test.known)
 	if err != nil {
 		return nil, nil, err
 	}
 	if g.Rank == 0 {
-		sample = t.sample(ctx, split, test, results)
+		sample = t.sample(ctx, test.split, test.rows, results)
 	}
-	if t.search != nil && t.step > 0 {
-		e.Candidates, e.Threshold = t.search.result.Candidates, t.search.result.Threshold
-	} else if t.cfg.Data.HeldOut {
-		if e.Threshold, err = evaluate.Threshold(ctx, split, test, known, t.cfg.Threads); err != nil {
-			return nil, nil, fmt.Errorf("evaluation: %w", err)
-		}
+	if err := t.method.calibrate(ctx, e, test); err != nil {
+		return nil, nil, fmt.Errorf("evaluation: %w", err)
 	}
 	if t.cfg.Recipe.Eval.Geometry == "yes" {
 		train, err := t.embedSplit(ctx, g, t.cfg.Data.Train, "training embeddings")
 		if err != nil {
 			return nil, nil, err
 		}
-		if e.Geometry, err = evaluate.Geometry(ctx, test, train, t.cfg.Recipe, t.cfg.Threads); err != nil {
+		if e.Geometry, err = evaluate.Geometry(ctx, test.rows, train, t.cfg.Recipe, t.cfg.Threads); err != nil {
 			return nil, nil, fmt.Errorf("evaluation: %w", err)
 		}
 	}
 	e.Seconds = time.Since(begin).Round(time.Millisecond).Seconds()
 	return e, sample, nil
+}
+
+// look scores the test images with all workers. Rank 0, which writes the result, adds what else their embeddings show.
+func (t *trainer) look(ctx context.Context, g *generation, f *workflow.Findings, test embedded) error {
+	queries, gallery := evaluate.Queries(test.split, test.rows)
+	results, err := t.score(ctx, g, queries, gallery, test.split.HasCameras())
+	if err != nil {
+		return err
+	}
+	if f.Scores = rundir.NewEvaluation(t.best.BestAt, results, queries, test.known, t.cfg.Recipe.Eval.Recall); g.Rank != 0 {
+		return nil
+	}
+	return f.Look(ctx, t.plan, test.rows, t.cfg.Threads)
 }
 
 // embedSplit embeds a split with all workers and gathers the rows.
@@ -96,12 +99,13 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 	var sampled *Evaluation
 	if n := r.Eval.SampledQueries(all); n < all {
 		chosen := evaluate.SampleQueries(r.Seed, all, n)
-		some, err := t.score(ctx, g, queries.Select(chosen), gallery, split.HasCameras())
+		sample := queries.Select(chosen)
+		some, err := t.score(ctx, g, sample, gallery, split.HasCameras())
 		if err != nil {
 			return nil, nil, err
 		}
 		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
-		sampled = rundir.NewEvaluation(t.step, some, knownChosen, r.Eval.Recall)
+		sampled = rundir.NewEvaluation(t.step, some, sample, knownChosen, r.Eval.Recall)
 		if sampled.Metrics.SampledFrom = all; !t.endsWith(sampled) {
 			results := make([]retrieval.Result, all)
 			for i, query := range chosen {
@@ -111,7 +115,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 		}
 	}
 	results, err := t.score(ctx, g, queries, gallery, split.HasCameras())
-	e := rundir.NewEvaluation(t.step, results, known, r.Eval.Recall)
+	e := rundir.NewEvaluation(t.step, results, queries, known, r.Eval.Recall)
 	e.Sample = sampled
 	return e, results, err
 }
@@ -119,7 +123,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 // endsWith reports whether an evaluation is the last: that of the last step, or the one that exhausts the patience.
 func (t *trainer) endsWith(e *Evaluation) bool {
 	after := t.state
-	after.noteBest(e)
+	after.best.Offer(t.cfg.Recipe, e)
 	after.evaluated = true
 	return t.times.over(&after)
 }

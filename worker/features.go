@@ -7,10 +7,10 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/compat"
 	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
-	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/step"
 	"github.com/metrixml/metrix/weights"
 )
@@ -80,31 +80,38 @@ func (s *state) written(now step.State) {
 func (t *trainer) gatherFeatures(ctx context.Context, g *generation) error {
 	defer t.report()
 	k, data := t.trunk, t.cfg.Data
-	splits := []*dataset.Split{k.pool}
-	if k.legacy() {
-		splits = []*dataset.Split{data.Test, data.Train}
-	}
-	for _, split := range splits {
-		if err := k.gather(ctx, g, split); err != nil {
-			return fmt.Errorf("features: %w", err)
-		}
-	}
 	for _, split := range []*dataset.Split{data.Test, data.Train} {
-		if k.images[split] == nil {
-			k.images[split] = &featureRows{rows: k.fromPool(split, split == data.Train)}
+		if err := k.prepare(ctx, g, split, split == data.Train); err != nil {
+			return err
 		}
 	}
 	t.source.Features, t.source.Width = k.images[data.Train].rows, t.network.Input.Size()
-	if t.search == nil {
+	return nil
+}
+
+// prepare gives all workers the features of a split, if features are cached.
+func (t *trunk) prepare(ctx context.Context, g *generation, split *dataset.Split, training bool) error {
+	if t == nil {
 		return nil
 	}
-	t.source.Features, t.search.Features = k.images[k.pool].rows, k.images[k.pool].rows
-	return t.findHead(ctx, g)
+	from := t.pool
+	if t.legacy() {
+		from = split
+	}
+	if !training || t.legacy() { // the test split comes first, and has brought the pool
+		if err := t.gather(ctx, g, from); err != nil {
+			return fmt.Errorf("features: %w", err)
+		}
+	}
+	if t.images[split] == nil {
+		t.images[split] = &featureRows{rows: t.fromPool(split, training)}
+	}
+	return nil
 }
 
 // legacy says that the features of each split are computed by themselves and in their order.
 func (t *trunk) legacy() bool {
-	return t.cfg.Recipe.Data.Protocol == recipe.ProtocolLegacy && !t.cfg.Recipe.Searches()
+	return compat.Of(t.cfg.Recipe).FeaturesBySplit
 }
 
 // fromPool returns the features of a split. In training, another image of its class takes the place of a broken one.

@@ -8,13 +8,18 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/workflow"
 )
 
 // finish ends a run that has done its last step. Rank 0 writes the result and tells the coordinator;
 // the others wait for its word, so that nobody is missed while that is going on. Should rank 0 die
 // before, the next generation has another. The result counts also if no coordinator is left to be told.
 func (t *trainer) finish(ctx context.Context, g *generation) error {
+	if err := t.test(ctx, g); err != nil {
+		return err
+	}
 	if g.Rank != 0 {
 		return t.awaitResult(ctx, g)
 	}
@@ -37,6 +42,24 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 		return fmt.Errorf("telling the coordinator that the run is finished: %w", err)
 	}
 	t.finished = true
+	return nil
+}
+
+// test is the test stage, if the workflow has one.
+func (t *trainer) test(ctx context.Context, g *generation) error {
+	if !workflow.Has(workflow.Test, t.cfg.Recipe, t.plan) {
+		return nil
+	}
+	f, err := t.method.test(phase.With(ctx, t.showPhases()), g)
+	if err == nil && g.Rank == 0 && t.plan.Sums == nil && t.plan.Given && !t.cfg.Data.HeldOut { // Train and Test may be the whole pool
+		if sums := t.cfg.images.known(); len(sums) == len(t.plan.Pool.Images) && t.plan.Test.Known == 0 {
+			f.Sums = sums
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("test: %w", err)
+	}
+	f.Before, t.findings = t.seenBefore, f
 	return nil
 }
 
@@ -72,5 +95,5 @@ func (t *trainer) awaitResult(ctx context.Context, g *generation) error {
 // resultIsWritten reports whether the output folder has the result of this run's last step.
 func (t *trainer) resultIsWritten() bool {
 	r, err := rundir.ReadResult(t.cfg.Out)
-	return err == nil && r.Finished && r.Run == t.cfg.Run && r.Steps == t.step && r.ParameterHash == t.parameterHash()
+	return err == nil && r.Ended() && r.Run == t.cfg.Run && r.Steps == t.step && r.ParameterHash == t.parameterHash()
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
 	"github.com/metrixml/metrix/step"
@@ -142,9 +141,11 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 			return err
 		}
 	}
-	lo, hi := g.Rows()
-	l := loader.Start(ctx, t.source, lo, hi, (hi-lo)/g.Own.Count, t.step, t.times.total)
-	defer l.Close()
+	advance, end, err := t.method.begin(ctx, g)
+	if err != nil {
+		return err
+	}
+	defer end()
 	for {
 		if t.evaluationDue() {
 			evaluate := func(ctx context.Context) error {
@@ -157,29 +158,7 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 		if t.times.over(&t.state) {
 			return t.finish(ctx, g)
 		}
-		if t.search != nil {
-			if err := t.takeHead(ctx, g); err != nil {
-				return err
-			}
-			continue
-		}
-		t.phases.start()
-		b, recycle, err := l.Next(ctx)
-		if err != nil {
-			return err
-		}
-		t.phases.done("load")
-		var out step.Outcome
-		err = t.instruments.span(ctx, "step", g, t.cfg.Run, t.step, func(ctx context.Context) (err error) {
-			t.phases.trace = ctx
-			out, err = t.steps.Step(ctx, g.Place, b)
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("step %d: %w", t.step, err)
-		}
-		recycle()
-		if err := t.afterStep(ctx, g, out); err != nil {
+		if err := advance(); err != nil {
 			return err
 		}
 	}

@@ -2,187 +2,151 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
-	"github.com/metrixml/metrix/internal/training/loader"
-	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
 	"github.com/metrixml/metrix/step"
 )
 
-// search is what a run with model.search has in place of steps. Its step 0 is the pretrained model, and its step 1 the chosen head.
-// The result follows from the features and the seed, so whoever lacks it after a crash or a join finds it again.
-type search struct {
-	headsearch.Search
-	cfg    *Config
-	result *headsearch.Result
+// searching is the method of model.search. The files of a run call the pretrained model step 0, and the chosen head step 1. The result
+// follows from the features and the seed, so whoever lacks it after a crash or a join finds it again.
+type searching struct {
+	*trainer
+	search  headsearch.Search
+	related evaluate.Related
+	found   *headsearch.Result
 }
 
-func newSearch(cfg *Config, plan *protocol.Plan, dim, perEpoch int) *search {
-	r := cfg.Recipe
-	s := &search{cfg: cfg, Search: headsearch.Search{Plan: plan, Dim: dim, Mixing: []bool{r.Mix.Level != "none"}}}
-	s.Train = s.train
-	if _, err := s.recipe(true, nil); err == nil && !s.Mixing[0] { // some losses cannot mix
-		s.Mixing = append(s.Mixing, true)
-	}
-	times := timetable{train: r.Train, epoch: run.Step(perEpoch), total: run.Step(r.NewSchedule().Total(perEpoch))}
+func newSearching(t *trainer) *searching {
+	r := t.cfg.Recipe
+	s := &searching{trainer: t, search: headsearch.Search{
+		Plan: t.plan, Dim: t.network.Dim, Refits: workflow.Has(workflow.Refitting, r, t.plan), Strict: compat.Of(r).StrictSelection,
+	}}
+	times := t.times
+	times.total = run.Step(t.schedule.Total(int(times.epoch)))
 	for at := run.Step(1); at <= times.total && r.Model.Search != "whitening"; at++ {
 		if times.evaluates(at) {
-			s.Stops = append(s.Stops, int64(at))
+			s.search.Stops = append(s.search.Stops, int64(at))
 		}
 	}
+	configure := func(r *recipe.Recipe, train *dataset.Split, batches *sampler.Sampler) (step.Config, error) {
+		return stepConfig(&Config{Recipe: r, Engine: t.cfg.Engine, Threads: 1}, train, batches)
+	}
+	(&headsearch.Trainer{Search: &s.search, Recipe: r, Run: t.cfg.Run, Configure: configure}).Attach()
 	return s
 }
 
-// recipe is that of one candidate: its batch is a single shard, with no more classes than there are.
-func (s *search) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, error) {
-	r := s.cfg.Recipe
-	set := []string{"model.search=none", "workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off"}
-	if mixed && r.Mix.Level == "none" {
-		set = append(set, "mix.level=embed")
-	}
-	if train != nil {
-		set = append(set, fmt.Sprint("train.steps=", s.Stops[len(s.Stops)-1]), fmt.Sprint("batch.classes=", min(r.Batch.Classes, len(train.Classes))))
-		if len(train.Classes) < r.Batch.Classes {
-			set = append(set, "batch.super_classes=0")
-		}
-	}
-	return recipe.Parse(r.Name, r.Canonical(), set)
-}
-
-// train implements headsearch.Search.Train with the steps of any run, on a ring of its own.
-func (s *search) train(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func([]float32) error) (err error) {
-	split := s.Plan.Pool.Select(images)
-	cfg := &Config{Engine: s.cfg.Engine, Threads: 1}
-	if cfg.Recipe, err = s.recipe(mixed, split); err != nil {
-		return err
-	}
-	batches, err := cfg.Recipe.NewSampler(split)
-	if err != nil {
-		return err
-	}
-	c, err := stepConfig(cfg, split, batches)
-	if err != nil {
-		return err
-	}
-	alone := allreduce.DefaultConfig()
-	alone.Run, alone.Generation, alone.World = s.cfg.Run, 1, 1
-	ring, err := allreduce.New(alone, nil)
-	if err != nil {
-		return err
-	}
-	trainer, err := step.New(c)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, trainer.Close()) }()
-	l := loader.Start(ctx, &loader.Source{Sampler: batches, Features: x, Width: s.Dim}, 0, c.Rows, c.Rows, 0, run.Step(steps))
-	defer l.Close()
-	place := step.NewPlace(ring, 0, []run.Shards{{Count: 1}}, c.Rows)
-	err = trainer.Initialize()
-	for done := int64(1); done <= steps && err == nil; done++ {
-		if err = trainOnce(ctx, trainer, place, l); err == nil && slices.Contains(s.Stops, done) {
-			err = trainer.Averaged(run.Step(done), func() error {
-				now, err := trainer.State()
-				if err != nil {
-					return err
-				}
-				return stop(now.Params)
-			})
-		}
-	}
-	return err
-}
-
-func trainOnce(ctx context.Context, trainer *step.Trainer, place *step.Place, l *loader.Loader) error {
-	b, recycle, err := l.Next(ctx)
-	if err != nil {
-		return err
-	}
-	defer recycle()
-	_, err = trainer.Step(ctx, place, b)
-	return err
-}
-
-// findHead gives every worker the result of the search.
-func (t *trainer) findHead(ctx context.Context, g *generation) error {
-	s := t.search
-	has, err := g.whoHas(ctx, s.result != nil)
+// begin gives every worker the result of the search.
+func (s *searching) begin(ctx context.Context, g *generation) (advance func() error, end func(), err error) {
+	advance, end = func() error { return s.takeHead(ctx, g) }, func() {}
+	has, err := g.whoHas(ctx, s.found != nil)
 	if err != nil || !slices.Contains(has, false) {
-		return err
+		return advance, end, err
 	}
-	threads := t.cfg.Threads
-	if name := t.cfg.Engine.Name(); name == "xla" || name == "cuda" { // one replica at a time has the device
+	s.search.Features, s.search.Share = s.trunk.images[s.trunk.pool].rows, s.share(g)
+	if s.related, err = s.search.Settle(ctx, s.cfg.Threads); err != nil {
+		return nil, nil, fmt.Errorf("model.search: %w", err)
+	}
+	s.plan = s.search.Plan
+	found, err := s.search.Run(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("model.search: %w", err)
+	}
+	s.found = found
+	return advance, end, nil
+}
+
+// share implements headsearch.Search.Share with the workers of a generation.
+func (s *searching) share(g *generation) func(context.Context, string, int, int, func(context.Context, int, []float32) error) ([]float32, error) {
+	threads := s.cfg.Threads
+	if name := s.cfg.Engine.Name(); name == "xla" || name == "cuda" { // one replica at a time has the device
 		threads = 1
 	}
-	s.Share = func(ctx context.Context, name string, n, width int, job func(context.Context, int, []float32) error) ([]float32, error) {
+	return func(ctx context.Context, name string, n, width int, fit func(context.Context, int, []float32) error) ([]float32, error) {
 		all, parts := make([]float32, n*width), g.deal(n)
 		own := parts[g.Rank]
-		done := phase.Begin(phase.With(ctx, t.showPhases()), "jobs for choosing the head ("+name+")", own.Len())
+		done := phase.Begin(phase.With(ctx, s.showPhases()), "fits for choosing the head ("+name+")", own.Len())
 		err := parallel.Each(ctx, threads, own.Len(), func(i int) error {
 			defer done(1)
-			return job(counted{ctx, &t.progress.done}, own.Lo+i, all[(own.Lo+i)*width:][:width])
+			return fit(counted{ctx, &s.progress.done}, own.Lo+i, all[(own.Lo+i)*width:][:width])
 		})
 		if err != nil {
 			return nil, err
 		}
 		return all, g.ring.AllGather(ctx, 0, name, all, lengths(parts, width))
 	}
-	result, err := s.Run(ctx)
-	if err != nil {
-		return fmt.Errorf("model.search: %w", err)
-	}
-	s.result = result
-	return nil
 }
 
-// takeHead is the one step of a search.
-func (t *trainer) takeHead(ctx context.Context, g *generation) error {
-	now, err := t.steps.State()
+func (s *searching) takeHead(ctx context.Context, g *generation) error {
+	now, err := s.steps.State()
 	if err != nil {
 		return err
 	}
-	copy(now.Params, t.search.result.Final.Residual(t.search.Dim))
-	t.steps.Written()
-	return t.afterStep(ctx, g, step.Outcome{})
+	copy(now.Params, s.found.Final.Residual(s.search.Dim))
+	s.steps.Written()
+	return s.afterStep(ctx, g, step.Outcome{})
 }
 
-// embedTest returns the embeddings of the test images after a step: those of the head that was fitted without them.
-func (s *search) embedTest(ctx context.Context, at run.Step) (retrieval.Rows, error) {
-	if at == 0 {
-		return s.Embed(ctx, nil, s.Plan.Test)
+// embed takes the test images, with the head that was fitted without them.
+func (s *searching) embed(ctx context.Context, _ *generation) (embedded, error) {
+	var head headsearch.Head
+	if s.step > 0 {
+		head = s.found.Tested
 	}
-	return s.Embed(ctx, s.result.Tested, s.Plan.Test)
+	rows, err := s.search.Embed(ctx, head, s.plan.Test)
+	return embedded{s.plan.Split(s.plan.Test), rows, s.plan.Test.Known}, err
 }
 
-// tensors are what a checkpoint of a step has beside the network.
-func (s *search) tensors(at run.Step) []checkpoint.Tensor {
-	if s == nil || s.result == nil || s.Plan.Given || at == 0 {
+func (s *searching) calibrate(_ context.Context, e *Evaluation, _ embedded) error {
+	if s.step > 0 {
+		e.Candidates, e.Threshold, e.NoThreshold = s.found.Candidates, s.found.Threshold, s.found.NoThreshold
+	}
+	return nil
+}
+
+func (s *searching) test(ctx context.Context, g *generation) (*workflow.Findings, error) {
+	f := &workflow.Findings{Searches: s.found.Strangers}
+	test, err := s.embed(ctx, g)
+	if err == nil {
+		err = s.look(ctx, g, f, test)
+	}
+	f.Related = s.related // of all images, and of features that no head has changed
+	return f, err
+}
+
+func (s *searching) heads() (all []checkpoint.Tensor) {
+	add := func(name string, h headsearch.Head) {
+		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{s.search.Dim + 1, s.search.Dim}, Data: h.Residual(s.search.Dim)})
+	}
+	if s.found == nil || s.step == 0 {
 		return nil
 	}
-	return []checkpoint.Tensor{{Name: trained.HeadBeforeRefit, Shape: []int{s.Dim + 1, s.Dim}, Data: s.result.Tested.Residual(s.Dim)}}
+	if s.search.Refits {
+		add(workflow.HeadBeforeRefit, s.found.Tested)
+	}
+	if s.found.Validated != nil {
+		add(workflow.HeadBeforeValidation, s.found.Validated)
+	}
+	return all
 }
 
-// trainingSplit returns the images that batches are drawn from and, for model.search, how the set is divided.
-func trainingSplit(cfg *Config) (*dataset.Split, *protocol.Plan, error) {
-	if !cfg.Recipe.Searches() {
-		return cfg.Data.Train, nil, nil
+func (s *searching) fitted(sums []uint64) (own []uint64) {
+	if s.search.Refits {
+		return sums
 	}
-	plan, err := protocol.New(cfg.Data, cfg.Recipe)
-	if err != nil {
-		return nil, nil, err
+	for _, i := range s.plan.Test.Train {
+		own = append(own, sums[i])
 	}
-	return trainset.Trained(cfg.Data, plan, cfg.Recipe), plan, nil
+	return own
 }

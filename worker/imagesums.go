@@ -25,6 +25,15 @@ func (im *imageFiles) describe(m *checkpoint.Manifest, files map[string][]checkp
 	}
 }
 
+// known returns the sums of all images. It waits for them, and is nil if this worker is to stop first.
+func (im *imageFiles) known() (all []uint64) {
+	sums, _ := im.sums(im.ctx)
+	for sum := range slices.Chunk(sums, 2) {
+		all = append(all, sumIn(sum))
+	}
+	return all
+}
+
 // remember takes from a checkpoint what describe has added. Those of earlier versions have nothing.
 func (im *imageFiles) remember(m checkpoint.Manifest, files map[string][]checkpoint.Tensor) {
 	if len(files[imagesFile]) != 1 {

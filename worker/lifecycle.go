@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/step"
 )
 
@@ -28,7 +31,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	recall := e.RecallAt1()
 	t.instruments.recall.Record(ctx, recall)
 	t.log.Info("evaluated", "step", t.step, "recall", e.Metrics.Recall, "queries", e.Metrics.Queries, "standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
-	best := t.noteBest(e)
+	best := t.best.Offer(t.cfg.Recipe, e)
 	rec := t.record(g, nil, e)
 	if err := t.out.lines.Add(rec); err != nil {
 		return err
@@ -164,15 +167,31 @@ func (t *trainer) result() *Result {
 	if s := t.trainTime.Seconds(); s > 0 {
 		r.ImagesPerSecond = round3(float64(t.trained) * float64(t.sampler.Rows()) / s)
 	}
+	best := t.cfg.folder.Address(rundir.Best(t.cfg.Out))
 	if records, err := rundir.ReadJournal(t.cfg.Out); err == nil { // otherwise rank 0 wrote it elsewhere
-		rundir.TakeEvaluations(r, t.cfg.folder.Address(rundir.Best(t.cfg.Out)), records)
+		rundir.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
 	}
-	if t.cfg.Recipe.DeliversLast() {
-		r.Best, r.BestCheckpoint = r.Final, t.cfg.folder.Address(rundir.Best(t.cfg.Out))
-	} else if t.cfg.Recipe.Model.Pretrained != "" && r.Final != nil && r.Untrained != nil && (r.Best == nil || r.Best.Compared().RecallAt1() <= r.Untrained.Compared().RecallAt1()) {
-		r.Best, r.BestCheckpoint = r.Untrained, t.cfg.folder.Address(rundir.Best(t.cfg.Out))
+	if r.Best == nil && t.best.Best >= 0 && t.findings != nil { // its line is damaged
+		if r.Best = t.storedBest(); r.Best != nil {
+			r.BestCheckpoint = best
+		}
 	}
+	workflow.Conclude(r, t.cfg.Recipe, t.plan, t.findings)
 	return r
+}
+
+// storedBest is the evaluation of the best model as its checkpoint has it, or nil.
+func (t *trainer) storedBest() *Evaluation {
+	path, err := t.cfg.folder.FindBest(int64(t.best.BestAt))
+	if err != nil {
+		return nil
+	}
+	m, err := checkpoint.Verify(path)
+	e := &Evaluation{Step: t.best.BestAt, Threshold: trained.ThresholdOf(m)}
+	if err != nil || json.Unmarshal(m.Metrics, &e.Metrics) != nil {
+		return nil
+	}
+	return e
 }
 
 // rate measures images per second over the last steps.

@@ -29,10 +29,8 @@ type greeting struct {
 // handover is what a state has beside its blocks. It is not part of what is compared: figures of its
 // own rank are in the record.
 type handover struct {
-	Last   StepRecord // of the last step
-	Best   float64    // best Recall@1 so far, and the step that had it
-	BestAt run.Step
-	Floor  rundir.Jobs `json:",omitzero"`
+	Last StepRecord // of the last step
+	rundir.Selection
 }
 
 // The room for a greeting and for a handover, which travel as JSON, in floats.
@@ -56,7 +54,7 @@ func (s *state) handOver(ctx context.Context, g *generation, step run.Step, root
 	x, has := make([]float32, handoverFloats), make([]bool, g.World)
 	has[root] = true
 	if has[g.Rank] {
-		if err := pack(x, handover{Last: s.last, Best: s.best, BestAt: s.bestAt, Floor: s.floor}); err != nil {
+		if err := pack(x, handover{Last: s.last, Selection: s.best}); err != nil {
 			return h, err
 		}
 	}
@@ -135,7 +133,7 @@ func (s *state) meet(ctx context.Context, g *generation) error {
 			return err
 		}
 	}
-	s.best, s.bestAt, s.floor = h.Best, h.BestAt, h.Floor // by which all ranks decide when the run ends
+	s.best = h.Selection // by which all ranks decide when the run ends
 	s.step = step
 	s.evaluated = all[0].Evaluated && all[0].Step == step // rank 0 writes it down
 	return nil

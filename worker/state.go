@@ -9,36 +9,38 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
-	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
 )
 
 // state is what all workers of a run hold alike, and what one gives to others when they meet.
 type state struct {
-	cfg       *Config
-	log       *slog.Logger
-	network   *model.Network  // that the steps train
-	trunk     *trunk          // with model.features keep, else nil
-	search    *search         // with model.search, else nil
-	classes   *dataset.Split  // that are trained on
-	inherited trained.Classes // that the weights were trained on when this process took them
-	form      metrix.Form
-	steps     *step.Trainer // weights, statistics, the optimizer's state
+	cfg        *Config
+	log        *slog.Logger
+	network    *model.Network // that the steps train
+	trunk      *trunk         // with model.features keep, else nil
+	method     method
+	plan       *protocol.Plan  // nil if the run was given only its splits; it then has no test stage
+	classes    *dataset.Split  // that are trained on
+	inherited  trained.Classes // that the weights were trained on when this process took them
+	seenBefore workflow.Seen   // by the initial model
+	form       metrix.Form
+	steps      *step.Trainer // weights, statistics, the optimizer's state
 
 	step           run.Step // updates done
 	restored       bool     // the state comes from the output folder, or is the first; no step was done since
 	evaluated      bool     // the state at hand is, and as far as this worker knows that is written down, or will be
 	lastLoss       Loss
-	last           StepRecord  // of the last step, so that any rank can write it down
-	best           float64     // best Recall@1 so far, -1 for none
-	bestAt         run.Step    // and the step that had it
-	floor          rundir.Jobs // the scores of step 0, which the best must reach
-	faults         int         // how often it was not what others had, and may have been wrong
-	doubt          string      // why this worker may be faulty, for people
-	lastCheckpoint string      // path of the checkpoint this process wrote last
+	last           StepRecord       // of the last step, so that any rank can write it down
+	best           rundir.Selection // every rank knows it, as any may have to save the next one
+	standIn        *snapshot        // is saved as the best model of step 0, in place of the state at hand; nil for most runs
+	faults         int              // how often it was not what others had, and may have been wrong
+	doubt          string           // why this worker may be faulty, for people
+	lastCheckpoint string           // path of the checkpoint this process wrote last
 }
 
 // initialize sets the state of a run that has not begun.
@@ -48,27 +50,6 @@ func (s *state) initialize() error {
 		s.trunk.initialize(s.cfg.Recipe.Seed)
 	}
 	return s.steps.Initialize()
-}
-
-// noteBest reports whether the state at hand is the best of those evaluated, by Recall@1: every rank
-// knows, as any may have to save the next one. What is evaluated again, because rank 0 died before it
-// had written that down, is the best once more.
-// With known and new classes, it must not be worse than the first in either.
-func (s *state) noteBest(e *Evaluation) bool {
-	e = e.Compared()
-	r, recall := s.cfg.Recipe, e.RecallAt1()
-	if s.step == 0 {
-		s.floor = e.Jobs()
-	}
-	switch {
-	case s.step == 0 && (r.Model.Pretrained == "" || r.Data.Protocol == recipe.ProtocolAll):
-		return false
-	case r.DeliversLast():
-	case e.Jobs().Worse(s.floor), recall < s.best, recall == s.best && s.step != s.bestAt:
-		return false
-	}
-	s.best, s.bestAt = recall, s.step
-	return true
 }
 
 // parameterHash is the SHA-256 of parameters and proxies as they are saved, as hexadecimal digits; empty if a device that

@@ -110,7 +110,7 @@ func TestARankBehindTakesTheRecordOver(t *testing.T) {
 	defer func() { require.NoError(t, server.Close()) }()
 	behind, ahead := newTestTrainer(t, t.TempDir()), newTestTrainer(t, t.TempDir())
 	behind.step, behind.evaluated = 4, true
-	ahead.step, ahead.best, ahead.bestAt = 5, 0.75, 3
+	ahead.step, ahead.best.Best, ahead.best.BestAt = 5, 0.75, 3
 	stateOf(t, ahead).Params[0]++
 	ahead.last = StepRecord{Step: 5, Generation: 2, Workers: 3, LearningRate: 1e-3, MixPairs: "positive-negative", Loss: &Loss{Clean: 0.1, Mixed: 0.2, Total: 0.3}}
 	met := make(chan error, 2)
@@ -135,21 +135,21 @@ func TestARankBehindTakesTheRecordOver(t *testing.T) {
 	require.Equal(t, stateOf(t, ahead).Params, stateOf(t, behind).Params)
 	require.Equal(t, ahead.last, behind.last)
 	require.Equal(t, Loss{Clean: 0.1, Mixed: 0.2, Total: 0.3}, behind.lastLoss)
-	require.Equal(t, 0.75, behind.best)
-	require.EqualValues(t, 3, behind.bestAt)
+	require.Equal(t, 0.75, behind.best.Best)
+	require.EqualValues(t, 3, behind.best.BestAt)
 	require.False(t, behind.evaluated, "of another step")
 	require.False(t, ahead.evaluated, "only rank 0 knows")
 }
 
 func TestTheBestIsTheFirstOfEquals(t *testing.T) {
-	tr := &state{cfg: &Config{Recipe: recipe.Default()}, best: -1}
+	tr := &state{cfg: &Config{Recipe: recipe.Default()}, best: rundir.Selection{Best: -1}}
 	for _, c := range []struct {
 		step   run.Step
 		recall float64
 		best   bool
 	}{{5, 0.5, true}, {10, 0.4, false}, {15, 0.5, false}, {20, 0.6, true}, {20, 0.6, true}, {25, 0.6, false}} {
 		tr.step = c.step
-		require.Equal(t, c.best, tr.noteBest(&Evaluation{Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: c.recall}}}}), "step %d", c.step)
+		require.Equal(t, c.best, tr.best.Offer(tr.cfg.Recipe, &Evaluation{Step: c.step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: c.recall}}}}), "step %d", c.step)
 	}
-	require.EqualValues(t, 20, tr.bestAt)
+	require.EqualValues(t, 20, tr.best.BestAt)
 }

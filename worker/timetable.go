@@ -30,7 +30,7 @@ func (t *timetable) over(s *state) bool {
 	if s.step == t.total || patience == 0 || !s.evaluated {
 		return s.step == t.total
 	}
-	for step := s.bestAt + 1; step <= s.step; step++ {
+	for step := s.best.BestAt + 1; step <= s.step; step++ {
 		if t.evaluates(step) {
 			patience--
 		}

@@ -9,8 +9,12 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
@@ -28,6 +32,7 @@ type trainer struct {
 	sampler     *sampler.Sampler
 	source      *loader.Source
 	schedule    optim.Schedule
+	findings    *workflow.Findings // of the test stage, once it is done
 	finished    bool
 	instruments *instruments
 	progress    progress
@@ -41,10 +46,13 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 		return nil, err
 	}
 	t.figures = figures{phases: newPhases(t.instruments.phase), waits: map[string]float64{}}
-	train, plan, err := trainingSplit(cfg)
-	if err != nil {
-		return nil, err
+	plan := cfg.Plan
+	if plan == nil && r.Searches() {
+		if plan, err = protocol.New(cfg.Data, r); err != nil {
+			return nil, err
+		}
 	}
+	train := trainset.Trained(cfg.Data, plan, r)
 	if t.sampler, err = r.NewSampler(train); err != nil {
 		return nil, err
 	}
@@ -59,9 +67,9 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 		Seed: r.Seed, Sampler: t.sampler, Split: train, Images: train.Cache(loader.CacheBytes),
 		Transform: r.Data.Transform(), Threads: cfg.Threads, ByShard: c.GradientCache, Logger: cfg.Logger, Loaded: &t.progress.done,
 	}
-	t.state = state{cfg: cfg, log: cfg.Logger, network: c.Network, form: c.Loss, classes: train, best: -1}
-	if plan != nil {
-		t.search, c.Average = newSearch(cfg, plan, c.Network.Dim, epoch), 0 // its candidates have averages of their own
+	t.state = state{cfg: cfg, log: cfg.Logger, network: c.Network, form: c.Loss, classes: train, plan: plan, best: rundir.Selection{Best: -1}}
+	if t.method = (&stepping{trainer: t}); workflow.Has(workflow.HeadSearch, r, plan) {
+		t.method, c.Average = newSearching(t), 0 // its candidates have averages of their own
 	}
 	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged, begin: t.beginPhase}
 	if cfg.images != nil {

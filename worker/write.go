@@ -7,14 +7,17 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/networks/trained"
 	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/workflow"
 )
 
 // snapshot is a network to be saved.
 type snapshot struct {
 	manifest checkpoint.Manifest
 	tensors  []checkpoint.Tensor
+	record   *workflow.Record // nil for that of this run
 	copied   bool
 }
 
@@ -39,16 +42,49 @@ func (o *output) holdBest(e *Evaluation) error {
 		now.Proxies = nil
 	}
 	m, err := o.manifest(e)
-	o.bestNetwork = &snapshot{manifest: m, tensors: append(o.modelTensors(now), o.search.tensors(o.step)...)}
+	n := o.standIn
+	if n != nil && o.step == 0 {
+		trained.ClassesOf(n.manifest).Write(&m, nil)
+	} else {
+		n = &snapshot{tensors: append(o.modelTensors(now), o.method.heads()...)}
+	}
+	n.manifest, o.bestNetwork, o.standIn = m, n, nil
 	return err
+}
+
+// recordAt says which images the model of a step has seen; nil if this worker is to stop before it knows them.
+func (o *output) recordAt(step int64) *workflow.Record {
+	if step == 0 {
+		return workflow.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, nil)
+	}
+	if sums := o.cfg.images.known(); sums != nil {
+		return workflow.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, o.method.fitted(sums))
+	}
+	return nil
+}
+
+// writeBest writes a snapshot as the best model.
+func (o *output) writeBest(n *snapshot) error {
+	files := map[string][]checkpoint.Tensor{rundir.ModelFile: n.tensors}
+	if n.record == nil {
+		n.record = o.recordAt(n.manifest.Step)
+	}
+	n.record.Write(&n.manifest, files)
+	return o.cfg.folder.SaveBest(n.manifest, files)
 }
 
 func (o *output) writeDue(g *generation) error {
 	if err := g.journal.Write(o.step, o.evaluated, o.lines); err != nil {
 		return fmt.Errorf("step log: %w", err)
 	}
-	if n := o.bestNetwork; n != nil && n.manifest.Step == int64(o.bestAt) { // otherwise another rank 0 had a better one since
-		if err := o.cfg.folder.SaveBest(n.manifest, n.tensors); err != nil {
+	if o.plan != nil && !o.plan.Stored {
+		if err := workflow.Store(o.cfg.Out, o.plan); err != nil {
+			return err
+		}
+		o.plan.Stored = true
+	}
+	if n := o.bestNetwork; n != nil && n.manifest.Step == int64(o.best.BestAt) { // otherwise another rank 0 had a better one since
+		if err := o.writeBest(n); err != nil {
 			return err
 		}
 	}
@@ -85,8 +121,9 @@ func (o *output) writeCheckpoint() error {
 	if err != nil {
 		return err
 	}
-	files := map[string][]checkpoint.Tensor{rundir.ModelFile: o.modelTensors(now), optimizerFile: o.optimizerTensors(now)}
+	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(o.modelTensors(now), o.method.heads()...), optimizerFile: o.optimizerTensors(now)}
 	o.cfg.images.describe(&m, files)
+	o.recordAt(m.Step).Write(&m, files)
 	var values int
 	for _, tensors := range files {
 		for _, t := range tensors {

@@ -16,7 +16,6 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // auditOptions are the flags of metrix audit.
@@ -119,7 +118,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		warn(cmd, auditTable+" will have no cameras or bounding boxes; copy its labels into your own table")
 	}
 	halved := set.Halved
-	if halved && division != recipe.ProtocolHalves && division != recipe.ProtocolLegacy { // it has no splits, and clean.csv gets none
+	if halved && !division.Halves { // it has no splits, and clean.csv gets none
 		set = set.Divide(set.Pool().Select(nil), set.Pool())
 	}
 	if err := rundir.Make(o.out); err != nil {

@@ -49,7 +49,7 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 	if err != nil {
 		return s, err
 	}
-	e := rundir.NewEvaluation(0, results, rows.known, o.recall)
+	e := rundir.NewEvaluation(0, results, rows.queries, rows.known, o.recall)
 	s = scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, SearchSeconds: time.Since(start).Seconds()}
 	if o.nmi {
 		s.NMI = new(float64)

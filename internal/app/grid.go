@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -28,12 +28,13 @@ func (o *gridOptions) rows(paths []string, folder string, stored *rundir.Mirror)
 		return nil, err
 	}
 	entries, _ := os.ReadDir(folder) // a new sweep has none
-	if slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		old, _ := rundir.Begun(filepath.Join(folder, e.Name()))
-		return old != nil && old.Data.Protocol == recipe.ProtocolLegacy
-	}) { // a sweep that an earlier release began goes on with its splits, in all runs
-		o.set = append([]string{"data.protocol=" + recipe.ProtocolLegacy, "model.search=none"}, o.set...)
-		o.target = func(*recipe.Recipe) (gpus, bf16 bool) { return false, false } // nor did it have defaults for GPUs
+	for _, e := range entries {      // a sweep that an earlier release began goes on with its splits, in all runs
+		if old, _ := rundir.Begun(filepath.Join(folder, e.Name())); old != nil && compat.Settings(old) != nil {
+			if o.set = append(compat.Settings(old), o.set...); compat.Of(old).FirstDefaults {
+				o.target = func(*recipe.Recipe) (gpus, bf16 bool) { return false, false }
+			}
+			break
+		}
 	}
 	var rows []*report.Row
 	owner := map[string]string{} // of a folder

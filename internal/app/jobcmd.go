@@ -109,6 +109,7 @@ func (o *jobOptions) conclude(cmd *cobra.Command, f *kube.Follower, jobs []*kube
 	} else if err := report.Print(say.out, table); err != nil {
 		return err
 	}
+	say.line("These are the evaluations during the runs. Test scores, with what was tested, are in each run's result.json and report.")
 	from := jobs[len(jobs)-1].Out
 	if slices.ContainsFunc(jobs, func(j *kube.Job) bool { return !strings.HasPrefix(j.Out+"/", from+"/") }) {
 		from = o.url
@@ -130,6 +131,7 @@ func (o *jobOptions) jobs(paths []string) (jobs []*kube.Job, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+	o.planning = true // the workers make the split
 	o.target = func(*recipe.Recipe) (gpus, bf16 bool) { return o.GPU, true }
 	runs, err := o.runs(paths)
 	for _, t := range runs {

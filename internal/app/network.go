@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 
 	"github.com/spf13/pflag"
@@ -12,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // openNetwork opens what a user has named as the network to use: see trained.Open.
@@ -19,6 +21,9 @@ func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	n, err := trained.Open(ctx, name, fetching())
 	if errors.Is(err, context.Canceled) {
 		return nil, cli.ErrInterrupted
+	}
+	if result, unread := rundir.ReadResult(name); err == nil && unread == nil && result.Pending != "" {
+		fetching().Note(fmt.Sprintf("the %s of %s is pending, so this is the model from before it; metrix train with --resume continues the run", result.Pending, name))
 	}
 	return n, cli.Usage(err)
 }

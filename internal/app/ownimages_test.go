@@ -81,9 +81,9 @@ func TestKnownClassesFromTrainingToAnAnswer(t *testing.T) {
 	tiled(t, "shop/data/test/all/c%02d/%d.png", 0, 12, 8, 11)
 	text := says(t, append([]string{"train", "shop", "--out", "run"}, tinyTrunk...)...)
 	require.Contains(t, text, "132 images of 12 classes (all/c00, all/c03, all/c06, all/c09, ...), layout nested")
-	require.Contains(t, text, "known classes: 36 queries of the test split, gallery of 96")
+	require.Contains(t, text, "36 new images of 12 known classes, of the test split, in a gallery of 96")
 	require.Contains(t, text, "This is the final model, fitted on all 96 training images.")
-	require.Regexp(t, `queries +SE\(R@1\)\n.*\n +chosen: .* 36 `, text)
+	require.Regexp(t, `queries +SE\(R@1\).*\n.*\n +chosen: .* 36 `, text)
 
 	result, err := rundir.ReadResult("run")
 	require.NoError(t, err)
@@ -121,7 +121,7 @@ func TestAFolderWithoutSplitsIsValidatedTestedAndRefitted(t *testing.T) {
 	first := answers[trainReport](t, append(train, "--out", "first")...)
 	require.Equal(t, 24, first.Final.New.Queries)
 	require.Positive(t, first.Final.Known.Queries)
-	require.False(t, first.Final.Chosen().Worse(first.Final.Candidates[0].Jobs))
+	require.False(t, first.Final.Chosen().Worse(first.Final.Candidates[0].Jobs, false))
 	require.Equal(t, first.ParameterHash, answers[trainReport](t, append(train, "--out", "first", "--resume", "--workers", "2")...).ParameterHash)
 	require.Contains(t, answers[evalReport](t, "eval", "first", "photos").Note, "was trained on 20 of these 20 classes", "it is read with the run's pattern")
 
@@ -133,10 +133,13 @@ func TestAFolderWithoutSplitsIsValidatedTestedAndRefitted(t *testing.T) {
 	require.NotContains(t, errs, "can be too high", "it begins with the head before the refit")
 	var second trainReport
 	require.NoError(t, json.Unmarshal([]byte(out), &second))
-	require.Equal(t, first.Final.New.Queries, second.New.Queries, "the same images test")
+	require.Equal(t, first.Final.New.Queries, second.TestNew.Queries, "the same images test")
 	_, errs, _, err = execute(NewMetrix(), append([]string{"train", "photos", "--from", "first", "--out", "third", "--json", "--set=seed=2", "--set=data.refit=no"}, brief...)...)
 	require.NoError(t, err, errs)
-	require.Contains(t, errs, "was trained on 20 of the")
+	require.Contains(t, errs, "held out by the earlier run", "whatever the seed")
+	_, errs, _, err = execute(NewMetrix(), append([]string{"train", "photos", "--from", "first", "--out", "fourth", "--json", "--pattern", `of-(\d+)`, "--protocol=new", "--set=data.refit=no"}, brief...)...)
+	require.NoError(t, err, errs)
+	require.Contains(t, errs, "validation images, so their scores")
 }
 
 // A run of all layers holds images out, and a second one trains what is delivered on all of them.

@@ -7,14 +7,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // What the flags say that tell where the labels of images are.
 const (
-	patternUsage  = "regular `expression` whose first group finds the class in a file name, such as '^(.+)_\\d+\\.jpg$'"
+	patternUsage  = "regular `expression` whose first group finds the class in a file name, such as '^(.+)_\\d+\\.jpg$'; one named group finds related images"
 	labelUsage    = "`column` of a table that has the class (default: label, or a usual other name)"
 	protocolUsage = "what to test: new images of `known` classes, new classes, both, or halves of the sorted classes (default: given splits decide, or else both)"
 )
@@ -39,10 +39,10 @@ func (o *recipeOptions) dataFlags(f *pflag.FlagSet) {
 }
 
 // readingFor returns how a command reads the images at a path for a model, and how that model's run divided them.
-func readingFor(model, path string, asked dataset.Reading) (dataset.Reading, string) {
+func readingFor(model, path string, asked dataset.Reading) (dataset.Reading, compat.Options) {
 	_, m, r, err := rundir.Checkpoint(model)
 	if err != nil { // a published model, or one that cannot be opened, as the command will say
-		return asked, recipe.ProtocolAuto
+		return asked, compat.Options{}
 	}
 	return (&trained.Network{Manifest: m, Recipe: r}).Reading(path, asked)
 }

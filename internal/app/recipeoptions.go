@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
 )
@@ -32,6 +33,10 @@ type recipeOptions struct {
 	scale   bool            // batches may be smaller than the recipe says
 	fewer   string          // says so, if they are
 	origins []recipe.Origin // of the recipe that was loaded last
+
+	opener   workflow.Opener
+	parent   string // what --from names
+	planning bool   // nothing will be trained, so no image is read
 }
 
 // settings are the overrides of the command line, and more.
@@ -45,7 +50,7 @@ func (o *recipeOptions) settings(more ...string) []string {
 
 // load reads a recipe with the overrides, of a run that begins from a network if one is given.
 func (o *recipeOptions) load(path, from string, more ...string) (*recipe.Recipe, error) {
-	o.scale = o.scales(path)
+	o.scale, o.parent = o.scales(path), from
 	// Signals end the program at once until something has begun.
 	return trained.Load(context.Background(), path, o.settings(more...), from, fetching(), o.asParent(from), o.asPacked, o.complete)
 }
@@ -80,14 +85,14 @@ func (o *recipeOptions) asParent(from string) recipe.Completer {
 		if from == "" || slices.ContainsFunc([]string{"data.pattern", "data.label", "data.protocol"}, given) {
 			return c, nil
 		}
-		_, m, parent, err := rundir.Checkpoint(from)
+		_, m, parent, err := rundir.Checkpoint(rundir.BeforeRefit(from))
 		if err != nil || !trained.OwnData(m, parent, cmp.Or(o.data, r.Data.Path)) { // a published model is no checkpoint
 			return c, nil
 		}
 		if r.Data.Pattern, r.Data.Label = parent.Data.Pattern, parent.Data.Label; !given("data.layout") {
 			r.Data.Layout = parent.Data.Layout
 		}
-		if parent.Data.Protocol != recipe.ProtocolAll {
+		if parent.Data.Protocol != recipe.ProtocolAll && parent.Data.Protocol != recipe.ProtocolTrain {
 			r.Data.Protocol = parent.Data.Protocol
 		}
 		return c, nil
@@ -124,7 +129,14 @@ func (o *recipeOptions) fit(r *recipe.Recipe, given func(key string) bool) (c re
 	if path == "" || given("batch.classes") && !o.scale {
 		return c, nil
 	}
-	set, plan, err := trainset.OpenPlan(path, r)
+	open := trainset.OpenPlan
+	if !o.planning {
+		open = func(path string, r *recipe.Recipe) (*dataset.Set, *protocol.Plan, error) {
+			hashing := (&counter{say: &printer{out: os.Stderr}}).watch(context.Background())
+			return o.opener.Open(hashing, workflow.Source{Data: path, Parent: o.parent}, r)
+		}
+	}
+	set, plan, err := open(path, r)
 	if err != nil {
 		return c, nil
 	}
@@ -142,22 +154,22 @@ func (o *recipeOptions) fit(r *recipe.Recipe, given func(key string) bool) (c re
 
 // job is a recipe whose data is there and fits.
 type job struct {
-	recipe  *recipe.Recipe
-	data    string // folder
-	steps   int64
-	plan    *protocol.Plan // whose images cannot be read any more
-	images  int            // that the run trains on
-	heldOut bool           // its evaluations are of a split for validation
-	needs   *dryrun.Plan
+	recipe *recipe.Recipe
+	data   string // folder
+	steps  int64
+	plan   *protocol.Plan // whose images cannot be read any more
+	needs  *dryrun.Plan
 }
 
-// prepare makes sure that recipe and data go together before anything is started.
-func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, resume bool, say *printer) (job, error) {
+// prepare makes sure that recipe and data go together before anything is started. begun is the address of the run that is
+// continued, whose split holds, or empty.
+func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun string, resume bool, say *printer) (job, error) {
 	data, err := trainset.Find(ctx, o.data, r, say.line)
 	if err != nil {
 		return job{}, err
 	}
-	set, plan, err := trainset.OpenPlan(data, r)
+	o.opener.Note = func(text string) { say.line("Note: %s", text) }
+	set, plan, err := o.opener.Open((&counter{say: say}).watch(ctx), workflow.Source{Data: data, Stored: begun}, r)
 	if err != nil {
 		return job{}, cli.Usage(err)
 	}
@@ -167,6 +179,14 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, resume bo
 	if r.Data.Protocol != recipe.ProtocolAll {
 		say.line("test        %s", plan)
 	}
+	for _, text := range plan.Grouped {
+		say.line("grouped     %s", text)
+	}
+	var stages []string
+	for _, stage := range workflow.Stages(r, plan) {
+		stages = append(stages, string(stage))
+	}
+	say.line("stages      %s", strings.Join(stages, ", "))
 	for _, text := range set.Notes() {
 		say.line("Note: %s", text)
 	}
@@ -186,22 +206,36 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, resume bo
 	}
 	if !resume {
 		err = checkPretrained(r, say)
-		if text := seenByParent(r, plan); text != "" {
+		for _, text := range seenByParent(r, plan, set.HeldOut) {
 			say.line("Note: %s", text)
 		}
 	}
-	return job{r, data, needs.Steps, plan, len(train.Images), set.HeldOut, needs}, cli.Usage(err)
+	return job{r, data, needs.Steps, plan, needs}, cli.Usage(err)
 }
 
-// seenByParent warns if a run begins from one that was trained on what it tests with.
-func seenByParent(r *recipe.Recipe, plan *protocol.Plan) string {
+// seenByParent warns if a run begins from one that was trained on what it validates or tests with.
+func seenByParent(r *recipe.Recipe, plan *protocol.Plan, holdsOut bool) []string {
 	if r.Model.Pretrained == "" || r.Data.Protocol == recipe.ProtocolAll {
-		return ""
+		return nil
 	}
-	_, m, _, err := rundir.Checkpoint(r.Model.Pretrained)
-	if err != nil || trained.HeldOut(m, plan.Split(plan.Test)) { // a published model is no checkpoint
-		return ""
+	start, head := workflow.Start(r, plan, holdsOut)
+	_, m, _, err := rundir.Checkpoint(start.Pretrained)
+	if err != nil { // a published model is no checkpoint
+		return nil
 	}
+	if trained.HeldOut(m, plan.Split(plan.Test)) {
+		return []string{fmt.Sprintf("the head in %s was fitted on the validation images, so their scores are too high; repeat that run with this version of metrix", r.Model.Pretrained)}
+	}
+	record, _ := workflow.ReadRecord(start.Pretrained)
+	leaks := workflow.Leaks(record.SeenWith(head), plan)
+	if text := trainedClasses(r, m, plan); text != "" && !plan.Inherited {
+		leaks = append(leaks, text)
+	}
+	return leaks
+}
+
+// trainedClasses says so if the model of a checkpoint was trained on classes that are tested.
+func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, plan *protocol.Plan) string {
 	queries := plan.Test.Queries
 	if plan.Given {
 		queries = queries[plan.Test.Known:]

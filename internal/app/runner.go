@@ -1,9 +1,11 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
@@ -16,6 +18,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/training/featurecache"
+	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -23,16 +27,17 @@ import (
 // runner makes runs, one after the other: for train and for sweep.
 type runner struct {
 	launch.Settings
-	out      string
-	nats     string
-	devices  engines.Count
-	resume   bool
-	json     bool
-	requeues bool            // the command may be repeated by a launcher, and then continues the run
-	cluster  *launch.Cluster // of the job that this process leads; nil if it starts its own
-	stored   *rundir.Mirror
-	board    *watch.Board
-	unnamed  string // the run for which the output folder was chosen; empty if --out names it
+	out       string
+	nats      string
+	devices   engines.Count
+	resume    bool
+	json      bool
+	requeues  bool            // the command may be repeated by a launcher, and then continues the run
+	cluster   *launch.Cluster // of the job that this process leads; nil if it starts its own
+	stored    *rundir.Mirror
+	board     *watch.Board
+	inProcess bool   // one worker trains in this process, which is not the metrix command
+	unnamed   string // the run for which the output folder was chosen; empty if --out names it
 }
 
 // trial is one run that train makes: the recipe's own, or its twin without mixing.
@@ -41,12 +46,13 @@ type trial struct {
 	title   string
 	workers int
 	result  *rundir.Result
-	test    *rundir.Evaluation // of the best model, if validation has chosen it
 }
 
 // do runs a job in the output folder to its end and shows the outcome.
 func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, j job, say *printer) (err error) {
-	defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent)) // the embedded server passes frames on
+	if !o.inProcess {
+		defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent)) // the embedded server passes frames on
+	}
 	if err := engines.Check(j.recipe); err != nil {
 		return err
 	}
@@ -56,9 +62,10 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 		}
 		defer rundir.GiveBack(o.out)
 	}
+	cli.Announce("out", o.out)
 	cluster := o.cluster
 	if cluster == nil {
-		if cluster, err = launch.Start(ctx, launch.Options{NATS: o.nats, Out: o.out, Stored: o.stored, Volatile: o.requeues}); err != nil {
+		if cluster, err = launch.Start(ctx, launch.Options{NATS: o.nats, Out: o.out, Stored: o.stored, Volatile: o.requeues || o.inProcess}); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, cluster.Close()) }()
@@ -97,7 +104,7 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 		}
 	}
 	for i := range trials {
-		if err := o.run(ctx, stop, cluster, &trials[i], say); err != nil {
+		if err := o.run(ctx, stop, cluster, &trials[i], j.plan, say); err != nil {
 			if errors.Is(err, cli.ErrInterrupted) {
 				if page, _, err := report.WriteOwn(cmd.Context(), o.out, folders(trials[:i+1])); err == nil { // otherwise it has not done a step
 					say.line("report      %s", o.stored.Address(page))
@@ -106,11 +113,10 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 			return err
 		}
 	}
-	refit, err := o.refitOf(ctx, trials[len(trials)-1], j)
-	if err == nil && refit != nil {
-		err = o.run(ctx, stop, cluster, refit, say)
-	}
-	if err != nil {
+	if err := o.refit(ctx, stop, cluster, &trials[len(trials)-1], j.plan, say); err != nil {
+		if errors.Is(err, cli.ErrInterrupted) {
+			_, _, _ = report.WriteOwn(cmd.Context(), o.out, folders(trials)) // the next start writes it again
+		}
 		return err
 	}
 	if j.recipe.KeepsFeatures() {
@@ -118,11 +124,48 @@ func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Comman
 			say.line("Old cached features cannot be deleted: %v", err)
 		}
 	}
-	return o.conclude(waiting, cmd, trials, refit, j, say)
+	return o.conclude(cmd, trials, j, say)
+}
+
+// refit trains the refit of a trial, if the workflow has one, and completes the trial's result with it.
+func (o *runner) refit(ctx context.Context, stop <-chan struct{}, cluster *launch.Cluster, own *trial, plan *protocol.Plan, say *printer) error {
+	next, err := workflow.Run{ID: own.ID, Recipe: own.Recipe, Out: own.Out}.Refit(plan, own.result)
+	if err != nil {
+		return err
+	}
+	t := trial{Run: own.Run, workers: own.workers, title: fmt.Sprintf("refit on all %d images; the scores that it prints are not for reporting", len(plan.Final))}
+	t.Out = rundir.Refit(own.Out)
+	if old, _ := rundir.Begun(t.Out); next == nil || old != nil && old.Hash() != next.Recipe.Hash() { // of a shorter run, which has been resumed
+		err = o.stored.Discard(ctx, t.Out)
+	}
+	if err == nil && next != nil {
+		t.ID, t.Recipe, t.Steps = next.ID, next.Recipe, next.Recipe.Train.Steps
+		err = o.run(ctx, stop, cluster, &t, plan, say)
+	}
+	if err != nil || next == nil && own.result.Pending == "" && own.result.Refit == nil {
+		return err
+	}
+	if own.result, err = rundir.Complete(ctx, o.stored.Address(own.Out), t.result); err != nil {
+		return err
+	}
+	return o.stored.Pull(ctx)
+}
+
+// begun is the address of the run that is continued, if its workers have met, and otherwise empty: its split may then be made anew.
+func (o *runner) begun() string {
+	if _, err := os.Stat(rundir.JournalFile(o.out)); err != nil || !o.resume {
+		return ""
+	}
+	return o.stored.Address(o.out)
 }
 
 // run runs a trial to its end.
-func (o *runner) run(ctx context.Context, stop <-chan struct{}, cluster *launch.Cluster, t *trial, say *printer) (err error) {
+func (o *runner) run(ctx context.Context, stop <-chan struct{}, cluster *launch.Cluster, t *trial, plan *protocol.Plan, say *printer) (err error) {
+	if _, err := os.Stat(rundir.JournalFile(t.Out)); err != nil { // otherwise it has its split, or began without one
+		if err := workflow.Store(t.Out, plan); err != nil {
+			return err
+		}
+	}
 	say.heading(t, t.workers, t.Data)
 	if o.resume {
 		if err := say.resumed(ctx, t); err != nil {
@@ -130,7 +173,11 @@ func (o *runner) run(ctx context.Context, stop <-chan struct{}, cluster *launch.
 		}
 	}
 	bar := say.progress()
-	t.result, err = t.Train(ctx, stop, cluster, bar)
+	if o.inProcess {
+		t.result, err = o.trainHere(ctx, stop, t)
+	} else {
+		t.result, err = t.Train(ctx, stop, cluster, bar)
+	}
 	bar.close()
 	if errors.Is(err, launch.ErrStopped) {
 		say.line("Stopped. To continue, %s.", say.again)
@@ -143,20 +190,13 @@ func newTrial(title, id string, r *recipe.Recipe, out string) trial {
 	return trial{title: title, Run: launch.Run{ID: run.ID(id), Recipe: r, Out: out}}
 }
 
-// trialsOf returns the runs that a recipe asks for: with compare, first its twin without mixing.
-func trialsOf(r *recipe.Recipe, out string) ([]trial, error) {
-	own := newTrial(report.Title(r), r.Name, r, out)
-	if r.Compare == "none" || r.Mix.Level == "none" {
-		return []trial{own}, nil
+// trialsOf returns the runs that a recipe asks for.
+func trialsOf(r *recipe.Recipe, out string) (trials []trial, err error) {
+	runs, err := workflow.Runs(r, out)
+	for _, run := range runs {
+		trials = append(trials, newTrial(report.Title(run.Recipe), string(run.ID), run.Recipe, run.Out))
 	}
-	plain, err := recipe.Parse(r.Name, r.Canonical(), []string{"mix.level=none", "compare=none"})
-	if err != nil {
-		return nil, fmt.Errorf("the recipe without mixing: %w", err)
-	}
-	return []trial{
-		newTrial(report.Title(plain), r.Name+"-plain", plain, rundir.Twin(out)),
-		own,
-	}, nil
+	return trials, err
 }
 
 func folders(trials []trial) (outs []string) {
@@ -180,7 +220,7 @@ const pageAddress = "127.0.0.1:8484"
 // openPage serves a live page of all runs of this process until the returned function is called, and says where
 // it is. A run can do without.
 func (o *runner) openPage(say *printer) (close func()) {
-	o.board = new(watch.Board)
+	o.board = cmp.Or(o.board, new(watch.Board))
 	page, path := o.board.Private()
 	server, err := telemetry.Listen(pageAddress, page)
 	if err != nil {

@@ -97,7 +97,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 
 // prepareRow readies a row's data and finds out which of its runs are done.
 func (o *sweepOptions) prepareRow(ctx context.Context, row *report.Row, say *printer) error {
-	j, err := o.prepare(ctx, row.Runs[0].Recipe, false, say)
+	j, err := o.prepare(ctx, row.Runs[0].Recipe, "", false, say)
 	if err != nil {
 		return err
 	}
@@ -158,11 +158,10 @@ func (o *sweepOptions) runAll(ctx context.Context, stop <-chan struct{}, cmd *co
 func (o *sweepOptions) runOne(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, row *report.Row, r *report.Run, say *printer) error {
 	t := o.runner
 	t.out, t.resume, t.json = r.Out, !rundir.Vacant(r.Out), false
-	j, err := o.prepare(ctx, r.Recipe, true, &printer{out: io.Discard}) // what is held out depends on the seed
+	j, err := o.prepare(ctx, r.Recipe, t.begun(), true, &printer{out: io.Discard}) // what is held out depends on the seed
 	if err != nil {
 		return err
 	}
-	j.recipe.Data.Refit = "no" // a sweep compares settings, and delivers no model
 	if err := t.do(ctx, stop, cmd, j, say); err != nil {
 		return err
 	}

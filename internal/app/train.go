@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -96,6 +97,7 @@ func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cob
 		return cli.Usage(errors.New("--explain goes with --dry-run of a new run; a run that has begun takes every value from its recipe.yaml"))
 	}
 	say := newPrinter(cmd, o.json)
+	o.planning = o.dryRun
 	if o.stored, err = rundir.OpenMirror(ctx, &o.out); err != nil {
 		return cli.Usage(err)
 	}
@@ -140,7 +142,7 @@ func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cob
 	default:
 		say.line("%d workers are started, not %d: that is batch.shards, whose default on GPUs makes large shards. Set it, or a larger batch.classes, for more.", r.Workers, o.workers)
 	}
-	j, err := o.prepare(ctx, r, o.resume, say)
+	j, err := o.prepare(ctx, r, o.begun(), o.resume, say)
 	if err == nil && o.resume {
 		err = o.checkLength(ctx, j.steps)
 	}
@@ -155,7 +157,9 @@ func (o *trainOptions) train(ctx context.Context, stop <-chan struct{}, cmd *cob
 		ctx, stop, release = cli.Interrupts(ctx)
 		defer release()
 	}
-	defer o.openPage(say)()
+	if o.board = new(watch.Board); !o.inProcess {
+		defer o.openPage(say)()
+	}
 	return o.do(ctx, stop, cmd, j, say)
 }
 

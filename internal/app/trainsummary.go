@@ -1,27 +1,18 @@
 package app
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/retrieval"
 )
 
 // trainReport is the object that train --json prints.
@@ -31,65 +22,59 @@ type trainReport struct {
 	// WithoutMixing is the result of the twin run that a recipe with compare asks for.
 	WithoutMixing *rundir.Result `json:"without_mixing,omitempty"`
 	Report        string         `json:"report"`
-	// Test are the scores of the best model on the test split, if validation has chosen it; Known and New are those apart, if it has both.
-	Test  *retrieval.Metrics `json:"test,omitempty"`
-	Known *retrieval.Metrics `json:"test_known_classes,omitempty"`
-	New   *retrieval.Metrics `json:"test_new_classes,omitempty"`
-	// Refit is the result of the run on all images, whose model other commands take.
-	Refit *rundir.Result `json:"refit,omitempty"`
 }
 
 // conclude prints the tables of a run and writes its report.
-func (o *runner) conclude(ctx context.Context, cmd *cobra.Command, trials []trial, refit *trial, j job, say *printer) error {
-	page, table, err := report.WriteOwn(cmd.Context(), o.out, folders(trials))
+func (o *runner) conclude(cmd *cobra.Command, trials []trial, j job, say *printer) error {
+	runs, err := report.ReadOwn(cmd.Context(), folders(trials))
 	if err != nil {
-		return fmt.Errorf("the run is finished, but its report could not be written: %w", err)
+		return fmt.Errorf("the run is finished, but its results cannot be read: %w", err)
 	}
-	page = o.stored.Address(page)
-	var test [][]string
-	if j.heldOut {
-		if test, err = testTable(ctx, trials, j.data); errors.Is(err, context.Canceled) {
-			say.line("Stopped before the test. To continue, %s.", say.again)
-			return cli.ErrInterrupted
-		} else if err != nil {
-			return fmt.Errorf("the run is finished, but its best model could not be tested: %w", err)
-		}
+	page, _, err := report.WriteOwn(cmd.Context(), o.out, folders(trials))
+	if page = o.stored.Address(page); err != nil {
+		page = ""
+		say.line("Note: the report could not be written: %v", err)
 	}
 	own := trials[len(trials)-1]
 	if o.json {
 		out := trainReport{Result: own.result, Recipe: own.Recipe.Hash(), Report: page}
-		if own.test != nil {
-			out.Test, out.Known, out.New = &own.test.Metrics, own.test.Known, own.test.New
-		}
-		if refit != nil {
-			out.Refit = refit.result
-		}
 		if len(trials) > 1 {
 			out.WithoutMixing = trials[0].result
 		}
+		say.tested(own.result.Tested)
 		return printJSON(cmd.OutOrStdout(), out)
 	}
 	if own.Recipe.Searches() {
-		err = say.searched(own, j.plan, table)
+		err = say.searched(own, j.plan, report.ResultTable(runs))
 	} else {
-		err = say.trained(own, table, test)
+		err = say.trained(own, report.ResultTable(runs), report.TestTable(runs))
 	}
 	if err != nil {
 		return err
-	}
-	if best := own.result.Best; best != nil && best.Threshold != nil && own.Recipe.Eval.Threshold == 0 {
-		say.line("threshold   %.3f, below which search and serve answer \"unknown\"; in validation it had %s", best.Threshold.Threshold, rates(*best.Threshold))
 	}
 	say.line("checkpoint  %s", own.result.Checkpoint)
 	if own.result.BestCheckpoint != "" {
 		say.line("best        %s", own.result.BestCheckpoint)
 	}
-	if refit != nil {
-		say.line("refit       %s: retrained on all %d images, parameters %.16s; other commands use this model", refit.result.BestCheckpoint, len(j.plan.Final), refit.result.ParameterHash)
+	if refit := own.result.Refit; refit != nil {
+		say.line("refit       %s: retrained on all %d images, parameters %.16s; other commands use this model", refit.BestCheckpoint, len(j.plan.Final), refit.ParameterHash)
 	}
-	say.line("report      %s", page)
+	if page != "" {
+		say.line("report      %s", page)
+	}
 	o.advise(own, j.data, say)
 	return nil
+}
+
+// tested prints what the test scores are of, and what limits them.
+func (p *printer) tested(t *rundir.Tested) {
+	if t == nil {
+		return
+	}
+	p.line("\nTested: %s.", t.Description)
+	for _, text := range t.Sentences() {
+		p.line("%s", text)
+	}
 }
 
 // searched prints what model.search has validated and tested.
@@ -111,11 +96,14 @@ func (p *printer) searched(own trial, plan *protocol.Plan, table [][]string) err
 	if err := report.Print(p.out, report.Telling(table)); err != nil {
 		return err
 	}
+	p.tested(own.result.Tested)
 	switch {
 	case chosen.Shrinkage == 0 && chosen.Steps == 0:
 		p.line("\nTraining did not help: no head was better in validation than the pretrained model, which is kept.")
 	case plan.Given:
 		p.line("\nThis is the final model, fitted on all %d training images.", len(plan.Final))
+	case !workflow.Has(workflow.Refitting, own.Recipe, plan):
+		p.line("\nThis is the final model, fitted without the test images (data.refit).")
 	default:
 		p.line("\nThe final model is this head, refitted on all %d images.", len(plan.Final))
 	}
@@ -133,6 +121,8 @@ func (p *printer) trained(own trial, table, test [][]string) error {
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
 		p.line("\nThese scores are on training images.")
+	case best != nil && best.Step == 0 && best.Margin > 0:
+		p.line("\nTraining did not help: no evaluation led the initial model by a standard error (%.1f), so the model of the earlier run is kept as it was delivered.", 100*best.Margin)
 	case first != nil && best != nil && best.Compared().RecallAt1() <= first.RecallAt1():
 		kept := ""
 		if own.Recipe.Model.Pretrained != "" {
@@ -142,9 +132,6 @@ func (p *printer) trained(own trial, table, test [][]string) error {
 	}
 	if best != nil && final != nil && best.Step > 0 && best.Compared().RecallAt1() > final.Compared().RecallAt1() {
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f.", best.Step, 100*best.RecallAt1())
-		if test == nil {
-			p.line("It was selected on the test split, so its scores are optimistic; --set data.validation=0.1 selects on a validation set.")
-		}
 		if mixingMayHelp(own.Recipe, best.RecallAt1()-final.Compared().RecallAt1()) {
 			p.line("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
@@ -158,6 +145,7 @@ func (p *printer) trained(own trial, table, test [][]string) error {
 			return err
 		}
 	}
+	p.tested(own.result.Tested)
 	p.line("\n%d steps, %.0f images/s, parameters %s", own.result.Steps, own.result.ImagesPerSecond, own.result.ParameterHash[:16])
 	if n := own.result.Replaced; n > 0 {
 		p.line("%d images in the batches replaced corrupt ones; the logs name the files", n)
@@ -193,41 +181,4 @@ func relative(path string) string {
 		return short
 	}
 	return path
-}
-
-// testTable scores the best model of each run on the test split, which had no part in choosing it.
-func testTable(ctx context.Context, trials []trial, data string) (rows [][]string, err error) {
-	r := trials[0].Recipe
-	set, plan, err := trainset.OpenPlan(data, r)
-	if err != nil {
-		return nil, err
-	}
-	defer set.Close()
-	eng, err := engines.Open(r, "", engines.RankDevice, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return nil, err
-	}
-	split := plan.Split(plan.Test)
-	opt := retrieval.Options{Threads: runtime.GOMAXPROCS(0), MAP: split.HasCameras()}
-	for i := range trials {
-		t := &trials[i]
-		n, err := openNetwork(ctx, cmp.Or(t.result.BestCheckpoint, t.result.Checkpoint))
-		if err != nil {
-			return nil, err
-		}
-		embeddings, err := n.EmbedSplit(ctx, eng, split, opt.Threads)
-		if err != nil {
-			return nil, err
-		}
-		queries, gallery := evaluate.Queries(split, embeddings)
-		results, err := retrieval.Evaluate(ctx, queries, gallery, 0, queries.Len(), opt)
-		if err != nil {
-			return nil, err
-		}
-		if t.test = rundir.NewEvaluation(0, results, plan.Test.Known, r.Eval.Recall); rows == nil {
-			rows = append(rows, report.Header(t.test.Metrics))
-		}
-		rows = append(rows, report.Rows(t.title, t.test)...)
-	}
-	return rows, nil
 }

@@ -1,8 +1,10 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"path/filepath"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -12,10 +14,13 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/workerprocess"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // NewWorker is the command that trains.
@@ -27,7 +32,7 @@ func NewWorker() *cobra.Command {
 		Long: `worker joins a run and trains the shards that the coordinator assigns to it, until the run has finished.
 
 With --recipe it creates the run if it does not exist yet; the run has the name of the recipe, or that of --run.
-With --run alone it gets the recipe from the coordinator. On SIGTERM it leaves the run at once; the worker that
+With --run alone it gets the recipe from the coordinator. Workers with --recipe also train the refit, if the run has one. On SIGTERM it leaves the run at once; the worker that
 writes the output folder, or the last one, writes a checkpoint first. SIGUSR1 to rank 0 writes one at any time. Every flag can also be set by an environment variable:
 --min-workers is METRIX_MIN_WORKERS.
 
@@ -43,6 +48,7 @@ wrong usage, recipe or data, or an output folder of another run (do not retry); 
 				if p.Recipe, err = trained.Load(context.Background(), p.File, p.Set, "", fetching(), target(thisMachine).completion); err != nil {
 					return cli.Usage(err)
 				}
+				keepVersion(p.Recipe, p.Out, p.File, p.Set)
 				keepBegun(p.Recipe, p.Out, p.File, p.Set)
 			case p.Run == "":
 				return cli.Usage(errors.New("give --recipe FILE to create a run or --run NAME to join one"))
@@ -76,6 +82,13 @@ wrong usage, recipe or data, or an output folder of another run (do not retry); 
 	f.DurationVar(&p.WaitForGroup, "wait-for-coordinator", 2*time.Minute, "how long to wait for the NATS server, and then for a coordinator, at the start")
 	clockFlags(f, &p.Timeout, &p.CheckpointEvery)
 	return cmd
+}
+
+// keepVersion continues a run that an earlier release began in out by the rules of that release, also if the coordinators have lost it.
+func keepVersion(r *recipe.Recipe, out, path string, set []string) {
+	if _, _, old, err := rundir.Checkpoint(rundir.Checkpoints(cmp.Or(out, filepath.Join("runs", r.Name)))); !bucket.Is(out) && err == nil && old.Version < r.Version {
+		runspec.AsBegun(r, old, path, set)
+	}
 }
 
 // clockFlags are those of train and worker that limit time.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -73,7 +74,7 @@ func AsBegun(r, old *recipe.Recipe, path string, set []string) {
 	}
 	other := slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, "model.pretrained=") }) &&
 		!strings.HasPrefix(old.Model.Pretrained, r.Model.Pretrained) // which may lack the commit or the step
-	released := old.Data.Protocol == recipe.ProtocolLegacy // when the program's recipes had other weights, and no search
+	released := compat.Of(old).FirstDefaults
 	if (old.Model.Parent != "" || released) && !other {
 		r.Model.Pretrained, r.Model.Parent = old.Model.Pretrained, old.Model.Parent
 	}

@@ -5,16 +5,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"runtime"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/featurecache"
+	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/worker"
@@ -26,22 +29,22 @@ func (p *Process) config(ctx context.Context, client *api.Client) (*worker.Confi
 	if err != nil {
 		return nil, err
 	}
-	if p.Data, err = trainset.Find(ctx, p.Data, r, func(text string, args ...any) { slog.Info(fmt.Sprintf(text, args...)) }); err != nil {
+	if p.Data, err = trainset.Find(ctx, p.Data, r, func(text string, args ...any) { p.log.Info(fmt.Sprintf(text, args...)) }); err != nil {
 		return nil, err
 	}
-	set, plan, err := trainset.OpenPlan(p.Data, r)
+	set, plan, err := p.open(ctx, r)
 	if err != nil {
 		return nil, p.unreadable(ctx, client, err)
 	}
-	slog.Info(plan.Contents(set), "test", plan.String())
+	p.log.Info(plan.Contents(set), "test", plan.String())
 	set.LimitCache(p.Cache << 30)
 	if text := set.LeftOut(); text != "" {
-		slog.Warn(text)
+		p.log.Warn(text)
 	}
 	if err := engines.UseISA(r.Engine.ISA); err != nil {
 		return nil, err
 	}
-	eng, err := engines.OpenDevices(r, p.Engine, p.Device, p.Devices, slog.Default())
+	eng, err := engines.OpenDevices(r, p.Engine, p.Device, p.Devices, p.log)
 	if err != nil {
 		return nil, err
 	}
@@ -49,9 +52,15 @@ func (p *Process) config(ctx context.Context, client *api.Client) (*worker.Confi
 		p.Threads = cmp.Or(r.Engine.Threads, runtime.GOMAXPROCS(0))
 	}
 	return &worker.Config{
-		Run: id, Name: p.Name, Weight: p.Weight, Recipe: r, Data: set, Engine: eng, Threads: p.Threads,
+		Run: id, Name: p.Name, Weight: p.Weight, Recipe: r, Data: set, Plan: plan, Engine: eng, Threads: p.Threads,
 		Coordinator: client, Out: p.Out, Scratch: p.Scratch, Features: featurecache.Folder(), CheckpointEvery: p.CheckpointEvery,
 	}, nil
+}
+
+// open opens the dataset with the split that is stored with the run, or makes the split if there is none yet.
+func (p *Process) open(ctx context.Context, r *recipe.Recipe) (*dataset.Set, *protocol.Plan, error) {
+	opener := workflow.Opener{Note: func(text string) { p.log.Warn(text) }}
+	return opener.Open(progress.With(ctx, progress.Log(p.log)), workflow.Source{Data: p.Data, Stored: cmp.Or(p.splitOf, p.Out)}, r)
 }
 
 // findRecipe creates the run from --recipe, or asks the coordinator for the one of --run.

@@ -14,25 +14,30 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/run"
 )
 
-// A supervised worker neither claims the output folder nor looks for the result: metrix train does both.
+// A supervised worker neither claims the output folder, nor looks for the result, nor starts the refit: metrix train does all that.
+
+func (p *Process) supervised() bool { return p.inside || cli.Supervised() }
 
 // claim claims the output folder for the run, and leaves the address of its coordinators there. It waits only until waiting ends. The
 // returned context is ctx, until another run takes the folder.
 func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store *bucket.Folder) (_ context.Context, release func(), err error) {
-	if cli.Supervised() {
+	if p.supervised() {
 		return ctx, func() {}, nil
 	}
 	folder := claim.OnDisk(p.Out)
 	if store != nil {
 		folder = claim.InStore(store, "")
 	} else {
-		_ = os.MkdirAll(p.Out, 0o755) // claiming it says what is wrong
+		_ = os.MkdirAll(p.Out, 0o777) // claiming it says what is wrong
 	}
 	s, err := p.status(waiting, client)
 	if s == nil {
@@ -74,11 +79,11 @@ func absolute(path string) string {
 // delivered makes sure that the result of a finished run is in this worker's output folder, and not only in that of another job whose run has
 // the same name. own is what this worker has computed, if it took part.
 func (p *Process) delivered(ctx context.Context, client *api.Client, own *rundir.Result, log *slog.Logger) error {
-	if cli.Supervised() {
+	if p.supervised() {
 		return nil
 	}
-	r, err := p.readResult(ctx)
-	if err == nil && r.Finished && r.Run == run.ID(p.Run) {
+	r, err := rundir.FetchResult(ctx, p.Out)
+	if err == nil && r.Ended() && r.Run == run.ID(p.Run) {
 		return nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -99,9 +104,45 @@ func (p *Process) delivered(ctx context.Context, client *api.Client, own *rundir
 		"(--set name=NAME, or --run), or free the name with metrix runs remove %s", p.Run, p.Out, where, p.Run))
 }
 
-func (p *Process) readResult(ctx context.Context) (*rundir.Result, error) {
-	if bucket.Is(p.Out) {
-		return rundir.FetchResult(ctx, p.Out)
+// refit takes part in the refit of the run that has ended, if that is pending, and then completes the result of the run. Workers that
+// only joined the run leave it to those that were given its recipe.
+func (p *Process) refit(ctx context.Context, client *api.Client, work func(*Process) error) error {
+	if p.supervised() || p.Recipe == nil {
+		return nil
 	}
-	return rundir.ReadResult(p.Out)
+	result, err := rundir.FetchResult(ctx, p.Out)
+	if err != nil || result.Pending == "" { // delivered has said so if it is elsewhere
+		return nil
+	}
+	r, id, err := runspec.Describe(ctx, client, run.ID(p.Run))
+	if err == nil {
+		p.Data, err = trainset.Find(ctx, p.Data, r, func(string, ...any) {})
+	}
+	if err != nil {
+		return err
+	}
+	set, plan, err := p.open(ctx, r)
+	if err != nil {
+		return p.unreadable(ctx, client, err)
+	}
+	next, err := workflow.Run{ID: id, Recipe: r, Out: p.Out}.Refit(plan, result)
+	if err := errors.Join(err, set.Close()); err != nil {
+		return err
+	}
+	var refit *rundir.Result
+	if next != nil {
+		second := *p
+		second.Run, second.Recipe, second.Out, second.splitOf, second.MinWorkers, second.File, second.Set = string(next.ID), next.Recipe, next.Out, p.Out, 1, "", nil
+		p.log.Info("refitting on all images", "run", next.ID, "steps", next.Recipe.Train.Steps)
+		if err := work(&second); err != nil {
+			return err
+		}
+		if refit, err = rundir.FetchResult(ctx, next.Out); errors.Is(err, fs.ErrNotExist) { // it is on the host of its rank 0
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	_, err = rundir.Complete(ctx, p.Out, refit)
+	return err
 }

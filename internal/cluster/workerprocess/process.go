@@ -50,24 +50,16 @@ type Process struct {
 	Threads, Device    int
 	Devices            engines.Count
 	Weight             float64
+
+	log     *slog.Logger
+	inside  bool   // another program, whose signals and runtime settings stay its own
+	splitOf string // the output folder whose split holds, if that is not Out
 }
 
 // Work takes part in the run until that is over, or a signal comes.
 func (p *Process) Work(ctx context.Context) (err error) {
-	process, err := os.Hostname() // in a container that of the container
-	if err != nil {
-		process = "unknown"
-	}
-	p.Host = cmp.Or(p.Host, process)
-	certs, err := credentials.Load(p.TLS, credentials.Worker)
-	if err != nil {
-		return cli.Usage(err)
-	}
-	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", process, os.Getpid(), time.Now().UnixNano()))
-	if p.Run == "" {
-		p.Run = p.Recipe.Name
-	}
-	p.Out = cmp.Or(p.Out, filepath.Join("runs", p.Run))
+	p.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	p.name()
 	defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
 	if limit := engines.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
@@ -76,9 +68,6 @@ func (p *Process) Work(ctx context.Context) (err error) {
 	defer release()
 	ctx, cancel := cli.Until(ctx, cli.Leashed()) // the process that started this one
 	defer cancel()
-	waiting, cancel := cli.Until(ctx, stop)
-	defer cancel()
-	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 
 	tel, err := telemetry.Install(ctx, "worker", p.Name)
 	if err != nil {
@@ -93,7 +82,39 @@ func (p *Process) Work(ctx context.Context) (err error) {
 		}
 		defer server.Close()
 	}
+	return p.work(ctx, stop, &connections)
+}
 
+// WorkInside is Work for a supervised worker in the process of another program. Closing stop takes the place of a signal.
+func (p *Process) WorkInside(ctx context.Context, stop <-chan struct{}, log *slog.Logger) error {
+	p.log, p.inside = log, true
+	p.name()
+	return p.work(ctx, stop, new(atomic.Pointer[[2]*nats.Conn]))
+}
+
+// name fills in the names that were not given.
+func (p *Process) name() {
+	process, err := os.Hostname() // in a container that of the container
+	if err != nil {
+		process = "unknown"
+	}
+	p.Host = cmp.Or(p.Host, process)
+	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", process, os.Getpid(), time.Now().UnixNano()))
+	if p.Run == "" {
+		p.Run = p.Recipe.Name
+	}
+	p.Out = cmp.Or(p.Out, filepath.Join("runs", p.Run))
+}
+
+// work connects, and takes part in the run and in its refit.
+func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *atomic.Pointer[[2]*nats.Conn]) error {
+	certs, err := credentials.Load(p.TLS, credentials.Worker)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	log := p.log
+	waiting, cancel := cli.Until(ctx, stop)
+	defer cancel()
 	options := certs.NATS()
 	if folder := os.Getenv(rendezvous.Env); folder != "" {
 		options = append(options, nats.SetCustomDialer(rendezvous.Folder(folder)))
@@ -112,15 +133,21 @@ func (p *Process) Work(ctx context.Context) (err error) {
 	open, cancel := cli.WhileOpen(waiting, control, data)
 	defer cancel()
 	client := api.Dial(control, p.Group)
-	err = p.train(ctx, client, open.Done(), log, data, certs)
-	if lost := context.Cause(open); errors.Is(lost, cli.ErrClosed) {
-		return lost
+	takePart := func(p *Process) error {
+		err := p.train(ctx, client, open.Done(), log, data, certs)
+		if lost := context.Cause(open); errors.Is(lost, cli.ErrClosed) {
+			return lost
+		}
+		if errors.Is(err, api.ErrRunOver) && p.finished(ctx, client) {
+			log.Info("the run has already finished; use another --run to train again", "run", p.Run)
+			return p.delivered(ctx, client, nil, log)
+		}
+		return err
 	}
-	if errors.Is(err, api.ErrRunOver) && p.finished(ctx, client) {
-		log.Info("the run has already finished; use another --run to train again", "run", p.Run)
-		return p.delivered(ctx, client, nil, log)
+	if err := takePart(p); err != nil {
+		return err
 	}
-	return err
+	return p.refit(ctx, client, takePart)
 }
 
 // connected says why a worker cannot take part in a run, or nil. Whether it does is what the coordinator says.
@@ -172,8 +199,10 @@ func (p *Process) train(ctx context.Context, client *api.Client, stop <-chan str
 	}
 	defer unclaim()
 	asked := make(chan os.Signal, 1)
-	signal.Notify(asked, syscall.SIGUSR1)
-	defer signal.Stop(asked)
+	if !p.inside {
+		signal.Notify(asked, syscall.SIGUSR1)
+		defer signal.Stop(asked)
+	}
 	cfg.Checkpoint = func() bool {
 		select {
 		case <-asked:

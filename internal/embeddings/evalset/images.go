@@ -3,14 +3,18 @@
 package evalset
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -56,9 +60,20 @@ func Choose(n *trained.Network, data string, asked dataset.Reading, split string
 	if set, err = set.With(n.Recipe.Data.Delivery(n.Recipe.Seed)); err != nil {
 		return nil, Images{}, err
 	}
+	var record *workflow.Record
+	if !n.Published {
+		if record, err = workflow.ReadRecord(n.Path); err != nil {
+			return nil, Images{}, err
+		}
+	}
 	c := Images{Name: split}
 	if split == "" {
 		c = unseen(set, n, division, geometry)
+	}
+	if (split == "" || split == splitTest) && !geometry {
+		if held, ok := heldOut(set, n, record); ok {
+			c = held
+		}
 	}
 	switch {
 	case c.Split != nil:
@@ -72,7 +87,40 @@ func Choose(n *trained.Network, data string, asked dataset.Reading, split string
 	if c.Name != splitTrain && c.Known == 0 {
 		c.Note = seen(n, c.Split, c.Note)
 	}
+	if seen := seenQueries(record, c.Split); seen > 0 {
+		c.Note = strings.TrimSpace(fmt.Sprintf("%s\nThe model was trained on %d of these %d queries, so the scores are higher than those of new images.", c.Note, seen, c.Queries()))
+	}
 	return set, c, nil
+}
+
+// heldOut returns the test images that the model's run drew from this set, unless the model was refitted on them.
+func heldOut(set *dataset.Set, n *trained.Network, record *workflow.Record) (Images, bool) {
+	if record == nil || !record.Splits() {
+		return Images{}, false
+	}
+	plan, err := protocol.New(set, n.Recipe)
+	if err != nil || plan.Given {
+		return Images{}, false
+	}
+	sums, _ := workflow.Hash(context.Background(), set) // it fails only with its context
+	if plan, err = record.Apply(plan.WithSums(sums), n.Recipe); err != nil || !plan.Inherited {
+		return Images{}, false
+	}
+	test := Images{Split: plan.Split(plan.Test), Name: splitTest, Known: plan.Test.Known, Note: "These are the images that the model's run held out; --split all scores all."}
+	return test, !slices.ContainsFunc(plan.Test.Queries, func(q int) bool { return record.Seen.Among(sums[q:q+1]) > 0 })
+}
+
+// seenQueries counts the queries of a split that the model was fitted on.
+func seenQueries(record *workflow.Record, s *dataset.Split) int {
+	if record == nil || len(record.Seen) == 0 {
+		return 0
+	}
+	queries := make([]int, s.Queries())
+	for i := range queries {
+		queries[i] = i
+	}
+	sums, _ := workflow.Hash(context.Background(), &dataset.Set{Train: s.Select(queries), Test: s.Select(nil)})
+	return record.Seen.Among(sums)
 }
 
 // everything returns all images of a set that have a class.
@@ -92,12 +140,12 @@ func everything(set *dataset.Set) *dataset.Split {
 
 // unseen chooses what a model is tested with: the test split, as training takes it, or all images of a set without splits, unless the
 // run has halved it.
-func unseen(set *dataset.Set, n *trained.Network, division string, geometry bool) Images {
-	halves := division == recipe.ProtocolHalves || division == recipe.ProtocolLegacy
+func unseen(set *dataset.Set, n *trained.Network, division compat.Options, geometry bool) Images {
+	halves := division.Halves
 	if !set.Halved {
 		r := recipe.Default()
-		if division == recipe.ProtocolHalves {
-			r.Data.Protocol = division
+		if halves && !division.DisjointClasses {
+			r.Data.Protocol = recipe.ProtocolHalves
 		}
 		if len(set.ClassesInBoth()) > 0 {
 			if plan, err := protocol.New(set, r); err == nil {

@@ -96,10 +96,11 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, of strin
 	}
 	if run, err := report.Read(ctx, "", out); err == nil && (refit || n.Path == filepath.Join(rundir.Best(out), filepath.Base(n.Path))) {
 		run.Name = report.Title(run.Recipe)
-		table = report.ResultTable([]report.Ran{run})
-		of = scored(run.Recipe)
-		if refit || run.Recipe.Searches() {
-			of += " Where images were held out, the exported model was then refitted on all of them."
+		var sentences []string
+		table, sentences = report.AllScores([]report.Ran{run})
+		of = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
+		if refit || run.Recipe.Searches() && run.Recipe.Data.Refit != "no" {
+			of += "\n\nWhere images were held out, the exported model was then refitted on all of them."
 		}
 	}
 	var m retrieval.Metrics

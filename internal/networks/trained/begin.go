@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
@@ -23,56 +24,67 @@ var ErrPretrained = errors.New("model.pretrained cannot be used")
 // published network (package pretrained), or a folder that rundir.FindCheckpoint takes. Its error is an ErrPretrained, unless a
 // server does not give the weights: others may have them, and this worker may get them later.
 func LoadPretrained(m recipe.Model, n *model.Network, params, buffers []float32) (weights.Report, error) {
-	report, _, err := Begin(m, n, params, buffers, false)
-	return report, err
+	start, err := Begin(m, n, params, buffers, "")
+	return start.Report, err
 }
 
-// Begin is LoadPretrained that also returns the classes that the weights were trained on, if metrix did that. A run that holds images
-// out takes a head as it was before its refit.
-func Begin(m recipe.Model, n *model.Network, params, buffers []float32, holdsOut bool) (weights.Report, Classes, error) {
+// Start is what is known of the weights from which a run begins. A published model has only a Report.
+type Start struct {
+	Report   weights.Report
+	Manifest checkpoint.Manifest
+	Record   *workflow.Record
+	Heads    []checkpoint.Tensor // the earlier ones of a head search
+}
+
+// Begin is LoadPretrained in which an earlier head, if it is named and the checkpoint has it, takes the place of the final one.
+func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head string) (s Start, err error) {
 	path := m.Pretrained
-	manifest, stored, err := readPretrained(path, m.Parent)
+	manifest, files, err := readPretrained(path, m.Parent)
 	if errors.Is(err, hub.ErrAway) || errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
-		return weights.Report{}, nil, fmt.Errorf("model.pretrained: %w", err)
+		return s, fmt.Errorf("model.pretrained: %w", err)
 	}
 	if err != nil {
-		return weights.Report{}, nil, fmt.Errorf("%w: %w; docs/weights.md says what it can be", ErrPretrained, err)
+		return s, fmt.Errorf("%w: %w; docs/weights.md says what it can be", ErrPretrained, err)
 	}
-	stored = withHead(stored, holdsOut)
+	s.Manifest, s.Record = manifest, workflow.RecordOf(manifest, files[workflow.RecordFile])
+	stored := s.withHead(files[rundir.ModelFile], head)
 	positions, err := ownPositions(manifest, stored, n)
 	if err != nil {
-		return weights.Report{}, nil, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
+		return s, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
 	}
 	if m.Positions == "plain" {
 		stored = weights.PlainPositions(n, stored)
 	}
-	report, err := weights.Apply(n, params, buffers, stored)
-	if err != nil {
-		return report, nil, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
+	if s.Report, err = weights.Apply(n, params, buffers, stored); err != nil {
+		return s, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
 	}
 	if i := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == positionsName }); i >= 0 {
 		copy(n.Params[i].Slice(params), positions)
 	}
-	return report, ClassesOf(manifest), nil
+	return s, nil
 }
 
-// withHead returns tensors without HeadBeforeRefit, which takes the place of the head if it is wanted.
-func withHead(stored []checkpoint.Tensor, beforeRefit bool) []checkpoint.Tensor {
-	at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == HeadBeforeRefit })
-	if at < 0 {
-		return stored
+// withHead moves the earlier heads from some tensors to s, and puts the named one, or else the one before the refit, in place of the final one.
+func (s *Start) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
+	var head []float32
+	for _, earlier := range []string{workflow.HeadBeforeRefit, workflow.HeadBeforeValidation} {
+		if at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == earlier }); at >= 0 {
+			if name == earlier || name == workflow.HeadBeforeValidation {
+				head = stored[at].Data
+			}
+			s.Heads, stored = append(s.Heads, stored[at]), slices.Concat(stored[:at], stored[at+1:])
+		}
 	}
-	head := stored[at].Data
 	for i, t := range stored {
 		switch {
-		case !beforeRefit || len(t.Data) > len(head):
+		case len(t.Data) > len(head):
 		case t.Name == "embedding.weight":
 			stored[i].Data = head[:len(t.Data)]
 		case t.Name == "embedding.bias":
 			stored[i].Data = head[len(head)-len(t.Data):]
 		}
 	}
-	return slices.Delete(stored, at, at+1)
+	return stored
 }
 
 const positionsName = "pos_embed"
@@ -98,14 +110,15 @@ func ownPositions(m checkpoint.Manifest, stored []checkpoint.Tensor, n *model.Ne
 }
 
 // readPretrained returns a manifest without files for a published network.
-func readPretrained(path, parent string) (m checkpoint.Manifest, tensors []checkpoint.Tensor, err error) {
+func readPretrained(path, parent string) (m checkpoint.Manifest, files map[string][]checkpoint.Tensor, err error) {
 	if n, err := pretrained.Find(context.Background(), path, nil); err != nil {
 		return m, nil, err
 	} else if n != nil {
-		if tensors, err = n.Tensors(context.Background(), parent); n.Exported() != nil {
+		tensors, err := n.Tensors(context.Background(), parent)
+		if n.Exported() != nil {
 			m.Recipe = string(n.Exported().Canonical())
 		}
-		return m, tensors, err
+		return m, map[string][]checkpoint.Tensor{rundir.ModelFile: tensors}, err
 	}
 	if path, err = rundir.FindCheckpoint(path); err != nil {
 		return m, nil, err
@@ -115,8 +128,7 @@ func readPretrained(path, parent string) (m checkpoint.Manifest, tensors []check
 			return m, nil, errors.Join(err, fmt.Errorf("%s is not the checkpoint %.12s from which the run began", path, parent))
 		}
 	}
-	m, files, err := checkpoint.Load(path)
-	return m, files[rundir.ModelFile], err
+	return checkpoint.Load(path)
 }
 
 // FillTensors copies stored tensors into the views of the same name. Every view must be there with its shape.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -19,10 +20,6 @@ const (
 	heldOutKey   = "held_out"
 	thresholdKey = "threshold"
 )
-
-// HeadBeforeRefit names the tensor of a checkpoint that has the residual head as it was tested, before it was refitted on all
-// images: its weights, then its bias. A run that goes on from the checkpoint and holds images out begins from that head.
-const HeadBeforeRefit = "head_before_refit"
 
 // Classes are those that a model was trained on, in its own run and those that it began from, as hashes of their names. nil means
 // that they are unknown, as in checkpoints of version 0.1.
@@ -74,10 +71,7 @@ func (c Classes) Among(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c[classHash(name)] })
 }
 
-// WriteHeldOut records the test split that the head in HeadBeforeRefit has not seen.
-func WriteHeldOut(m *checkpoint.Manifest, test *dataset.Split) { m.Extra[heldOutKey] = digest(test) }
-
-// HeldOut reports whether a checkpoint has a head that was fitted without this test split.
+// HeldOut reports whether a checkpoint from before workflow.Record has a head that was fitted without this test split.
 func HeldOut(m checkpoint.Manifest, test *dataset.Split) bool {
 	return m.Extra[heldOutKey] == digest(test)
 }
@@ -96,12 +90,22 @@ func WriteThreshold(m *checkpoint.Manifest, point *retrieval.OperatingPoint) {
 // Threshold returns the similarity below which a search answers "unknown": that of the recipe, or else the calibrated one; nil
 // if the model has none.
 func (n *Network) Threshold() *float64 {
-	var point retrieval.OperatingPoint
-	switch {
-	case n.Recipe.Eval.Threshold != 0:
+	if n.Recipe.Eval.Threshold != 0 {
 		return new(n.Recipe.Eval.Threshold)
-	case json.Unmarshal([]byte(n.Manifest.Extra[thresholdKey]), &point) == nil:
+	}
+	if point := ThresholdOf(n.Manifest); point != nil {
 		return &point.Threshold
+	}
+	return nil
+}
+
+// ThresholdOf returns the threshold of a checkpoint, with its rates if the checkpoint's own validation has calibrated it; nil if it has none.
+func ThresholdOf(m checkpoint.Manifest) *retrieval.OperatingPoint {
+	if r, err := recipe.Parse("recipe of a checkpoint", []byte(m.Recipe), nil); err == nil && r.Eval.Threshold != 0 {
+		return &retrieval.OperatingPoint{Threshold: r.Eval.Threshold}
+	}
+	if point := new(retrieval.OperatingPoint); json.Unmarshal([]byte(m.Extra[thresholdKey]), point) == nil {
+		return point
 	}
 	return nil
 }
@@ -124,13 +128,13 @@ func OwnData(m checkpoint.Manifest, r *recipe.Recipe, path string) bool {
 	return len(set.ClassesInBoth()) == 0
 }
 
-// Reading returns how to read the images at a path for this model, and its data.protocol for them. What the user has asked for counts.
-func (n *Network) Reading(path string, asked dataset.Reading) (dataset.Reading, string) {
+// Reading returns how to read the images at a path for this model, and how its run divided them. What the user has asked for counts.
+func (n *Network) Reading(path string, asked dataset.Reading) (dataset.Reading, compat.Options) {
 	if n.Published || !OwnData(n.Manifest, n.Recipe, path) {
-		return asked, recipe.ProtocolAuto
+		return asked, compat.Options{}
 	}
 	if asked == (dataset.Reading{Layout: dataset.LayoutAuto}) {
 		asked = n.Recipe.Data.Reading()
 	}
-	return asked, n.Recipe.Data.Protocol
+	return asked, compat.Of(n.Recipe)
 }

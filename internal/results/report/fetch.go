@@ -60,7 +60,7 @@ func completeRuns(ctx context.Context, folder string) (runs []string, err error)
 			_, err := rundir.ReadRecipe(out)
 			if errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have it
 				var r *recipe.Recipe
-				if _, _, r, err = rundir.Checkpoint(out); err == nil {
+				if r, err = rundir.StoredRecipe(out); err == nil {
 					err = rundir.WriteRecipe(out, r)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"time"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -32,7 +33,7 @@ func Read(ctx context.Context, name, out string) (r Ran, err error) {
 		}
 	}
 	if r.Recipe, err = rundir.ReadRecipe(r.out); errors.Is(err, fs.ErrNotExist) { // of a cluster: only the checkpoints have the recipe
-		if _, _, r.Recipe, err = rundir.Checkpoint(out); err != nil {
+		if r.Recipe, err = rundir.StoredRecipe(out); err != nil {
 			err = fmt.Errorf("%s is not the output folder of a run: it has neither a recipe nor a checkpoint", out)
 		}
 	}
@@ -83,6 +84,13 @@ func (r *Ran) show() (*watch.Run, error) {
 	if m := r.Recipe.Model; m.Parent != "" {
 		out.Facts = append(out.Facts, fmt.Sprintf("Began from %s (checkpoint %.12s)", m.Pretrained, m.Parent))
 	}
+	if r.result.Pending != "" {
+		out.Facts = append(out.Facts, fmt.Sprintf("Not finished: the %s is pending.", r.result.Pending))
+		return out, nil
+	}
+	if refit := r.result.Refit; refit != nil {
+		out.Facts = append(out.Facts, fmt.Sprintf("Refitted in %d steps, with the parameter hash %s", refit.Steps, refit.ParameterHash))
+	}
 	if !r.result.Finished {
 		out.Facts = append(out.Facts, fmt.Sprintf("Not finished: %d steps were done.", r.result.Steps))
 		return out, nil
@@ -105,15 +113,25 @@ func Title(r *recipe.Recipe) string {
 	return r.Loss.Form + ", with Metrix (" + r.Mix.Level + ")"
 }
 
-// WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.
-func WriteOwn(ctx context.Context, out string, folders []string) (page string, table [][]string, err error) {
-	runs := make([]Ran, len(folders))
+// ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train.
+func ReadOwn(ctx context.Context, folders []string) (runs []Ran, err error) {
+	runs = make([]Ran, len(folders))
 	for i, folder := range folders {
 		if runs[i], err = Read(ctx, "", folder); err != nil {
-			return "", nil, err
+			return nil, err
 		}
 		runs[i].Name = Title(runs[i].Recipe)
 	}
-	page, table = rundir.ReportFile(out), ResultTable(runs)
-	return page, table, WritePage(page, runs[0].Recipe.Name, "", table, runs)
+	return runs, nil
+}
+
+// WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.
+func WriteOwn(ctx context.Context, out string, folders []string) (page string, table [][]string, err error) {
+	runs, err := ReadOwn(ctx, folders)
+	if err != nil {
+		return "", nil, err
+	}
+	table, of := AllScores(runs)
+	page = rundir.ReportFile(out)
+	return page, table, WritePage(page, runs[0].Recipe.Name, strings.Join(of, " "), table, runs)
 }

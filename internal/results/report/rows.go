@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
 )
 
 // Setting is a key of a recipe with its value at a point of the grid.
@@ -90,7 +91,7 @@ func GroupSeeds(runs []Ran) (rows []*Row) {
 	return rows
 }
 
-// AddErrors gives the recalls of a single run their standard error over its queries, as those of hits and misses.
+// AddErrors gives the recalls of a single run their standard error over its queries, with as much dependence between them as Recall@1 has.
 func (t *Table) AddErrors() {
 	for _, row := range t.Rows {
 		if len(row.Runs) != 1 || row.Runs[0].Final == nil {
@@ -98,7 +99,11 @@ func (t *Table) AddErrors() {
 		}
 		for i := range row.Recall {
 			f := &row.Recall[i].figure
-			e := math.Sqrt(f.Mean * (1 - f.Mean) / float64(max(row.Runs[0].Final.Queries, 1)))
+			m := *row.Runs[0].Final
+			e := math.Sqrt(f.Mean * (1 - f.Mean) / float64(max(m.Queries, 1)))
+			if independent := (retrieval.Metrics{Recall: m.Recall, Queries: m.Queries}).StandardError(); independent > 0 {
+				e *= m.StandardError() / independent
+			}
 			f.Deviation = &e
 		}
 	}

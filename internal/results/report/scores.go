@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -50,6 +51,43 @@ func ResultTable(runs []Ran) [][]string {
 	return rows
 }
 
+// TestTable is the test scores of the best models of the runs whose evaluations were for validation; nil if there are none.
+func TestTable(runs []Ran) (rows [][]string) {
+	for _, r := range runs {
+		if test := r.result.TestScores(); test != nil && r.result.Tested.Validated {
+			if rows == nil {
+				rows = append(rows, Header(test.Metrics))
+			}
+			rows = append(rows, Rows(r.Name, test)...)
+		}
+	}
+	return rows
+}
+
+// AllScores is ResultTable and TestTable in one, and the sentences that say what they are of.
+func AllScores(runs []Ran) (rows [][]string, of []string) {
+	own := runs[len(runs)-1]
+	rows, test, tested, kind := ResultTable(runs), TestTable(runs), own.result.Tested, "test: "
+	switch {
+	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
+		return rows, []string{"These are scores of images that were trained on."}
+	case tested == nil && own.Recipe.Searches():
+		return rows, []string{"These are scores of test images, which had no part in choosing the head."}
+	case tested == nil:
+		return rows, []string{"These are scores of the images with which the run chose its best checkpoint, so they are optimistic."}
+	case tested.Validated:
+		kind = "validation: "
+	}
+	for i := 1; i < len(rows); i++ {
+		rows[i][0] = kind + rows[i][0]
+	}
+	for i := 1; i < len(test); i++ {
+		test[i][0] = "test: " + test[i][0]
+		rows = append(rows, test[i])
+	}
+	return rows, append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
+}
+
 // Rows are the scores of an evaluation: one row, or one for known classes and one for new ones.
 func Rows(title string, e *rundir.Evaluation) [][]string {
 	if e.Known == nil || e.New == nil {
@@ -70,13 +108,13 @@ func Header(m retrieval.Metrics) []string {
 	if m.MAP > 0 {
 		row = append(row, "mAP")
 	}
-	return append(row, "MAP@R", "R-prec.", "queries", "SE(R@1)")
+	return append(row, "MAP@R", "R-prec.", "queries", "SE(R@1)", "SE(MAP@R)")
 }
 
 // Percent writes a share.
 func Percent(x float64) string { return fmt.Sprintf("%.1f", 100*x) }
 
-// Scores is a row of them, in percent, with the number of queries and the standard error of Recall@1.
+// Scores is a row of them, in percent, with the number of queries and the standard errors of Recall@1 and, unless it was not recorded, MAP@R.
 func Scores(title string, m retrieval.Metrics) []string {
 	row := []string{title}
 	for _, r := range m.Recall {
@@ -85,7 +123,11 @@ func Scores(title string, m retrieval.Metrics) []string {
 	if m.MAP > 0 {
 		row = append(row, Percent(m.MAP))
 	}
-	return append(row, Percent(m.MAPAtR), Percent(m.RPrecision), strconv.Itoa(m.Queries), Percent(m.StandardError()))
+	row = append(row, Percent(m.MAPAtR), Percent(m.RPrecision), strconv.Itoa(m.Queries), Percent(m.StandardError()))
+	if m.Classes == 0 {
+		return append(row, "-")
+	}
+	return append(row, Percent(m.MAPAtRError))
 }
 
 // CandidateTable is the scores of heads in validation, for the jobs that have queries.

@@ -34,6 +34,7 @@ type tableRow struct {
 	Recall          []recallFigure    `json:"recall,omitempty"`
 	MAPAtR          *figure           `json:"map_at_r,omitempty"`
 	BestRecallAt1   *figure           `json:"best_recall_at_1,omitempty"`
+	TestRecallAt1   *figure           `json:"test_recall_at_1,omitempty"` // of the best models, if the other figures are of validation
 	ImagesPerSecond *figure           `json:"images_per_second,omitempty"`
 	Runs            []tableRun        `json:"runs"`
 }
@@ -59,6 +60,7 @@ type tableRun struct {
 	RecipeHash      string             `json:"recipe_hash"`
 	ParameterHash   string             `json:"parameter_hash,omitempty"`
 	Final           *retrieval.Metrics `json:"final,omitempty"`
+	Test            *retrieval.Metrics `json:"test,omitempty"` // of the best model
 	BestRecallAt1   *float64           `json:"best_recall_at_1,omitempty"`
 	ImagesPerSecond float64            `json:"images_per_second,omitempty"`
 }
@@ -80,7 +82,7 @@ func tabulateRow(row *Row) tableRow {
 		}
 		out.Settings[s.Key] = s.Value
 	}
-	var finals, bests []retrieval.Metrics // of finished runs
+	var finals, bests, tests []retrieval.Metrics // of finished runs
 	var speeds []float64
 	for _, r := range row.Runs {
 		run := tableRun{Seed: r.Seed, Folder: cmp.Or(r.Place, r.Out), State: r.State, Error: r.Failure, RecipeHash: r.Recipe.Hash()}
@@ -91,6 +93,9 @@ func tabulateRow(row *Row) tableRow {
 			out.Finished++
 			run.ParameterHash, run.ImagesPerSecond = r.Result.ParameterHash, r.Result.ImagesPerSecond
 			speeds = append(speeds, run.ImagesPerSecond)
+			if run.Test = r.Result.Test; run.Test != nil && r.Result.Tested.Validated {
+				tests = append(tests, *run.Test)
+			}
 			if e := r.Result.Final; e != nil {
 				run.Final = &e.Metrics
 				finals = append(finals, e.Metrics)
@@ -114,6 +119,7 @@ func tabulateRow(row *Row) tableRow {
 		maps = append(maps, m.MAPAtR)
 	}
 	out.MAPAtR, out.BestRecallAt1, out.ImagesPerSecond = figureOf(maps), figureOf(recalls(bests, 1)), figureOf(speeds)
+	out.TestRecallAt1 = figureOf(recalls(tests, 1))
 	return out
 }
 
@@ -192,10 +198,13 @@ func (f *figure) text(scale float64, digits int) string {
 	return fmt.Sprintf("%.*f ± %.*f", digits, scale*f.Mean, digits, scale**f.Deviation)
 }
 
-// Notes are sentences about the runs that are not in the figures.
+// Notes are sentences about what is not in the figures.
 func (t *Table) Notes() []string {
 	var notes []string
 	for _, row := range t.Rows {
+		if row.TestRecallAt1 != nil {
+			notes = append(notes, fmt.Sprintf("%s: these are validation scores; its best models have a test R@1 of %s", row.Name, row.TestRecallAt1.text(100, 1)))
+		}
 		for _, r := range row.Runs {
 			switch r.State {
 			case Failed:
@@ -259,7 +268,7 @@ func (t *Table) Save(out string) error {
 			}
 		}
 	}
-	if err := os.MkdirAll(out, 0o755); err != nil {
+	if err := os.MkdirAll(out, 0o777); err != nil {
 		return fmt.Errorf("output folder: %w", err)
 	}
 	for ext, b := range files {

@@ -3,8 +3,11 @@ package rundir
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/retrieval"
 )
 
 // Candidate is a way to make a head, with its scores in validation. With neither whitening nor steps, it is the pretrained model.
@@ -29,9 +32,23 @@ type Tally struct {
 	MAPAtR    float64 `json:"map_at_r"`
 }
 
-// Worse reports whether Recall@1 or MAP@R of either job is below that of another model.
-func (j Jobs) Worse(other Jobs) bool {
-	worse := func(a, b Tally) bool { return a.RecallAt1 < b.RecallAt1 || a.MAPAtR < b.MAPAtR }
+func tally(m *retrieval.Metrics) Tally {
+	recall, _ := m.RecallAt(1)
+	return Tally{m.Queries, recall, m.MAPAtR}
+}
+
+// Worse reports whether Recall@1 or MAP@R, of known or of new classes, is below that of another model: at all if strict, and otherwise
+// by more than a standard error and one query.
+func (j Jobs) Worse(other Jobs, strict bool) bool {
+	below := func(a, b float64, queries int) bool {
+		if n := float64(queries); !strict && n > 0 {
+			b -= math.Sqrt(max(0, b*(1-b))/n) + 1.001/n
+		}
+		return a < b
+	}
+	worse := func(a, b Tally) bool {
+		return below(a.RecallAt1, b.RecallAt1, b.Queries) || below(a.MAPAtR, b.MAPAtR, b.Queries)
+	}
 	return worse(j.Known, other.Known) || worse(j.New, other.New)
 }
 

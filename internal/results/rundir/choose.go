@@ -28,7 +28,7 @@ func contents(out string) ([]fs.DirEntry, error) {
 
 // Make makes an output folder.
 func Make(out string) error {
-	if err := os.MkdirAll(out, 0o755); err != nil {
+	if err := os.MkdirAll(out, 0o777); err != nil {
 		return usererror.Mark(fmt.Errorf("the output folder cannot be created (%w); choose another with --out", err))
 	}
 	return nil
@@ -54,7 +54,7 @@ func Take(out, name string) (string, error) {
 		if err := Make(out); err != nil {
 			return out, err
 		}
-		if err := os.Mkdir(Coordinator(out), 0o755); !errors.Is(err, fs.ErrExist) {
+		if err := os.Mkdir(Coordinator(out), 0o777); !errors.Is(err, fs.ErrExist) {
 			return out, err
 		}
 	}
@@ -109,8 +109,10 @@ func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe
 
 // leftIn says what there is in the output folder of a run that is not going on, as the end of a sentence.
 func leftIn(out string) string {
-	switch {
-	case Finished(out):
+	switch r, err := ReadResult(out); {
+	case err == nil && r.Pending != "":
+		return "; its " + r.Pending + " is pending, and metrix train with --resume continues it"
+	case err == nil && r.Finished:
 		return "; its results are in " + ResultFile(out)
 	case Holds(out):
 		return "; metrix train with --resume continues the one that was stopped there"

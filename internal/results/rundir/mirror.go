@@ -25,8 +25,8 @@ type Mirror struct {
 	local string
 }
 
-// telling are the files that tell how a run went; workers write all but the first.
-var telling = []string{recipeName, logName, neighboursName, resultName}
+// telling are the files that tell how a run went; workers write all but the first, and only they the last three.
+var telling = []string{recipeName, splitName, logName, neighboursName, resultName}
 
 // OpenMirror makes a folder of this machine stand for the output folder if that is in an object store.
 func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
@@ -75,7 +75,7 @@ func (m *Mirror) Pull(ctx context.Context) error {
 		case slices.Contains(telling, name):
 			err = errors.Join(err, m.Get(ctx, file, local))
 		case name == "manifest.json": // only their names tell that there is a run
-			err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Dir(local)), 0o755))
+			err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Dir(local)), 0o777))
 		}
 	}
 	return err
@@ -86,7 +86,7 @@ func (m *Mirror) Push(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
-	others := append([]string{coordinatorName, clusterName}, telling[1:]...)
+	others := append([]string{coordinatorName, clusterName}, telling[2:]...)
 	return filepath.WalkDir(m.local, func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -181,23 +181,6 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 		}
 	}
 	return m.local, m.Pull(ctx)
-}
-
-// FetchResult is ReadResult of a folder in an object store.
-func FetchResult(ctx context.Context, address string) (_ *Result, err error) {
-	f, err := bucket.Open(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	temp, err := os.MkdirTemp("", "metrix-")
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	defer func() { err = errors.Join(err, f.Close(), os.RemoveAll(temp)) }()
-	if err := f.Get(ctx, resultName, ResultFile(temp)); err != nil {
-		return nil, err
-	}
-	return ReadResult(temp)
 }
 
 // A run that goes on deletes old checkpoints, so that a file can be gone before its turn comes.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"path"
+	"path/filepath"
+	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -69,4 +71,35 @@ func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Re
 	}
 	r, err = recipe.Parse("recipe in checkpoint "+path, []byte(m.Recipe), nil)
 	return path, m, r, err
+}
+
+// StoredRecipe returns the recipe of the run in an output folder as its own checkpoints have it, and not those of its refit.
+func StoredRecipe(out string) (r *recipe.Recipe, err error) {
+	for _, folder := range []string{InFolder(out, bestName), InFolder(out, checkpointsName), out} {
+		if _, _, r, err = Checkpoint(folder); err == nil {
+			break
+		}
+	}
+	return r, err
+}
+
+// BeforeRefit returns the name of the model that was tested before the one that a name stands for was refitted, or else the name.
+func BeforeRefit(name string) string {
+	if at := strings.LastIndex(name, "/"+refitName+"/"+bestName); at >= 0 {
+		return name[:at] + "/" + bestName
+	}
+	if bucket.Is(name) { // which may be the address of the whole run
+		if _, err := FindCheckpoint(InFolder(name, refitName)); err == nil {
+			return InFolder(name, bestName)
+		}
+	}
+	return name
+}
+
+// InFolder is the address of something in a folder, on a disk or in an object store.
+func InFolder(address, name string) string {
+	if bucket.Is(address) {
+		return strings.TrimSuffix(address, "/") + "/" + name
+	}
+	return filepath.Join(address, name)
 }

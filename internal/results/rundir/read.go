@@ -13,6 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // The newest versions of the files of a run that this version reads. Those of the first release have none, which counts as 1. More keys
@@ -21,6 +22,7 @@ const (
 	logFormat        = 1
 	resultFormat     = 1
 	neighboursFormat = 1
+	SplitFormat      = 1
 )
 
 // readable says what to do with a file that a newer version has written. Nothing is lost as long as nobody writes there.
@@ -162,8 +164,12 @@ func ResultSoFar(out string) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := new(Result)
-	TakeEvaluations(r, Best(out), records)
+	begun, _ := Begun(out)
+	if begun == nil { // on a cluster only the checkpoints have it
+		begun, _ = StoredRecipe(out)
+	}
+	r, best, begun := new(Result), Selection{Best: -1}, cmp.Or(begun, recipe.Default())
+	TakeEvaluations(r, Best(out), records, func(e *Evaluation) bool { return best.Offer(begun, e) })
 	if n := len(records); n > 0 {
 		last := records[n-1]
 		r.Steps, r.Epochs, r.World = last.Step, last.Epoch+1, last.Workers

@@ -29,25 +29,16 @@ type Evaluation struct {
 	Sample *Evaluation `json:"sample,omitempty"`
 	// Threshold is the similarity below which a search answers "unknown", with its rates in validation; nil without validation.
 	Threshold *retrieval.OperatingPoint `json:"threshold,omitempty"`
+	// NoThreshold says why validation has stored none.
+	NoThreshold string `json:"no_threshold,omitempty"`
+	// Margin, in the evaluation of step 0, is the Recall@1 by which a later model must lead to replace the initial one.
+	Margin float64 `json:"margin,omitempty"`
 	// Candidates are the best of each kind of head that model.search has validated.
 	Candidates []Candidate `json:"candidates,omitempty"`
 }
 
-// NewEvaluation sums up the results of all queries, of which the first known are of classes that were trained on.
-func NewEvaluation(step run.Step, results []retrieval.Result, known int, recall []int) *Evaluation {
-	e := &Evaluation{Step: step, Metrics: retrieval.Summarize(results, recall)}
-	if known > 0 && known < len(results) {
-		e.Known, e.New = new(retrieval.Summarize(results[:known], recall)), new(retrieval.Summarize(results[known:], recall))
-	}
-	return e
-}
-
 // Jobs returns the scores of known classes and of new ones; zeros unless there are both.
 func (e *Evaluation) Jobs() (jobs Jobs) {
-	tally := func(m *retrieval.Metrics) Tally {
-		recall, _ := m.RecallAt(1)
-		return Tally{m.Queries, recall, m.MAPAtR}
-	}
 	if e.Known != nil && e.New != nil {
 		jobs = Jobs{tally(e.Known), tally(e.New)}
 	}
@@ -123,25 +114,14 @@ type Result struct {
 
 	// Pending names the stage that is still to come after training, "refit". Finished is false until that has ended.
 	Pending string `json:"pending,omitempty"`
+	// Test are the scores of the best model on the test images, before any refit; TestKnown and TestNew are those apart, if it has both.
+	Test      *retrieval.Metrics `json:"test,omitempty"`
+	TestKnown *retrieval.Metrics `json:"test_known_classes,omitempty"`
+	TestNew   *retrieval.Metrics `json:"test_new_classes,omitempty"`
+	Tested    *Tested            `json:"tested,omitempty"`
+	// Refit is the result of the run on all images, whose model other commands take.
+	Refit *Result `json:"refit,omitempty"`
 }
 
 // Ended reports whether the workers of the run have done their part, even if a later stage is pending.
 func (r *Result) Ended() bool { return r.Finished || r.Pending != "" }
-
-// TakeEvaluations takes over what the step log says of the evaluations and of broken images. The best network is in a folder.
-func TakeEvaluations(r *Result, best string, records []StepRecord) {
-	for _, rec := range records {
-		r.Replaced += rec.Replaced
-		switch e := rec.Evaluation; {
-		case e == nil:
-		case e.Step == 0:
-			r.Untrained = e
-		default:
-			r.Final = e
-			if (r.Best == nil || e.Compared().RecallAt1() > r.Best.Compared().RecallAt1()) && (r.Untrained == nil || !e.Compared().Jobs().Worse(r.Untrained.Compared().Jobs())) {
-				r.Best = e
-				r.BestCheckpoint = best
-			}
-		}
-	}
-}

@@ -13,12 +13,12 @@ import (
 
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/run"
 )
 
 // The files of an output folder.
 const (
 	recipeName     = "recipe.yaml"     // with every key
+	splitName      = "split.json"      // which images train, validate and test
 	logName        = "steps.jsonl"     // a StepRecord a line
 	neighboursName = "neighbours.json" // of sample queries, after the last evaluation
 	resultName     = "result.json"     // once the run is finished
@@ -44,13 +44,8 @@ func Checkpoints(out string) string { return filepath.Join(out, checkpointsName)
 func Best(out string) string        { return filepath.Join(out, bestName) }
 func Coordinator(out string) string { return filepath.Join(out, coordinatorName) }
 func Logs(out string) string        { return filepath.Join(out, logsName) }
-func Refit(out string) string       { return filepath.Join(out, refitName) }
+func Refit(out string) string       { return InFolder(out, refitName) }
 func Twin(out string) string        { return filepath.Join(out, twinName) }
-
-// RefitID names the run in Refit, which is another for each recipe.
-func RefitID(r *recipe.Recipe) run.ID {
-	return run.ID(fmt.Sprintf("%.48s-refit-%.8s", r.Name, r.Hash()))
-}
 
 // Holds reports whether a run was begun in a folder.
 func Holds(out string) bool {

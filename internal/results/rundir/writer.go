@@ -54,7 +54,7 @@ func (w *Writer) Address(path string) string {
 
 // Check makes sure, before a worker joins, that it could write what a rank 0 has to, and may.
 func (w *Writer) Check() error {
-	err := os.MkdirAll(w.out, 0o755)
+	err := os.MkdirAll(w.out, 0o777)
 	if err == nil {
 		var f *os.File
 		if f, err = os.CreateTemp(w.out, ".can-be-written-"); err == nil {
@@ -77,9 +77,22 @@ func (w *Writer) Save(m checkpoint.Manifest, files map[string][]checkpoint.Tenso
 }
 
 // SaveBest writes the network of the best evaluation, in place of the one before.
-func (w *Writer) SaveBest(m checkpoint.Manifest, network []checkpoint.Tensor) error {
-	_, err := w.save(Best(w.out), m, map[string][]checkpoint.Tensor{ModelFile: network}, 1)
+func (w *Writer) SaveBest(m checkpoint.Manifest, files map[string][]checkpoint.Tensor) error {
+	_, err := w.save(Best(w.out), m, files, 1)
 	return err
+}
+
+// FindBest returns the path of the best network, which must be that of a step. It fetches it from the store if this worker lacks it.
+func (w *Writer) FindBest(step int64) (path string, err error) {
+	if w.kept != nil && !w.HasBest(step) {
+		path, _, err = checkpoint.Fetch(w.kept.ctx, w.kept.Folder, bestName, w.kept.local, step, step)
+	} else {
+		path, _, err = checkpoint.Find(Best(w.out))
+	}
+	if at, _ := checkpoint.StepOf(filepath.Base(path)); err != nil || path == "" || at != step {
+		return "", errors.Join(fmt.Errorf("%s does not have the model of step %d", w.Address(Best(w.out)), step), err)
+	}
+	return path, nil
 }
 
 func (w *Writer) save(dir string, m checkpoint.Manifest, files map[string][]checkpoint.Tensor, keep int) (address string, err error) {
@@ -121,12 +134,17 @@ func (w *Writer) After(step int64) (path string, err error) {
 
 // WriteResult writes the result of the run.
 func (w *Writer) WriteResult(r *Result) error {
-	r.Finished, r.Format = true, resultFormat
-	b, err := json.MarshalIndent(r, "", "  ")
+	text, err := encodeResult(r)
 	if err != nil {
 		return err
 	}
-	return writeObject(ResultFile(w.out), "result", append(b, '\n'))
+	return writeObject(ResultFile(w.out), "result", text)
+}
+
+func encodeResult(r *Result) ([]byte, error) {
+	r.Finished, r.Format = r.Pending == "", resultFormat
+	text, err := json.MarshalIndent(r, "", "  ")
+	return append(text, '\n'), err
 }
 
 // WriteNeighbours writes the sample neighbours of an evaluation.
@@ -191,7 +209,7 @@ func (k *kept) take() error {
 		got = o
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = os.WriteFile(path, nil, 0o644)
+		err = os.WriteFile(path, nil, 0o666)
 	}
 	if err != nil {
 		return err
@@ -326,7 +344,7 @@ func (k *kept) writable() error {
 	}
 	const name = ".can-be-written"
 	path := filepath.Join(k.local, name)
-	if err := os.WriteFile(path, []byte(k.name), 0o644); err != nil {
+	if err := os.WriteFile(path, []byte(k.name), 0o666); err != nil {
 		return err
 	}
 	err := k.Put(k.ctx, name, path, "")

@@ -148,16 +148,18 @@ func (e *Embedder) block(dst, pixels []float32, rows int, forward engine.Forward
 }
 
 // RowsOf is room for the embeddings of a split, with labels and an id for each image. Those that one camera took of one class
-// share their id, so that none of them finds another, and so does a query with its copy in the gallery.
+// share their id, so that none of them finds another, and so do a group of related images, and a query with its copy in the gallery.
 func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
 	n := len(split.Images)
 	rows := retrieval.Rows{X: make([]float32, n*dim), Dim: dim, Labels: split.Labels(), IDs: make([]int64, n)}
-	queries := map[dataset.Image]int{}
+	queries, grouped := map[dataset.Image]int{}, dividesClasses(split)
 	for i, im := range split.Images {
 		first, copied := queries[im]
 		switch {
 		case im.Camera > 0:
 			rows.IDs[i] = -(int64(im.Class)<<32 | int64(im.Camera))
+		case im.Group > 0 && grouped:
+			rows.IDs[i] = int64(n + im.Group)
 		case copied:
 			rows.IDs[i] = int64(first)
 		default:
@@ -170,6 +172,18 @@ func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
 		}
 	}
 	return rows
+}
+
+// dividesClasses reports whether a class has images of two groups. Otherwise the groups are of classes, and would leave no match.
+func dividesClasses(split *dataset.Split) bool {
+	first := make([]int, len(split.Classes))
+	for _, im := range split.Images {
+		if first[im.Class] != 0 && first[im.Class] != 1+im.Group {
+			return true
+		}
+		first[im.Class] = 1 + im.Group
+	}
+	return false
 }
 
 // Queries returns the rows of a split that are queries and those they are compared with. They are

@@ -64,16 +64,16 @@ func tally(all []rundir.Candidate, sums []float32) {
 	}
 }
 
-// best returns the candidate with the highest sum of Recall@1 and MAP@R, among those that are not worse than the pretrained model if
-// there are any. Of equals it is the first, which is the simplest. The best of many trained heads looks better than it is, so it must
+// best returns the candidate with the highest sum of Recall@1 and MAP@R, among those that are not worse than the pretrained model,
+// beyond noise, if there are any. Of equals it is the first, which is the simplest. The best of many trained heads looks better than it is, so it must
 // win by the largest standard error that a recall of so many queries has.
-func best(all []rundir.Candidate, base rundir.Candidate) (at int) {
+func (s *Search) best(all []rundir.Candidate, base rundir.Candidate) (at int) {
 	merit := func(c rundir.Candidate) float64 {
 		m := c.Known.RecallAt1 + c.Known.MAPAtR + c.New.RecallAt1 + c.New.MAPAtR
 		if c.Steps > 0 {
 			m -= 0.5 / math.Sqrt(float64(max(c.Known.Queries+c.New.Queries, 1)))
 		}
-		if c.Worse(base.Jobs) {
+		if c.Worse(base.Jobs, s.Strict) {
 			m -= 4 // below all others
 		}
 		return m

@@ -10,6 +10,7 @@ package headsearch
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -26,6 +27,8 @@ type Search struct {
 	Plan     *protocol.Plan
 	Features []float32 // Dim values for each image of the pool; zeros for a broken one
 	Dim      int
+	Refits   bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
+	Strict   bool // see rundir.Jobs.Worse
 
 	// Stops are the steps after which a trained head is validated, in ascending order; without any, no head is trained.
 	Stops []int64
@@ -41,9 +44,14 @@ type Search struct {
 // Result is what a search has found.
 type Result struct {
 	Candidates []rundir.Candidate // the best of each kind, the pretrained model first
-	Tested     Head               // the chosen one, fitted on Plan.Test.Train
-	Final      Head               // fitted on Plan.Final
-	Threshold  *retrieval.OperatingPoint
+	Validated  Head               // the chosen one, fitted on the first fold of validation; nil without one
+	Tested     Head               // fitted on Plan.Test.Train
+	Final      Head               // the one that is delivered
+	// Threshold is that for "unknown", and NoThreshold says why it is nil.
+	Threshold   *retrieval.OperatingPoint
+	NoThreshold string
+	// Strangers are the searches of test images without their class, if the test has no new classes.
+	Strangers evaluate.Searches
 }
 
 // Run does the search.
@@ -54,7 +62,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	base := closed[0]
-	r := &Result{Candidates: []rundir.Candidate{base, closed[1+best(closed[1:], base)]}}
+	r := &Result{Candidates: []rundir.Candidate{base, closed[1+s.best(closed[1:], base)]}}
 	if len(s.Stops) > 0 {
 		trained, err := s.validateTraining(ctx, folds, r.Candidates[1].Shrinkage, base)
 		if err != nil {
@@ -62,9 +70,9 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 		}
 		r.Candidates = append(r.Candidates, trained...)
 	}
-	chosen := &r.Candidates[best(r.Candidates, base)]
+	chosen := &r.Candidates[s.best(r.Candidates, base)]
 	chosen.Chosen = true
-	return r, s.refit(ctx, *chosen, r)
+	return r, s.refit(ctx, *chosen, folds, r)
 }
 
 // affordable returns as many folds as give enough queries, or as wide features allow, each with a limited number of queries.
@@ -158,7 +166,7 @@ func (s *Search) validateTraining(ctx context.Context, folds []protocol.Fold, sh
 	}
 	tally(all, sums)
 	for steps := range slices.Chunk(all, len(s.Stops)) {
-		found = append(found, steps[best(steps, base)])
+		found = append(found, steps[s.best(steps, base)])
 	}
 	return found, err
 }
@@ -189,14 +197,18 @@ func (s *Search) fit(ctx context.Context, c rundir.Candidate, images []int, use 
 	})
 }
 
-// refit fits the chosen candidate for the test, for the delivered model, and for the folds that calibrate the threshold.
-func (s *Search) refit(ctx context.Context, c rundir.Candidate, r *Result) error {
+// refit fits the chosen candidate for the test, for the delivered model, and for the folds that calibrate the threshold: those of
+// validation and, if they have no new classes to stand for strangers, others that do.
+func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []protocol.Fold, r *Result) error {
 	folds := []protocol.Fold{s.whole(s.Plan.Test)}
-	if !s.Plan.Given {
+	if s.Refits {
 		folds = append(folds, s.whole(protocol.Fold{Train: s.Plan.Final}))
 	}
-	open := s.affordable(s.Plan.OpenSet())
-	heads, width := slices.Concat(folds, open), s.Dim*s.Dim+s.Dim
+	var open []protocol.Fold
+	if !slices.ContainsFunc(validation, hasNewClasses) {
+		open = s.affordable(slices.DeleteFunc(s.Plan.OpenSet(), func(f protocol.Fold) bool { return !hasNewClasses(f) }))
+	}
+	heads, width := slices.Concat(folds, validation, open), s.Dim*s.Dim+s.Dim
 	all, err := s.Share(ctx, "refit", len(heads), width, func(ctx context.Context, i int, dst []float32) error {
 		return s.fit(ctx, c, heads[i].Train, func(h Head) error {
 			if h == nil {
@@ -211,16 +223,77 @@ func (s *Search) refit(ctx context.Context, c rundir.Candidate, r *Result) error
 	}
 	head := func(i int) Head { return all[i*width:][:width] }
 	r.Tested, r.Final = head(0), head(len(folds)-1)
-	var searches retrieval.Verification
-	for i, f := range open {
+	var searches evaluate.Searches
+	for i, f := range validation {
+		if i == 0 {
+			r.Validated = head(len(folds))
+		}
 		queries, gallery, err := s.embed(ctx, head(len(folds)+i), f)
 		if err == nil {
-			err = evaluate.AddSearches(ctx, &searches, queries, gallery, f.Known, 0)
+			err = searches.Add(ctx, queries, gallery, f.Known, 0)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	r.Threshold = evaluate.Calibrate(&searches)
+	for i, f := range open {
+		h := head(len(folds) + len(validation) + i)
+		if err := errors.Join(s.addStrangers(ctx, &searches, h, f, f.Queries), s.addStrangers(ctx, &r.Strangers, h, f, s.Plan.Test.Queries[:s.Plan.Test.Known])); err != nil {
+			return err
+		}
+	}
+	if hasNewClasses(s.Plan.Test) {
+		r.Strangers = evaluate.Searches{}
+	}
+	r.Threshold, r.NoThreshold = searches.Calibrate(len(s.Plan.Pool.Select(s.Plan.Test.Train).Classes))
 	return nil
+}
+
+func hasNewClasses(f protocol.Fold) bool { return f.Known < len(f.Queries) }
+
+// addStrangers searches the training images of a fold for those of some images whose classes it has held out.
+func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head, f protocol.Fold, images []int) error {
+	held := map[int]bool{}
+	for _, i := range f.Queries[f.Known:] {
+		held[s.Plan.Pool.Images[i].Class] = true
+	}
+	f = protocol.Fold{Gallery: f.Train, Queries: slices.DeleteFunc(slices.Clone(images), func(i int) bool { return !held[s.Plan.Pool.Images[i].Class] })}
+	if len(f.Queries) == 0 {
+		return nil
+	}
+	queries, gallery, err := s.embed(ctx, h, f)
+	if err != nil {
+		return err
+	}
+	for _, rows := range []struct {
+		labels []int32
+		images []int
+	}{{queries.Labels, f.Queries}, {gallery.Labels, f.Gallery}} { // each fold numbers its classes anew
+		for k, i := range rows.images {
+			if rows.labels[k] >= 0 {
+				rows.labels[k] = int32(s.Plan.Pool.Images[i].Class)
+			}
+		}
+	}
+	return to.AddStrangers(ctx, queries, gallery, 0)
+}
+
+// Settle groups the near-duplicates that the features show, unless the plan has them, and returns what else relates images.
+func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Related, err error) {
+	var all protocol.Fold
+	for i := range s.Plan.Pool.Images {
+		all.Queries = append(all.Queries, i)
+	}
+	all.Gallery = all.Queries
+	rows, err := s.Embed(ctx, nil, all)
+	if err == nil {
+		related, err = evaluate.FindRelated(ctx, s.Plan.Split(all), rows, threads)
+	}
+	if err != nil || s.Plan.Settled {
+		return related, err
+	}
+	if s.Plan = s.Plan.WithNearDuplicates(related.Pairs); len(related.Pairs) == 0 {
+		return related, nil
+	}
+	return s.Settle(ctx, threads) // once: a run that is resumed with the settled plan must find the same
 }

@@ -21,7 +21,7 @@ const dim = 9
 // noisy is a search on 30 classes of 10 images, whose first two features vary much within each class, as light does.
 func noisy(t *testing.T, light float64) *Search {
 	all := &dataset.Split{}
-	s := &Search{Dim: dim, Mixing: []bool{false}}
+	s := &Search{Dim: dim, Refits: true, Mixing: []bool{false}}
 	for c := range 30 {
 		all.Classes = append(all.Classes, fmt.Sprint(c))
 		for i := range 10 {
@@ -125,8 +125,8 @@ func TestACandidateMustNotBeWorseInEitherJob(t *testing.T) {
 	}
 	base := scoring(0.5, 0.5, 0.5)
 	all := []rundir.Candidate{base, scoring(0.9, 0.49, 0.6), scoring(0.9, 0.6, 0.49), base}
-	require.Equal(t, 0, best(all, base))
-	require.Equal(t, 5, best(append(all, scoring(0.55, 0.5, 0.5), scoring(0.6, 0.5, 0.5)), base))
+	require.Equal(t, 0, new(Search).best(all, base))
+	require.Equal(t, 5, new(Search).best(append(all, scoring(0.55, 0.5, 0.5), scoring(0.6, 0.5, 0.5)), base))
 }
 
 func TestATrainedHeadMustWinByAStandardError(t *testing.T) {
@@ -134,6 +134,46 @@ func TestATrainedHeadMustWinByAStandardError(t *testing.T) {
 		return rundir.Candidate{Steps: steps, Jobs: rundir.Jobs{New: rundir.Tally{Queries: queries, MAPAtR: mapAtR}}}
 	}
 	for queries, want := range map[int]int{100: 0, 2500: 1} {
-		require.Equal(t, want, best([]rundir.Candidate{scoring(0, queries, 0.6), scoring(50, queries, 0.62)}, rundir.Candidate{}))
+		require.Equal(t, want, new(Search).best([]rundir.Candidate{scoring(0, queries, 0.6), scoring(50, queries, 0.62)}, rundir.Candidate{}))
+	}
+}
+
+func TestOneLostQueryDoesNotVetoAHead(t *testing.T) {
+	scoring := func(hits int, mapAtR float64) rundir.Candidate {
+		return rundir.Candidate{Jobs: rundir.Jobs{Known: rundir.Tally{Queries: 210, RecallAt1: float64(hits) / 210, MAPAtR: mapAtR}}}
+	}
+	for _, c := range []struct {
+		before, after, want int
+		strict              bool
+	}{{206, 205, 1, false}, {210, 209, 1, false}, {206, 198, 0, false}, {206, 205, 0, true}} {
+		base := scoring(c.before, 0.69)
+		require.Equal(t, c.want, (&Search{Strict: c.strict}).best([]rundir.Candidate{base, scoring(c.after, 0.96)}, base), "%+v", c)
+	}
+}
+
+func TestWithoutARefitTheTestedHeadIsDelivered(t *testing.T) {
+	s := noisy(t, 3)
+	s.Refits = false
+	r, err := s.Run(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, r.Tested, r.Final)
+	require.NotEqual(t, r.Tested, r.Validated)
+}
+
+func TestNearDuplicatesStayOnOneSide(t *testing.T) {
+	s := noisy(t, 0.1)
+	for i := 0; i < 300; i += 2 {
+		for k := range dim {
+			s.Features[(i+1)*dim+k] = s.Features[i*dim+k] + 0.001*float32(k%2)
+		}
+	}
+	_, err := s.Settle(t.Context(), 1)
+	require.NoError(t, err)
+	require.True(t, s.Plan.Settled)
+	for _, f := range append(s.Plan.Validation, s.Plan.Test) {
+		require.NotEmpty(t, f.Queries)
+		for _, q := range f.Queries {
+			require.NotContains(t, f.Train, q^1)
+		}
 	}
 }

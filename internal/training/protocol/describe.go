@@ -6,7 +6,6 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/usertext"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // Contents says how many images and classes a set has, and names a few classes from all over it.
@@ -26,11 +25,21 @@ func (p *Plan) Contents(set *dataset.Set) string {
 // String says what is tested.
 func (p *Plan) String() string {
 	f := p.Test
-	job := map[string]string{recipe.ProtocolKnown: "known classes", recipe.ProtocolNew: "new classes", recipe.ProtocolBoth: "known and new classes"}[p.Job]
-	from := "held out by the seed"
-	if p.Given {
-		from = "of the test split"
+	classes := func(images []int) int { return len(p.Pool.Select(images).Classes) }
+	var kinds []string
+	if known := f.Queries[:f.Known]; len(known) > 0 {
+		kinds = append(kinds, fmt.Sprintf("%d new images of %d known classes", len(known), classes(known)))
 	}
-	return fmt.Sprintf("%s: %d queries %s, gallery of %d; %d images of %d classes for training and validation",
-		job, len(f.Queries), from, len(f.Gallery), len(f.Train), len(p.Pool.Select(f.Train).Classes))
+	if fresh := f.Queries[f.Known:]; len(fresh) > 0 {
+		kinds = append(kinds, fmt.Sprintf("%d images of %d new classes", len(fresh), classes(fresh)))
+	}
+	from := "held out by the seed"
+	switch {
+	case p.Given:
+		from = "of the test split"
+	case p.Inherited:
+		from = "held out by the earlier run"
+	}
+	return fmt.Sprintf("%s, %s, in a gallery of %d; %d images of %d classes for training and validation",
+		strings.Join(kinds, " and "), from, len(f.Gallery), len(f.Train), classes(f.Train))
 }

@@ -12,6 +12,8 @@ import (
 type Fold struct {
 	Train, Queries, Gallery []int
 	Known                   int // of the queries, the first ones, are of classes that Train has
+
+	given bool // the set has this split, so only the groups that it declares change the scores
 }
 
 // Job says which classes the queries have.
@@ -38,6 +40,9 @@ func (p *Plan) Split(f Fold) *dataset.Split {
 	images, queries := f.Scored()
 	s := p.Pool.Select(images)
 	s.QueryImages = queries
+	for k := 0; k < len(images) && !f.given && len(p.Grouped) > 0; k++ {
+		s.Images[k].Group = 1 + int(p.Groups[images[k]])
+	}
 	return s
 }
 
@@ -62,19 +67,17 @@ func (p *Plan) fold(train, held []int) Fold {
 	return f
 }
 
-// folds divides images for cross-validation. Classes, and the images of each, are shuffled and dealt to the folds in turn, so a class
-// that is trained on always keeps an image. Classes with a single image are never held out. Where there are too few classes to
-// hold out new ones and train on two, the folds have known classes. level tells the draws of test and validation apart.
+// folds divides images for cross-validation. Classes, and the groups of each, are shuffled and dealt to the folds in turn. A group of
+// several classes goes where it was dealt first, but a class that is trained on always keeps a group. Classes with a single group are
+// never held out. Where there are too few classes to hold out new ones and train on two, the folds have known classes. level tells the
+// draws of test and validation apart.
 func (p *Plan) folds(images []int, job string, parts int, level uint64) []Fold {
-	byClass := make([][]int, len(p.Pool.Classes))
-	for _, i := range images {
-		byClass[p.Pool.Images[i].Class] = append(byClass[p.Pool.Images[i].Class], i)
-	}
-	var classes [][]int
-	for _, c := range random.Of(p.seed, random.HoldOut, level).Perm(len(byClass)) {
+	byClass, seed := p.groupsByClass(p.Groups, images), p.recipe.Seed
+	var classes [][][]int
+	for _, c := range random.Of(seed, random.HoldOut, level).Perm(len(byClass)) {
 		if own := byClass[c]; len(own) > 1 {
-			shuffled := make([]int, len(own))
-			for k, at := range random.Of(p.seed, random.HoldOut, level, uint64(c)).Perm(len(own)) {
+			shuffled := make([][]int, len(own))
+			for k, at := range random.Of(seed, random.HoldOut, level, uint64(c)).Perm(len(own)) {
 				shuffled[k] = own[at]
 			}
 			classes = append(classes, shuffled)
@@ -89,20 +92,52 @@ func (p *Plan) folds(images []int, job string, parts int, level uint64) []Fold {
 	if job == recipe.ProtocolNew {
 		parts = min(parts, len(classes)/2) // a single class would always find itself
 	}
+	turn, dealt := make([]int, len(p.Groups)), 0 // of each group, from 1
+	for _, own := range classes {
+		for _, group := range own {
+			if first := p.Groups[group[0]]; turn[first] == 0 {
+				dealt++
+				turn[first] = dealt
+			}
+		}
+	}
 	folds := make([]Fold, parts)
 	for f := range folds {
 		var held []int
-		dealt := 0
+		stays := func(group []int) bool { return (turn[p.Groups[group[0]]]-1)%parts != f }
 		for rank, own := range classes {
-			for _, i := range own {
-				if job != recipe.ProtocolKnown && rank%parts == f || job != recipe.ProtocolNew && dealt%parts == f {
-					held = append(held, i)
+			whole, some := job != recipe.ProtocolKnown && rank%parts == f, job != recipe.ProtocolNew && slices.ContainsFunc(own, stays)
+			for _, group := range own {
+				if whole || some && !stays(group) {
+					held = append(held, group...)
 				}
-				dealt++
 			}
 		}
 		slices.Sort(held)
 		folds[f] = p.fold(without(images, held), held)
 	}
 	return folds
+}
+
+// groupsByClass returns some images by class and by group, in their order.
+func (p *Plan) groupsByClass(groups []int32, images []int) [][][]int {
+	members := make([][]int, len(p.Pool.Classes))
+	for _, i := range images {
+		members[p.Pool.Images[i].Class] = append(members[p.Pool.Images[i].Class], i)
+	}
+	byClass, place := make([][][]int, len(members)), make([]int32, len(groups)) // of a group in the present class, from 1
+	for c, own := range members {
+		for k, i := range own {
+			if at := place[groups[i]]; at > 0 {
+				byClass[c][at-1] = append(byClass[c][at-1], i)
+			} else {
+				byClass[c] = append(byClass[c], own[k:k+1:k+1])
+				place[groups[i]] = int32(len(byClass[c]))
+			}
+		}
+		for _, i := range own {
+			place[groups[i]] = 0
+		}
+	}
+	return byClass
 }

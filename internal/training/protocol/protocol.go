@@ -5,7 +5,7 @@
 // share one gallery, as in a deployed index: the training images and those of the new classes.
 //
 // Given splits are kept. Otherwise a fifth of the classes, of the images or of both is held out for the test, and the rest is
-// cross-validated. All of it follows from the index of the set and the seed.
+// cross-validated. Related images are one group, which stays on one side. All of it follows from the index, the groups and the seed.
 package protocol
 
 import (
@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -38,24 +39,47 @@ type Plan struct {
 	// Final are the images that the delivered model is trained on.
 	Final []int
 
-	seed uint64
+	// Groups has, for each image, the first one that is related to it. Grouped says what was grouped, and Ungrouped what could not be.
+	Groups             []int32
+	Grouped, Ungrouped []string
+	// Sums identify the files by their contents, as dataset.Files.Sums does; nil if they were not read.
+	Sums []uint64
+	// Settled says that near-duplicates change the groups no more. Inherited says that the split is that of the run from which this one starts.
+	Settled, Inherited bool
+	// Stored says that the run's folder has this plan. Folded says that the run validates on its folds, and not on whole classes or the test split.
+	Stored, Folded bool
+
+	set    *dataset.Set
+	recipe *recipe.Recipe
 }
 
-// New divides a set as a recipe says.
+// New divides a set as a recipe says. It knows the related images that the index shows, and reads no file.
 func New(set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
-	p := &Plan{Pool: set.Pool(), seed: r.Seed}
-	asked := r.Data.Protocol
+	p := &Plan{Pool: set.Pool(), set: set, recipe: r}
 	if err := p.learnable(set); err != nil {
 		return nil, err
 	}
+	p.groupByIndex()
+	return p, p.draw()
+}
+
+// Source returns the undivided set and the recipe of the plan.
+func (p *Plan) Source() (*dataset.Set, *recipe.Recipe) { return p.set, p.recipe }
+
+// draw makes the test and the validation folds for the present groups.
+func (p *Plan) draw() error {
+	set, r, asked := p.set, p.recipe, p.recipe.Data.Protocol
+	if asked == recipe.ProtocolTrain {
+		asked = recipe.ProtocolAuto
+	}
 	var validation []int
 	p.Test, validation = p.given(set)
-	halves := asked == recipe.ProtocolHalves || asked == recipe.ProtocolLegacy
+	halves := compat.Of(r).Halves
 	switch p.Job = p.Test.Job(); {
 	case asked == recipe.ProtocolHalves && p.Job == recipe.ProtocolKnown:
 		p.Test, p.Job, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
 	case p.Job != recipe.ProtocolNew && (halves || dataset.IsBenchmark(set.Layout)):
-		return nil, shared(set)
+		return shared(set)
 	case halves, !set.Halved && (asked == recipe.ProtocolAuto || asked == p.Job):
 		p.Given = true
 	default:
@@ -64,23 +88,27 @@ func New(set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
 			p.Job = recipe.ProtocolBoth
 		}
 		if p.Test = p.folds(p.Final, p.Job, testParts, 0)[0]; asked == recipe.ProtocolNew && p.Test.Job() != asked {
-			return nil, fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two images or more; use --protocol known", set.Root, len(p.Pool.Classes))
+			return fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two unrelated images or more; use --protocol known", set.Root, len(p.Pool.Classes))
 		}
 		p.Job = p.Test.Job()
 	}
 	if p.Given {
-		p.Final = p.Test.Train
+		p.Final, p.Test.given = p.Test.Train, true
 	}
 	if p.OwnValidation = len(validation) > 0; p.OwnValidation {
 		if r.Data.Validation > 0 {
-			return nil, fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", r.Data.Validation, set.Root)
+			return fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", r.Data.Validation, set.Root)
 		}
 		p.Validation = []Fold{p.fold(without(p.Test.Train, validation), validation)}
-		return p, nil
+		return nil
 	}
-	parts := max(2, int(math.Round(1/cmp.Or(r.Data.Validation, 1.0/validationParts))))
+	p.crossValidate()
+	return nil
+}
+
+func (p *Plan) crossValidate() {
+	parts := max(2, int(math.Round(1/cmp.Or(p.recipe.Data.Validation, 1.0/validationParts))))
 	p.Validation = slices.DeleteFunc(p.folds(p.Test.Train, p.Job, parts, 1), func(f Fold) bool { return len(f.Queries) == 0 })
-	return p, nil
 }
 
 // OpenSet returns folds of the training images with both known and new classes, on which a threshold for "unknown" is calibrated.

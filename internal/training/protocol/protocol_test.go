@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"fmt"
+	"image"
 	"slices"
 	"testing"
 
@@ -101,7 +102,7 @@ func TestGivenSplitsDecideTheJob(t *testing.T) {
 	known := &dataset.Set{Train: train, Test: split("test", 0, 2, 2, 2, 2)}
 	p, err := New(known, asking(recipe.ProtocolHalves, 1))
 	require.NoError(t, err)
-	require.Equal(t, Fold{Train: span(0, 8), Queries: span(20, 24), Gallery: span(8, 16)}, p.Test)
+	require.Equal(t, Fold{Train: span(0, 8), Queries: span(20, 24), Gallery: span(8, 16), given: true}, p.Test)
 
 	known.Layout = dataset.LayoutSOP
 	_, err = New(known, asking(recipe.ProtocolAuto, 1))
@@ -123,4 +124,51 @@ func TestTooFewImagesIsSaidOnlyWhenItIsTrue(t *testing.T) {
 	p, err := New(unsplit(50, 50), asking(recipe.ProtocolAuto, 1))
 	require.NoError(t, err)
 	require.Equal(t, recipe.ProtocolKnown, p.Job, "cats and dogs have no class to spare")
+}
+
+// Whatever relates images, and also if a group has several classes, no query has a training image of its class and group.
+func TestRelatedImagesStayOnOneSide(t *testing.T) {
+	for name, relate := range map[string]func(im *dataset.Image, shot int, sum *uint64){
+		"column":         func(im *dataset.Image, shot int, _ *uint64) { im.Group = shot },
+		"shared videos":  func(im *dataset.Image, shot int, _ *uint64) { im.Group = 1 + shot%17 },
+		"roboflow":       func(im *dataset.Image, shot int, _ *uint64) { im.Path = fmt.Sprintf("%d_jpg.rf.%x.jpg", shot, im.Path) },
+		"equal contents": func(_ *dataset.Image, shot int, sum *uint64) { *sum = uint64(shot) },
+		"boxes": func(im *dataset.Image, shot int, _ *uint64) {
+			im.Path, im.Box = fmt.Sprint(shot), image.Rect(0, 0, 2, 2)
+		},
+	} {
+		for seed := range uint64(12) {
+			set, sums := unsplit(slices.Repeat([]int{18}, 10)...), make([]uint64, 180)
+			for i := range 180 {
+				relate(&[]*dataset.Split{set.Train, set.Test}[i/90].Images[i%90], 1+i/3, &sums[i])
+			}
+			p, err := New(set, asking([]string{recipe.ProtocolAuto, recipe.ProtocolKnown, recipe.ProtocolNew}[seed%3], seed))
+			require.NoError(t, err)
+			p = p.WithSums(sums)
+			require.Len(t, p.Grouped, 1, name)
+			for _, f := range slices.Concat(p.Validation, p.OpenSet(), []Fold{p.Test}) {
+				require.NotEmpty(t, f.Queries)
+				for _, q := range f.Queries {
+					require.False(t, slices.ContainsFunc(f.Train, func(i int) bool { return i/3 == q/3 }), name)
+				}
+			}
+			again, err := p.WithRoles(p.Groups, p.Roles())
+			require.NoError(t, err)
+			require.Equal(t, p, again, "a stored split is the same plan")
+		}
+	}
+}
+
+func TestGroupsThatAreClassesAreIgnoredAndSaidSo(t *testing.T) {
+	set := unsplit(6, 6, 6, 6)
+	for _, s := range []*dataset.Split{set.Train, set.Test} {
+		for i := range s.Images {
+			s.Images[i].Group = 1 + s.Images[i].Class
+		}
+	}
+	p, err := New(set, asking(recipe.ProtocolKnown, 1))
+	require.NoError(t, err)
+	require.Empty(t, p.Grouped)
+	require.Len(t, p.Ungrouped, 1)
+	require.NotEmpty(t, p.Test.Queries)
 }

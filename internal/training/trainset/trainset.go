@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -59,48 +60,63 @@ func Open(path string, r *recipe.Recipe) (*dataset.Set, error) {
 	return set, err
 }
 
-// OpenPlan is Open with the plan by which the set is divided.
+// OpenPlan is Open with the plan by which the set is divided. It reads only the index: package workflow makes the split of a run.
 func OpenPlan(path string, r *recipe.Recipe) (*dataset.Set, *protocol.Plan, error) {
 	whole, err := r.Data.Reading().Open(path)
 	if err != nil {
 		return nil, nil, err
 	}
-	set, plan, err := divide(whole, r)
+	set, plan, err := Draw(whole, r)
+	if err == nil {
+		set, err = Divide(set, plan, r)
+	}
 	if err != nil {
 		return nil, nil, errors.Join(err, whole.Close())
 	}
 	return set, plan, nil
 }
 
-func divide(set *dataset.Set, r *recipe.Recipe) (_ *dataset.Set, plan *protocol.Plan, err error) {
-	if r.Data.Protocol == recipe.ProtocolLegacy {
+// Draw returns a set with its images delivered as a recipe says, and the plan that follows from its index.
+func Draw(set *dataset.Set, r *recipe.Recipe) (_ *dataset.Set, plan *protocol.Plan, err error) {
+	if compat.Of(r).DisjointClasses {
 		if err := protocol.Separate(set); err != nil {
 			return nil, nil, err
+		}
+	}
+	for _, split := range []*dataset.Split{set.Train, set.Test} {
+		for i := 0; i < len(split.Images) && compat.Of(r).Ungrouped; i++ {
+			split.Images[i].Group = 0
 		}
 	}
 	if set, err = set.With(r.Data.Delivery(r.Seed)); err != nil {
 		return nil, nil, err
 	}
-	if plan, err = protocol.New(set, r); err != nil || r.Searches() {
-		return set, plan, err
+	plan, err = protocol.New(set, r)
+	return set, plan, err
+}
+
+// Divide returns the set whose Train a run trains on, and whose Test it evaluates meanwhile. It sets plan.Folded.
+func Divide(set *dataset.Set, plan *protocol.Plan, r *recipe.Recipe) (_ *dataset.Set, err error) {
+	if plan.Folded = r.Searches(); plan.Folded {
+		return set, nil
 	}
-	validates := r.Data.Validation > 0 || plan.OwnValidation
-	if plan.Given && len(set.ClassesInBoth()) == 0 { // as benchmarks have it
+	all := r.DeliversLast()
+	validates := (r.Data.Validation > 0 || plan.OwnValidation || plan.Inherited) && r.Data.Protocol != recipe.ProtocolTrain
+	if plan.Given && len(set.ClassesInBoth()) == 0 && !plan.Inherited { // as benchmarks have it
 		if validates {
-			set, err = set.HoldOut(r.Data.Validation)
+			return set.HoldOut(r.Data.Validation)
 		}
-		return set, plan, err
+		return set, nil
 	}
 	fold := plan.Test
-	held := (validates || !plan.Given) && len(plan.Validation) > 0 && r.Data.Protocol != recipe.ProtocolAll
-	if held {
+	if plan.Folded = (validates || !plan.Given) && len(plan.Validation) > 0 && !all; plan.Folded {
 		fold = plan.Validation[0]
-	} else if r.Data.Protocol == recipe.ProtocolAll {
+	} else if all {
 		fold.Train = plan.Final
 	}
 	set = set.Divide(plan.Pool.Select(fold.Train), plan.Split(fold))
-	set.HeldOut = held
-	return set, plan, nil
+	set.HeldOut = plan.Folded
+	return set, nil
 }
 
 // Trained returns the images that the batches of a run are drawn from, given what OpenPlan returns.

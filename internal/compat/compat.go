@@ -1,0 +1,37 @@
+// Package compat translates the age of a recipe, its version and data.protocol legacy, into named options. Other packages ask for an
+// option, and never for a release.
+package compat
+
+import "github.com/metrixml/metrix/recipe"
+
+// Options are the ways in which a run behaves as an earlier release did. Those of a new recipe are all false, unless it asks for halves.
+type Options struct {
+	Halves          bool // the first half of the sorted classes trains, and the second tests
+	DisjointClasses bool // a class in both given splits is an error
+	FeaturesBySplit bool // cached features are computed split by split, in the order of the index
+	FirstDefaults   bool // the built-in recipes had other weights, no head search and no defaults for GPUs
+
+	Ungrouped        bool // splits and scores ignore related images, and --from draws its own split
+	StrictSelection  bool // any loss against the initial model rejects a candidate
+	AlwaysRefitsHead bool // the head search ignores data.refit
+}
+
+// Of returns the options of a recipe.
+func Of(r *recipe.Recipe) Options {
+	legacy, first := r.Data.Protocol == recipe.ProtocolLegacy, r.Version == 1
+	return Options{
+		Halves: legacy || r.Data.Protocol == recipe.ProtocolHalves, DisjointClasses: legacy, FeaturesBySplit: legacy && !r.Searches(), FirstDefaults: legacy,
+		Ungrouped: legacy || first, StrictSelection: legacy || first, AlwaysRefitsHead: first,
+	}
+}
+
+// Settings are the overrides that give another recipe the options of r, so that a sweep goes on as it began.
+func Settings(r *recipe.Recipe) (set []string) {
+	if r.Version == 1 {
+		set = []string{"version=1", "data.refit=no"}
+	}
+	if Of(r).FirstDefaults {
+		set = append(set, "data.protocol="+recipe.ProtocolLegacy, "model.search=none")
+	}
+	return set
+}

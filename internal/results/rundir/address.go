@@ -1,0 +1,72 @@
+package rundir
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// readAt reads a file of the output folder at an address, on a disk or in an object store.
+func readAt(ctx context.Context, address, name string, read func(out string) error) error {
+	if !bucket.Is(address) {
+		return read(address)
+	}
+	return inStore(ctx, address, func(f *bucket.Folder, temp string) error {
+		if err := f.Get(ctx, name, filepath.Join(temp, name)); err != nil {
+			return err
+		}
+		return read(temp)
+	})
+}
+
+// writeAt writes one.
+func writeAt(ctx context.Context, address, name string, text []byte) error {
+	if !bucket.Is(address) {
+		return writeObject(filepath.Join(address, name), name, text)
+	}
+	return inStore(ctx, address, func(f *bucket.Folder, temp string) error {
+		if err := writeAt(ctx, temp, name, text); err != nil {
+			return err
+		}
+		return f.Put(ctx, name, filepath.Join(temp, name), "")
+	})
+}
+
+func inStore(ctx context.Context, address string, do func(f *bucket.Folder, temp string) error) error {
+	f, err := bucket.Open(ctx, address)
+	if err != nil {
+		return err
+	}
+	temp, err := os.MkdirTemp("", "metrix-")
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	return errors.Join(do(f, temp), f.Close(), os.RemoveAll(temp))
+}
+
+// FetchResult is ReadResult of a folder that may be in an object store.
+func FetchResult(ctx context.Context, address string) (r *Result, err error) {
+	err = readAt(ctx, address, resultName, func(out string) (err error) {
+		r, err = ReadResult(out)
+		return err
+	})
+	return r, err
+}
+
+// ReadSplit reads the stored split of the run at an address into v. The error is fs.ErrNotExist if there is none.
+func ReadSplit(ctx context.Context, address string, v any) error {
+	return readAt(ctx, address, splitName, func(out string) error {
+		return readObject(filepath.Join(out, splitName), "split of the run", SplitFormat, v)
+	})
+}
+
+// WriteSplit stores the split of a run.
+func WriteSplit(out string, text []byte) error {
+	if err := Make(out); err != nil {
+		return err
+	}
+	return writeObject(filepath.Join(out, splitName), "split of the run", text)
+}

@@ -1,0 +1,59 @@
+package rundir
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/run"
+)
+
+// Ten classes whose queries all hit or all miss are ten observations, not a thousand.
+func TestTheStandardErrorCountsClassesAndGroups(t *testing.T) {
+	for name, rows := range map[string]func(i int) (class int32, id int64){
+		"classes": func(i int) (int32, int64) { return int32(i / 100), int64(i) },
+		"groups":  func(i int) (int32, int64) { return int32(i % 4), int64(i / 100) },
+	} {
+		var queries retrieval.Rows
+		var results []retrieval.Result
+		for i := range 1000 {
+			class, id := rows(i)
+			queries.Labels, queries.IDs = append(queries.Labels, class), append(queries.IDs, id)
+			results = append(results, retrieval.Result{Valid: true, FirstHit: int32(1 + i/500), AP: float32(1 - i/500)})
+		}
+		m := NewEvaluation(0, results, queries, 0, []int{1}).Metrics
+		require.InDelta(t, 0.5/3, m.StandardError(), 1e-9, name) // the deviation of five ones and five zeros over the root of 10
+		require.InDelta(t, 0.5/3, m.MAPAtRError, 1e-9, name)
+	}
+	require.Positive(t, NewRate([]Observation{{0, 0, 1}, {1, 1, 1}}).StandardError, "two hits prove little")
+}
+
+func TestAModelOfAnEarlierRunIsReplacedOnlyByABetterOne(t *testing.T) {
+	r := recipe.Default()
+	r.Model.Pretrained = "earlier"
+	scoring := func(step run.Step, recall, mapAtR float64) *Evaluation {
+		return &Evaluation{Step: step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, MAPAtR: mapAtR, Queries: 400}}
+	}
+	s, first := Selection{Best: -1}, scoring(0, 0.6, 0.5)
+	first.Margin = 0.03
+	require.True(t, s.Offer(r, first))
+	require.False(t, s.Offer(r, scoring(1, 0.62, 0.5)), "within the margin")
+	require.False(t, s.Offer(r, scoring(2, 0.7, 0.4)), "MAP@R fell")
+	require.True(t, s.Offer(r, scoring(3, 0.64, 0.5)))
+	require.True(t, s.Offer(r, scoring(4, 0.65, 0.5)))
+}
+
+func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {
+	out, r := t.TempDir(), recipe.Default()
+	r.Model.Pretrained = "published"
+	require.NoError(t, WriteRecipe(out, r))
+	const line = `{"step":%d,"evaluation":{"step":%[1]d,"metrics":{"recall":[{"k":1,"value":%g}]}}}` + "\n"
+	require.NoError(t, os.WriteFile(JournalFile(out), []byte(fmt.Sprintf(line, 0, 0.5)+fmt.Sprintf(line, 10, 0.4)), 0o644))
+	result, err := ResultSoFar(out)
+	require.NoError(t, err)
+	require.Zero(t, result.Best.Step)
+}

@@ -1,0 +1,55 @@
+package rundir
+
+import (
+	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+)
+
+// Selection is the best of the evaluations so far. Workers, results and reports all choose with it.
+type Selection struct {
+	Best   float64 // the Recall@1 to beat; -1 if no model is the best yet
+	BestAt run.Step
+	Floor  Jobs `json:",omitzero"` // the scores of step 0
+}
+
+// Offer reports whether an evaluation is the best so far: by Recall@1, and without a loss against step 0 on known or new classes. The
+// best one is the best again if it is repeated, as after the loss of rank 0.
+func (s *Selection) Offer(r *recipe.Recipe, e *Evaluation) bool {
+	margin := e.Margin
+	e = e.Compared()
+	recall, jobs := e.RecallAt1(), e.Jobs()
+	if jobs == (Jobs{}) && (margin > 0 || s.Floor != Jobs{}) { // the model of another run has a floor in any case
+		jobs.Known = tally(&e.Metrics)
+	}
+	switch {
+	case e.Step == 0:
+		if s.Floor = jobs; r.Model.Pretrained == "" || r.DeliversLast() && !r.Searches() {
+			return false
+		}
+	case r.DeliversLast():
+	case jobs.Worse(s.Floor, compat.Of(r).StrictSelection), recall < s.Best, recall == s.Best && e.Step != s.BestAt:
+		return false
+	}
+	s.Best, s.BestAt = recall+margin, e.Step
+	return true
+}
+
+// TakeEvaluations takes over what the step log says of the evaluations and of broken images. The best model is in a folder.
+func TakeEvaluations(r *Result, best string, records []StepRecord, isBest func(*Evaluation) bool) {
+	for _, rec := range records {
+		r.Replaced += rec.Replaced
+		e := rec.Evaluation
+		if e == nil {
+			continue
+		}
+		if e.Step == 0 {
+			r.Untrained = e
+		} else {
+			r.Final = e
+		}
+		if isBest(e) {
+			r.Best, r.BestCheckpoint = e, best
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package rundir
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/metrixml/metrix/run"
+)
+
+// Tested says what the test scores of a run are of, and what limits them.
+type Tested struct {
+	Protocol    string   `json:"protocol"` // known, new or both
+	Description string   `json:"description"`
+	Step        run.Step `json:"step"` // of the model
+	// Validated says that the evaluations of the run are of validation images. Otherwise they are of the test images.
+	Validated bool `json:"validated"`
+	// Related is the number of test queries with a related or near-identical training image.
+	Related int `json:"queries_with_related_training_image"`
+	// Threshold is what the threshold for "unknown" does to the test images. NoThreshold says why validation has stored none.
+	Threshold   *Effect  `json:"threshold,omitempty"`
+	NoThreshold string   `json:"no_threshold,omitempty"`
+	Grouped     []string `json:"grouped,omitempty"` // the related images that the split kept together
+	Warnings    []string `json:"warnings,omitempty"`
+}
+
+// Effect is what a threshold for "unknown" does to some searches.
+type Effect struct {
+	Threshold float64 `json:"threshold"`
+	// Rejected are the images of known classes that it calls "unknown", and Lost those of them whose nearest neighbour is right.
+	Rejected Rate `json:"known_rejected"`
+	Lost     Rate `json:"correct_rejected"`
+	// Accepted are the images of classes outside the gallery that get a class; absent if there were none.
+	Accepted Rate `json:"strangers_accepted,omitzero"`
+}
+
+func (e *Effect) String() string {
+	text := fmt.Sprintf("It rejects %v known images, and %v of those that would be recognised correctly.", e.Rejected, e.Lost)
+	if e.Accepted.Of == 0 {
+		return text + " No classes were held out, so it is not known how many strangers it accepts."
+	}
+	return text + fmt.Sprintf(" It accepts %v strangers, from %d held-out classes. A larger gallery rejects fewer and accepts more.", e.Accepted, e.Accepted.Classes)
+}
+
+// Sentences says all of it, after the description.
+func (t *Tested) Sentences() (all []string) {
+	for _, text := range t.Grouped {
+		all = append(all, "Kept on one side of the split: "+text+".")
+	}
+	if t.Threshold != nil {
+		all = append(all, fmt.Sprintf("Search and serve answer \"unknown\" below a similarity of %.3f. On the test images: %v", t.Threshold.Threshold, t.Threshold))
+	} else if t.NoThreshold != "" {
+		all = append(all, "No threshold for \"unknown\" is stored: "+t.NoThreshold+".")
+	}
+	for _, text := range t.Warnings {
+		all = append(all, "Warning: "+text+".")
+	}
+	return all
+}
+
+// TestScores returns the test scores as an evaluation; nil if there are none.
+func (r *Result) TestScores() *Evaluation {
+	if r.Test == nil || r.Tested == nil {
+		return nil
+	}
+	return &Evaluation{Step: r.Tested.Step, Metrics: *r.Test, Known: r.TestKnown, New: r.TestNew}
+}
+
+// Complete ends the pending stage of the run at an address, with the result of its refit, or nil if there was none.
+func Complete(ctx context.Context, address string, refit *Result) (*Result, error) {
+	r, err := FetchResult(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	r.Pending, r.Refit = "", refit
+	text, err := encodeResult(r)
+	if err != nil {
+		return nil, err
+	}
+	return r, writeAt(ctx, address, resultName, text)
+}

@@ -1,0 +1,102 @@
+package evaluate
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// nearDuplicate is the share of the usual distance within a class below which two images are near-duplicates. Being relative, it
+// needs no tuning to a model.
+const nearDuplicate = 0.2
+
+// Related is what the embeddings of a split show of images that are not independent.
+type Related struct {
+	// Pairs are near-duplicates of one class.
+	Pairs [][2]int
+	// Consecutive is the share of images whose nearest other image of their class is within two places in the order of their names,
+	// without near-duplicates and their own group. Chance is what that would be if the order meant nothing. Of is their number.
+	Consecutive, Chance float64
+	Of                  int
+}
+
+// Sequences reports whether files with consecutive names are far more alike than chance explains, as the frames of a video are.
+func (r Related) Sequences() bool {
+	return r.Of > 0 && r.Consecutive-r.Chance > max(0.15, 4*math.Sqrt(r.Chance*(1-r.Chance)/float64(r.Of)))
+}
+
+// FindRelated compares the images of each class with each other. rows are those of RowsOf.
+func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, threads int) (r Related, err error) {
+	const neighbours, window = 8, 2
+	classes, widest := make([][]int32, len(split.Classes)), make([]float32, len(split.Classes))
+	row := func(i int32) []float32 { return rows.X[int(i)*rows.Dim:][:rows.Dim] }
+	for i, im := range split.Images {
+		if !IsZero(row(int32(i))) {
+			classes[im.Class] = append(classes[im.Class], int32(i))
+		}
+	}
+	var usual []float32 // distances of images that are half their class apart
+	for c, own := range classes {
+		slices.SortStableFunc(own, func(a, b int32) int {
+			return naturally(path.Base(split.Images[a].Path), path.Base(split.Images[b].Path))
+		})
+		for k, i := range own {
+			if other := own[(k+len(own)/2)%len(own)]; rows.IDs[i] != rows.IDs[other] {
+				d := float32(1)
+				for k, v := range row(i) {
+					d -= float32(v * row(other)[k])
+				}
+				usual, widest[c] = append(usual, d), max(widest[c], d)
+			}
+		}
+	}
+	if len(usual) == 0 {
+		return r, nil
+	}
+	slices.Sort(usual)
+	for c, own := range classes {
+		if len(own) < 2 {
+			continue
+		}
+		limit := nearDuplicate * usual[len(usual)/2]
+		if len(own) > 3 { // enough to show that the class is tighter than others
+			limit = min(limit, nearDuplicate*widest[c])
+		}
+		class := rows.Select(own)
+		class.Episodes = nil
+		found, err := retrieval.Search(ctx, class, class, 0, len(own), neighbours, retrieval.Options{Threads: threads})
+		if err != nil {
+			return r, err
+		}
+		for k, near := range found {
+			for ; len(near) > 0 && 1-near[0].Score < limit; near = near[1:] {
+				r.Pairs = append(r.Pairs, [2]int{int(own[k]), int(own[near[0].Index])})
+			}
+			if len(near) > 0 && len(own) > 4*window {
+				if apart := int(near[0].Index) - k; max(apart, -apart) <= window {
+					r.Consecutive++
+				}
+				r.Chance += float64(min(k, window)+min(len(own)-1-k, window)) / float64(len(own)-1)
+				r.Of++
+			}
+		}
+	}
+	r.Consecutive, r.Chance = r.Consecutive/float64(max(r.Of, 1)), r.Chance/float64(max(r.Of, 1))
+	return r, nil
+}
+
+// naturally orders names as people do, with 9 before 10.
+func naturally(a, b string) int {
+	same := 0
+	for same < min(len(a), len(b)) && a[same] == b[same] {
+		same++
+	}
+	digits := func(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }
+	return cmp.Or(cmp.Compare(digits(a[same:]), digits(b[same:])), strings.Compare(a, b))
+}

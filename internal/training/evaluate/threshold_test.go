@@ -1,0 +1,68 @@
+package evaluate
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// drawn are searches whose known images are right at similarities around 0.7, and whose strangers come to about a given one.
+func drawn(seed uint64, n int, strangers float64) *Searches {
+	s, d := new(Searches), random.Of(seed, random.Test)
+	for i := range n {
+		o := rundir.Observation{Class: int32(i % 20), Group: int64(i)}
+		s.known = append(s.known, search{o, float32(0.7 + 0.1*d.Norm()), i%4 > 0})
+		s.strangers = append(s.strangers, search{o, float32(strangers + 0.1*d.Norm()), false})
+	}
+	return s
+}
+
+func TestTheThresholdRejectsAtMostATenthOfNewCorrectImages(t *testing.T) {
+	fresh := drawn(0, 4000, 0.4)
+	for _, n := range []int{20, 100, 1000} {
+		lost := 0.0
+		for seed := range uint64(40) {
+			point, whyNot := drawn(1+seed, n, 0.1).Calibrate(20)
+			require.Empty(t, whyNot)
+			lost += fresh.Effect(point.Threshold).Lost.Share() / 40
+		}
+		require.InDelta(t, 0.07, lost, 0.03, "calibrated on %d", n)
+	}
+}
+
+func TestNoThresholdIsStoredWhereItCannotHelp(t *testing.T) {
+	two := drawn(1, 100, 0.1)
+	two.standIns, two.strangers = two.strangers, nil
+	for why, s := range map[string]*Searches{"too few classes": two, "too few to calibrate": drawn(1, 8, 0.4), "of the strangers": drawn(1, 100, 0.7)} {
+		point, whyNot := s.Calibrate(2)
+		require.Nil(t, point)
+		require.Contains(t, whyNot, why)
+	}
+}
+
+func TestFramesOfOneRecordingAreNoticed(t *testing.T) {
+	for recorded, name := range map[bool]func(i int) int{true: func(i int) int { return i }, false: func(i int) int { return i * 7 % 30 }} {
+		split := &dataset.Split{Classes: []string{"a", "b", "c", "d"}}
+		for i := range 120 {
+			split.Images = append(split.Images, dataset.Image{Path: fmt.Sprint("frame", name(i%30), ".jpg"), Class: i / 30})
+		}
+		rows := RowsOf(split, 64)
+		for i := range uint64(120) {
+			recording, own := random.Of(1, random.Test, i/3), random.Of(2, random.Test, i)
+			for k := range 64 {
+				rows.X[int(i)*64+k] = float32(recording.Norm()+own.Norm()) / 11.3
+			}
+		}
+		metrix.Normalize(rows.X, rows.X, 64)
+		r, err := FindRelated(t.Context(), split, rows, 1)
+		require.NoError(t, err)
+		require.Empty(t, r.Pairs, "they are alike, but no near-duplicates")
+		require.Equal(t, recorded, r.Sequences(), "%+v", r)
+	}
+}

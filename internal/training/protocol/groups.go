@@ -1,0 +1,172 @@
+package protocol
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/compat"
+)
+
+// groupByIndex groups the images that the index shows to be related.
+func (p *Plan) groupByIndex() {
+	images := p.Pool.Images
+	p.Groups = make([]int32, len(images))
+	for i := range p.Groups {
+		p.Groups[i] = int32(i)
+	}
+	if !p.join("of the group column or pattern", Equal(len(images), func(i int) (int, bool) { return images[i].Group, images[i].Group > 0 })) {
+		for i := range images {
+			images[i].Group = 0
+		}
+	}
+	p.join("boxes of one photograph", Equal(len(images), func(i int) (string, bool) { return images[i].Path, !images[i].Box.Empty() }))
+	type original struct {
+		class int
+		name  string
+	}
+	p.join("augmented copies (NAME.rf.HASH)", Equal(len(images), func(i int) (original, bool) {
+		name, _, copied := strings.Cut(path.Base(images[i].Path), ".rf.")
+		return original{images[i].Class, name}, copied
+	}))
+}
+
+// WithSums returns the plan in which files with equal contents are related too.
+func (p Plan) WithSums(sums []uint64) *Plan {
+	p.Sums = sums
+	return p.WithRelated("identical files", Equal(len(sums), func(i int) (uint64, bool) { return sums[i], sums[i] != 0 }))
+}
+
+// WithNearDuplicates returns the settled plan in which pairs of images are related too, unless the set declares the groups of both: a
+// few pairs of look-alikes would chain most recordings into one.
+func (p Plan) WithNearDuplicates(pairs [][2]int) *Plan {
+	pairs = slices.DeleteFunc(slices.Clone(pairs), func(pair [2]int) bool { return p.Pool.Images[pair[0]].Group > 0 && p.Pool.Images[pair[1]].Group > 0 })
+	p.Settled, p.Stored = true, false
+	return p.WithRelated("near-duplicates, by their features", pairs)
+}
+
+// WithRelated returns the plan in which pairs of images are related too, unless it could then not be drawn. kind says what they are.
+func (p Plan) WithRelated(kind string, pairs [][2]int) *Plan {
+	next := p
+	if next.join(kind, pairs) && next.draw() != nil {
+		p.Ungrouped = append(slices.Clone(p.Ungrouped), next.Grouped[len(next.Grouped)-1])
+		return &p
+	}
+	return &next
+}
+
+// Equal pairs each of n images with the first one that has its key.
+func Equal[K comparable](n int, key func(i int) (K, bool)) (pairs [][2]int) {
+	first := map[K]int{}
+	for i := range n {
+		k, has := key(i)
+		if !has {
+			continue
+		}
+		if at, ok := first[k]; ok {
+			pairs = append(pairs, [2]int{at, i})
+		} else {
+			first[k] = i
+		}
+	}
+	return pairs
+}
+
+// join merges the groups of pairs of images, and reports whether that changed any. It refuses if that leaves nothing to hold out.
+func (p *Plan) join(kind string, pairs [][2]int) bool {
+	if len(pairs) == 0 || compat.Of(p.recipe).Ungrouped {
+		return false
+	}
+	groups := slices.Clone(p.Groups)
+	root := func(i int32) int32 {
+		for ; groups[i] != i; i = groups[i] {
+			groups[i] = groups[groups[i]]
+		}
+		return i
+	}
+	images := map[int]bool{}
+	for _, pair := range pairs {
+		if a, b := root(int32(pair[0])), root(int32(pair[1])); p.Groups[pair[0]] != p.Groups[pair[1]] {
+			groups[max(a, b)], images[pair[0]], images[pair[1]] = min(a, b), true, true
+		}
+	}
+	roots := map[int32]bool{}
+	for i := range groups {
+		if groups[i] = root(int32(i)); images[i] {
+			roots[groups[i]] = true
+		}
+	}
+	if len(images) == 0 {
+		return false
+	}
+	text := fmt.Sprintf("%d images in %d groups, %s", len(images), len(roots), kind)
+	if p.divisible(groups) < min(2, p.divisible(p.Groups)) {
+		p.Ungrouped = append(slices.Clone(p.Ungrouped), text)
+		return false
+	}
+	p.Groups, p.Grouped = groups, append(slices.Clone(p.Grouped), text)
+	return true
+}
+
+// divisible is the number of classes with two groups or more.
+func (p *Plan) divisible(groups []int32) (n int) {
+	for _, own := range p.groupsByClass(groups, span(0, len(groups))) {
+		if len(own) > 1 {
+			n++
+		}
+	}
+	return n
+}
+
+// Role is what a run does with an image.
+type Role uint8
+
+// The roles. Those of validation are the queries of the first fold; a head search has more folds.
+const (
+	Trains Role = iota
+	Validates
+	Tests
+)
+
+// Roles returns the role of each image.
+func (p *Plan) Roles() []Role {
+	roles := slices.Repeat([]Role{Tests}, len(p.Pool.Images))
+	for _, i := range p.Test.Train {
+		roles[i] = Trains
+	}
+	for _, f := range p.Validation[:min(1, len(p.Validation))] {
+		for _, i := range f.Queries {
+			roles[i] = Validates
+		}
+	}
+	return roles
+}
+
+// WithRoles returns the plan of a split that was made before; without roles, only its groups count. Given splits stay. An inherited one has a single validation fold, since
+// the initial model has seen the others.
+func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
+	p.Groups = groups
+	if err := p.draw(); err != nil || roles == nil {
+		return &p, err
+	}
+	having := func(role Role, among []int) []int {
+		return slices.DeleteFunc(slices.Clone(among), func(i int) bool { return roles[i] != role })
+	}
+	if !p.Given {
+		held := having(Tests, p.Final)
+		if len(held) == 0 || len(held) == len(p.Final) {
+			return nil, errors.New("the stored split leaves no image to test or none to train on")
+		}
+		p.Test = p.fold(without(p.Final, held), held)
+		p.Job = p.Test.Job()
+		p.crossValidate()
+	}
+	if held := having(Validates, p.Test.Train); p.Inherited && !p.OwnValidation {
+		if p.Validation = nil; len(held) > 0 {
+			p.Validation = []Fold{p.fold(without(p.Test.Train, held), held)}
+		}
+	}
+	return &p, nil
+}

@@ -1,0 +1,221 @@
+package workflow
+
+import (
+	"encoding/json"
+	"hash/crc32"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// RecordFile is the file of a checkpoint that has its Record, and recordKey the key of its manifest that has the rest.
+const RecordFile, recordKey = "split", "split"
+
+// The tensors in which the checkpoint of a head search has the head as it was before the refit, which has not seen the test images, and as
+// it was in the first fold, which has not seen the validation images either: weights, then bias.
+const (
+	HeadBeforeRefit      = "head_before_refit"
+	HeadBeforeValidation = "head_before_validation"
+)
+
+// Seen is a sorted set of files, known by their contents.
+type Seen []uint64
+
+// With returns the set with more files.
+func (s Seen) With(more []uint64) Seen {
+	all := slices.Concat(s, more)
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(sum uint64) bool { return sum == 0 }) // of a file that cannot be read
+}
+
+// Among counts those of some files that are in the set.
+func (s Seen) Among(sums []uint64) (n int) {
+	for _, sum := range sums {
+		if _, found := slices.BinarySearch(s, sum); found {
+			n++
+		}
+	}
+	return n
+}
+
+// Record is what a model knows of images: which it was fitted on, and how its run split them. Files are known by their contents, so
+// it holds after they were moved, renamed or packed.
+type Record struct {
+	Seen   Seen `json:"-"` // in this run and those that it started from
+	Before Seen `json:"-"` // by the initial model of this run
+	// Heads says that the checkpoint has HeadBeforeRefit and HeadBeforeValidation, as far as they differ from its head.
+	Heads      bool    `json:"heads,omitempty"`
+	Protocol   string  `json:"protocol"`
+	Validation float64 `json:"validation,omitempty"`
+
+	images []recorded // none unless the run validated on folds
+}
+
+type recorded struct {
+	sum, class, group uint64
+	role              protocol.Role
+}
+
+func classTag(plan *protocol.Plan, i int) uint64 {
+	return uint64(crc32.ChecksumIEEE([]byte(identify(plan.Pool, i).Label)))
+}
+
+// NewRecord is the record of a model that has seen some files before its run, and more in it. plan may be nil.
+func NewRecord(r *recipe.Recipe, plan *protocol.Plan, before Seen, fitted []uint64) *Record {
+	c := &Record{Seen: before.With(fitted), Before: before, Heads: r.Searches() && len(fitted) > 0, Protocol: r.Data.Protocol, Validation: r.Data.Validation}
+	if plan != nil && plan.Folded && plan.Sums != nil {
+		for i, role := range plan.Roles() {
+			c.images = append(c.images, recorded{plan.Sums[i], classTag(plan, i), uint64(plan.Groups[i]), role})
+		}
+	}
+	return c
+}
+
+// Splits reports whether the record has the split of the run.
+func (c *Record) Splits() bool { return len(c.images) > 0 }
+
+// SeenWith returns what the model has seen if one of its earlier heads, or none (""), takes the place of its own.
+func (c *Record) SeenWith(head string) Seen {
+	if c == nil {
+		return nil
+	}
+	if !c.Heads || head == "" || len(c.images) == 0 {
+		return c.Seen
+	}
+	var fitted []uint64
+	for _, im := range c.images {
+		if im.role == protocol.Trains || im.role == protocol.Validates && head == HeadBeforeRefit {
+			fitted = append(fitted, im.sum)
+		}
+	}
+	return c.Before.With(fitted)
+}
+
+// Write adds the record to a checkpoint. Each number of 48 bits takes two floats. A nil record adds nothing.
+func (c *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Tensor) {
+	if c == nil {
+		return
+	}
+	text, _ := json.Marshal(c) // of a text and numbers
+	m.Extra[recordKey] = string(text)
+	var images []uint64
+	for _, im := range c.images {
+		images = append(images, im.sum, im.class, im.group, uint64(im.role))
+	}
+	for i, numbers := range [][]uint64{c.Seen, c.Before, images} {
+		t := checkpoint.Tensor{Name: recordTensors()[i], Shape: []int{len(numbers), 2}}
+		for _, n := range numbers {
+			t.Data = append(t.Data, float32(n>>24), float32(n&(1<<24-1)))
+		}
+		if len(numbers) > 0 {
+			files[RecordFile] = append(files[RecordFile], t)
+		}
+	}
+}
+
+func recordTensors() []string { return []string{"seen", "seen_before", "images"} }
+
+// RecordOf returns the record of a checkpoint; nil if it has none, as those of earlier releases and published models.
+func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
+	c := new(Record)
+	if json.Unmarshal([]byte(m.Extra[recordKey]), c) != nil {
+		return nil
+	}
+	var numbers [3][]uint64
+	for _, t := range tensors {
+		for at, i := 1, slices.Index(recordTensors(), t.Name); i >= 0 && at < len(t.Data); at += 2 {
+			numbers[i] = append(numbers[i], uint64(t.Data[at-1])<<24|uint64(t.Data[at]))
+		}
+	}
+	c.Seen, c.Before = numbers[0], numbers[1]
+	for n := numbers[2]; len(n) >= 4; n = n[4:] {
+		c.images = append(c.images, recorded{n[0], n[1], n[2], min(protocol.Role(n[3]), protocol.Tests)})
+	}
+	return c
+}
+
+// ReadRecord is RecordOf the checkpoint that a folder stands for.
+func ReadRecord(folder string) (*Record, error) {
+	if folder == "" {
+		return nil, nil
+	}
+	path, m, _, err := rundir.Checkpoint(folder)
+	if err != nil {
+		return nil, err
+	}
+	var tensors []checkpoint.Tensor
+	if _, has := m.Files[RecordFile+".safetensors"]; has {
+		if tensors, err = checkpoint.ReadFile(filepath.Join(path, RecordFile+".safetensors")); err != nil {
+			return nil, err
+		}
+	}
+	return RecordOf(m, tensors), nil
+}
+
+// Apply returns a plan with the recorded split, if the recipe asks for the same kind and the plan has most of the recorded images, and
+// otherwise the plan as it is. An image that was added goes with its group, or with its class if all of that was held out, or else trains.
+func (c *Record) Apply(plan *protocol.Plan, r *recipe.Recipe) (*protocol.Plan, error) {
+	if c.Protocol != r.Data.Protocol || r.Data.Validation != 0 && r.Data.Validation != c.Validation {
+		return plan, nil
+	}
+	byFile, was, found := map[[2]uint64]*recorded{}, make([]*recorded, len(plan.Sums)), 0
+	for i, im := range c.images {
+		byFile[[2]uint64{im.sum, im.class}] = &c.images[i]
+	}
+	for i, sum := range plan.Sums {
+		if was[i] = byFile[[2]uint64{sum, classTag(plan, i)}]; was[i] != nil {
+			found++
+		}
+	}
+	if 2*found <= len(c.images) {
+		return plan, nil
+	}
+	own := *plan.WithRelated("as in the earlier run", protocol.Equal(len(was), func(i int) (uint64, bool) {
+		if was[i] == nil {
+			return 0, false
+		}
+		return was[i].group, true
+	}))
+	ofGroup, ofClass := map[int32]protocol.Role{}, map[int]protocol.Role{} // the least that a recorded image has
+	for i, im := range was {
+		if im != nil {
+			lower(ofGroup, own.Groups[i], im.role)
+			lower(ofClass, own.Pool.Images[i].Class, im.role)
+		}
+	}
+	roles := make([]protocol.Role, len(was))
+	for i, im := range was {
+		if roles[i] = max(ofGroup[own.Groups[i]], ofClass[own.Pool.Images[i].Class]); im != nil {
+			roles[i] = im.role
+		}
+	}
+	if own.Settled, own.Inherited = true, true; !slices.Contains(roles, protocol.Validates) || !own.Given && !slices.Contains(roles, protocol.Tests) {
+		return plan, nil
+	}
+	return own.WithRoles(own.Groups, roles)
+}
+
+func lower[K comparable](roles map[K]protocol.Role, key K, role protocol.Role) {
+	if old, ok := roles[key]; !ok || role < old {
+		roles[key] = role
+	}
+}
+
+// Start returns the model from which a run starts, and which of its earlier heads: with an inherited split, one that has seen neither the
+// validation nor the test images.
+func Start(r *recipe.Recipe, plan *protocol.Plan, holdsOut bool) (m recipe.Model, head string) {
+	switch m = r.Model; {
+	case plan != nil && plan.Inherited:
+		if tested := rundir.BeforeRefit(m.Pretrained); tested != m.Pretrained {
+			m.Pretrained, m.Parent = tested, ""
+		}
+		return m, HeadBeforeValidation
+	case holdsOut:
+		return m, HeadBeforeRefit
+	}
+	return m, ""
+}

@@ -1,0 +1,93 @@
+package workflow
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// photos writes files, which need not be images, for some classes.
+func photos(t testing.TB, dir string, images int, classes ...string) {
+	for _, class := range classes {
+		require.NoError(t, os.MkdirAll(filepath.Join(dir, class), 0o755))
+		for i := range images {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, class, fmt.Sprint(class, "x", i, "x.jpg")), fmt.Append(nil, class, i), 0o644))
+		}
+	}
+}
+
+func open(t testing.TB, from Source, r *recipe.Recipe) (*dataset.Set, *protocol.Plan) {
+	set, plan, err := new(Opener).Open(t.Context(), from, r)
+	require.NoError(t, err)
+	return set, plan
+}
+
+func TestTheStoredSplitOutlastsAddedImages(t *testing.T) {
+	dir, out, r := t.TempDir(), t.TempDir(), recipe.Default()
+	photos(t, dir, 8, strings.Split("bcdefghijk", "")...)
+	set, plan := open(t, Source{Data: dir}, r)
+	require.NoError(t, Store(out, plan))
+
+	photos(t, dir, 9, "a", "c")
+	again, stored := open(t, Source{Data: dir, Stored: out}, r)
+	require.Equal(t, set.Digest(), again.Digest())
+	require.Equal(t, plan.Split(plan.Test).Images, stored.Split(stored.Test).Images)
+	require.Equal(t, plan.Sums, stored.Sums)
+
+	require.NoError(t, os.Rename(filepath.Join(dir, "b", "bx0x.jpg"), filepath.Join(dir, "c", "bx0x.jpg")))
+	_, _, err := new(Opener).Open(t.Context(), Source{Data: dir, Stored: out}, r)
+	require.ErrorContains(t, err, "has no image b/bx0x.jpg")
+}
+
+func TestARecordCarriesTheSplitToMoreImagesAndAnotherSeed(t *testing.T) {
+	dir, r := t.TempDir(), recipe.Default()
+	classes := strings.Split("bcdefghijk", "")
+	photos(t, dir, 8, classes...)
+	_, plan := open(t, Source{Data: dir}, r)
+	m, files := checkpoint.Manifest{Extra: map[string]string{}}, map[string][]checkpoint.Tensor{}
+	NewRecord(r, plan, nil, pick(plan.Sums, plan.Validation[0].Train)).Write(&m, files)
+	record := RecordOf(m, files[RecordFile])
+
+	photos(t, dir, 10, append(classes, "a")...)
+	r.Seed = 2
+	_, drawn := open(t, Source{Data: dir}, r)
+	require.NotEmpty(t, Leaks(record.Seen, drawn))
+	inherited, err := record.Apply(drawn, r)
+	require.NoError(t, err)
+	require.True(t, inherited.Inherited)
+	require.Empty(t, Leaks(record.Seen, inherited))
+	require.Equal(t, plan.Test.Known, inherited.Test.Known)
+	require.Len(t, inherited.Test.Queries, len(plan.Test.Queries)+4, "with the new images of the two held-out classes")
+}
+
+func FuzzStoredSplit(f *testing.F) {
+	dir, out, r := f.TempDir(), f.TempDir(), recipe.Default()
+	photos(f, dir, 3, "a", "b", "c", "d")
+	_, plan := open(f, Source{Data: dir}, r)
+	require.NoError(f, Store(out, plan))
+	text, err := os.ReadFile(filepath.Join(out, "split.json"))
+	require.NoError(f, err)
+	f.Add(text)
+	f.Add(bytes.ReplaceAll(text, []byte(`"train"`), []byte(`"test"`)))
+	f.Add(bytes.ReplaceAll(text, []byte(`"group":1`), []byte(`"group":99`)))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		out := t.TempDir()
+		require.NoError(t, rundir.WriteSplit(out, text))
+		if _, plan, err := new(Opener).Open(t.Context(), Source{Data: dir, Stored: out}, r); err == nil {
+			for _, q := range plan.Test.Queries {
+				require.NotContains(t, plan.Test.Train, q)
+			}
+		}
+	})
+}

@@ -1,0 +1,34 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// method is how a run leads from its initial model to its best one: by training steps, or by a head search. Membership, evaluations,
+// the step log and checkpoints are the same for both.
+type method interface {
+	// begin readies a generation. advance then leads to the state of the next step, until end is called.
+	begin(ctx context.Context, g *generation) (advance func() error, end func(), err error)
+	// embed returns the images that the state at hand is evaluated on, with their embeddings.
+	embed(ctx context.Context, g *generation) (embedded, error)
+	// calibrate adds the threshold for "unknown" to their evaluation, and what else the method knows.
+	calibrate(ctx context.Context, e *Evaluation, of embedded) error
+	// test scores the best model on the test images.
+	test(ctx context.Context, g *generation) (*workflow.Findings, error)
+	// heads are the tensors that a checkpoint has beside the network.
+	heads() []checkpoint.Tensor
+	// fitted returns the sums of the images that the model is fitted on after step 0, given those of all, as dataset.Files orders them.
+	fitted(sums []uint64) []uint64
+}
+
+// embedded is a split with its embeddings. Its first known queries are of classes that are trained on.
+type embedded struct {
+	split *dataset.Split
+	rows  retrieval.Rows
+	known int
+}

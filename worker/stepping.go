@@ -1,0 +1,181 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/step"
+	"github.com/metrixml/metrix/weights"
+)
+
+// stepping is the method of training steps.
+type stepping struct {
+	*trainer
+	testSplit *dataset.Split // once it is needed
+}
+
+func (s *stepping) begin(ctx context.Context, g *generation) (advance func() error, end func(), err error) {
+	lo, hi := g.Rows()
+	l := loader.Start(ctx, s.source, lo, hi, (hi-lo)/g.Own.Count, s.step, s.times.total)
+	return func() error { return s.trainStep(ctx, g, l) }, func() { l.Close() }, nil
+}
+
+func (s *stepping) trainStep(ctx context.Context, g *generation, l *loader.Loader) error {
+	s.phases.start()
+	b, recycle, err := l.Next(ctx)
+	if err != nil {
+		return err
+	}
+	s.phases.done("load")
+	var out step.Outcome
+	err = s.instruments.span(ctx, "step", g, s.cfg.Run, s.step, func(ctx context.Context) (err error) {
+		s.phases.trace = ctx
+		out, err = s.steps.Step(ctx, g.Place, b)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("step %d: %w", s.step, err)
+	}
+	recycle()
+	return s.afterStep(ctx, g, out)
+}
+
+func (s *stepping) embed(ctx context.Context, g *generation) (embedded, error) {
+	data := s.cfg.Data
+	rows, err := s.embedSplit(ctx, g, data.Test, "test embeddings")
+	return embedded{data.Test, rows, evaluate.Known(data.Train, data.Test)}, err
+}
+
+func (s *stepping) calibrate(ctx context.Context, e *Evaluation, of embedded) error {
+	if s.inherits() && s.step == 0 {
+		return s.defendParent(e)
+	}
+	if !s.cfg.Data.HeldOut {
+		return nil
+	}
+	var searches evaluate.Searches
+	queries, gallery := evaluate.Queries(of.split, of.rows)
+	err := searches.Add(ctx, queries, gallery, of.known, s.cfg.Threads)
+	e.Threshold, e.NoThreshold = searches.Calibrate(len(s.classes.Classes))
+	return err
+}
+
+// inherits reports whether the run goes on from another one's model, with that run's split.
+func (s *stepping) inherits() bool { return s.plan != nil && s.plan.Inherited }
+
+// defendParent makes the model that the earlier run has delivered, with its threshold, the one that step 0 stands for. A later step
+// replaces it only if it leads by a standard error.
+func (s *stepping) defendParent(e *Evaluation) error {
+	now, err := s.steps.State()
+	if err != nil {
+		return err
+	}
+	whole := s.whole(now)
+	params, buffers := slices.Clone(whole.Params), slices.Clone(whole.Buffers)
+	parent, err := trained.Begin(s.cfg.Recipe.Model, whole.Network, params, buffers, "")
+	if err != nil {
+		return err
+	}
+	if e.Margin, e.Threshold = e.Compared().Metrics.StandardError(), trained.ThresholdOf(parent.Manifest); e.Threshold == nil {
+		e.NoThreshold = "the model of the earlier run, which is kept, has none"
+	}
+	s.standIn = &snapshot{manifest: parent.Manifest, tensors: append(weights.Tensors(whole.Network, params, buffers), parent.Heads...), record: parent.Record, copied: true}
+	return nil
+}
+
+// test takes the scores of the best evaluation where that was of the test split, and has nothing to add for new classes.
+func (s *stepping) test(ctx context.Context, g *generation) (*workflow.Findings, error) {
+	f := &workflow.Findings{Validated: s.cfg.Data.HeldOut}
+	if !f.Validated && s.plan.Test.Known == 0 {
+		return f, nil
+	}
+	if s.testSplit == nil {
+		s.testSplit = s.plan.Split(s.plan.Test)
+	}
+	if err := s.trunk.prepare(ctx, g, s.testSplit, false); err != nil {
+		return nil, err
+	}
+	test := embedded{split: s.testSplit, known: s.plan.Test.Known}
+	err := s.withBest(ctx, g, &f.Untested, func() (err error) {
+		test.rows, err = s.embedSplit(ctx, g, test.split, "embeddings of the test")
+		return err
+	})
+	if err != nil || f.Untested != nil {
+		return f, err
+	}
+	return f, s.look(ctx, g, f, test)
+}
+
+// withBest calls do while all workers have the weights of the best model, and then gives them back their own. If none of them can
+// load it, it says why in missing.
+func (s *stepping) withBest(ctx context.Context, g *generation, missing *error, do func() error) error {
+	if s.best.Best < 0 || s.best.BestAt == s.step {
+		return s.steps.Averaged(s.step, do)
+	}
+	if g.Rank == 0 {
+		if err := s.out.insist(ctx, g); err != nil {
+			return err
+		}
+	}
+	now, err := s.steps.State()
+	if err != nil {
+		return err
+	}
+	whole := s.whole(now)
+	params, buffers := slices.Clone(whole.Params), slices.Clone(whole.Buffers)
+	why := errors.New("rank 0 could not load it")
+	if g.Rank == 0 || s.cfg.Kept == nil { // any of them may have been rank 0, with a folder of its own
+		why = s.loadBest(whole.Network, params, buffers)
+	}
+	has, err := g.whoHas(ctx, why == nil)
+	if err == nil && !slices.Contains(has, true) {
+		*missing = why
+		return nil
+	}
+	for _, block := range [][]float32{params, buffers} {
+		if err == nil {
+			err = g.ring.Broadcast(ctx, s.step, "the best model", has, block)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	exchange := func() {
+		for _, pair := range [][2][]float32{{whole.Params, params}, {whole.Buffers, buffers}} {
+			for i := range pair[0] {
+				pair[0][i], pair[1][i] = pair[1][i], pair[0][i]
+			}
+		}
+		s.written(now)
+	}
+	exchange()
+	defer exchange()
+	return do()
+}
+
+// loadBest loads the best model as it is tested: that of the earlier run, if it is kept, from before its refit.
+func (s *stepping) loadBest(n *model.Network, params, buffers []float32) error {
+	if s.inherits() && s.best.BestAt == 0 {
+		m, _ := workflow.Start(s.cfg.Recipe, s.plan, true)
+		_, err := trained.Begin(m, n, params, buffers, workflow.HeadBeforeRefit)
+		return err
+	}
+	path, err := s.cfg.folder.FindBest(int64(s.best.BestAt))
+	if err != nil {
+		return err
+	}
+	return trained.LoadNetwork(path, n, params, buffers)
+}
+
+func (s *stepping) heads() []checkpoint.Tensor { return nil }
+
+func (s *stepping) fitted(sums []uint64) []uint64 { return sums[:len(s.cfg.Data.Train.Images)] }
