@@ -1,4 +1,6 @@
-// Package app is the metrix command for programs that extend it. A program's main registers what it brings,
+// Package app is the metrix command for Go programs. Train trains with one call.
+//
+// A program can also extend the command. Its main registers what it brings,
 // so that recipes can name it, and then is metrix:
 //
 //	func main() {

@@ -72,16 +72,33 @@ func (e *Embedder) Decode(file []byte) (image.Image, error) { return e.encoder.D
 
 // Embed returns a vector for each picture. Pictures are cropped and resized as the network wants them.
 func (e *Embedder) Embed(pictures []image.Image) ([][]float32, error) {
+	return e.EmbedContext(context.Background(), pictures)
+}
+
+// Threshold returns the similarity below which the nearest neighbour of an image says nothing of its class, if the model has one.
+func (e *Embedder) Threshold() (similarity float64, ok bool) {
+	if t := e.network.Threshold(); t != nil {
+		return *t, true
+	}
+	return 0, false
+}
+
+// EmbedContext is Embed that ends with the error of ctx if that ends first.
+func (e *Embedder) EmbedContext(ctx context.Context, pictures []image.Image) ([][]float32, error) {
 	for i, p := range pictures {
 		if p == nil || p.Bounds().Empty() {
 			return nil, fmt.Errorf("embed: image %d has no pixels", i)
 		}
 	}
-	<-e.free
+	select {
+	case <-e.free:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	defer func() { e.free <- struct{}{} }()
 	dim, delivery := e.Dim(), e.network.Recipe.Data.Delivery(0)
 	x, vectors := make([]float32, len(pictures)*dim), make([][]float32, len(pictures))
-	err := e.encoder.Embed(context.Background(), x, len(pictures), func(_ context.Context, pixels []float32, i int) error {
+	err := e.encoder.Embed(ctx, x, len(pictures), func(_ context.Context, pixels []float32, i int) error {
 		e.encoder.Embedders[0].Transform.Eval(pixels, delivery.Picture(pictures[i]))
 		return nil
 	})

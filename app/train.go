@@ -1,0 +1,37 @@
+package app
+
+import (
+	"context"
+	"io"
+
+	"github.com/metrixml/metrix/internal/app"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+// TrainOptions say what Train does. They are the argument and the flags of `metrix train`.
+type TrainOptions struct {
+	// Recipe is a recipe file, or the name of a built-in one. Without it, a head is chosen for a pretrained model, or with From all
+	// layers are fine-tuned.
+	Recipe string
+	// Data is a folder, a table or a pack of labelled images. A recipe may name its own.
+	Data string
+	// Out is the output folder, which must be given. embed.Open takes it as the model.
+	Out string
+	// From is a run or a pretrained model to start from.
+	From string
+	// Set overrides keys of the recipe, each as "key=value".
+	Set []string
+	// Resume continues the run in Out.
+	Resume bool
+	// Log gets what the command prints; nil discards it.
+	Log io.Writer
+}
+
+// Result is what result.json has: the scores, what was tested, and the parameter hash.
+type Result = rundir.Result
+
+// Train does what `metrix train` does, with one worker in this process, and delivers the same model bit for bit. It handles no
+// signals. When ctx ends, it writes a checkpoint and returns the error of ctx.
+func Train(ctx context.Context, o TrainOptions) (*Result, error) {
+	return app.Library{Recipe: o.Recipe, Data: o.Data, Out: o.Out, From: o.From, Set: o.Set, Resume: o.Resume, Log: o.Log}.Train(ctx)
+}
