@@ -2,7 +2,6 @@ package watch
 
 import (
 	"math"
-	"math/rand/v2"
 	"regexp"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/history"
 )
 
@@ -50,12 +50,12 @@ func TestChartsOfGeneratedSeries(t *testing.T) {
 			checkChart(t, []float64{a, b})
 		}
 	}
-	r := rand.New(rand.NewPCG(1, 2))
+	r := random.Of(1, random.Test)
 	for range 2000 { // from constant, through a difference in the last bit, to a range far above the mean
-		mean := r.NormFloat64() * math.Pow10([]int{r.IntN(12) - 6, r.IntN(600) - 300}[r.IntN(2)])
+		mean := r.Norm() * math.Pow10([]int{r.IntN(12) - 6, r.IntN(600) - 300}[r.IntN(2)])
 		spread, y := mean*math.Pow10(3-r.IntN(22)), make([]float64, 1+r.IntN(6))
 		for i := range y {
-			if y[i] = mean + spread*r.NormFloat64(); r.IntN(20) == 0 {
+			if y[i] = mean + spread*r.Norm(); r.IntN(20) == 0 {
 				y[i] = odd[r.IntN(len(odd))]
 			}
 		}
