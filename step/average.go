@@ -32,6 +32,12 @@ func (t *Trainer) beginAverages() error {
 	return err
 }
 
+// clearAverages leaves them as they are in every worker before the first step, so that their states compare equal.
+func (t *Trainer) clearAverages() {
+	clear(t.average.values)
+	t.blocks.Version++
+}
+
 // takeAverages takes what a step has made into the averages.
 func (t *Trainer) takeAverages() error {
 	a, b := &t.average, t.blocks

@@ -38,6 +38,9 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 		}
 	}
 	out, err := s.gradient(ctx)
+	if err != nil && b.Step == 0 {
+		t.clearAverages()
+	}
 	if err == nil {
 		err = t.replica.Update(t.cfg.Schedule.LR(int64(b.Step), t.cfg.PerEpoch), s.headOnly)
 		if err == nil {

@@ -161,6 +161,7 @@ func (t *Trainer) Initialize() error {
 	clear(b.Optimizer.Block())
 	clear(t.memory.rows)
 	clear(t.memory.marks)
+	t.clearAverages()
 	t.resetProxyState()
 	proxies := t.proxies()
 	classes := len(proxies) / t.dim
