@@ -166,6 +166,9 @@ func (t *trunk) store(frozen bool) *featurecache.Store {
 		fmt.Fprintln(sum, p.Name, p.Shape, p.Stage)
 	}
 	m := t.cfg.Recipe.Model
+	for _, name := range t.cfg.featureCorrections() {
+		fmt.Fprintln(sum, name)
+	}
 	return featurecache.Open(t.cfg.Features, sum.Sum(nil), m.Arch, m.Pool, m.Registers, preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), arithmetic(), numerics)
 }
 

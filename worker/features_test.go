@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -139,4 +140,29 @@ func TestKeptFeaturesOnOneDNN(t *testing.T) {
 			})
 		}
 	}
+}
+
+type corrected struct {
+	engine.Engine
+	name string
+}
+
+func (c corrected) Corrections(*model.Network) []string { return []string{c.name} }
+
+// A correction that is newer than the feature cache gets features of its own. An older one discards none.
+func TestCorrectionsAreInTheKeyOfCachedFeatures(t *testing.T) {
+	set, cache, r := small(t), t.TempDir(), parse(t, unchanging("model.features=keep", "train.steps=1")...)
+	stores := func(e engine.Engine) int {
+		c := newCluster(t, 1, patient)
+		c.create("run", r, 1)
+		cfg := c.config("run", "w0", r, t.TempDir())
+		cfg.Data, cfg.Engine, cfg.Features = set, e, cache
+		require.NoError(t, (<-start(t.Context(), cfg)).err)
+		entries, err := os.ReadDir(cache)
+		require.NoError(t, err)
+		return len(entries)
+	}
+	n := stores(gorgonia.New())
+	require.Equal(t, n, stores(corrected{gorgonia.New(), tokenAlone}))
+	require.Greater(t, stores(corrected{gorgonia.New(), "five tokens in emulated bf16"}), n)
 }

@@ -56,16 +56,27 @@ func (c *Config) revisions() (all []revision) {
 			all = append(all, r.revision)
 		}
 	}
-	names := c.Data.Corrections()
+	for _, name := range c.corrections() {
+		all = append(all, revision{name, name == tokenAlone})
+	}
+	return all
+}
+
+// corrections lists the revisions of the dataset's reader and of the engine.
+func (c *Config) corrections() []string {
+	names := slices.Clone(c.Data.Corrections())
 	if e, ok := c.Engine.(interface{ Corrections(*model.Network) []string }); ok {
 		if network, err := c.Recipe.NewNetwork(); err == nil {
 			names = append(names, e.Corrections(network)...)
 		}
 	}
-	for _, name := range names {
-		all = append(all, revision{name, name == tokenAlone})
-	}
-	return all
+	return names
+}
+
+// featureCorrections lists those that belong in the feature cache's key. The others are older than the cache, so all cached features have them.
+func (c *Config) featureCorrections() []string {
+	older := []string{"small maps without oneDNN's reference", tokenAlone, "split folders", "WebP", "equal labels"}
+	return slices.DeleteFunc(c.corrections(), func(name string) bool { return slices.Contains(older, name) })
 }
 
 // build is a way in which this worker can compute.

@@ -3,6 +3,7 @@ package onednn
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	"github.com/ebitengine/purego"
@@ -106,5 +107,18 @@ func TestCorrections(t *testing.T) {
 		require.NoError(t, err)
 		lib.isa, lib.block = c.isa, c.block
 		require.Equal(t, c.some, len(e.Corrections(m)) > 0, "%+v", c)
+	}
+}
+
+func TestTheCorrectionOfFiveTokens(t *testing.T) {
+	for _, c := range []struct {
+		precision      engine.Precision
+		hardware, side int
+		want           bool
+	}{{engine.BF16, 1, 64, true}, {engine.BF16, 2, 64, false}, {engine.F32, 1, 64, false}, {engine.BF16, 1, 96, false}} {
+		m, err := model.Build(model.Spec{Arch: "clip_b32", Side: c.side, Dim: 16})
+		require.NoError(t, err)
+		e := opener{lib: &library{isa: "avx512_core", block: 16, bf16: c.hardware}, precision: c.precision}
+		require.Equal(t, c.want, slices.Contains(e.Corrections(m), "five tokens in emulated bf16"), "%+v", c)
 	}
 }
