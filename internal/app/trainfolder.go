@@ -57,7 +57,8 @@ func withoutTraining(err error, path string) error {
 
 // learnable refuses images that cannot be trained on as the settings read them, before a model is fetched.
 func (o *trainOptions) learnable(path string) error {
-	r, err := recipe.Load(onFeatures, o.settings()...)
+	images := recipeOptions{data: path}
+	r, err := recipe.LoadWith(images.asPacked, onFeatures, o.settings()...)
 	if err != nil || o.from != "" || o.resume { // the run says how they are read, and loading it what is wrong
 		return nil
 	}
