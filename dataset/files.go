@@ -32,12 +32,19 @@ type Files struct {
 // splitFiles are those of one split.
 type splitFiles struct {
 	split *Split
-	marks []mark                   // of the files as they were looked at first; nil for a pack
-	sums  atomic.Pointer[[]uint64] // nil as long as they are not known
+	marks []mark          // of the files as they were looked at first; nil for a pack
+	sums  []atomic.Uint64 // 0 as long as one is not known
 }
 
 // mark is what the system says of a file without reading it. The zero mark is that of a file that is not there.
 type mark struct{ size, modified, changed, inode int64 }
+
+// unwritten reports whether a file has the size and modification time of the mark, as after a link, a chmod or a new mount. A file that was
+// missing counts as it is when it is first hashed.
+func (m mark) unwritten(path string) bool {
+	info, err := os.Stat(path)
+	return m == mark{} || err == nil && markOf(info).size == m.size && markOf(info).modified == m.modified
+}
 
 // lookers is how many files are looked at or read at once: on a network disk, nearly all of the time is waiting.
 const lookers = 16
@@ -56,7 +63,7 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 // Refresh takes the files as they are now, and forgets what was in them. No image may be in use.
 func (c *Files) Refresh(ctx context.Context) error {
 	for _, p := range c.parts {
-		p.sums.Store(nil)
+		p.sums = make([]atomic.Uint64, len(p.split.Images))
 		if p.split.pack != nil {
 			continue
 		}
@@ -92,28 +99,27 @@ func (c *Files) Identity() uint64 {
 }
 
 // Sums returns a number of 48 bits for each image, first those for training: the beginning of its file's SHA-256, or 0 if it cannot be
-// read. read is called after each file.
+// read, or was written to before it was hashed. Only those that are not known yet are read. read is called after each file.
 func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
 	var all []uint64
 	for _, p := range c.parts {
-		sums := p.sums.Load()
-		if sums == nil {
-			found := make([]uint64, len(p.split.Images))
-			err := parallel.Each(ctx, lookers, len(found), func(i int) error {
-				defer read()
-				_ = Persistently(ctx, func() (err error) { // 0 says that it cannot be read
-					found[i], err = p.sum(i)
+		err := parallel.Each(ctx, lookers, len(p.sums), func(i int) error {
+			defer read()
+			if p.sums[i].Load() == 0 {
+				_ = Persistently(ctx, func() error { // 0 says that it cannot be read
+					sum, err := p.sum(i)
+					p.sums[i].CompareAndSwap(0, sum)
 					return err
 				})
-				return ctx.Err()
-			})
-			if err != nil {
-				return nil, err
 			}
-			sums = &found
-			p.sums.Store(sums)
+			return ctx.Err()
+		})
+		if err != nil {
+			return nil, err
 		}
-		all = append(all, *sums...)
+		for i := range p.sums {
+			all = append(all, p.sums[i].Load())
+		}
 	}
 	return all, nil
 }
@@ -124,9 +130,10 @@ func (c *Files) Len() int { return len(c.parts[0].split.Images) + len(c.parts[1]
 // Adopt takes the sums that another process has read from the same files.
 func (c *Files) Adopt(sums []uint64) {
 	for _, p := range c.parts {
-		part := sums[:len(p.split.Images)]
-		p.sums.Store(&part)
-		sums = sums[len(part):]
+		for i := range p.sums {
+			p.sums[i].Store(sums[i])
+		}
+		sums = sums[len(p.sums):]
 	}
 }
 
@@ -172,10 +179,13 @@ func (p *splitFiles) sum(i int) (uint64, error) {
 	if _, err := io.Copy(h, f); err != nil {
 		return 0, &FileError{File: p.split.File(i), Err: err}
 	}
+	if !p.marks[i].unwritten(p.split.File(i)) {
+		return 0, nil
+	}
 	return short(h.Sum(nil)), nil
 }
 
-var errChanged = errors.New("it has changed since training began, and is no longer the run's")
+var errChanged = errors.New("it has changed since training began; restore it, or start a new run")
 
 // check returns errChanged if image i, which has just been read, is no longer what it was. Who only touches a file, or makes a
 // link to it, does not change the image.
@@ -189,13 +199,16 @@ func (p *splitFiles) check(i int, data []byte) error {
 	return p.compare(i, data)
 }
 
-// compare compares what was read of image i with its sum, if that is known.
+// compare compares what was read of image i with its sum, which that becomes if none is known and the file was not written to.
 func (p *splitFiles) compare(i int, data []byte) error {
-	if p == nil {
+	if p == nil || p.marks == nil {
 		return nil
 	}
-	sum := sha256.Sum256(data)
-	if sums := p.sums.Load(); sums != nil && (*sums)[i] != short(sum[:]) {
+	hash := sha256.Sum256(data)
+	if p.sums[i].Load() == 0 && p.marks[i].unwritten(p.split.File(i)) {
+		p.sums[i].CompareAndSwap(0, short(hash[:]))
+	}
+	if p.sums[i].Load() != short(hash[:]) {
 		return errChanged
 	}
 	return nil

@@ -87,3 +87,21 @@ func TestAFileThatChangesMeanwhile(t *testing.T) {
 	require.NoError(t, err, "broken, and replaced")
 	require.Error(t, set.Train.Replaced(0))
 }
+
+func TestAFileThatChangesBeforeItIsHashed(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "set")
+	require.NoError(t, Synth(t.Context(), dir, SynthConfig{Classes: 4, Images: 2, Side: 16, Seed: 1}))
+	set, err := Open(dir, LayoutAuto)
+	require.NoError(t, err)
+	set, files, err := NewFiles(t.Context(), set)
+	require.NoError(t, err)
+	another, err := os.ReadFile(set.Train.File(1))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(set.Train.File(0), append(another, 0), 0o644))
+	require.NoError(t, os.Chmod(set.Train.File(1), 0o600))
+	require.ErrorIs(t, files.Usable(0), errChanged)
+	require.NoError(t, files.Usable(1))
+	sums, err := files.Sums(t.Context(), func() {})
+	require.NoError(t, err)
+	require.Zero(t, sums[0], "the new content is not adopted")
+}

@@ -14,8 +14,8 @@ import (
 )
 
 // All workers must have the same pictures, not only the same names of files. They tell each other so when they meet, and
-// checkpoints say it to those who continue a run (dataset.Files has how, and what it costs). A worker that begins alone reads
-// its images in the background, and one that joins others reads them before it joins: nobody waits for that.
+// checkpoints say it to those who continue a run (dataset.Files has how, and what it costs). A worker hashes its
+// images in the background, or before it joins if it continues from a checkpoint of other files.
 
 // imageFiles is what a worker knows of the files of its data set.
 type imageFiles struct {
@@ -85,12 +85,14 @@ func (im *imageFiles) sums(ctx context.Context) ([]float32, error) {
 	return r.sums, nil
 }
 
-// look takes the files as they are now. No image may be in use.
-func (im *imageFiles) look(ctx context.Context) error {
+// look has the files that could not be read hashed again, or without keep all of them, as they are now. No image may be in use.
+func (im *imageFiles) look(ctx context.Context, keep bool) error {
 	if im.reading != nil {
 		<-im.reading.done
 	}
-	im.reading = nil
+	if im.reading = nil; keep {
+		return nil
+	}
 	return im.Refresh(ctx)
 }
 

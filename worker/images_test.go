@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -139,14 +140,14 @@ func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 	require.NoError(t, err)
 
 	require.NoError(t, os.Rename(file, file+".away"))
-	require.NoError(t, im.look(t.Context()))
+	require.NoError(t, im.look(t.Context(), false))
 	im.begun, im.begunFor = begun, 1
 	require.ErrorIs(t, s.continueWith(t.Context()), fs.ErrNotExist)
 
 	im.begun, err = im.sums(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, os.Rename(file+".away", file))
-	require.NoError(t, im.look(t.Context()))
+	require.NoError(t, im.look(t.Context(), false))
 	require.NoError(t, s.continueWith(t.Context()))
 }
 
@@ -195,4 +196,35 @@ func TestWhoHasLeftWritesNothing(t *testing.T) {
 	end := <-b
 	require.NoError(t, end.err)
 	require.Equal(t, 2, end.result.Generations, "with both, and with one")
+}
+
+// Images that are overwritten during a run are not trained on: it fails and names one, or continues once they are restored.
+func TestOverwrittenImages(t *testing.T) {
+	r := parse(t)
+	for _, restored := range []bool{false, true} {
+		c, out, set := newCluster(t, 1, patient), t.TempDir(), copyImages(t, images(t))
+		c.create("run", r, 2)
+		a, b := set.Train.File(3), set.Train.File(20)
+		var workers []<-chan outcome
+		for _, name := range []string{"w0", "w1"} {
+			cfg := c.config("run", name, r, out)
+			cfg.Data, cfg.patience = set, patience{alone: time.Millisecond}
+			if restored {
+				cfg.patience.alone = time.Hour
+			}
+			if name == "w0" {
+				cfg.OnStep = at(2, func() { exchange(t, a, b) })
+			}
+			workers = append(workers, start(t.Context(), cfg))
+		}
+		if restored {
+			waitFor(t, c, func(s api.RunStatus) bool { return len(s.Members) == 0 && strings.Contains(s.Reason, "has changed") })
+			exchange(t, a, b)
+			requireUndisturbed(t, r, out, workers...)
+			continue
+		}
+		for _, done := range workers {
+			require.ErrorContains(t, (<-done).err, "has changed since training began")
+		}
+	}
 }

@@ -19,6 +19,7 @@ type output struct {
 	writes  bool      // this worker was rank 0 of the last generation that began
 	current bool      // the run has not gone on without this worker since
 	wanted  bool      // a checkpoint, as soon as the workers have compared their states
+	askedAt time.Time // when it last asked for a generation in which they do
 	savedAt time.Time // when this worker last wrote one, or was not the one to write
 
 	lines       rundir.Lines // of the step log; the journal knows which it has
@@ -69,25 +70,26 @@ func (o *output) beginLog(ctx context.Context, g *generation) error {
 	return err
 }
 
-// errUnwritable ends the membership of a rank 0 that cannot write the output folder: it joins again, behind the others, the first of
-// whom may be able to.
-var errUnwritable = errors.New("another worker takes over")
-
-// givesUp reports whether another worker is to try to write. If none can, they take turns ever more slowly.
-func (o *output) givesUp(g *generation) bool {
+// yield asks that another worker become rank 0 if this one has been unable to write for too long. It then joins again, behind the others; if
+// none can write, they take turns ever more slowly. Training continues until the coordinator answers, whose log may be on the same full disk.
+func (o *output) yield(current context.Context, g *generation) {
 	if o.fault == "" || g.Place == nil || g.World == 1 || time.Since(o.since) < o.cfg.patience.writes<<min(o.given, 10) {
-		return false
+		return
 	}
 	o.given++
-	return true
+	reason := o.fault + "; another worker takes over"
+	o.notes.add("request for another rank 0", func(ctx context.Context) error {
+		if current.Err() != nil {
+			return nil
+		}
+		return o.cfg.Coordinator.Leave(ctx, o.cfg.Run, o.cfg.Name, reason)
+	})
 }
 
 // deliver writes what is due, unless the folder could not be written a moment ago. An error says that this
 // worker is not to write, or cannot get at its own state; any other is a fault, which the alarm tells.
 func (o *output) deliver(ctx context.Context, g *generation) error {
-	if o.givesUp(g) {
-		return fmt.Errorf("%s; %w", o.fault, errUnwritable)
-	}
+	o.yield(ctx, g)
 	if o.fault != "" && time.Now().Before(o.next) {
 		return nil
 	}
@@ -140,7 +142,11 @@ const handInTime = 20 * time.Second
 
 // handIn writes everything that is due, and the state at hand, before this worker leaves. Of several that were not rank 0, one does.
 func (o *output) handIn(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handInTime)
+	limit := handInTime
+	if o.fault != "" { // unlikely to end just now
+		limit, o.pause, o.next = handInTime/4, 0, time.Now()
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	first, release := o.cfg.folder.Reserve(ctx, int64(o.step))
 	defer release()

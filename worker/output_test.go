@@ -96,3 +96,31 @@ func TestAFolderThatRank0CannotWrite(t *testing.T) {
 	step, _ = stored(t, rundir.Best(out))
 	require.EqualValues(t, wantResult.Best.Step, step)
 }
+
+// The coordinator's log may be on the full disk too. Rank 0 trains on while its request to leave is unanswered.
+func TestAFullDiskWithoutACoordinator(t *testing.T) {
+	r := parse(t)
+	c, out := newCluster(t, 1, patient), filepath.Join(t.TempDir(), "out")
+	c.create("run", r, 2)
+	var workers []<-chan outcome
+	for _, name := range []string{"w0", "w1"} {
+		cfg := c.config("run", name, r, out)
+		cfg.patience = patience{writes: time.Nanosecond, word: time.Millisecond, result: time.Millisecond}
+		cfg.OnStep = func(s run.Step, _ Loss) {
+			switch {
+			case name == "w0" && s == 3:
+				assert.NoError(t, c.nodes[0].Close())
+				assert.NoError(t, os.Rename(out, out+".away"))
+				assert.NoError(t, os.WriteFile(out, nil, 0o644))
+			case name == "w0" && s == 15:
+				assert.NoError(t, os.Remove(out))
+				assert.NoError(t, os.Rename(out+".away", out))
+			}
+		}
+		workers = append(workers, start(t.Context(), cfg))
+		if name == "w0" { // so that it has rank 0
+			waitFor(t, c, func(s api.RunStatus) bool { return len(s.Members) == 1 })
+		}
+	}
+	requireUndisturbed(t, r, out, workers...)
+}

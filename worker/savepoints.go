@@ -11,6 +11,9 @@ import (
 // Besides the checkpoints of the recipe, there are those by the clock or on request, and that of the last worker to stop. None of them
 // changes the result.
 
+// askAgain is when a request for a new generation is repeated: notes that wait too long are dropped.
+const askAgain = time.Minute
+
 // checkpointByClock arranges a checkpoint if one is asked for, or the last is too old. The workers must compare their states before
 // (divergence.go), but only rank 0 knows that it is time. So it asks for a new generation, which begins with a comparison.
 func (t *trainer) checkpointByClock(g *generation) {
@@ -21,11 +24,11 @@ func (t *trainer) checkpointByClock(g *generation) {
 	old := t.cfg.CheckpointEvery > 0 && time.Since(o.savedAt) >= t.cfg.CheckpointEvery
 	o.wanted = g.Rank == 0 && (o.wanted || asked || old)
 	switch {
-	case !o.wanted || o.checkpoint || g.asked || t.evaluationDue(): // which ends with a checkpoint
+	case !o.wanted || o.checkpoint || g.asked && time.Since(o.askedAt) < askAgain || t.evaluationDue(): // which ends with a checkpoint
 	case g.World == 1:
 		o.checkpoint = true
 	default:
-		g.asked = true
+		g.asked, o.askedAt = true, time.Now()
 		o.notes.add("request for a checkpoint", func(ctx context.Context) error {
 			return t.cfg.Coordinator.Regroup(ctx, t.cfg.Run, t.cfg.Name, g.number, "a checkpoint is due")
 		})

@@ -30,6 +30,23 @@ func imageError(err error) *dataset.FileError {
 	return image
 }
 
+// hasTrained reports whether this worker's images have been accepted as the run's. From then on they must not change.
+func (m *member) hasTrained() bool { return m.trainer.generations > 0 }
+
+// mended reports whether the image of an error can be used again. One that was the run's must have its content back.
+func (m *member) mended(cause error) bool {
+	f, im := imageError(cause), m.cfg.images
+	if m.hasTrained() {
+		for i := range im.Len() {
+			if im.File(i) == f.File {
+				err := im.Usable(i)
+				return err == nil || imageError(err) != nil && imageError(err).Broken // as it was before, and for all
+			}
+		}
+	}
+	return f.Mended()
+}
+
 // sitOut leaves the run until the images can be read, and reports whether the run was over before.
 func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error) (over bool, err error) {
 	if m.trainer.step > m.absentAt {
@@ -41,7 +58,7 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 	if err := m.trainer.out.handLogIn(ctx); err != nil {
 		m.log.Warn("the last lines of the step log may not be in the output folder", "error", err)
 	}
-	m.sendLeave(ctx, fmt.Sprintf("%s on host %s: %v", noImages, m.cfg.Host, cause))
+	m.stepAside(ctx, fmt.Sprintf("%s on host %s: %v", noImages, m.cfg.Host, cause))
 	looks := time.NewTicker(pause)
 	defer looks.Stop()
 	var nobody <-chan time.Time // has come for too long
@@ -62,13 +79,13 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 			continue
 		case <-looks.C:
 		case <-nobody:
-			if !imageError(cause).Mended() {
+			if !m.mended(cause) {
 				return true, m.cfg.failRun(ctx, cause)
 			}
 		}
-		if imageError(cause).Mended() {
+		if m.mended(cause) {
 			m.log.Info("the images can be read again; joining the run")
-			return false, m.cfg.images.look(ctx)
+			return false, m.cfg.images.look(ctx, m.hasTrained())
 		}
 	}
 }

@@ -106,7 +106,7 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 		w.left = true
 		w.progress.hung++
 		m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
-		m.sendLeave(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
+		m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
 		end(errHangs)
 	case waits && plan.World() > 1 && rank == 0 && silence >= limit.lost && m.allWait(ctx, plan, limit.lost):
 		end(errLost)

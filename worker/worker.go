@@ -220,6 +220,7 @@ func (m *member) follow(ctx context.Context, plan api.Plan, plans <-chan api.Pla
 		return nil, nil
 	}
 	m.trainedIn = plan.Generation
+	m.cfg.images.begin() // without their hashes, an image that is touched cannot be told from one that is overwritten
 	began := m.trainer.step
 	gctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -262,8 +263,8 @@ func (m *member) afterGeneration(ctx context.Context, plan api.Plan, err error) 
 	if err == nil || ctx.Err() != nil || fatal(err) {
 		return err
 	}
-	if errors.Is(err, errOdd) || errors.Is(err, errUnwritable) {
-		m.sendLeave(ctx, err.Error())
+	if errors.Is(err, errOdd) {
+		m.stepAside(ctx, err.Error())
 		return nil // the next plan is without this worker, which then joins again
 	}
 	// The collective broke, not this worker: meet again in a new generation, after a pause that grows
@@ -285,7 +286,7 @@ func (m *member) afterGeneration(ctx context.Context, plan api.Plan, err error) 
 // fatal reports whether a generation ended for a reason of this worker's own, which the next
 // generation would meet again, rather than because a peer, the network or the coordinators' memory failed.
 func fatal(err error) bool {
-	passing := []error{context.Canceled, ErrStopped, rundir.ErrReplaced, errDiffer, errOdd, errUnwritable, api.ErrUnknownRun}
+	passing := []error{context.Canceled, ErrStopped, rundir.ErrReplaced, errDiffer, errOdd, api.ErrUnknownRun}
 	return err != nil && !errors.As(err, new(*allreduce.Error)) && !slices.ContainsFunc(passing, func(other error) bool { return errors.Is(err, other) })
 }
 
@@ -324,12 +325,20 @@ func (m *member) leave(ctx context.Context, cause error) error {
 		err = out.handIn(ctx)
 	}
 	if err != nil {
-		m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "step", out.step, "error", err)
+		m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "unsaved_step", out.step, "error", err) // launch reads the key
 	}
 	return ErrStopped
 }
 
-// sendLeave ends the membership, for a reason that the others may want to know, and reports whether a coordinator has answered.
+// stepAside ends the membership of a worker that then waits for a plan without it. Its heartbeats continue, so no lease would expire:
+// the client repeats the request until a coordinator answers or ctx ends.
+func (m *member) stepAside(ctx context.Context, reason string) {
+	if err := m.cfg.Coordinator.Leave(ctx, m.cfg.Run, m.cfg.Name, reason); err != nil && ctx.Err() == nil {
+		m.log.Warn("the coordinator has not taken this worker out of the run", "error", err)
+	}
+}
+
+// sendLeave tries for two seconds to end the membership, and reports whether a coordinator has answered.
 func (m *member) sendLeave(ctx context.Context, reason string) (told bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()

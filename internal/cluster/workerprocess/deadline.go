@@ -4,18 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/worker"
 )
 
-// watch sets cfg.Stop, so that the worker stops when ctx ends, or when it has waited for Timeout without a step: for a coordinator, or for
-// other workers. stalled then says which. release must be called.
+// watch sets cfg.Stop, so that the worker stops when ctx ends, or when it has waited for Timeout without a step: for a coordinator, for
+// other workers, or for the output folder. stalled then says which. release must be called.
 func (p *Process) watch(ctx context.Context, client *api.Client, cfg *worker.Config) (stalled func() error, release func()) {
 	ctx, stop := context.WithCancelCause(ctx)
 	var stepped atomic.Bool
@@ -58,11 +61,30 @@ var errStalled = errors.New("this worker has stopped")
 func (p *Process) waitsFor(ctx context.Context, client *api.Client) error {
 	s, err := p.status(ctx, client)
 	if s == nil {
-		return err
+		return errors.Join(p.unwritable(), err) // a coordinator whose log is on a full disk does not answer
+	}
+	if len(s.Members) > 0 && strings.Contains(s.Members[0].Progress.Fault, "cannot be written") {
+		return errors.New(s.Members[0].Progress.Fault)
 	}
 	if s.Phase == api.Waiting && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == p.Name }) {
 		return fmt.Errorf("only %d of the %d workers that run %s needs to start have joined; start the others, or give the run another name and a lower --min-workers",
 			len(s.Members), s.MinWorkers, p.Run)
+	}
+	return nil
+}
+
+// unwritable says why the output folder takes no data, or nil.
+func (p *Process) unwritable() error {
+	if bucket.Is(p.Out) {
+		return nil
+	}
+	f, err := os.CreateTemp(p.Out, ".can-be-written-")
+	if err == nil {
+		_, err = f.WriteString("\n")
+		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	if err != nil {
+		return fmt.Errorf("the output folder %s cannot be written: %w", p.Out, err)
 	}
 	return nil
 }
