@@ -52,7 +52,7 @@ type file interface {
 type creator func(path string) (file, error)
 
 func createFile(path string) (file, error) {
-	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 }
 
 func (create creator) save(dir string, m Manifest, files map[string][]Tensor, keep int) (string, error) {
@@ -68,7 +68,7 @@ func (create creator) save(dir string, m Manifest, files map[string][]Tensor, ke
 	if kept {
 		return final, nil
 	}
-	temp, err := os.MkdirTemp(dir, temporary+folderName(m.Step)+"-")
+	temp, err := disk.MkdirTemp(dir, temporary+folderName(m.Step)+"-")
 	if err != nil {
 		return "", err
 	}
@@ -86,7 +86,7 @@ func makeFolder(dir string) error {
 	if info, err := os.Stat(dir); err == nil && info.IsDir() {
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
 	return disk.Sync(filepath.Dir(filepath.Clean(dir)))
@@ -163,9 +163,6 @@ func (create creator) write(path string, content func(io.Writer) error) (File, e
 
 // publish makes the filled folder visible under its name.
 func publish(dir, temp, final string) error {
-	if err := os.Chmod(temp, 0o755); err != nil { // MkdirTemp makes it private
-		return err
-	}
 	if err := os.Rename(temp, final); err != nil {
 		return err
 	}

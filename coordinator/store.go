@@ -50,6 +50,9 @@ func openStore(dir string, others bool, logger hclog.Logger) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f, err := os.OpenFile(filepath.Join(dir, logFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666); err == nil { // bolt would ignore the umask
+		_ = f.Close() // nothing was written
+	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path: filepath.Join(dir, logFile), BoltOptions: &bbolt.Options{Timeout: lockPatience},
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // SynthConfig says what Synth makes. The same config gives the same set.
@@ -142,17 +143,14 @@ func holds(dir string, m manifest) (bool, error) {
 // writeFolder makes dir whole or not at all: write fills a hidden folder beside it, which then gets its name.
 func writeFolder(dir string, write func(temp string) error) error {
 	parent := filepath.Dir(filepath.Clean(dir))
-	if err := os.MkdirAll(parent, 0o755); err != nil {
+	if err := os.MkdirAll(parent, 0o777); err != nil {
 		return err
 	}
-	temp, err := os.MkdirTemp(parent, "."+baseName(dir)+"-*")
+	temp, err := disk.MkdirTemp(parent, "."+baseName(dir)+"-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(temp)
-	if err := os.Chmod(temp, 0o755); err != nil {
-		return err
-	}
 	if err := write(temp); err != nil {
 		return err
 	}
@@ -177,10 +175,10 @@ func writeSynth(ctx context.Context, root string, m manifest) error {
 	products, images := planSynth(cfg, layout)
 	write := func(name string, data []byte) error {
 		file := filepath.Join(root, filepath.FromSlash(name))
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		if err := os.MkdirAll(filepath.Dir(file), 0o777); err != nil {
 			return err
 		}
-		return os.WriteFile(file, data, 0o644)
+		return os.WriteFile(file, data, 0o666)
 	}
 	generated := progress.Begin(ctx, "images generated", len(images))
 	err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(images), func(i int) error {

@@ -41,7 +41,7 @@ func Begin(path string, m Maker, dim int) (*Partial, error) {
 		return nil, err
 	}
 	p.id = sha256.Sum256(fmt.Appendln(nil, "metrix partial", Format, m, dim))
-	if p.file, err = os.OpenFile(p.name(), os.O_RDWR|os.O_CREATE, 0o644); err != nil {
+	if p.file, err = os.OpenFile(p.name(), os.O_RDWR|os.O_CREATE, 0o666); err != nil {
 		return nil, fmt.Errorf("%w; choose another file with --out", err)
 	}
 	if err := p.find(p.id[:]); err != nil {

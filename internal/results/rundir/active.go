@@ -81,8 +81,8 @@ func ReadCluster(out string) (c Cluster, err error) {
 
 // OpenLog opens the log of a worker of this machine, to append to it.
 func OpenLog(out, worker string) (*os.File, error) {
-	if err := os.MkdirAll(Logs(out), 0o755); err != nil {
+	if err := os.MkdirAll(Logs(out), 0o777); err != nil {
 		return nil, err
 	}
-	return os.OpenFile(filepath.Join(Logs(out), worker+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	return os.OpenFile(filepath.Join(Logs(out), worker+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o666)
 }

@@ -74,7 +74,7 @@ type Journal struct {
 // generation that still trains, cut off from the coordinators, learns by it that it was replaced
 // (ErrReplaced).
 func (j *Journal) Open() error {
-	if err := os.MkdirAll(filepath.Dir(j.path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(j.path), 0o777); err != nil {
 		return err
 	}
 	if err := j.kept.take(); err != nil {

@@ -26,7 +26,7 @@ func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release f
 			return false, func() {}
 		}
 	}
-	if err := os.Mkdir(path(step), 0o755); err != nil {
+	if err := os.Mkdir(path(step), 0o777); err != nil {
 		return !errors.Is(err, fs.ErrExist), func() {}
 	}
 	written, _ := checkpoint.After(Checkpoints(w.out), step-1) // one that cannot be read does not count

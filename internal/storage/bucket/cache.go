@@ -10,7 +10,7 @@ import (
 // cannot be written, the one for temporary files.
 func Cache() string {
 	if dir, err := os.UserCacheDir(); err == nil {
-		if dir = filepath.Join(dir, "metrix"); os.MkdirAll(dir, 0o755) == nil {
+		if dir = filepath.Join(dir, "metrix"); os.MkdirAll(dir, 0o777) == nil {
 			return dir
 		}
 	}

@@ -24,7 +24,7 @@ type notes struct {
 }
 
 // OpenDir makes a store of a folder, which is made if it is missing.
-func OpenDir(path string) (Store, error) { return dir(path), os.MkdirAll(path, 0o755) }
+func OpenDir(path string) (Store, error) { return dir(path), os.MkdirAll(path, 0o777) }
 
 func (d dir) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
 
@@ -75,7 +75,7 @@ func (d dir) Read(_ context.Context, name, _ string, offset, length int64) (io.R
 // Write implements Store.
 func (d dir) Write(_ context.Context, name string, content io.ReaderAt, size int64, owner string) error {
 	path := d.path(name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
 	text, err := json.Marshal(notes{map[string]string{ownerKey: owner}})

@@ -42,10 +42,10 @@ func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
 		return nil, f.explain("read", name, err)
 	}
 	path := filepath.Join(f.Copies(), name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return nil, err
 	}
-	kept, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	kept, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
 		return nil, err
 	}

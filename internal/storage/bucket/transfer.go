@@ -48,7 +48,7 @@ const (
 
 // Get makes an object a file of this machine, whole or not at all. Its folder is made if it is missing.
 func (f *Folder) Get(ctx context.Context, name, path string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
 	o, err := f.store.Look(ctx, f.prefix+name)

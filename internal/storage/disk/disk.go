@@ -2,6 +2,7 @@
 package disk
 
 import (
+	"crypto/rand"
 	"errors"
 	"io/fs"
 	"os"
@@ -35,8 +36,8 @@ func Unfinished(path string) bool {
 }
 
 // Write makes a file of what fill writes, in place of one that is there, or leaves everything as it was. A device, such
-// as /dev/null, stays what it is and gets what is written.
-func Write(path string, fill func(f *os.File) error) error { return write(path, 0o644, fill) }
+// as /dev/null, stays what it is and gets what is written. The permissions follow the umask.
+func Write(path string, fill func(f *os.File) error) error { return write(path, 0o666, fill) }
 
 // WritePrivate is Write of a file that only the user may read.
 func WritePrivate(path string, fill func(f *os.File) error) error { return write(path, 0o600, fill) }
@@ -55,12 +56,12 @@ func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err erro
 			p.Path = path
 		}
 	}()
-	f, err := os.CreateTemp(filepath.Dir(path), unfinished+"*.tmp")
+	f, err := os.OpenFile(filepath.Join(filepath.Dir(path), unfinished+rand.Text()[:16]+".tmp"), os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())                                              // after the rename it is not there
-	if err := errors.Join(fill(f), f.Chmod(mode), f.Close()); err != nil { // CreateTemp makes it private
+	defer os.Remove(f.Name()) // after the rename it is not there
+	if err := errors.Join(fill(f), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(f.Name(), path)
@@ -72,6 +73,12 @@ func WriteFile(path string, data []byte) error {
 		_, err := f.Write(data)
 		return err
 	})
+}
+
+// MkdirTemp is os.MkdirTemp for a folder that will be renamed and kept: its permissions follow the umask.
+func MkdirTemp(parent, prefix string) (string, error) {
+	path := filepath.Join(parent, prefix+rand.Text()[:16])
+	return path, os.Mkdir(path, 0o777)
 }
 
 // Sync makes the names in a folder outlast a power cut.

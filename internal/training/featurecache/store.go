@@ -71,7 +71,7 @@ func (s *Store) Save(rows []float32, images []string) error {
 	if s == nil {
 		return nil
 	}
-	if err := os.MkdirAll(s.dir, 0o755); err != nil {
+	if err := os.MkdirAll(s.dir, 0o777); err != nil {
 		return err
 	}
 	data := make([]byte, header, header+4*len(rows))

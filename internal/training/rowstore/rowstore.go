@@ -66,7 +66,7 @@ func (s *Store) open() error {
 	if s.file != nil {
 		return nil
 	}
-	err := os.MkdirAll(s.Dir, 0o755)
+	err := os.MkdirAll(s.Dir, 0o777)
 	if err == nil {
 		s.file, err = os.CreateTemp(s.Dir, ".mixed-*")
 	}
