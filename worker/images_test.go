@@ -200,11 +200,11 @@ func TestWhoHasLeftWritesNothing(t *testing.T) {
 
 // Images that are overwritten during a run are not trained on: it fails and names one, or continues once they are restored.
 func TestOverwrittenImages(t *testing.T) {
-	r := parse(t)
+	r := parse(t, "train.eval_every_steps=5")
 	for _, restored := range []bool{false, true} {
 		c, out, set := newCluster(t, 1, patient), t.TempDir(), copyImages(t, images(t))
 		c.create("run", r, 2)
-		a, b := set.Train.File(3), set.Train.File(20)
+		a, b := set.Test.File(0), set.Test.File(len(set.Test.Images)-1) // those for training stay decoded in memory
 		var workers []<-chan outcome
 		for _, name := range []string{"w0", "w1"} {
 			cfg := c.config("run", name, r, out)
