@@ -25,8 +25,14 @@ import (
 // launched trains alone, or as one task of the job that the environment or --tasks describes.
 func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	job, err := rendezvous.Detect(os.Getenv, o.tasks)
+	if job.Terminal && o.tasks == 0 && (o.out == "" || rendezvous.InShell()) {
+		job, err = rendezvous.Detect(os.Getenv, 1)
+	}
 	if err != nil {
 		return cli.Usage(err)
+	}
+	if o.InJob = job.Launcher != "" || job.Requeues; o.InJob && !o.dryRun {
+		o.GPUs, o.GPUsPerWorker = job.Found(engines.Visible()), o.devices.GPUs()
 	}
 	o.Cores = job.Cores(runtime.GOMAXPROCS(0))
 	o.requeues = job.Requeues && o.out != ""
@@ -46,7 +52,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 func (o *trainOptions) asTask(cmd *cobra.Command, arg string, job rendezvous.Job) error {
 	switch {
 	case o.out == "" || bucket.Is(o.out):
-		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share", job.Size))
+		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share, or train alone with --tasks 1", job.Size))
 	case o.nats != "":
 		return cli.Usage(errors.New("the tasks of a job start their own NATS server: leave out --nats, or use metrix worker with yours"))
 	}

@@ -139,6 +139,41 @@ func TestWrongInputInOneTaskEndsAll(t *testing.T) {
 	require.Contains(t, w.startTask(t, ofSlurm(1, 0, 2), "").ends(cli.ExitUsage), "give --out")
 }
 
+// A job that trains outlives a mistaken command with its --out.
+func TestAHealthyJobIsNotEnded(t *testing.T) {
+	w := newWorkspace(t)
+	out, flags := filepath.Join(w.dir, "job"), []string{"--tasks", "2", "--address", "lo", "--set", endless}
+	tasks := []task{w.startTask(t, nil, out, flags...), w.startTask(t, nil, out, flags...)}
+	waitForStep(t, out, 1)
+	for _, wrong := range [][]string{{"--tasks", "3", "--set", "optimizer.lr=0.5"}, {"--address", "127.0.0.77"}} {
+		w.startTask(t, nil, out, append(flags, wrong...)...).ends(cli.ExitUsage)
+	}
+	claims := filepath.Join(out, claim.Dir)
+	outcomes, err := filepath.Glob(filepath.Join(claims, "*", "outcome-*"))
+	require.NoError(t, err)
+	require.Empty(t, outcomes)
+	waitForStep(t, out, lastStep(t, out)+3)
+	for _, k := range tasks {
+		require.NoError(t, k.Process.Signal(syscall.SIGTERM))
+	}
+	require.Regexp(t, `2 task.* 2 worker.* 0 GPU`, tasks[0].ends(cli.ExitInterrupted)+tasks[1].ends(cli.ExitInterrupted))
+}
+
+// The others train without a task that was lost before the last one arrived.
+func TestATaskLostBeforeTheLastArrives(t *testing.T) {
+	w := newWorkspace(t)
+	out := filepath.Join(w.dir, "job")
+	first, lost := w.startTask(t, ofSlurm(1, 0, 3), out), w.startTask(t, ofSlurm(1, 1, 3), out)
+	require.Eventually(t, func() bool {
+		arrived, _ := filepath.Glob(filepath.Join(out, claim.Dir, "*", "task-*"))
+		return len(arrived) == 2
+	}, time.Minute, 5*time.Millisecond)
+	require.NoError(t, lost.Process.Kill())
+	lost.ends(-1)
+	w.startTask(t, ofSlurm(1, 2, 3), out).ends(cli.ExitOK)
+	first.ends(cli.ExitOK)
+}
+
 func TestTooFewTasks(t *testing.T) {
 	w := newWorkspace(t)
 	require.Contains(t, w.startTask(t, ofSlurm(1, 0, 2), filepath.Join(w.dir, "job"), "--timeout", "1s").ends(cli.ExitFailure), "only 1 of 2 tasks")

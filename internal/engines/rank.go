@@ -2,9 +2,11 @@ package engines
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"strconv"
+	"strings"
 
 	"github.com/metrixml/metrix/engine/cuda/probe"
 )
@@ -35,8 +37,39 @@ func Visible() int {
 	if n := len(probe.Devices()); n > 0 {
 		return n
 	}
-	nodes, _ := filepath.Glob("/dev/dri/renderD*")
-	return len(nodes)
+	return otherGPUs(os.DirFS("/"), os.LookupEnv)
+}
+
+// visibleDevices are the variables that restrict the GPUs of AMD and Intel, by PCI vendor.
+func visibleDevices(vendor string) []string {
+	return map[string][]string{
+		"0x1002": {"ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES"},
+		"0x8086": {"ZE_AFFINITY_MASK"},
+	}[vendor]
+}
+
+// otherGPUs counts those of AMD or Intel. A render node is one only if it belongs to such a PCI device, unlike the idle partitions of an
+// MI300, and can be opened: control groups forbid that, but do not hide it.
+func otherGPUs(root fs.FS, lookup func(string) (string, bool)) (most int) {
+	nodes, _ := fs.Glob(root, "dev/dri/renderD*")
+	byVendor := map[string]int{}
+	for _, node := range nodes {
+		text, _ := fs.ReadFile(root, "sys/class/drm/"+path.Base(node)+"/device/vendor")
+		if vendor := strings.TrimSpace(string(text)); visibleDevices(vendor) != nil {
+			if f, err := root.Open(node); err == nil && f.Close() == nil {
+				byVendor[vendor]++
+			}
+		}
+	}
+	for vendor, n := range byVendor {
+		for _, name := range visibleDevices(vendor) {
+			if list, set := lookup(name); set {
+				n = min(n, len(strings.FieldsFunc(strings.TrimPrefix(list, "-1"), func(r rune) bool { return r == ',' })))
+			}
+		}
+		most = max(most, n)
+	}
+	return most
 }
 
 // DeviceOfRank deals the visible GPUs to the processes of a host: process i takes GPU i, and where

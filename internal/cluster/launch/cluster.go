@@ -34,7 +34,8 @@ type Cluster struct {
 
 	claim     *claim.Claim // nil in a job, where each task has one
 	published string       // the output folder, once it has the address
-	lead      *leadership  // nil unless it serves the tasks of a job
+	job       job
+	counted   bool // its inventory was shown
 }
 
 // Options say where a run on this machine takes place.
@@ -53,6 +54,7 @@ const command = "metrix train"
 // Start starts a cluster on this machine.
 func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	c := &Cluster{url: o.NATS, group: fmt.Sprintf("local-%d-%d", os.Getpid(), time.Now().UnixNano())}
+	c.job = &oneTask{cluster: c}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Close())
@@ -125,6 +127,16 @@ func (c *Cluster) Close() error {
 		c.claim.Release()
 	}
 	return errors.Join(errs...)
+}
+
+// subjectChanged is where a task says that it has written to the rendezvous, so that the others need not poll it.
+func (c *Cluster) subjectChanged() string { return c.group + ".rendezvous" }
+
+// announce sends that. A lost message only delays them until their next look.
+func (c *Cluster) announce() {
+	if c != nil && c.nc != nil && c.nc.IsConnected() && c.nc.Publish(c.subjectChanged(), nil) == nil {
+		_ = c.nc.FlushTimeout(time.Second)
+	}
 }
 
 // status asks the coordinator about a run; nil if it cannot say now.

@@ -16,43 +16,48 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-const (
-	// silence is how long a leader that cannot be reached must not have renewed its claim to count as lost. Either alone may be a fault of
-	// the network or of the file system.
-	silence = 4 * time.Second
-	// startup is how long the winner of a term may take to publish its address.
-	startup = 15 * time.Second
-	// precedence is how long other tasks leave the first term to task 0, whose output users look at.
-	precedence = 3 * time.Second
-)
-
-// vacant reports whether the job needs a new leader.
-func (t *Task) vacant(ctx context.Context, s rendezvous.State) bool {
-	if s.Term != t.term {
-		t.term, t.termSeen = s.Term, time.Now()
+// vote gives the election (rendezvous.Voter) an observation, and does what it decides.
+func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) error {
+	o := rendezvous.Observation{At: time.Since(t.began), State: s, Unreadable: unreadable != nil, Connected: t.connected()}
+	if t.leading != nil {
+		o.Leads = t.leading.term
 	}
-	switch {
-	case !t.reached && t.Job.Rank > 0 && time.Since(t.began) < precedence:
-		return false
-	case s.Leader == nil:
-		return s.Term == 0 || time.Since(t.termSeen) >= startup
-	case t.connected():
-		return false
+	if s.Leader != nil && !o.Connected {
+		leader, there := t.claims.One(ctx, s.Leader.Claim)
+		o.Renewed, o.Gone = leader.Renewed, !there
 	}
-	leader, there := t.claims.One(ctx, s.Leader.Claim)
-	return !there || leader.Silent >= silence
+	if t.reached { // task 0 has had its turn
+		t.voter.NotBefore = 0
+	}
+	var action rendezvous.Action
+	switch t.voter, action = t.voter.Next(o); action {
+	case rendezvous.Resign:
+		t.Note("another task has become the leader")
+		t.resign()
+	case rendezvous.Stand:
+		err := t.stand(ctx, s.Term+1)
+		if err == nil || !t.reached {
+			return err
+		}
+		if t.refused = err; t.leading != nil { // the folder may be away: there will be another term
+			t.Note(err.Error())
+			t.resign()
+		}
+	}
+	return nil
 }
 
 // stand stands for the next term, and begins to lead if it wins.
-func (t *Task) stand(ctx context.Context, s rendezvous.State) (err error) {
-	won, err := t.folder.Elect(s.Term + 1)
+func (t *Task) stand(ctx context.Context, term int) (err error) {
+	won, err := t.folder.Elect(term)
 	if !won {
 		return err
 	}
-	l := &leadership{task: t, term: s.Term + 1, assembled: t.workers != nil, stop: make(chan struct{}), claims: claim.NewObserver(claim.OnDisk(t.Out))}
-	t.leading, l.cluster = l, &Cluster{lead: l}
-	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates}
+	l := &leadership{task: t, term: term, assembled: t.workers != nil, arrived: map[string]bool{t.claim.Name(): true}, stop: make(chan struct{}), claims: claim.NewObserver(claim.OnDisk(t.Out))}
+	t.leading, l.cluster = l, &Cluster{job: l}
+	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates, Training: l.assembled}
 	if t.reached { // the workers keep their group and certificates
+		l.arrived[t.leader.Claim] = true
 		t.Note("the leader is gone; " + t.name() + " takes over")
 	} else {
 		t.folder.RemoveOthers()

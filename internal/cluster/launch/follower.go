@@ -1,7 +1,6 @@
 package launch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,36 +27,18 @@ type follower struct {
 	heard   time.Time         // when it was last connected
 	refused error             // why it is not
 
-	data      string   // of Prepare
-	workers   *workers // nil before the first assignment
-	dismissed bool     // they were asked to stop
-	retired   bool     // they died too often, and are not replaced
-}
+	changed chan *nats.Msg // a task has written to the rendezvous
 
-// late reports whether this task has come to a job that was training.
-func (t *Task) late() bool {
-	l := t.before.Leader
-	return t.reached && l != nil && l.Assignment != nil && l.Group == t.leader.Group && t.before.Arrived >= t.Job.Size
+	data    string          // of Prepare
+	workers *workers        // nil before the first assignment
+	ending  <-chan struct{} // their done, until the task has handled it
+	told    *loss           // what its claim says of them
+	retired bool            // they died too often, and are not replaced
 }
 
 func (f *follower) connected() bool { return f.cluster != nil && f.cluster.nc.IsConnected() }
 
-func (f *follower) supervising() bool { return f.workers != nil && len(f.workers.live) > 0 }
-
-// exits and checkpoints are those of the workers, or never ready.
-func (f *follower) exits() <-chan *process {
-	if f.workers == nil {
-		return nil
-	}
-	return f.workers.exits
-}
-
-func (f *follower) checkpoints() <-chan os.Signal {
-	if f.workers == nil {
-		return nil
-	}
-	return f.workers.checkpoints
-}
+func (f *follower) supervising() bool { return f.ending != nil }
 
 // follow stays connected to the leader, and has workers for its assignment.
 func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
@@ -70,7 +51,6 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	if !t.connected() {
 		return t.overdue(s)
 	}
-	t.heard = time.Now()
 	if s.Leader == nil || s.Leader.Assignment == nil || t.retired {
 		return nil
 	}
@@ -81,7 +61,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	if t.dismiss(); t.supervising() {
 		return nil
 	}
-	return t.start(waiting, a)
+	return t.start(ctx, waiting, a)
 }
 
 // overdue is the error of a task that has had no leader for Timeout.
@@ -90,7 +70,7 @@ func (t *Task) overdue(s rendezvous.State) error {
 		return nil
 	}
 	if s.Leader == nil {
-		return fmt.Errorf("the job has had no leader for %v (--timeout); the logs of the other tasks may say why", t.Timeout)
+		return errors.Join(fmt.Errorf("the job has had no leader for %v (--timeout); the logs of the other tasks may say why", t.Timeout), t.refused)
 	}
 	why := t.refused
 	if why == nil {
@@ -111,6 +91,10 @@ func (t *Task) connect(l rendezvous.Leader) error {
 	if c.nc, err = cli.ConnectNATS(c.url, t.name(), append(certs.NATS(), nats.SetCustomDialer(t.folder), quiet)...); err != nil {
 		return errors.Unwrap(err)
 	}
+	if _, err := c.nc.ChanSubscribe(c.subjectChanged(), t.changed); err != nil {
+		c.nc.Close()
+		return err
+	}
 	t.disconnect()
 	c.Client = api.Dial(c.nc, c.group)
 	t.cluster, t.leader, t.reached = c, l, true
@@ -124,58 +108,75 @@ func (t *Task) certificates(l rendezvous.Leader, role credentials.Role) string {
 // disconnect also kills workers that are left.
 func (f *follower) disconnect() {
 	if f.workers != nil {
-		f.workers.close()
+		f.workers.cancel()
+		<-f.workers.done
 	}
 	if f.cluster != nil {
 		f.cluster.nc.Close()
 	}
-	f.workers, f.cluster = nil, nil
+	f.workers, f.ending, f.cluster = nil, nil, nil
 }
 
 // start starts the workers of an assignment.
-func (t *Task) start(ctx context.Context, a rendezvous.Assignment) error {
+func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) error {
 	r, err := recipe.Parse("the leader's recipe", []byte(a.Recipe), nil)
 	if err != nil {
 		return cli.Usage(fmt.Errorf("%w; all tasks must run the same version of metrix", err))
 	}
 	if t.data == "" {
-		if t.data, err = t.Prepare(ctx, r); err != nil {
+		if t.data, err = t.Prepare(waiting, r); err != nil {
 			return err
 		}
-	}
-	if t.workers != nil {
-		t.workers.close()
 	}
 	own := share{count: t.Workers, first: t.Job.LocalRank * t.Workers, shared: t.Job.LocalSize > 1, id: t.claim.Name(), name: fmt.Sprintf("task-%d-", t.Job.Rank)}
 	if t.Job.Rank < 0 {
 		host, _ := os.Hostname()
 		own.name = fmt.Sprintf("%.64s-%d-", filepath.Base(host), os.Getpid())
 	}
-	t.workers, t.dismissed = newWorkers(&Run{Settings: t.Settings, ID: a.Run, Recipe: r, Data: t.data, Out: filepath.Join(t.Out, a.Out)}, t.cluster, own), false
-	t.workers.args = append(t.workers.args, "--tls", t.certificates(t.leader, credentials.Worker))
-	t.workers.env = append(t.workers.env, rendezvous.Env+"="+string(t.folder))
-	return t.workers.startAll()
+	run := &Run{Settings: t.Settings, ID: a.Run, Recipe: r, Data: t.data, Out: filepath.Join(t.Out, a.Out)}
+	w := newWorkers(run, t.cluster, own, func(text string) { t.Note(t.name() + ": " + text) })
+	w.args = append(w.args, "--tls", t.certificates(t.leader, credentials.Worker))
+	w.env = append(w.env, rendezvous.Env+"="+string(t.folder))
+	if err := w.begin(ctx); err != nil {
+		return err
+	}
+	t.workers, t.ending = w, w.done
+	return nil
 }
 
 // dismiss asks the workers to stop.
 func (f *follower) dismiss() {
-	if f.workers != nil && !f.dismissed {
-		f.dismissed = true
+	if f.workers != nil {
 		f.workers.stop()
 	}
 }
 
-// exited handles a worker that has ended. A task that has none left stays until the job ends, and has its exit code: Slurm records the
-// highest of all tasks.
-func (t *Task) exited(ctx context.Context, p *process) {
+// report tells the leader of workers that were lost for good.
+func (t *Task) report() {
+	if w := t.workers; w != nil && w.lost.Load() != t.told {
+		t.told = w.lost.Load()
+		t.claim.Update(func(h *claim.Holder) {
+			h.Workers, h.Fault = t.Workers, ""
+			w.describe(h)
+		})
+	}
+}
+
+// supervised handles the end of the last worker. A task that has none left stays until the job ends, and has its exit code: Slurm records
+// the highest of all tasks.
+func (t *Task) supervised(ctx context.Context) {
 	w := t.workers
-	w.gone(ctx, p, t.dismissed, func(text string) { t.Note(t.name() + ": " + text) })
-	switch {
-	case t.dismissed:
-	case usererror.Is(w.err):
+	if t.ending = nil; w.unsaved > 0 {
+		if text := w.run.lostSteps(ctx, w.unsaved); text != "" {
+			t.Note("unless other tasks continue, " + text)
+		}
+	}
+	if w.isDismissed() {
+		w.lost.Store(nil) // the next assignment has new ones
+	} else if usererror.Is(w.err) {
 		t.fail(ctx, w.err)
-	case w.lost != nil || w.err != nil:
-		t.retired = len(w.live) == 0
-		t.claim.Update(func(h *claim.Holder) { h.Workers, h.Fault = len(w.live), usererror.Sentence(cmp.Or(w.err, w.lost)) })
+	} else if w.err != nil {
+		t.retired = true
+		w.lost.Store(&loss{0, w.err})
 	}
 }

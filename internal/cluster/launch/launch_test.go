@@ -3,14 +3,19 @@ package launch
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -52,25 +57,74 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A worker whose companion died before the run began, and is not replaced, does not wait for it.
-func TestTooFewWorkersToBegin(t *testing.T) {
-	ctx, dir, r := t.Context(), t.TempDir(), recipe.Default()
+// waiting is a cluster with a run that waits for two workers.
+func waiting(t *testing.T) (*Cluster, *Run, api.Spec) {
+	dir, r := t.TempDir(), recipe.Default()
 	r.Workers = 2
-	c, err := Start(ctx, Options{Out: dir})
+	c, err := Start(t.Context(), Options{Out: dir, Volatile: true})
 	require.NoError(t, err)
-	defer func() { require.NoError(t, c.Close()) }()
-	require.NoError(t, c.Client.Create(ctx, api.Spec{Run: "tiny", Recipe: r.Canonical(), Hash: r.Hash(), Shards: r.Batch.Shards, MinWorkers: 2}))
-	w := newWorkers(&Run{ID: "tiny", Recipe: r, Out: dir}, c, share{count: 2})
-	defer w.close()
-	require.NoError(t, w.start(0))
-	require.NoError(t, w.start(1))
-	w.live[1].kill()
-	err = w.wait(ctx, nil, blank{})
-	require.ErrorContains(t, err, "only 1 of the 2 workers that the run needs to start are left: worker-1 was killed")
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	run, spec := &Run{ID: "tiny", Recipe: r, Out: dir}, api.Spec{Run: "tiny", MinWorkers: 2}
+	require.NoError(t, run.create(t.Context(), c, spec))
+	return c, run, spec
 }
 
-// blank is a screen that shows nothing.
-type blank struct{}
+// A run waits only for the workers that are left, and not for ever.
+func TestCensus(t *testing.T) {
+	c, run, spec := waiting(t)
+	w, ctx := newWorkers(run, c, share{count: 2}, nil), t.Context()
+	c.job.(*oneTask).workers = w
+	require.ErrorContains(t, run.census(ctx, c, spec, c.status(ctx, run.ID), true), "0 of 2 workers")
+	w.lost.Store(&loss{1, errors.New("worker-1 was killed")})
+	require.NoError(t, run.census(ctx, c, spec, c.status(ctx, run.ID), false))
+	require.Equal(t, 1, c.status(ctx, run.ID).MinWorkers)
+	w.lost.Store(&loss{0, errors.New("worker-0 was killed")})
+	require.ErrorContains(t, run.census(ctx, c, spec, c.status(ctx, run.ID), false), "worker-0 was killed")
+}
 
-func (blank) Update(*api.RunStatus, int64) {}
-func (blank) Note(string)                  {}
+// A worker that has dropped out of a waiting run is replaced after the timeout. One that is still starting is left alone.
+func TestAWorkerThatHangsIsReplaced(t *testing.T) {
+	c, run, _ := waiting(t)
+	run.Timeout, run.Restarts = time.Minute, 1
+	var notes []string
+	w := newWorkers(run, c, share{count: 1}, func(text string) { notes = append(notes, text) })
+	defer close(w.done)
+	require.NoError(t, w.start(0))
+	w.watch(t.Context(), time.Hour)
+	w.live[0].joined = true
+	w.watch(t.Context(), time.Minute)
+	require.Empty(t, notes)
+	w.watch(t.Context(), time.Second)
+	require.Contains(t, notes[0], "starting a new worker")
+	w.live[0].joined = true
+	w.watch(t.Context(), time.Hour)
+	require.Empty(t, w.live)
+	require.ErrorContains(t, w.err, "worker-1 has made no progress")
+}
+
+func TestLostSteps(t *testing.T) {
+	run, log := &Run{Out: t.TempDir()}, &tailWriter{to: full{}}
+	require.Empty(t, run.lostSteps(t.Context(), 0))
+	slog.New(slog.NewTextHandler(log, nil)).Error("lost", "unsaved_step", 300, "error", "no space")
+	require.Contains(t, run.lostSteps(t.Context(), log.unsaved.Load()), "300 steps are lost")
+	_, err := checkpoint.Save(rundir.Checkpoints(run.Out), checkpoint.Manifest{Step: 200}, map[string][]checkpoint.Tensor{"model": {{Name: "w", Shape: []int{1}, Data: []float32{1}}}}, 1)
+	require.NoError(t, err)
+	require.Contains(t, run.lostSteps(t.Context(), 300), "100 steps are lost")
+	require.Empty(t, run.lostSteps(t.Context(), 200))
+}
+
+func TestInventory(t *testing.T) {
+	tasks := []claim.Holder{{Host: "a", Workers: 2, GPUs: 4}, {Host: "a", Workers: 2}}
+	require.Regexp(t, `4 worker.* 4 GPU\(s\)$`, inventory(tasks, 1))
+	require.Contains(t, inventory(tasks, 2), "share GPUs")
+	require.Contains(t, inventory(tasks[:1], 1), "2 GPU(s) stay idle")
+	require.NotContains(t, inventory(tasks[1:], 1), "Warning")
+}
+
+func TestAConnectedTaskSeldomReadsTheFolder(t *testing.T) {
+	c, _, _ := waiting(t)
+	task := &Task{follower: follower{cluster: c, ending: make(chan struct{})}, looked: time.Now()}
+	require.False(t, task.due())
+	c.nc.Close()
+	require.True(t, task.due())
+}

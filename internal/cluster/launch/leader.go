@@ -1,18 +1,14 @@
 package launch
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -29,8 +25,9 @@ type leadership struct {
 	done    chan error // nil unless Lead runs
 
 	record    rendezvous.Leader
-	recipe    []byte // of the job
-	assembled bool   // all tasks have come
+	recipe    []byte          // of the job
+	arrived   map[string]bool // the names of tasks, also of those that are lost
+	assembled bool            // all have
 	claims    *claim.Observer
 }
 
@@ -58,24 +55,33 @@ func (l *leadership) abort() {
 
 // Assemble returns the number of workers of a run of a recipe: in a job, once all of its tasks have come. It must be called before Run.Train.
 func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, note func(string)) (workers int, err error) {
-	l := c.lead
-	if l == nil {
+	l, several := c.job.(*leadership)
+	if !several {
 		return r.Workers, nil
 	}
 	t, said := l.task, false
 	l.recipe = r.Canonical()
 	for began := time.Now(); ; {
-		tasks, workers := l.tasks(ctx)
-		l.assembled = l.assembled || len(tasks) >= t.Job.Size
+		tasks := l.tasks(ctx, nil)
+		s, _ := t.folder.Read() // it is read again soon
+		for _, name := range s.Tasks {
+			if t.Job.Unique || !slices.Contains(t.before.Tasks, name) { // otherwise it may be of an earlier job with the same id
+				l.arrived[name] = true
+			}
+		}
+		for _, task := range tasks {
+			l.arrived[task.Name] = true
+		}
+		l.assembled = l.assembled || len(l.arrived) >= t.Job.Size
 		switch waited := time.Since(began); {
 		case l.assembled:
-			return workers, nil
+			return workersOf(l.tasks(ctx, nil)), nil
 		case t.Timeout > 0 && waited >= t.Timeout:
 			return 0, fmt.Errorf("only %d of %d tasks have arrived in %s within %v (--timeout), on %s; start all with the same --out, on a file system that they share",
-				len(tasks), t.Job.Size, t.Out, t.Timeout, hosts(tasks))
-		case !said && waited >= precedence:
+				len(l.arrived), t.Job.Size, t.Out, t.Timeout, hosts(tasks))
+		case !said && waited >= rendezvous.Precedence:
 			said = true
-			note(fmt.Sprintf("%d of %d tasks have arrived; waiting for the others (--tasks 1 trains without them)", len(tasks), t.Job.Size))
+			note(fmt.Sprintf("%d of %d tasks have arrived; waiting for the others (--tasks 1 trains without them)", len(l.arrived), t.Job.Size))
 		}
 		select {
 		case <-ctx.Done():
@@ -85,18 +91,18 @@ func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, note func(stri
 	}
 }
 
-// tasks returns those that have a claim, and how many workers they run.
-func (l *leadership) tasks(ctx context.Context) (tasks []claim.Seen, workers int) {
+// tasks returns those that have a claim.
+func (l *leadership) tasks(ctx context.Context, _ *Run) (tasks []claim.Holder) {
 	all, _ := l.claims.All(ctx) // they are read again soon
 	for _, s := range all {
 		if s.Owner == l.task.Job.ID && (s.Alive || l.assembled) { // others may be left by an earlier job with the same id
-			tasks, workers = append(tasks, s), workers+s.Workers
+			tasks = append(tasks, s.Holder)
 		}
 	}
-	return tasks, workers
+	return tasks
 }
 
-func hosts(tasks []claim.Seen) string {
+func hosts(tasks []claim.Holder) string {
 	var names []string
 	for _, s := range tasks {
 		names = append(names, s.Host)
@@ -108,86 +114,34 @@ func hosts(tasks []claim.Seen) string {
 	return strings.Join(names, ", ")
 }
 
-// train has the tasks start workers for a run, and follows it to its end.
-func (l *leadership) train(ctx context.Context, stop <-chan struct{}, t *Run, spec api.Spec, show Screen) (*rundir.Result, error) {
-	if r, err := result(t.Out); err == nil && r.Finished { // under an earlier leader
-		return r, nil
-	}
-	_, workers := l.tasks(ctx)
-	spec.MinWorkers = min(workers, t.Recipe.Batch.Shards)
-	if err := t.create(ctx, l.cluster, spec); err != nil {
-		return nil, err
-	}
+func (l *leadership) assign(ctx context.Context, t *Run, _ Screen) (<-chan struct{}, error) {
 	out, err := filepath.Rel(l.task.Out, t.Out)
 	if err != nil {
 		return nil, err
 	}
-	l.record.Assignment = &rendezvous.Assignment{Run: t.ID, Out: out, Recipe: string(l.recipe)}
-	if err := l.task.folder.Publish(l.term, l.record); err != nil {
-		return nil, err
-	}
-	tick, census := time.NewTicker(pollInterval), time.NewTicker(time.Second)
-	defer tick.Stop()
-	defer census.Stop()
-	var s *api.RunStatus
-	for running := time.Now(); ; {
-		select {
-		case <-ctx.Done():
-			return nil, interrupted(ctx)
-		case <-stop:
-			show.Note(stopping)
-			return nil, ErrStopped
-		case <-census.C:
-			if err := l.census(ctx, t, spec, s, time.Since(running)); err != nil {
-				return nil, err
-			}
-			continue
-		case <-tick.C:
-		}
-		if s = l.cluster.status(ctx, t.ID); s == nil {
-			continue
-		}
-		switch show.Update(s, t.Steps); s.Phase {
-		case api.Running:
-			running = time.Now()
-		case api.Failed:
-			return nil, fmt.Errorf("run %s failed: %s; the logs of the workers are in %s", s.Run, s.Reason, rundir.Logs(t.Out))
-		default: // also while it waits: the workers of an earlier leader may have finished it
-			if r, err := result(t.Out); !errors.Is(err, fs.ErrNotExist) {
-				return r, err
-			}
-		}
-	}
+	l.record.Training, l.record.Assignment = true, &rendezvous.Assignment{Run: t.ID, Out: out, Recipe: string(l.recipe)}
+	defer l.cluster.announce()
+	return nil, persist(ctx, func() error { return l.task.folder.Publish(l.term, l.record) })
 }
 
-// result reads the result that another node may have written just now.
-func result(out string) (*rundir.Result, error) {
-	_, _ = os.ReadDir(out) // an NFS client notices new files when it opens their folder
-	return rundir.ReadResult(out)
+// complete looks for the result, which another node may have written just now.
+func (*leadership) complete(t *Run) bool {
+	_, _ = os.ReadDir(t.Out) // an NFS client notices new files when it opens their folder
+	return rundir.Finished(t.Out)
 }
 
-// census counts the tasks. A run that waits does so only for the workers that are left, and not for longer than Timeout.
-func (l *leadership) census(ctx context.Context, t *Run, spec api.Spec, s *api.RunStatus, waited time.Duration) error {
-	tasks, workers := l.tasks(ctx)
-	if s == nil || s.Phase == api.Running || len(tasks) == 0 {
-		return nil
+// dismiss leaves the workers to their tasks, which stop them at the next assignment or at the outcome.
+func (*leadership) dismiss(_ context.Context, _ *Run, why error, _ Screen) error { return why }
+
+// outage is how long a write that other tasks wait for is repeated while the output folder is full or away.
+const outage = 30 * time.Second
+
+func persist(ctx context.Context, write func() error) error {
+	for began := time.Now(); ; time.Sleep(pollInterval) {
+		if err := write(); err == nil || ctx.Err() != nil || time.Since(began) >= outage {
+			return err
+		}
 	}
-	fault := ""
-	for _, task := range tasks {
-		fault = cmp.Or(fault, task.Fault)
-	}
-	switch {
-	case workers == 0:
-		return fmt.Errorf("no task has a worker left: %s", fault)
-	case t.Timeout > 0 && waited >= t.Timeout && s.Phase == api.Finished:
-		return fmt.Errorf("run %s has finished, but its result is not in %s; all tasks must share that folder", t.ID, t.Out)
-	case t.Timeout > 0 && waited >= t.Timeout:
-		return fmt.Errorf("only %d of %d workers have joined run %s within %v (--timeout); their logs are in %s", len(s.Members), s.MinWorkers, t.ID, t.Timeout, rundir.Logs(t.Out))
-	case s.Phase == api.Waiting && workers < s.MinWorkers:
-		spec.MinWorkers, spec.Resume = workers, true
-		return t.create(ctx, l.cluster, spec)
-	}
-	return nil
 }
 
 // linger keeps the servers for tasks that are ending, too: for a moment if only this task may have been stopped, and else until the claim of
@@ -202,7 +156,7 @@ func (l *leadership) linger(ctx context.Context, jobEnded bool) {
 	}
 	l.assembled = true
 	for began := time.Now(); time.Since(began) < patience && ctx.Err() == nil; time.Sleep(pollInterval / 4) {
-		if tasks, _ := l.tasks(ctx); len(tasks) <= 1 {
+		if len(l.tasks(ctx, nil)) <= 1 {
 			return
 		}
 	}

@@ -6,7 +6,11 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
+	"strconv"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/crash"
@@ -21,11 +25,14 @@ type process struct {
 	cmd   *exec.Cmd
 	leash io.WriteCloser
 	tail  *tailWriter
+
+	joined  bool          // it was seen among the members of the run
+	overdue time.Duration // for how long it has been expected to exit, or to join again
 }
 
 // startProcess starts this executable again with args. Its output goes to its log in the folder out. Once it has ended it
-// is sent to exits.
-func startProcess(name, out string, env, args []string, exits chan<- *process) (*process, error) {
+// is sent to exits, unless abandoned is closed.
+func startProcess(name, out string, env, args []string, exits chan<- *process, abandoned <-chan struct{}) (*process, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("finding this program to start %s: %w", name, err)
@@ -47,7 +54,10 @@ func startProcess(name, out string, env, args []string, exits chan<- *process) (
 	}
 	go func() {
 		_, _ = p.cmd.Wait(), file.Close() // the exit code says it
-		exits <- p
+		select {
+		case exits <- p:
+		case <-abandoned:
+		}
 	}()
 	return p, nil
 }
@@ -67,12 +77,20 @@ func (p *process) kill() { _ = p.cmd.Process.Kill() }
 
 // tailWriter remembers what the output that passed through it says of the end of the process.
 type tailWriter struct {
-	to    io.Writer
-	cause crash.Cause
+	to      io.Writer
+	cause   crash.Cause
+	unsaved atomic.Int64
 }
+
+// unsavedStep is what a worker logs if it stops without its checkpoint. On a full disk, nothing else knows that step.
+var unsavedStep = regexp.MustCompile(` unsaved_step=(\d{1,18}) `)
 
 func (t *tailWriter) Write(b []byte) (int, error) {
 	_, _ = t.to.Write(b) // a full disk must not end the process, which a broken pipe would
+	if m := unsavedStep.FindSubmatch(b); m != nil {
+		step, _ := strconv.ParseInt(string(m[1]), 10, 64)
+		t.unsaved.Store(step)
+	}
 	return t.cause.Write(b)
 }
 

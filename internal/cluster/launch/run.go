@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
@@ -26,6 +27,10 @@ type Settings struct {
 	Timeout         time.Duration
 	CheckpointEvery time.Duration
 	Cores           int // for all workers of this process; 0 for all that it may use
+
+	InJob         bool // a launcher or scheduler has started this process
+	GPUs          int  // that this task adds to those of its job
+	GPUsPerWorker int
 }
 
 func (s Settings) cores() int {
@@ -53,29 +58,52 @@ type Screen interface {
 	Note(text string)
 }
 
+// shared is a Screen that several goroutines may use.
+type shared struct {
+	sync.Mutex
+	Screen
+}
+
+func (s *shared) Update(status *api.RunStatus, steps int64) {
+	s.Lock()
+	defer s.Unlock()
+	s.Screen.Update(status, steps)
+}
+
+func (s *shared) Note(text string) {
+	s.Lock()
+	defer s.Unlock()
+	s.Screen.Note(text)
+}
+
 // ErrStopped says that the workers were asked to stop, and have.
 var ErrStopped = errors.New("the run was stopped")
 
 // Train runs it to its end and returns what rank 0 reported. Once stop is closed, the workers write a checkpoint and stop.
 func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*rundir.Result, error) {
-	spec := api.Spec{Run: t.ID, MinWorkers: t.Recipe.Workers, Resume: t.Resume}
+	spec := api.Spec{Run: t.ID, Resume: t.Resume}
 	if t.Resume {
 		if err := t.replace(ctx, c.Client, &spec); err != nil {
 			return nil, err
 		}
 	}
-	if c.lead != nil {
-		return c.lead.train(ctx, stop, t, spec, show)
+	if c.job.complete(t) { // under an earlier leader
+		return rundir.ReadResult(t.Out)
 	}
+	tasks := c.job.tasks(ctx, t)
+	if show = (&shared{Screen: show}); t.InJob && !c.counted {
+		c.counted = true
+		show.Note(inventory(tasks, t.GPUsPerWorker))
+	}
+	spec.MinWorkers = max(1, min(workersOf(tasks), t.Recipe.Batch.Shards))
 	if err := t.create(ctx, c, spec); err != nil {
 		return nil, err
 	}
-	w := newWorkers(t, c, share{count: t.Recipe.Workers})
-	defer w.close()
-	if err := w.startAll(); err != nil {
+	ended, err := c.job.assign(ctx, t, show)
+	if err != nil {
 		return nil, err
 	}
-	if err := w.wait(ctx, stop, show); err != nil {
+	if err := c.job.dismiss(ctx, t, t.follow(ctx, stop, ended, c, spec, show), show); err != nil {
 		return nil, err
 	}
 	return rundir.ReadResult(t.Out)

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"os"
 	"slices"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
@@ -36,18 +39,20 @@ type Task struct {
 
 	folder rendezvous.Folder
 	before rendezvous.State // what the folder said before this task came
+	late   bool             // the job was training then
 	ip     netip.Addr
 	claim  *claim.Claim
 	claims *claim.Observer
 	began  time.Time
 
 	follower
-	term     int // the highest that it has seen, and since when
-	termSeen time.Time
-	leading  *leadership // nil unless this task leads
-	ended    bool        // it waits for its workers, and then returns why
-	why      error
-	forAll   bool // the job has the same outcome
+	voter   rendezvous.Voter
+	eager   time.Time // until then it looks at every tick
+	looked  time.Time
+	leading *leadership // nil unless this task leads
+	ended   bool        // it waits for its workers, and then returns why
+	why     error
+	forAll  bool // the job has the same outcome
 }
 
 // Do takes part in the job until that is complete or has failed, or stop is closed. Then the other tasks go on without this one, unless they
@@ -57,10 +62,16 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 		return err
 	}
 	t.folder, t.claims, t.began = rendezvous.In(t.Out, t.Job), claim.NewObserver(claim.OnDisk(t.Out)), time.Now()
-	t.before, t.heard = t.folder.Read(), t.began
+	t.heard, t.changed = t.began, make(chan *nats.Msg, 1)
+	if t.before, _ = t.folder.Read(); t.before.Leader != nil && t.before.Leader.Training { // the first task finds no folder
+		_, t.late = t.claims.One(ctx, t.before.Leader.Claim)
+	}
+	if t.Job.Rank > 0 {
+		t.voter.NotBefore = rendezvous.Precedence
+	}
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	me := claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers}
+	me := claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs}
 	if t.claim, err = rundir.Claim(waiting, claim.OnDisk(t.Out), t.Out, me, nil); waiting.Err() != nil && err != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
@@ -90,14 +101,17 @@ func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 			stop = nil
 			t.leading.interrupt()
 			t.end(cli.ErrInterrupted)
-		case <-t.checkpoints():
-			t.workers.checkpoint()
-		case p := <-t.exits():
-			t.exited(ctx, p)
+		case <-t.ending:
+			t.supervised(ctx)
+		case <-t.changed:
+			t.eager = time.Now().Add(eagerness)
 		case err := <-t.leading.outcome():
 			t.led(ctx, err)
 		case <-tick.C:
-			if !t.ended {
+			if t.report(); t.connected() {
+				t.heard = time.Now()
+			}
+			if !t.ended && t.due() {
 				t.look(ctx, waiting)
 			}
 		}
@@ -113,22 +127,36 @@ func interrupted(ctx context.Context) error {
 	return cli.ErrInterrupted
 }
 
+const (
+	// restInterval is how often a connected task with workers reads the rendezvous, in case it has missed an announcement.
+	restInterval = 10 * time.Second
+	// eagerness is how long it reads at every tick after one, or after a lost connection: a network file system shows changes late.
+	eagerness = 2 * time.Second
+)
+
+// due reports whether it is time to read the rendezvous.
+func (t *Task) due() bool {
+	if !t.connected() || !t.supervising() && !t.retired {
+		t.eager = time.Now().Add(eagerness)
+	}
+	return time.Now().Before(t.eager) || time.Since(t.looked) >= restInterval
+}
+
 // look reads the rendezvous, and does what follows from it.
 func (t *Task) look(ctx, waiting context.Context) {
-	s := t.folder.Read()
+	s, unreadable := t.folder.Read()
+	if t.looked = time.Now(); errors.Is(unreadable, fs.ErrNotExist) && !t.reached { // the last task of an earlier job has removed it
+		_ = t.folder.Arrive(t.claim.Name())
+	}
 	if o, ok := t.outcome(s); ok {
 		t.leading.abort()
 		t.end(errorOf(o))
 		t.forAll = true
 		return
 	}
-	if t.leading != nil && s.Term > t.leading.term {
-		t.Note("another task has become the leader")
-		t.resign()
-	}
 	err := t.follow(ctx, waiting, s)
-	if err == nil && t.leading == nil && t.vacant(ctx, s) {
-		err = t.stand(ctx, s)
+	if err == nil {
+		err = t.vote(ctx, s, unreadable)
 	}
 	if err != nil && waiting.Err() == nil {
 		t.fail(ctx, err)
@@ -169,30 +197,40 @@ func (t *Task) end(why error) {
 
 // fail ends this task. It ends all if its input is wrong or it has never reached the leader, unless it came to a job that was training.
 func (t *Task) fail(ctx context.Context, err error) {
-	if t.leading != nil || !t.late() && (usererror.Is(err) || !t.reached) {
+	if t.leading != nil || !t.late && (usererror.Is(err) || !t.reached) {
 		t.endAll(ctx, err)
 	}
 	t.leading.abort()
 	t.end(err)
 }
 
-// siblings is how long a task of torchrun that fails waits for the others to come. Later ones would take its outcome for that of an
+// siblings is how long a task of torchrun or mpirun that fails waits for the others to come. Later ones would take its outcome for that of an
 // earlier job.
 const siblings = 5 * time.Second
 
 // endAll tells the other tasks the outcome of the job.
 func (t *Task) endAll(ctx context.Context, err error) {
-	for t.Job.Launcher == rendezvous.Torchrun && time.Since(t.began) < siblings && t.folder.Read().Arrived < t.before.Arrived+t.Job.Size && !t.reached && ctx.Err() == nil {
+	for t.Job.Launcher != "" && !t.Job.Unique && time.Since(t.began) < siblings && t.arrived() < len(t.before.Tasks)+t.Job.Size && !t.reached && ctx.Err() == nil {
 		time.Sleep(pollInterval)
 	}
 	o := rendezvous.Outcome{Task: t.name(), Usage: usererror.Is(err)}
 	if err != nil {
 		o.Error = usererror.Sentence(err)
 	}
-	if failed := t.folder.End(t.claim.Name(), o); failed != nil {
+	if failed := persist(ctx, func() error { return t.folder.End(t.claim.Name(), o) }); failed != nil {
 		t.Note(failed.Error())
 	}
-	t.forAll = true
+	if t.forAll = true; t.leading != nil {
+		t.leading.cluster.announce()
+	} else {
+		t.cluster.announce()
+	}
+}
+
+// arrived counts the tasks that have come, also those that have left; 0 if the folder cannot be read.
+func (t *Task) arrived() int {
+	s, _ := t.folder.Read()
+	return len(s.Tasks)
 }
 
 // name is that of this task for people.
@@ -216,7 +254,7 @@ func (t *Task) leave(ctx context.Context) {
 		return
 	}
 	_ = rundir.Withdraw(t.Out) // one that stays leads to no run
-	if !t.Job.Unique || t.folder.Read().Arrived >= t.Job.Size {
+	if !t.Job.Unique || t.arrived() >= t.Job.Size {
 		t.folder.Remove()
 	}
 }

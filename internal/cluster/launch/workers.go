@@ -3,24 +3,18 @@ package launch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
-	"os/signal"
 	"slices"
 	"strconv"
-	"syscall"
-	"time"
+	"sync"
+	"sync/atomic"
 
-	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/usererror"
 )
-
-// pollInterval is how often progress is asked for.
-const pollInterval = 200 * time.Millisecond
 
 // share is the part of a run's workers that this process supervises.
 type share struct {
@@ -29,27 +23,49 @@ type share struct {
 	name, id     string // tell the workers' logs, and their names in the run, from those of other processes
 }
 
-// workers are the worker processes of a run.
+// workers are the worker processes of a run that a task supervises.
 type workers struct {
 	share
-	run         *Run
-	cluster     *Cluster
-	args        []string
-	env         []string
-	started     int
-	restarts    int // left
-	live        []*process
-	exits       chan *process
-	checkpoints chan os.Signal // requests for one
-	lost        error          // how the last one ended that was not replaced
-	err         error          // why the run cannot go on
+	run       *Run
+	cluster   *Cluster
+	args, env []string
+	note      func(string)
+
+	stop      func() // asks them to write a checkpoint and leave; it may be called again
+	dismissed chan struct{}
+	cancel    context.CancelFunc // kills them
+	done      chan struct{}
+	lost      atomic.Pointer[loss] // nil until one is not replaced
+
+	// These belong to supervise until done is closed.
+	started  int
+	restarts int // left
+	live     []*process
+	exits    chan *process
+	stopped  bool  // they have had SIGTERM
+	unsaved  int64 // the last step of a worker that could not write its checkpoint
+	err      error // why they cannot continue
 }
 
-// newWorkers starts none yet. close must be called.
-func newWorkers(t *Run, c *Cluster, own share) *workers {
+// loss is how the last worker ended that was not replaced.
+type loss struct {
+	left int
+	err  error
+}
+
+// describe tells the leader of lost workers.
+func (w *workers) describe(task *claim.Holder) {
+	if l := w.lost.Load(); l != nil {
+		task.Workers, task.Fault = l.left, usererror.Sentence(l.err)
+	}
+}
+
+// newWorkers starts none yet; begin does. note is called from another goroutine.
+func newWorkers(t *Run, c *Cluster, own share, note func(string)) *workers {
 	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, max(1, t.cores()/own.count)))
 	w := &workers{
-		share: own, run: t, cluster: c, restarts: t.Restarts, exits: make(chan *process), checkpoints: make(chan os.Signal, 1),
+		share: own, run: t, cluster: c, restarts: t.Restarts, note: note,
+		exits: make(chan *process), dismissed: make(chan struct{}), done: make(chan struct{}),
 		args: []string{
 			"worker", "--group", c.group, "--run", string(t.ID), "--data", t.Data, "--out", t.Stored.Address(t.Out),
 			"--threads", threads, "--engine", t.Recipe.Engine.Name, // or METRIX_ENGINE would count
@@ -63,17 +79,8 @@ func newWorkers(t *Run, c *Cluster, own share) *workers {
 	if t.Devices != "" {
 		w.args = append(w.args, "--devices", t.Devices)
 	}
-	signal.Notify(w.checkpoints, syscall.SIGUSR1)
+	w.stop = sync.OnceFunc(func() { close(w.dismissed) })
 	return w
-}
-
-func (w *workers) startAll() error {
-	for i := range w.count {
-		if err := w.start(w.first + i); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // start starts one more worker. Its slot decides which of the machine's cards it takes; a worker without others
@@ -87,7 +94,7 @@ func (w *workers) start(slot int) error {
 	if addr := nextAddress(os.Getenv(envHTTP), slot); addr != "" {
 		env = append(env, envHTTP+"="+addr)
 	}
-	p, err := startProcess(name, w.run.Out, env, append(w.args, "--name", w.instance(name)), w.exits)
+	p, err := startProcess(name, w.run.Out, env, append(w.args, "--name", w.instance(name)), w.exits, w.done)
 	if err != nil {
 		return err
 	}
@@ -113,122 +120,3 @@ func nextAddress(addr string, n int) string {
 
 // instance is the unique name under which a process joins the run.
 func (w *workers) instance(name string) string { return cmp.Or(w.id, w.cluster.group) + "." + name }
-
-// stopping is what a user reads after Ctrl-C.
-const stopping = "writing a checkpoint and stopping; press Ctrl-C again to stop at once"
-
-// wait follows the run until no worker is left.
-func (w *workers) wait(ctx context.Context, stop <-chan struct{}, show Screen) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	stopped := false
-	for len(w.live) > 0 {
-		select {
-		case p := <-w.exits:
-			w.gone(ctx, p, stopped, show.Note)
-		case <-stop:
-			stop, stopped = nil, true
-			show.Note(stopping)
-			w.stop()
-		case <-w.checkpoints:
-			w.checkpoint()
-		case <-ctx.Done():
-			return interrupted(ctx)
-		case <-tick.C:
-			s := w.cluster.status(ctx, w.run.ID)
-			show.Update(s, w.run.Steps)
-			w.stranded(ctx, s)
-		}
-	}
-	if err := w.run.Stored.Pull(ctx); err != nil {
-		return errors.Join(w.err, err)
-	}
-	switch {
-	case w.err != nil:
-		return w.err
-	case stopped && !rundir.Finished(w.run.Out):
-		return ErrStopped
-	}
-	return nil
-}
-
-// gone handles a worker process that ended: it is replaced unless it ended well, the run has failed, the
-// user must mend something, or replacements are used up.
-func (w *workers) gone(ctx context.Context, p *process, stopped bool, note func(string)) {
-	w.live = slices.DeleteFunc(w.live, func(q *process) bool { return q == p })
-	code := p.code()
-	if w.err != nil || code == cli.ExitOK || stopped && code == cli.ExitInterrupted {
-		return
-	}
-	// Its lease would tell the others in a second; a word from us tells them now.
-	leaveCtx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	_ = w.cluster.Client.Leave(leaveCtx, w.run.ID, w.instance(p.name), "")
-	how := fmt.Sprintf("%s ended with code %d: %s", p.name, code, p.tail.last())
-	if code == -1 {
-		how = fmt.Sprintf("%s was killed (%s)", p.name, p.cmd.ProcessState)
-	}
-	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))
-	s := w.cluster.status(ctx, w.run.ID)
-	failed := s != nil && s.Phase == api.Failed
-	if failed {
-		failure = fmt.Errorf("run %s failed: %s; the log of %s is %s", s.Run, s.Reason, p.name, w.run.Stored.Address(p.log))
-	}
-	if code == cli.ExitUsage {
-		failure = cli.Usage(failure)
-	}
-	if failed || code == cli.ExitUsage { // the others would fail alike
-		w.end(failure)
-		return
-	}
-	if !stopped && w.restarts > 0 {
-		w.restarts--
-		note(how + "; starting a new worker")
-		if err := w.start(p.slot); err == nil {
-			return
-		}
-	}
-	note(how)
-	if w.lost = failure; len(w.live) == 0 {
-		w.err = failure
-	}
-}
-
-// stranded ends a run whose workers wait for more than will ever come.
-func (w *workers) stranded(ctx context.Context, s *api.RunStatus) {
-	if w.lost == nil || w.err != nil || s == nil || s.Phase != api.Waiting || len(w.live) >= s.MinWorkers {
-		return
-	}
-	why := fmt.Errorf("only %d of the %d workers that the run needs to start are left: %w", len(w.live), s.MinWorkers, w.lost)
-	w.end(errors.Join(why, w.cluster.Client.Fail(ctx, w.run.ID, why.Error())))
-}
-
-// end asks the workers that are left to stop, since the run cannot go on.
-func (w *workers) end(why error) {
-	w.err = why
-	w.stop()
-}
-
-// stop asks the workers to leave the run, and checkpoint to write one.
-func (w *workers) stop() {
-	for _, p := range w.live {
-		p.stop()
-	}
-}
-
-func (w *workers) checkpoint() {
-	for _, p := range w.live {
-		_ = p.cmd.Process.Signal(syscall.SIGUSR1) // harmless once it is done
-	}
-}
-
-// close ends what is still alive and waits for it.
-func (w *workers) close() {
-	signal.Stop(w.checkpoints)
-	for _, p := range w.live {
-		p.kill()
-	}
-	for range w.live {
-		<-w.exits
-	}
-}

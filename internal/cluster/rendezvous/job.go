@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -13,6 +14,7 @@ import (
 const (
 	Slurm    = "Slurm"
 	Torchrun = "torchrun"
+	MPI      = "mpirun"
 )
 
 // Job is what a launcher tells one of its tasks.
@@ -25,19 +27,26 @@ type Job struct {
 	LocalSize, LocalRank int  // among the tasks of this node
 	OneNode              bool // all tasks are on this node
 	CPUs, GPUs           int  // of this task; 0 if the launcher does not say
+	NodeGPUs             int  // of all tasks of this node; likewise
+	Terminal             bool // it is task 0, below srun --pty; see InShell
 
 	Requeues bool // the same command may be started again, and should then continue its run
 	Idle     int  // nodes of the allocation without a task, because a batch script does not use srun
 }
 
-// Detect reads the variables of torchrun or Slurm. If tasks is not 0 and not their number, that many commands are started by other means.
+// Detect reads the variables of torchrun, mpirun or Slurm. If tasks is not 0 and not their number, that many commands are started by other means.
 func Detect(getenv func(string) string, tasks int) (Job, error) {
 	e := &environment{getenv: getenv}
 	j := Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: getenv("SLURM_JOB_ID") != ""}
-	switch {
-	case getenv("RANK") != "" && getenv("WORLD_SIZE") != "": // first, as srun may have started torchrun
+	step, world := getenv("SLURM_STEP_NUM_TASKS"), getenv("WORLD_SIZE")
+	switch { // srun may have started torchrun or mpirun. Hooks of containers only copy its variables to RANK and WORLD_SIZE.
+	case getenv("RANK") != "" && world != "" && (world != step || getenv("TORCHELASTIC_RUN_ID") != ""):
 		e.torchrun(&j)
-	case getenv("SLURM_STEP_NUM_TASKS") != "":
+	case e.number("OMPI_COMM_WORLD_SIZE", 1) > 1:
+		e.mpirun(&j, "OMPI_COMM_WORLD_SIZE", "OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_LOCAL_SIZE", "OMPI_COMM_WORLD_LOCAL_RANK")
+	case getenv("MPI_LOCALNRANKS") != "" && e.number("PMI_SIZE", 1) > 1: // MPICH and Intel MPI
+		e.mpirun(&j, "PMI_SIZE", "PMI_RANK", "MPI_LOCALNRANKS", "MPI_LOCALRANKID")
+	case step != "":
 		e.srun(&j)
 	case j.Requeues:
 		j.Idle = max(0, e.number("SLURM_JOB_NUM_NODES", 1)-1)
@@ -86,12 +95,24 @@ func (e *environment) id(launcher string, names ...string) string {
 	return fmt.Sprintf("%s-%d-%.6x", strings.ToLower(launcher), os.Getuid(), sum.Sum(nil))
 }
 
+// ranks reads where a task stands in its job. Where the number of tasks on the node is missing, each has one GPU, as is the custom.
+func (e *environment) ranks(j *Job, size, rank, localSize, localRank string) {
+	j.Size, j.Rank, j.LocalSize, j.LocalRank = e.number(size, 1), e.number(rank, 0), e.number(localSize, 1), e.number(localRank, 0)
+	if j.LocalSize == 0 && j.Size > 1 && e.getenv(localRank) != "" {
+		j.GPUs = 1
+	}
+	j.LocalSize = cmp.Or(j.LocalSize, j.LocalRank+1)
+	j.OneNode, j.Requeues = j.LocalSize == j.Size, true
+}
+
+func (e *environment) mpirun(j *Job, size, rank, localSize, localRank string) {
+	j.Launcher, j.ID = MPI, e.id(MPI, "SLURM_JOB_ID", "PMIX_NAMESPACE")
+	e.ranks(j, size, rank, localSize, localRank)
+}
+
 func (e *environment) torchrun(j *Job) {
-	j.Launcher, j.Requeues = Torchrun, true
-	j.ID = e.id(Torchrun, "TORCHELASTIC_RUN_ID", "MASTER_ADDR", "MASTER_PORT")
-	j.Size, j.Rank, j.LocalRank = e.number("WORLD_SIZE", 1), e.number("RANK", 0), e.number("LOCAL_RANK", 0)
-	j.LocalSize = cmp.Or(e.number("LOCAL_WORLD_SIZE", 1), j.LocalRank+1)
-	j.OneNode = j.LocalSize == j.Size
+	j.Launcher, j.ID = Torchrun, e.id(Torchrun, "TORCHELASTIC_RUN_ID", "MASTER_PORT") // nodes may spell MASTER_ADDR differently
+	e.ranks(j, "WORLD_SIZE", "RANK", "LOCAL_WORLD_SIZE", "LOCAL_RANK")
 	if n := e.number("SLURM_CPUS_PER_TASK", 1); n > 0 { // they are those of torchrun
 		j.CPUs = max(1, n/j.LocalSize)
 	}
@@ -99,7 +120,7 @@ func (e *environment) torchrun(j *Job) {
 
 func (e *environment) srun(j *Job) {
 	j.Launcher, j.Unique = Slurm, true
-	j.ID = e.id(Slurm, "SLURM_CLUSTER_NAME", "SLURM_JOB_ID", "SLURM_STEP_ID", "SLURM_RESTART_COUNT", "SLURM_SRUN_COMM_PORT")
+	j.ID = e.id(Slurm, "SLURM_CLUSTER_NAME", "SLURM_JOB_ID", "SLURM_STEP_ID", "SLURM_RESTART_COUNT") // as in all components of a heterogeneous step
 	j.Size, j.Rank, j.LocalRank = e.number("SLURM_STEP_NUM_TASKS", 1), e.number("SLURM_PROCID", 0), e.number("SLURM_LOCALID", 0)
 	j.LocalSize = cmp.Or(tasksOnNode(e.getenv("SLURM_STEP_TASKS_PER_NODE"), e.number("SLURM_NODEID", 0)), j.LocalRank+1)
 	j.OneNode = e.getenv("SLURM_STEP_NUM_NODES") == "1"
@@ -107,10 +128,26 @@ func (e *environment) srun(j *Job) {
 	if n := e.number("SLURM_CPUS_ON_NODE", 1); j.CPUs == 0 && n > 0 {
 		j.CPUs = max(1, n/j.LocalSize)
 	}
-	gpus := e.getenv("SLURM_GPUS_PER_TASK") // may name their type, as in a100:2
-	if n, err := strconv.Atoi(gpus[strings.LastIndexByte(gpus, ':')+1:]); err == nil && n > 0 && n <= mostTasks {
-		j.GPUs = n
+	j.Terminal = j.Rank == 0 && e.getenv("SLURM_PTY_PORT") != ""
+	j.NodeGPUs, _ = strconv.Atoi(e.getenv("SLURM_GPUS_ON_NODE"))
+	list := e.getenv("SLURM_TRES_PER_TASK") // since Slurm 23.11
+	if !gpusPerTask.MatchString(list) {
+		list = "gpu:" + e.getenv("SLURM_GPUS_PER_TASK")
 	}
+	for _, m := range gpusPerTask.FindAllStringSubmatch(list, 8) {
+		n, _ := strconv.Atoi(m[1])
+		j.GPUs += n
+	}
+}
+
+// gpusPerTask matches the GPUs in a list of resources, with or without their type: gres/gpu=2, gres/gpu:a100=2, gres:gpu:2.
+var gpusPerTask = regexp.MustCompile(`\bgpu(?::[^,:=]+)?[:=](\d{1,4})\b`)
+
+// InShell reports whether a Terminal task was typed into the shell of srun --pty, whose other tasks have ended. srun started from that shell
+// passes its variables on, but gives its tasks no terminal.
+func InShell() bool {
+	tty, err := os.Open("/dev/tty")
+	return err == nil && tty.Close() == nil && os.Getenv("SLURM_TASK_PID") != strconv.Itoa(os.Getpid())
 }
 
 // tasksOnNode reads a list such as "2(x3),1": two tasks on each of three nodes, and one on the fourth. It is 0 if that does not say.
@@ -143,5 +180,16 @@ func (j Job) Cores(usable int) int {
 
 // Devices is the share of this task of the GPUs that its process sees.
 func (j Job) Devices(visible int) int {
-	return max(1, min(visible, cmp.Or(j.GPUs, visible/j.LocalSize)))
+	return max(1, min(visible, cmp.Or(j.GPUs, max(visible, j.NodeGPUs)/j.LocalSize)))
+}
+
+// Found is what this task adds to the job's count of GPUs: those that are its own, or as the first task of its node, those that all share.
+func (j Job) Found(visible int) int {
+	switch {
+	case visible <= j.GPUs:
+		return visible
+	case j.LocalRank == 0:
+		return max(visible, j.NodeGPUs)
+	}
+	return 0
 }

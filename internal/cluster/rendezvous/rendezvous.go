@@ -1,11 +1,12 @@
-// Package rendezvous lets the tasks of a job, which srun, torchrun or a user has started, find each other through their shared output folder.
+// Package rendezvous lets the tasks of a job, which srun, torchrun, mpirun or a user has started, find each other through their shared output folder.
 //
 // One task leads: it runs the NATS server and the coordinator. Leadership goes by terms. The task that creates the folder term-N leads in
-// term N, which needs an atomic mkdir and no file lock. It publishes a Leader there, and the highest term counts. A task that ends the job for
+// term N, which needs an atomic mkdir and no file lock. It publishes a Leader there, and the highest term counts (Voter). A task that ends the job for
 // all leaves an Outcome. Only the user can read any of this, as the keys of the job's certificates lie beside it.
 package rendezvous
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,7 +45,8 @@ type Leader struct {
 	Claim        string      `json:"claim"`   // the name of its claim, which shows whether it is alive
 	Address      string      `json:"address"` // host:port of its NATS server
 	Group        string      `json:"group"`
-	Certificates string      `json:"certificates"` // their folder in the Folder
+	Certificates string      `json:"certificates"`       // their folder in the Folder
+	Training     bool        `json:"training,omitempty"` // all tasks have arrived, in this term or an earlier one
 	Assignment   *Assignment `json:"assignment,omitempty"`
 }
 
@@ -67,27 +69,32 @@ type State struct {
 	Term     int      // 0 before the first election
 	Leader   *Leader  // nil until the winner of the term has published it
 	Outcomes []string // names for Folder.Outcome
-	Arrived  int      // tasks, also those that have left
+	Tasks    []string // the names of those that have arrived, also if they have left
 }
 
-// Read returns the state. What cannot be read counts as not written yet.
-func (f Folder) Read() (s State) {
-	entries, _ := os.ReadDir(string(f))
+// Read returns the state, or none and why it cannot be read.
+func (f Folder) Read() (s State, err error) {
+	entries, err := os.ReadDir(string(f))
+	if err != nil {
+		return State{}, err
+	}
 	for _, e := range entries {
 		if number, ok := strings.CutPrefix(e.Name(), termPrefix); ok {
 			term, _ := strconv.Atoi(number)
 			s.Term = max(s.Term, term)
 		} else if strings.HasPrefix(e.Name(), outcomePrefix) {
 			s.Outcomes = append(s.Outcomes, e.Name())
-		} else if strings.HasPrefix(e.Name(), taskPrefix) {
-			s.Arrived++
+		} else if name, ok := strings.CutPrefix(e.Name(), taskPrefix); ok {
+			s.Tasks = append(s.Tasks, name)
 		}
 	}
 	_, _ = os.ReadDir(f.term(s.Term)) // an NFS client notices replaced files when it opens their folder
-	if text, err := os.ReadFile(filepath.Join(f.term(s.Term), leaderName)); err == nil {
-		s.Leader = parseLeader(text)
+	text, err := os.ReadFile(filepath.Join(f.term(s.Term), leaderName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return State{}, err
 	}
-	return s
+	s.Leader = parseLeader(text)
+	return s, nil
 }
 
 // parseLeader is nil for a text that is none, or whose paths leave their folders.
@@ -112,11 +119,10 @@ func (f Folder) Arrive(task string) error {
 	return os.WriteFile(f.Path(taskPrefix+task), nil, 0o600)
 }
 
-// Elect reports whether this task is the first that asks to lead in a term.
+// Elect reports whether this task is the first that asks to lead in a term. It does not make the Folder, which would be on the bare mount
+// point of a file system that is away.
 func (f Folder) Elect(term int) (won bool, err error) {
-	if err = os.MkdirAll(string(f), 0o700); err == nil {
-		err = os.Mkdir(f.term(term), 0o700)
-	}
+	err = os.Mkdir(f.term(term), 0o700)
 	if errors.Is(err, fs.ErrExist) {
 		return false, nil
 	}
@@ -166,9 +172,9 @@ func (f Folder) RemoveOthers() {
 // Dial connects to the NATS server of the present leader, whatever address is asked for. As the dialer of a NATS client, it makes that
 // reconnect to a new leader.
 func (f Folder) Dial(network, _ string) (net.Conn, error) {
-	l := f.Read().Leader
-	if l == nil {
-		return nil, errors.New("no task leads the job")
+	s, err := f.Read()
+	if s.Leader == nil {
+		return nil, cmp.Or(err, errors.New("no task leads the job"))
 	}
-	return net.DialTimeout(network, l.Address, time.Second)
+	return net.DialTimeout(network, s.Leader.Address, time.Second)
 }

@@ -43,6 +43,10 @@ func TestDetect(t *testing.T) {
 		{srun, 1, Job{Size: 1, Rank: -1, LocalSize: 1, CPUs: 8, Requeues: true}},
 		{torchrun + "WORLD_SIZE=4", 0, Job{Launcher: Torchrun, Size: 4, Rank: 3, LocalSize: 4, LocalRank: 3, OneNode: true, Requeues: true}},
 		{srun + torchrun + "SLURM_CPUS_PER_TASK=32", 0, Job{Launcher: Torchrun, Size: 8, Rank: 3, LocalSize: 4, LocalRank: 3, CPUs: 8, Requeues: true}},
+		{srun + "SLURM_PROCID=0 SLURM_PTY_PORT=1", 0, Job{Launcher: Slurm, Unique: true, Size: 7, LocalSize: 2, LocalRank: 1, CPUs: 8, Requeues: true, Terminal: true}},
+		{srun + "PMI_SIZE=7 PMI_RANK=5", 0, Job{Launcher: Slurm, Unique: true, Size: 7, Rank: 5, LocalSize: 2, LocalRank: 1, CPUs: 8, Requeues: true}},
+		{srun + "OMPI_COMM_WORLD_SIZE=4 OMPI_COMM_WORLD_RANK=3 OMPI_COMM_WORLD_LOCAL_SIZE=2 OMPI_COMM_WORLD_LOCAL_RANK=1", 0, Job{Launcher: MPI, Size: 4, Rank: 3, LocalSize: 2, LocalRank: 1, Requeues: true}},
+		{"PMI_SIZE=2 PMI_RANK=1 MPI_LOCALNRANKS=2 MPI_LOCALRANKID=1", 0, Job{Launcher: MPI, Size: 2, Rank: 1, LocalSize: 2, LocalRank: 1, OneNode: true, Requeues: true}},
 	} {
 		got, err := Detect(variables(c.env), c.tasks)
 		require.NoError(t, err, c.env)
@@ -65,6 +69,8 @@ func TestARequeuedJobHasAnotherID(t *testing.T) {
 		return j.ID
 	}
 	require.Equal(t, id(""), id("SLURM_PROCID=4 SLURM_LOCALID=0"))
+	require.Equal(t, id("SLURM_SRUN_COMM_PORT=1"), id("SLURM_SRUN_COMM_PORT=2"), "a heterogeneous step")
+	require.Equal(t, id(torchrun), id(torchrun+"MASTER_ADDR=localhost"))
 	require.NotEqual(t, id(""), id("SLURM_RESTART_COUNT=1"))
 	require.NotEqual(t, id(""), id("SLURM_STEP_ID=1"))
 }
@@ -79,6 +85,34 @@ func TestTasksShareCoresAndGPUs(t *testing.T) {
 	require.Equal(t, 1, Job{LocalSize: 4}.Devices(0))
 }
 
+// Four tasks on a node with eight GPUs, or four, start one worker for each and count each once.
+func TestWorkersMatchGPUs(t *testing.T) {
+	const step = "SLURM_STEP_NUM_TASKS=4 SLURM_STEP_TASKS_PER_NODE=4 SLURM_PROCID=# SLURM_LOCALID=# "
+	for _, c := range []struct {
+		env           string
+		visible, want int
+	}{
+		{step, 8, 8},
+		{step + "SLURM_GPUS_PER_TASK=2", 2, 8},
+		{step + "SLURM_GPUS_PER_TASK=a100:2 SLURM_TRES_PER_TASK=cpu:4", 2, 8},
+		{step + "SLURM_TRES_PER_TASK=cpu=1,gres/gpu=2", 2, 8},
+		{step + "SLURM_TRES_PER_TASK=gres:gpu:2", 2, 8},
+		{step + "SLURM_TRES_PER_TASK=gres/gpumem=9,gres/gpu:1g.5gb=2", 2, 8},
+		{step + "SLURM_GPUS_ON_NODE=8", 2, 8}, // --gpu-bind
+		{step + "RANK=# WORLD_SIZE=4 LOCAL_RANK=#", 4, 4},
+		{"RANK=# WORLD_SIZE=4 LOCAL_RANK=#", 4, 4},
+		{"RANK=# WORLD_SIZE=4", 2, 8}, // a pod each
+	} {
+		workers, gpus := 0, 0
+		for _, rank := range []string{"0", "1", "2", "3"} {
+			j, err := Detect(variables(strings.ReplaceAll(c.env, "#", rank)), 0)
+			require.NoError(t, err)
+			workers, gpus = workers+j.Devices(c.visible), gpus+j.Found(c.visible)
+		}
+		require.Equal(t, []int{c.want, c.want}, []int{workers, gpus}, c.env)
+	}
+}
+
 func TestAddress(t *testing.T) {
 	for _, name := range []string{"", "lo", "127.0.0.1"} {
 		a, err := Job{OneNode: true}.Address(t.Context(), name)
@@ -91,7 +125,18 @@ func TestAddress(t *testing.T) {
 
 func TestOneTaskWinsATermAndTheHighestCounts(t *testing.T) {
 	f := In(t.TempDir(), Job{ID: "job"})
-	require.Equal(t, State{}, f.Read())
+	_, err := f.Read()
+	require.Error(t, err)
+	_, err = f.Elect(1)
+	require.Error(t, err, "the file system is away")
+	require.NoError(t, f.Arrive("a"))
+	read := func() State {
+		s, err := f.Read()
+		require.NoError(t, err)
+		require.Equal(t, []string{"a"}, s.Tasks)
+		s.Tasks = nil
+		return s
+	}
 	for _, term := range []int{9, 10} {
 		var winners atomic.Int32
 		var all sync.WaitGroup
@@ -104,10 +149,10 @@ func TestOneTaskWinsATermAndTheHighestCounts(t *testing.T) {
 		}
 		all.Wait()
 		require.EqualValues(t, 1, winners.Load())
-		require.Equal(t, State{Term: term}, f.Read())
+		require.Equal(t, State{Term: term}, read())
 		l := Leader{Claim: "c", Address: "127.0.0.1:1", Certificates: "certificates"}
 		require.NoError(t, f.Publish(term, l))
-		require.Equal(t, State{Term: term, Leader: &l}, f.Read())
+		require.Equal(t, State{Term: term, Leader: &l}, read())
 	}
 	info, err := os.Stat(string(f))
 	require.NoError(t, err)
@@ -117,6 +162,7 @@ func TestOneTaskWinsATermAndTheHighestCounts(t *testing.T) {
 func FuzzDetect(f *testing.F) {
 	f.Add(srun)
 	f.Add(torchrun)
+	f.Add(srun + "SLURM_TRES_PER_TASK=cpu=1,gres/gpu:a100=2 SLURM_GPUS_ON_NODE=4")
 	f.Fuzz(func(t *testing.T, env string) {
 		if j, err := Detect(variables(env), 0); err == nil {
 			require.Less(t, j.Rank, j.Size)

@@ -32,6 +32,7 @@ type Holder struct {
 	Group   string `json:"group,omitempty"`   // of its coordinators
 	Worker  string `json:"worker,omitempty"`  // its name in the run, if it is a worker
 	Workers int    `json:"workers,omitempty"` // that it supervises, if it is a task
+	GPUs    int    `json:"gpus,omitempty"`    // that the task adds to those of its job
 	Fault   string `json:"fault,omitempty"`   // why a task has no workers left
 }
 

@@ -1,0 +1,139 @@
+package launch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"time"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+// job is the tasks that supervise the workers of a Cluster's runs, as their leader sees them.
+type job interface {
+	// tasks lists those that are alive.
+	tasks(ctx context.Context, t *Run) []claim.Holder
+	// assign has them start workers. ended, if not nil, is closed when none is left.
+	assign(ctx context.Context, t *Run, show Screen) (ended <-chan struct{}, err error)
+	// complete reports whether the leader can go on to what follows the run.
+	complete(t *Run) bool
+	// dismiss ends an assignment for a reason, which is nil if the run is complete, and returns its outcome.
+	dismiss(ctx context.Context, t *Run, why error, show Screen) error
+}
+
+const (
+	// pollInterval is how often progress is asked for.
+	pollInterval = 200 * time.Millisecond
+	// leastPatience is the time that workers get to start and to stop, however short Timeout is.
+	leastPatience = time.Minute
+	// stopping is what a user reads after Ctrl-C.
+	stopping = "writing a checkpoint and stopping; press Ctrl-C again to stop at once"
+)
+
+var errFailed = errors.New("failed")
+
+// follow shows the run until it is over.
+func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluster, spec api.Spec, show Screen) error {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	waiting, cancel := cli.Until(ctx, stop)
+	defer cancel()
+	patience, running, counted := max(t.Timeout, leastPatience), time.Now(), time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return interrupted(ctx)
+		case <-stop:
+			show.Note(stopping)
+			return ErrStopped
+		case <-ended:
+			return nil
+		case <-tick.C:
+		}
+		s := c.status(waiting, t.ID)
+		switch show.Update(s, t.Steps); {
+		case s == nil: // the workers limit the wait for a coordinator
+			running = time.Now()
+		case s.Phase == api.Running: // workers that hang are replaced after Timeout, and the new ones need time too
+			running, patience = time.Now(), t.Timeout+max(t.Timeout, leastPatience)
+		case s.Phase == api.Failed:
+			return fmt.Errorf("run %s %w: %s; the logs of the workers are in %s", s.Run, errFailed, s.Reason, t.Stored.Address(rundir.Logs(t.Out)))
+		case c.job.complete(t): // also while it waits: the workers of an earlier leader may have finished it
+			return nil
+		case time.Since(counted) >= time.Second:
+			counted = time.Now()
+			if err := t.census(ctx, c, spec, s, t.Timeout > 0 && time.Since(running) >= patience); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// census counts the workers of a run that is not training. It waits only for those that are left, and not once it is overdue.
+func (t *Run) census(ctx context.Context, c *Cluster, spec api.Spec, s *api.RunStatus, overdue bool) error {
+	tasks, fault := c.job.tasks(ctx, t), ""
+	for _, task := range tasks {
+		fault = cmp.Or(fault, task.Fault)
+	}
+	switch workers := workersOf(tasks); {
+	case len(tasks) > 0 && workers == 0 && s.Phase == api.Waiting:
+		return fmt.Errorf("no task has a worker left: %s", fault)
+	case overdue && s.Phase == api.Finished:
+		return fmt.Errorf("run %s has finished, but its result is not in %s; all tasks must share that folder", t.ID, t.Out)
+	case overdue:
+		return fmt.Errorf("only %d of %d workers have joined run %s within %v (--timeout); their logs are in %s",
+			len(s.Members), s.MinWorkers, t.ID, t.Timeout, t.Stored.Address(rundir.Logs(t.Out)))
+	case s.Phase == api.Waiting && workers > 0 && workers < s.MinWorkers:
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		spec.MinWorkers, spec.Resume = workers, true
+		_ = t.create(ctx, c, spec) // the next census repeats it
+	}
+	return nil
+}
+
+func workersOf(tasks []claim.Holder) (n int) {
+	for _, task := range tasks {
+		n += task.Workers
+	}
+	return n
+}
+
+// inventory says how many workers and GPUs a job has, with a warning if they do not match.
+func inventory(tasks []claim.Holder, gpusPerWorker int) string {
+	workers, gpus := workersOf(tasks), 0
+	for _, task := range tasks {
+		gpus += task.GPUs
+	}
+	text := fmt.Sprintf("the job has %d task(s) on %s, with %d worker(s) and %d GPU(s)", len(tasks), hosts(tasks), workers, gpus)
+	switch used := workers * max(1, gpusPerWorker); {
+	case gpus == 0:
+	case used < gpus:
+		text += fmt.Sprintf(". Warning: %d GPU(s) stay idle; --workers sets the number of workers of each task", gpus-used)
+	case used > gpus:
+		text += ". Warning: workers share GPUs and may run out of memory; start fewer tasks, or lower --workers"
+	}
+	return text
+}
+
+// lostSteps says how many completed steps no checkpoint holds; "" for none. unsaved is a step that the step log may lack.
+func (t *Run) lostSteps(ctx context.Context, unsaved int64) string {
+	if h, err := rundir.ReadHistory(t.Out); err == nil && len(h.Points) > 0 {
+		unsaved = max(unsaved, h.Points[len(h.Points)-1].Step)
+	}
+	newest, _ := t.Stored.After(ctx, t.Out, -1) // one that cannot be read is of no use either
+	saved, _ := checkpoint.StepOf(path.Base(newest))
+	switch {
+	case unsaved <= saved:
+		return ""
+	case saved == 0:
+		return fmt.Sprintf("%d steps are lost: the run has no checkpoint", unsaved)
+	}
+	return fmt.Sprintf("%d steps are lost: the last checkpoint is of step %d", unsaved-saved, saved)
+}

@@ -1,0 +1,63 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+// oneTask is the job of a run on this machine: the leader is its only task.
+type oneTask struct {
+	cluster *Cluster
+	workers *workers // of the run in progress, or nil
+}
+
+func (j *oneTask) tasks(_ context.Context, t *Run) []claim.Holder {
+	host, _ := os.Hostname() // only people read it
+	me := claim.Holder{Host: host, Workers: t.Recipe.Workers, GPUs: t.GPUs}
+	if j.workers != nil {
+		j.workers.describe(&me)
+	}
+	return []claim.Holder{me}
+}
+
+func (j *oneTask) assign(ctx context.Context, t *Run, show Screen) (ended <-chan struct{}, err error) {
+	w := newWorkers(t, j.cluster, share{count: t.Recipe.Workers}, show.Note)
+	if err := w.begin(ctx); err != nil {
+		return nil, err
+	}
+	j.workers = w
+	return w.done, nil
+}
+
+// complete is false: the run is complete when the workers have ended.
+func (*oneTask) complete(*Run) bool { return false }
+
+func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) error {
+	w := j.workers
+	if j.workers = nil; why != nil && !errors.Is(why, errFailed) { // those of a failed run end by themselves, and say whose fault it is
+		w.stop()
+	}
+	<-w.done
+	switch {
+	case ctx.Err() != nil && t.Stored != nil: // no time for the object store
+		return interrupted(ctx)
+	case ctx.Err() != nil:
+		why = interrupted(ctx)
+	case w.err != nil:
+		why = w.err
+	}
+	if err := t.Stored.Pull(ctx); err != nil {
+		return errors.Join(why, err)
+	}
+	if why == nil || errors.Is(why, ErrStopped) && rundir.Finished(t.Out) {
+		return nil
+	}
+	if text := t.lostSteps(ctx, w.unsaved); text != "" {
+		show.Note(text)
+	}
+	return why
+}

@@ -1,0 +1,190 @@
+package launch
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
+)
+
+// grace is how long a worker may take to exit once its run is over, or it was killed.
+const grace = 10 * time.Second
+
+// begin starts the workers, and supervises them until none is left or ctx ends. Then done is closed.
+func (w *workers) begin(ctx context.Context) error {
+	ctx, w.cancel = context.WithCancel(ctx)
+	checkpoints := make(chan os.Signal, 1)
+	signal.Notify(checkpoints, syscall.SIGUSR1)
+	end := func() {
+		signal.Stop(checkpoints)
+		w.killAll()
+		w.cancel()
+		close(w.done)
+	}
+	for i := range w.count {
+		if err := w.start(w.first + i); err != nil {
+			end()
+			return err
+		}
+	}
+	go func() {
+		defer end()
+		w.supervise(ctx, checkpoints)
+	}()
+	return nil
+}
+
+// supervise is the loop of every task.
+func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
+	every := 5 * time.Second
+	if w.run.Timeout > 0 {
+		every = min(every, max(w.run.Timeout/10, pollInterval))
+	}
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for dismissed := w.dismissed; len(w.live) > 0; {
+		select {
+		case <-ctx.Done():
+			return
+		case p := <-w.exits:
+			w.exited(ctx, p)
+		case <-dismissed:
+			dismissed = nil
+			w.terminate()
+		case <-checkpoints:
+			for _, p := range w.live {
+				_ = p.cmd.Process.Signal(syscall.SIGUSR1) // harmless once it is done
+			}
+		case <-tick.C:
+			w.watch(ctx, every)
+		}
+	}
+}
+
+func (w *workers) isDismissed() bool {
+	select {
+	case <-w.dismissed:
+		return true
+	default:
+		return false
+	}
+}
+
+// terminate asks the workers to leave the run.
+func (w *workers) terminate() {
+	for _, p := range w.live {
+		p.stop()
+		p.overdue = 0
+	}
+	w.stopped = true
+}
+
+// watch kills workers that hang: those that have dropped out of a run that nobody trains, and those that do not exit. Time counts in
+// looks, so that it stands still with this process.
+func (w *workers) watch(ctx context.Context, every time.Duration) {
+	s := w.cluster.status(ctx, w.run.ID)
+	for _, p := range slices.Clone(w.live) {
+		member := s != nil && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == w.instance(p.name) })
+		p.joined, p.overdue = p.joined || member, p.overdue+every
+		switch limit := w.run.Timeout; {
+		case s != nil && s.Phase.Over():
+			if p.overdue > grace {
+				p.kill()
+				w.drop(p)
+			}
+		case limit > 0 && w.stopped:
+			if p.overdue > max(limit, leastPatience) {
+				p.kill()
+				w.replace(p, fmt.Sprintf("%s did not stop within %v (--timeout), and was killed", p.name, limit))
+			}
+		case limit > 0 && s != nil && s.Phase == api.Waiting && p.joined && !member:
+			if p.overdue > limit {
+				p.kill()
+				w.replace(p, fmt.Sprintf("%s has made no progress for %v (--timeout), and was killed", p.name, limit))
+			}
+		default:
+			p.overdue = 0
+		}
+	}
+}
+
+// exited handles a worker process that ended: it is replaced unless it ended well, the run has failed, or a new one would end alike.
+func (w *workers) exited(ctx context.Context, p *process) {
+	if !slices.Contains(w.live, p) { // watch has given it up
+		return
+	}
+	w.unsaved = max(w.unsaved, p.tail.unsaved.Load())
+	code := p.code()
+	if w.err != nil || code == cli.ExitOK || w.isDismissed() && code == cli.ExitInterrupted {
+		w.drop(p)
+		return
+	}
+	// Its lease would tell the others in a second; a word from us tells them now.
+	leaveCtx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = w.cluster.Client.Leave(leaveCtx, w.run.ID, w.instance(p.name), "")
+	how, log := fmt.Sprintf("%s ended with code %d: %s", p.name, code, p.tail.last()), w.run.Stored.Address(p.log)
+	if code == -1 {
+		how = fmt.Sprintf("%s was killed (%s)", p.name, p.cmd.ProcessState)
+	}
+	switch s := w.cluster.status(ctx, w.run.ID); {
+	case s != nil && s.Phase == api.Failed:
+		w.err = fmt.Errorf("run %s failed: %s; the log of %s is %s", s.Run, s.Reason, p.name, log)
+	case code == cli.ExitUsage, code == cli.ExitFailure && strings.Contains(p.tail.last(), "(--timeout)"):
+		w.err = fmt.Errorf("%s; its log is %s", how, log)
+	case s != nil && s.Phase == api.Finished:
+		w.drop(p)
+		return
+	default:
+		w.replace(p, how)
+		return
+	}
+	if code == cli.ExitUsage {
+		w.err = cli.Usage(w.err)
+	}
+	w.drop(p)
+	w.terminate()
+}
+
+// replace starts a worker in place of one that is lost, while restarts are left.
+func (w *workers) replace(p *process, how string) {
+	w.drop(p)
+	if !w.stopped && !w.isDismissed() && w.restarts > 0 {
+		w.restarts--
+		w.note(how + "; starting a new worker")
+		if err := w.start(p.slot); err == nil {
+			return
+		}
+	}
+	w.note(how)
+	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))
+	if w.lost.Store(&loss{len(w.live), failure}); len(w.live) == 0 && w.err == nil {
+		w.err = failure
+	}
+}
+
+func (w *workers) drop(p *process) {
+	w.live = slices.DeleteFunc(w.live, func(q *process) bool { return q == p })
+}
+
+// killAll kills the workers that are left. One that hangs in a driver or on a dead mount may never exit.
+func (w *workers) killAll() {
+	for _, p := range w.live {
+		p.kill()
+	}
+	for limit := time.After(grace); len(w.live) > 0; {
+		select {
+		case p := <-w.exits:
+			w.drop(p)
+		case <-limit:
+			return
+		}
+	}
+}

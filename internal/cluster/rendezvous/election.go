@@ -1,0 +1,71 @@
+package rendezvous
+
+import "time"
+
+const (
+	// Silence is how long a leader that cannot be reached must not have renewed its claim to count as lost. Either alone may be a fault of
+	// the network or of the file system.
+	Silence = 4 * time.Second
+	// Startup is how long the winner of a term may take to publish its address.
+	Startup = 15 * time.Second
+	// Precedence is how long other tasks leave the first term to task 0, whose output users look at.
+	Precedence = 3 * time.Second
+	// longestGap is the most that the time between two observations counts. The task or its file system stood still for the rest.
+	longestGap = time.Second
+)
+
+// Observation is what a task knows of its job at one time.
+type Observation struct {
+	At         time.Duration // since the task began
+	State      State
+	Unreadable bool // State says nothing
+	Connected  bool // to a leader
+	Leads      int  // the term in which this task does, or 0
+
+	// Of the claim of State.Leader, unless the task is connected:
+	Renewed time.Time // by the leader's clock; only compared for equality
+	Gone    bool      // it was released, or its process is dead
+}
+
+// Action is what a task does about the leadership.
+type Action int
+
+// The actions.
+const (
+	Wait   Action = iota
+	Stand         // for the term after the one observed, with Folder.Elect
+	Resign        // a later term has begun
+)
+
+// Voter is what a task remembers between two observations.
+type Voter struct {
+	NotBefore time.Duration // it does not stand earlier
+
+	term      int  // the highest that it has seen
+	published bool // it has seen the leader of that term
+	renewed   time.Time
+	at, quiet time.Duration // of the last observation; since the leader's last sign of life
+}
+
+// Next is the election, a pure function. A connected task never stands. A folder that cannot be read, or that shows less than it did before,
+// is no evidence against the leader, which could not have renewed its claim there.
+func (v Voter) Next(o Observation) (Voter, Action) {
+	v.at, v.quiet = o.At, v.quiet+min(o.At-v.at, longestGap)
+	s := o.State
+	if o.Unreadable || s.Term < v.term || s.Term == v.term && v.published && s.Leader == nil {
+		v.quiet = 0
+		return v, Wait
+	}
+	if published := s.Leader != nil; o.Connected || s.Term > v.term || published != v.published || !o.Renewed.Equal(v.renewed) {
+		v.term, v.published, v.renewed, v.quiet = s.Term, published, o.Renewed, 0
+	}
+	switch {
+	case o.Leads > 0 && s.Term > o.Leads:
+		return v, Resign
+	case o.Leads > 0 || o.Connected || o.At < v.NotBefore:
+		return v, Wait
+	case s.Term == 0, v.quiet >= Startup, v.published && (o.Gone || v.quiet >= Silence):
+		return v, Stand
+	}
+	return v, Wait
+}
