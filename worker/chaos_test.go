@@ -268,6 +268,9 @@ func TestAnyFateIsTheSameRun(t *testing.T) {
 		{"loss.form=proxy_anchor", "mix.level=feature"},
 		{"memory.size=61", "mix.memory=yes"},
 		{"model.norm=batch", "loss.form=contrastive", "mix.hardest=2", "train.wire=short"},
+		{"optimizer.ema_decay=0.9", "model.norm=batch"},
+		{"loss.form=arcface", "mix.level=none", "loss.sample_rate=0.6"},
+		{"loss.form=proxy_anchor", "loss.sample_rate=0.6", "optimizer.ema_decay=0.9"},
 	}
 	quiet := map[int]string{} // folders of undisturbed runs, by kind
 	var pauses []pause

@@ -20,6 +20,7 @@ import (
 // patience is how long a worker waits for what may never come.
 type patience struct {
 	hangs  time.Duration // without progress of its own: then it leaves the run until it continues
+	stuck  time.Duration // after that, for a call that ignores its context: then Run returns, so that the process can be replaced
 	lost   time.Duration // while all wait for each other: then frames were lost, and they meet again
 	writes time.Duration // without the output folder, as rank 0: then another worker takes its place
 	alone  time.Duration // for others who can read the images that it cannot: then the run fails
@@ -30,7 +31,8 @@ type patience struct {
 // orDefault fills in what is zero.
 func (p patience) orDefault() patience {
 	return patience{
-		hangs: cmp.Or(p.hangs, 5*time.Minute), lost: cmp.Or(p.lost, 1500*time.Millisecond), writes: cmp.Or(p.writes, 5*time.Second),
+		hangs: cmp.Or(p.hangs, 5*time.Minute), stuck: cmp.Or(p.stuck, 5*time.Minute),
+		lost: cmp.Or(p.lost, 1500*time.Millisecond), writes: cmp.Or(p.writes, 5*time.Second),
 		alone: cmp.Or(p.alone, 3*time.Second), word: cmp.Or(p.word, 30*time.Second), result: cmp.Or(p.result, 5*time.Second),
 	}
 }
@@ -40,6 +42,7 @@ func (p patience) every() time.Duration { return min(p.hangs, p.lost) / 10 }
 
 var (
 	errHangs = errors.New("this worker made no progress")
+	errStuck = errors.New("this worker hangs in a call that does not return: its GPU, a disk or a network share may be faulty")
 	errLost  = errors.New("all workers wait for each other: frames were lost")
 )
 
@@ -83,8 +86,9 @@ func (w *watch) look(now time.Time) (silence time.Duration, waits bool) {
 	return now.Sub(w.since), waits
 }
 
-// lookAfter ends a generation in which this worker hangs, which the others learn, or in which frames were lost.
-func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) {
+// lookAfter ends a generation in which this worker hangs, which the others learn, or in which frames were lost. It reports whether
+// the generation does not end even so.
+func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) (stuck bool) {
 	silence, waits := w.look(now)
 	m.mu.Lock()
 	m.progress.Waiting, m.progress.Awaits = 0, ""
@@ -111,6 +115,7 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 	case waits && plan.World() > 1 && rank == 0 && silence >= limit.lost && m.allWait(ctx, plan, limit.lost):
 		end(errLost)
 	}
+	return w.left && !waits && silence >= limit.hangs+limit.stuck
 }
 
 // allWait reports whether every rank of a plan has been waiting for others for too long.

@@ -65,6 +65,17 @@ func TestALoneWorkerThatHangsSaysSo(t *testing.T) {
 	requireUndisturbed(t, r, out, alone)
 }
 
+// A call that ignores its context cannot be ended, so Run returns without it, and the process can exit.
+func TestAWorkerThatStaysStuckGivesUp(t *testing.T) {
+	m := &member{cfg: &Config{Run: "run", Name: "w0", images: &imageFiles{}, patience: patience{}.orDefault()}, log: discard()}
+	m.cfg.Coordinator = newCluster(t, 1, patient).client
+	w, now := watch{progress: &progress{}, images: m.cfg.images}, time.Now()
+	for minutes := range 11 {
+		stuck := m.lookAfter(t.Context(), &w, now.Add(time.Duration(minutes)*time.Minute), api.Plan{}, 0, func(error) {})
+		require.Equal(t, []bool{minutes >= 5, minutes >= 10}, []bool{w.left, stuck}, minutes)
+	}
+}
+
 // lossy is a transport that loses everything from some frame on.
 type lossy struct {
 	allreduce.Transport

@@ -57,9 +57,11 @@ func (c *Config) runAs(ctx context.Context, builds []build) (*Result, error) {
 		return nil, c.failRun(ctx, err)
 	}
 	t.out.notes = openNotes(ctx, c.Logger)
-	defer t.out.notes.close()
 	w := &member{cfg: c, trainer: t, log: c.Logger, builds: builds, basis: c.basis(builds[0])}
-	err = w.train(ctx)
+	if err = w.train(ctx); errors.Is(err, errStuck) { // the trainer is still in use
+		return nil, err
+	}
+	defer t.out.notes.close()
 	return t.result(), errors.Join(err, t.close())
 }
 
@@ -153,7 +155,9 @@ func (m *member) membership(ctx context.Context) (over bool, err error) {
 			m.leaveOutput(plan)
 			return false, nil
 		}
-		next, err = m.follow(ctx, plan, plans)
+		if next, err = m.follow(ctx, plan, plans); errors.Is(err, errStuck) {
+			return false, err
+		}
 		if f := imageError(err); f != nil && !f.Broken { // what is broken is so for all: they have compared their images
 			return m.sitOut(ctx, plans, err)
 		}
@@ -253,7 +257,9 @@ func (m *member) follow(ctx context.Context, plan api.Plan, plans <-chan api.Pla
 				cancel(nil)
 			}
 		case now := <-looks.C:
-			m.lookAfter(ctx, &w, now, plan, rank, cancel)
+			if m.lookAfter(ctx, &w, now, plan, rank, cancel) {
+				return nil, errStuck
+			}
 		}
 	}
 }
