@@ -128,7 +128,7 @@ func writeJSON(path string, v any) error {
 
 // publish moves the files to their folder, the configuration last, and removes those that only an earlier export had.
 func publish(temp, folder string) error {
-	if err := os.MkdirAll(filepath.Join(folder, denseFolder), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(folder, denseFolder), 0o777); err != nil {
 		return err
 	}
 	for _, name := range []string{weightsFile, pretrained.OriginalsFile, processorFile, denseWeightsFile, denseConfigFile, transformerFile, modulesFile, cardFile, configFile} {

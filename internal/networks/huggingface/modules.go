@@ -22,7 +22,7 @@ const (
 func writeModules(folder string, t *timmModel) error {
 	weight, bias := t.tensors[t.index(t.classifier+".weight")], t.tensors[t.index(t.classifier+".bias")]
 	weight.Name, bias.Name = "linear.weight", "linear.bias"
-	if err := os.Mkdir(filepath.Join(folder, denseFolder), 0o755); err != nil {
+	if err := os.Mkdir(filepath.Join(folder, denseFolder), 0o777); err != nil {
 		return err
 	}
 	if _, err := writeTensors(filepath.Join(folder, denseWeightsFile), []checkpoint.Tensor{weight, bias}); err != nil {
