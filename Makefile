@@ -45,8 +45,9 @@ python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and my
 fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 	@FUZZTIME=$(FUZZTIME) scripts/fuzz.sh $(PKG)
 
-chaos: ## train runs whose workers, servers and connections suffer FAULTS random faults (default 300); all must give the same result
-	@METRIX_CHAOS_FAULTS=$(or $(FAULTS),300) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
+chaos: ## train runs whose workers, tasks, servers, connections and disks suffer FAULTS random faults (default 300); all must give the same result
+	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
+	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/app
 
 bench: ## run the benchmarks and measure their memory
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKG)

@@ -52,7 +52,7 @@ checkpoint and stops, and --resume gives the same result as an uninterrupted run
 --resume can also change the number of workers, eval.recall and the keys of train (except the number of steps with
 the cosine schedule). To change anything else, start a new run from the weights with --from.
 
-Under srun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
+Under srun, mpirun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
 Without a launcher, start the command on each machine with --tasks N (docs/cluster.md). SIGUSR1 writes a checkpoint.
 
 It prints the URL of a live dashboard with curves, workers and sample neighbours.
@@ -85,7 +85,7 @@ It prints the URL of a live dashboard with curves, workers and sample neighbours
 	f.BoolVar(&o.explain, "explain", false, "with --dry-run, also print every key of the recipe and where its value came from")
 	f.BoolVar(&o.json, "json", false, "print one JSON object at the end, and progress on standard error only")
 	f.IntVar(&o.Restarts, "max-restarts", 3, "maximum number of worker restarts")
-	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun or torchrun, or 1)", cli.Positive(&o.tasks))
+	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun, mpirun or torchrun, or 1)", cli.Positive(&o.tasks))
 	f.StringVar(&o.address, "address", "", rendezvous.AddressUsage)
 	clockFlags(f, &o.Timeout, &o.CheckpointEvery)
 	return cmd

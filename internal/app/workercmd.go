@@ -93,6 +93,6 @@ func keepVersion(r *recipe.Recipe, out, path string, set []string) {
 
 // clockFlags are those of train and worker that limit time.
 func clockFlags(f *pflag.FlagSet, timeout, checkpointEvery *time.Duration) {
-	f.DurationVar(timeout, "timeout", launch.Timeout, "how long to wait for missing workers or a lost coordinator before ending with an error; 0 is no limit")
+	f.DurationVar(timeout, "timeout", launch.Timeout, "how long to wait for missing or hung workers, a lost coordinator or the output folder before ending with an error; 0 is no limit")
 	f.DurationVar(checkpointEvery, "checkpoint-every", launch.CheckpointEvery, "maximum time between two checkpoints; 0 leaves them to the recipe")
 }
