@@ -78,6 +78,28 @@ func TestEvalEmbeddingsByHand(t *testing.T) {
 }
 
 // Queries and gallery are two sets, as in In-Shop: a query does not meet the other queries.
+// A chain of one class ends beside a cluster of another. Only re-ranking keeps the two apart.
+func TestEvalReportsRerankingApart(t *testing.T) {
+	var x []float32
+	var classes []float32
+	for i := range 60 {
+		degrees := float64(i)
+		if i >= 30 {
+			degrees = 34 + 0.1*float64(i-30)
+		}
+		sin, cos := math.Sincos(degrees * math.Pi / 180)
+		x, classes = append(x, float32(cos), float32(sin)), append(classes, float32(i/30))
+	}
+	file := writeEmbeddings(t, embeddingsOf(2, x...), labelsOf(classes...))
+	plain, both := evaluateEmbeddings(t, file), evaluateEmbeddings(t, file, "--rerank")
+	require.Nil(t, plain.Reranked)
+	require.Equal(t, plain.Metrics, both.Metrics)
+	require.Greater(t, both.Reranked.Metrics.MAPAtR, plain.Metrics.MAPAtR)
+	text, _, _, err := execute(NewMetrix(), "eval", "--embeddings", file, "--rerank")
+	require.NoError(t, err)
+	require.Contains(t, text, "re-ranked")
+}
+
 func TestEvalEmbeddingsInAGallery(t *testing.T) {
 	queries := writeEmbeddings(t, embeddingsOf(2, 1, 0, 1, 0, 0, 1), labelsOf(1, 1, 3))
 	gallery := writeEmbeddings(t, embeddingsOf(2, 0.8, 0.6, 1, 0, -1, 0), labelsOf(1, 2, 1))

@@ -40,6 +40,7 @@ type evalOptions struct {
 	recall                   []int
 	far                      []float64
 	mAP, nmi, geometry, json bool
+	rerank                   bool
 }
 
 func newEval() *cobra.Command {
@@ -83,6 +84,7 @@ in, which must not contain the queries.`,
 	readingFlags(f, &o.reading)
 	f.Float64SliceVar(&o.far, "far", nil, "false accept rates at which to report the TAR (default: 0.001,0.01,0.1 if the model has a threshold)")
 	f.BoolVar(&o.mAP, "map", false, "also measure mAP over the whole ranking (default: if the images have cameras)")
+	f.BoolVar(&o.rerank, "rerank", false, "also report the scores after k-reciprocal re-ranking")
 	f.IntSliceVar(&o.recall, "recall", nil, "the K of Recall@K (default: the recipe's, or 1,10,100,1000)")
 	o.flags(f)
 	f.BoolVar(&o.nmi, "nmi", false, "also cluster the embeddings and measure the normalised mutual information")

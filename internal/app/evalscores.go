@@ -21,6 +21,8 @@ type scores struct {
 	NMI           *float64           `json:"nmi,omitempty"`
 	SearchSeconds float64            `json:"search_seconds"`
 
+	Reranked *scores `json:"reranked,omitempty"` // the scores above after k-reciprocal re-ranking
+
 	// Threshold is that of the model, with its rates in searches here.
 	Threshold *retrieval.OperatingPoint `json:"threshold,omitempty"`
 	TARAtFAR  []tarAtFAR                `json:"tar_at_far,omitempty"`
@@ -41,16 +43,34 @@ type scored struct {
 	seed                  uint64   // draws the first centroids of NMI, which clusters all rows
 }
 
-// measure fills the scores.
-func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err error) {
-	start, opt := time.Now(), retrieval.Options{Threads: o.threads, MAP: o.mAP}
-	opt.Progress = progress.Begin(ctx, "queries ranked", rows.queries.Len())
+// rank measures the retrieval metrics.
+func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s scores, err error) {
+	start, opt := time.Now(), retrieval.Options{Threads: o.threads, MAP: o.mAP, Rerank: rerank}
+	if rerank {
+		opt.Progress = progress.Begin(ctx, "searches for re-ranking", 3*rows.queries.Len())
+	} else {
+		opt.Progress = progress.Begin(ctx, "queries ranked", rows.queries.Len())
+	}
 	results, err := retrieval.Evaluate(ctx, rows.queries, rows.gallery, 0, rows.queries.Len(), opt)
 	if err != nil {
 		return s, err
 	}
 	e := rundir.NewEvaluation(0, results, rows.queries, rows.known, o.recall)
-	s = scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, SearchSeconds: time.Since(start).Seconds()}
+	return scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, SearchSeconds: time.Since(start).Seconds()}, nil
+}
+
+// measure fills the scores.
+func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err error) {
+	if s, err = o.rank(ctx, rows, false); err != nil {
+		return s, err
+	}
+	if o.rerank {
+		s.Reranked = new(scores)
+		if *s.Reranked, err = o.rank(ctx, rows, true); err != nil {
+			return s, err
+		}
+	}
+	opt := retrieval.Options{Threads: o.threads}
 	if o.nmi {
 		s.NMI = new(float64)
 		most := retrieval.NMIPasses * rows.all.Len()
@@ -80,8 +100,15 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 	return s, nil
 }
 
+func (s scores) rows(title string) [][]string {
+	return report.Rows(title, &rundir.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New})
+}
+
 func (s scores) print(out io.Writer) error {
-	table := append([][]string{report.Header(s.Metrics)}, report.Rows("", &rundir.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New})...)
+	table := append([][]string{report.Header(s.Metrics)}, s.rows("")...)
+	if s.Reranked != nil {
+		table = append(table, s.Reranked.rows("re-ranked")...)
+	}
 	if err := report.Print(out, report.Telling(table)); err != nil {
 		return err
 	}
