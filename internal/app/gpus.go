@@ -41,7 +41,7 @@ func keepBegun(r *recipe.Recipe, out, path string, set []string) {
 // gpuAdvice names what keeps the GPUs of a run waiting. Of a job with several tasks, the workers tell how they share the shards.
 func (o *trainOptions) gpuAdvice(ctx context.Context, r *recipe.Recipe, data string) []string {
 	if !engines.OnGPU(r) {
-		return nil
+		return engines.UnusedGPUs(r)
 	}
 	g := dryrun.GPUs{Visible: engines.Visible(), Used: r.Workers * o.devices.GPUs(), Cores: cmp.Or(o.Cores, runtime.GOMAXPROCS(0))}
 	if g.Here = min(g.Used, cmp.Or(g.Visible, g.Used)); o.cluster != nil {

@@ -2,9 +2,11 @@ package engines
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
+	"github.com/metrixml/metrix/engine/cuda"
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/recipe"
@@ -25,10 +27,13 @@ func OnGPU(r *recipe.Recipe) bool {
 }
 
 // HasBF16 reports whether the GPUs here have tensor cores for bf16, which NVIDIA's lack before compute capability 8.
-func HasBF16() bool {
-	return !slices.ContainsFunc(probe.Devices(), func(d probe.Device) bool {
+func HasBF16() bool { return !olderThan(8) }
+
+// olderThan reports whether an NVIDIA GPU here has a lower compute capability.
+func olderThan(least float64) bool {
+	return slices.ContainsFunc(probe.Devices(), func(d probe.Device) bool {
 		capability, err := strconv.ParseFloat(d.Capability, 64)
-		return err == nil && capability < 8
+		return err == nil && capability < least
 	})
 }
 
@@ -38,4 +43,21 @@ func (n Count) GPUs() int {
 		return max(1, Visible())
 	}
 	return max(1, int(n))
+}
+
+// UnusedGPUs says how to install the plugin if a recipe would train on this machine's NVIDIA GPUs with it, and does not without.
+func UnusedGPUs(r *recipe.Recipe) []string {
+	e, err := Of(r, "")
+	if _, missing := xla.Look(); err != nil || e.Name != "auto" || cuda.Built || !errors.Is(missing, xla.ErrNoPlugin) || len(probe.Devices()) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("this machine has %d NVIDIA GPUs, but training runs on the CPU: %v%s", len(probe.Devices()), xla.ErrNoPlugin, VoltaAdvice())}
+}
+
+// VoltaAdvice says which cuDNN to install if a GPU here is older than those that the newest one supports.
+func VoltaAdvice() string {
+	if !olderThan(7.5) {
+		return ""
+	}
+	return `; the newest cuDNN does not support GPUs below compute capability 7.5, such as the V100: pip install "nvidia-cudnn-cu12==9.10.2.21"`
 }
