@@ -260,6 +260,9 @@ type Comparison struct {
 	First, Count int     // own shards
 	Rows         []int64 // zeros, to which the gradient with respect to Batch.Embeddings is added, as exact sums
 	Mixed        []int64 // and that with respect to Mix.Rows.Embeddings, if there are any
+	// Enqueued, if not 0, is how many rows have entered Batch.Memory in the whole run; row n is in slot n modulo the number of slots.
+	// A replica that keeps a copy of the memory then takes only the new rows, until Blocks.Version is raised.
+	Enqueued int64
 	// Context, if not nil, ends the comparison. It is polled at least once for each shard, which counts as progress.
 	Context context.Context
 }

@@ -33,9 +33,18 @@ type idleRun struct {
 
 // newIdleRun takes a recipe with its overrides, and trains it past the steps that compile and upload the weights.
 func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
+	x := openIdleRun(t, devices, 80, true, recipeAndSettings)
+	x.step(t)
+	x.step(t)
+	x.reset()
+	return x
+}
+
+// openIdleRun is a run before its first step, on devices of so many GiB.
+func openIdleRun(t testing.TB, devices, gib int, hasBF16 bool, recipeAndSettings string) *idleRun {
 	words := strings.Fields(recipeAndSettings)
 	r, err := recipe.LoadWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
-		return recipe.Completion{GPU: func(*recipe.Recipe) (gpus, bf16 bool) { return true, true }}, nil
+		return recipe.Completion{GPU: func(*recipe.Recipe) (gpus, bf16 bool) { return true, hasBF16 }}, nil
 	}, "../../recipes/"+words[0]+".yaml", words[1:]...)
 	require.NoError(t, err)
 	o, rows := r.Optimizer, r.Batch.Classes*r.Batch.Images
@@ -43,6 +52,7 @@ func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
 		Threads: 1, Frozen: r.Model.BatchNorm == "frozen", Rows: rows, Shards: r.Batch.Shards, LossShards: r.Loss.Shards, GradientCache: r.Batch.GradientCache == "on",
 		Classes: 11318, Mix: step.Mix{MixConfig: r.Mix.Config(), WithinShards: r.Mix.Partners == "shard"}, Optimizer: optim.DefaultConfig(), ProxyRate: 1,
 		Decay: o.WeightDecay, ClipValue: o.ClipValue, ClipNorm: o.ClipNorm, Average: o.Average, Schedule: optim.Schedule{Name: "constant", Base: o.LR, Epochs: 1}, PerEpoch: 1,
+		Memory: step.Memory{Size: r.Memory.Size},
 	}
 	c.Network, err = r.NewNetwork()
 	require.NoError(t, err)
@@ -50,7 +60,7 @@ func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
 	require.NoError(t, err)
 	x := &idleRun{phase: func(string) {}}
 	c.Phase = func(name string) { x.phase(name) }
-	x.idle, c.Engine = newIdle(t, devices, c.Network.Dim)
+	x.idle, c.Engine = newIdle(t, devices, gib, engine.Precision(r.Engine.Precision), c.Network.Dim)
 	x.trainer, err = step.New(c)
 	require.NoError(t, err)
 	state, err := x.trainer.State()
@@ -73,9 +83,6 @@ func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
 	for i := range rows {
 		x.batch.Labels = append(x.batch.Labels, int32(i/r.Batch.Images))
 	}
-	x.step(t)
-	x.step(t)
-	x.reset()
 	return x
 }
 
@@ -106,6 +113,9 @@ func TestBudgetOfTheBus(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newIdleRun(t, 1, name)
+			x.batch.Step = 1000 // the cross-batch memory is full
+			x.step(t)
+			x.reset()
 			x.step(t)
 			t.Logf("%.1f MB", float64(x.bus)/1e6)
 			require.Greater(t, x.bus, 15_000_000)

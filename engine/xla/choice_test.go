@@ -54,8 +54,8 @@ func BenchmarkDeterminism(b *testing.B) {
 			if way == "chosen" {
 				b.Setenv("XDG_CACHE_HOME", b.TempDir()) // so that all is compiled in this process
 				train(1)
-				for text, loaded := range d.programs {
-					d.destroy(programDestroy, loaded)
+				for text, compiled := range d.programs {
+					d.destroy(programDestroy, compiled.loaded)
 					delete(d.programs, text)
 				}
 				d.options = with(fixed, "xla_gpu_require_complete_aot_autotune_results", true) // it fails where a choice is missing

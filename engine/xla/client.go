@@ -25,9 +25,10 @@ type client struct {
 
 // compiled is the programs of a plugin's devices, by text.
 type compiled struct {
-	mu       sync.Mutex
-	programs map[string]handle
-	written  sync.Map // see once
+	mu        sync.Mutex
+	programs  map[string]*executable
+	written   sync.Map // see once
+	firstRuns firstRuns
 }
 
 // purpose is all that the text of a program depends on.
@@ -111,7 +112,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	if err := call(p, clientCreate, &args); err != nil {
 		return nil, fmt.Errorf("xla: the plugin %s finds no device that it can use: %w", p.path, err)
 	}
-	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[string]handle{}}, several: len(ordinals) > 1}
+	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[string]*executable{}}, several: len(ordinals) > 1}
 	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
 	for i := range clients {
 		c := first
@@ -161,8 +162,11 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 
 // Close gives the device back.
 func (c *client) Close() error {
-	for _, loaded := range c.programs {
-		c.destroy(programDestroy, loaded)
+	for _, event := range c.firstRuns.pending {
+		c.destroy(eventDestroy, event)
+	}
+	for _, x := range c.programs {
+		c.destroy(programDestroy, x.loaded)
 	}
 	_, err := c.ask(clientDestroy, c.client)
 	return err

@@ -1,6 +1,7 @@
 package xla
 
 import (
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -26,12 +27,18 @@ type idle struct {
 	next     int // of them
 	bus      int // bytes to and from the host
 	peers    int // bytes between devices
+
+	limit    int                  // bytes of each device
+	running  map[*idleProgram]int // first runs and collectives that nobody has waited for
+	seen     map[launch]bool
+	overlaps int // of the two
 }
 
 type idleProgram struct {
-	text    string
-	results []tensor
-	runs    int // on the first device
+	text       string
+	results    []tensor
+	runs       int // on the first device
+	collective bool
 }
 
 // idleRows is the number of unitRows.
@@ -47,10 +54,10 @@ func (w *words) number(i int) int { return *(*int)(unsafe.Pointer(&w.at[i])) }
 
 var resultType = regexp.MustCompile(`tensor<((?:\d+x)*)(\w+)>`)
 
-// newIdle returns an engine with so many devices of 80 GiB, for embeddings of a dimension.
-func newIdle(t testing.TB, devices, dim int) (*idle, engine.Engine) {
+// newIdle returns an engine with so many devices of so many GiB, for embeddings of a dimension.
+func newIdle(t testing.TB, devices, gib int, precision engine.Precision, dim int) (*idle, engine.Engine) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	p := &idle{unitRows: make([]float32, idleRows*dim)}
+	p := &idle{unitRows: make([]float32, idleRows*dim), limit: gib << 30 / 100 * 95, running: map[*idleProgram]int{}, seen: map[launch]bool{}}
 	r := random.Of(1, random.Test)
 	for i := range p.unitRows {
 		p.unitRows[i] = float32(math.Copysign(1/math.Sqrt(float64(dim)), r.Norm()))
@@ -67,7 +74,7 @@ func newIdle(t testing.TB, devices, dim int) (*idle, engine.Engine) {
 	functions[programExecutable] = purego.NewCallback(func(w *words) uintptr { return uintptr(unsafe.Pointer(p)) }) // nothing to save
 	functions[errorMessage] = functions[errorDestroy]
 	numbers, floats, others := make([]int, devices), &tensor{kind: "f32"}, &tensor{}
-	on(deviceMemory, func(w *words) { *(*[2]int)(unsafe.Pointer(&w.at[8])) = [2]int{76 << 30, 1} })
+	on(deviceMemory, func(w *words) { *(*[2]int)(unsafe.Pointer(&w.at[8])) = [2]int{p.limit, 1} })
 	on(clientCompile, func(w *words) {
 		source := (*source)(w.at[1])
 		p.programs = append(p.programs, newIdleProgram(unsafe.String(source.text, source.length)))
@@ -97,23 +104,26 @@ func newIdle(t testing.TB, devices, dim int) (*idle, engine.Engine) {
 		if w.at[7] == nil || w.at[7] == handle(&numbers[0]) {
 			program.runs++
 		}
+		p.watch(program, w.at[7], w.number(3))
 		for _, out := range unsafe.Slice((**handle)(w.at[5]), w.number(3)) {
 			for i := range program.results {
 				unsafe.Slice(out, len(program.results))[i] = handle(&program.results[i])
 			}
 		}
 	})
-	shared, all := client{plugin: &plugin{functions: functions}, compiled: &compiled{programs: map[string]handle{}}, several: devices > 1}, []engine.Engine{}
+	on(bufferReady, func(w *words) { w.at[1] = w.at[0] }) // a buffer is its own event
+	on(eventAwait, func(w *words) { p.awaited((*tensor)(w.at[0])) })
+	shared, all := client{plugin: &plugin{functions: functions}, compiled: &compiled{programs: map[string]*executable{}}, several: devices > 1}, []engine.Engine{}
 	for i := range numbers {
 		c := shared
 		c.device = handle(&numbers[i])
-		all = append(all, &device{&c, engine.BF16})
+		all = append(all, &device{&c, precision})
 	}
 	return p, multidevice.Of(all...)
 }
 
 func newIdleProgram(text string) *idleProgram {
-	p := &idleProgram{text: text}
+	p := &idleProgram{text: text, collective: strings.Contains(text, "replica_groups")}
 	_, signature, _ := strings.Cut(text, ") -> (")
 	signature, _, _ = strings.Cut(signature, "\n")
 	for _, f := range resultType.FindAllStringSubmatch(signature, -1) {
@@ -121,6 +131,32 @@ func newIdleProgram(text string) *idleProgram {
 		p.results = append(p.results, tensor{kind: f[2], dims: dims[0].dims})
 	}
 	return p
+}
+
+// watch counts the launches that find a collective running if they are a program's first on a device, or a first run if they are a collective.
+func (p *idle) watch(program *idleProgram, device handle, devices int) {
+	l := launch{handle(program), device}
+	first := !p.seen[l]
+	for other, n := range p.running {
+		if n > 0 && (first && other.collective || program.collective && !other.collective) {
+			p.overlaps++
+		}
+	}
+	switch p.seen[l] = true; {
+	case program.collective: // follows the others on the devices
+		maps.DeleteFunc(p.running, func(other *idleProgram, _ int) bool { return other.collective })
+		p.running[program] = devices
+	case first:
+		p.running[program]++
+	}
+}
+
+func (p *idle) awaited(result *tensor) {
+	for program, n := range p.running {
+		if result == &program.results[0] {
+			p.running[program] = max(0, n-1)
+		}
+	}
 }
 
 // reset begins to count anew.

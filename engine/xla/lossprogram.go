@@ -164,9 +164,9 @@ func (s *share) withMemory(x side) side {
 	if n == 0 {
 		return x
 	}
-	rows := kept(s, "memory", func() []float32 {
-		return append(slices.Clone(b.Memory), make([]float32, n*b.Dim-len(b.Memory))...)
-	})
+	stored, err := s.of.memoryRows()
+	s.err = errors.Join(s.err, err)
+	rows := s.argument("f32", stored.n, stored.at)
 	labels := kept(s, "memory labels", func() []int32 {
 		return append(slices.Clone(b.MemoryLabels), slices.Repeat([]int32{nobody}, n-len(b.MemoryLabels))...)
 	})

@@ -9,21 +9,31 @@ import (
 // new, the gradient as a float and as two integers, and the number of its group.
 const bytesPerWeight = 2*4*4 + 4 + 2*8 + 4
 
-// Reserve implements engine.Accelerator. It allocates the memory once, because others may be using the GPU; the allocator then keeps it
-// for this process. A quarter of the limit is left for fragmentation, workspaces and the loss.
-func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
-	limit := a.memoryLimit()
-	if limit == 0 {
-		return false
+// Memory returns the bytes that a forward pass of so many rows saves for the backward pass, those of the weights with their optimizer
+// state and gradients, and those that the device has. All are 0 if it does not say.
+func (a accelerator) Memory(rows int) (pass, fixed, limit int64) {
+	if limit = a.memoryLimit(); limit == 0 {
+		return 0, 0, 0
 	}
 	for _, s := range []model.Stage{model.Trunk, model.Head} {
 		programs, err := newStage(a.network, a.precision, key{s, engine.Frozen, rows, a.fusesAttention(), false}, len(a.blocks.Weights))
 		if err != nil {
-			return false
+			return 0, 0, 0 // the forward pass reports it
 		}
-		bytes += programs.saved * int64(2*passes+1) / 2 // half as much again as a pass saves is alive while it runs
+		pass += programs.saved
 	}
-	if bytes += bytesPerWeight * int64(len(a.blocks.Weights)); bytes > limit/4*3 {
+	return pass, bytesPerWeight * int64(len(a.blocks.Weights)), limit
+}
+
+// Reserve implements engine.Accelerator. It allocates the memory once, because others may be using the GPU; the allocator then keeps it
+// for this process. A quarter of the limit is left for fragmentation, workspaces and the loss.
+func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
+	pass, fixed, limit := a.Memory(rows)
+	if limit == 0 {
+		return false
+	}
+	// Half as much again as a pass saves is alive while it runs.
+	if bytes += fixed + pass*int64(2*passes+1)/2; bytes > limit/4*3 {
 		return false
 	}
 	const piece = 1 << 28 // bytes

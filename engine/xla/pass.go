@@ -48,7 +48,12 @@ func (t *tape) release(s model.Stage) {
 	t.stages[s] = passed{}
 }
 
-// together is how many rows an Eval forward has, or a multiple: plugins sum in another order for other numbers, which
+// trains reports whether a backward pass can follow a forward pass. A replica without an optimizer only extracts features.
+func (r *replica) trains(opt engine.Forward) bool {
+	return opt.Mode != engine.Eval && r.blocks.Optimizer != nil
+}
+
+// together is how many rows a forward pass without a backward pass has, or a multiple: plugins sum in another order for other numbers, which
 // rounding to bfloat16 makes visible. So an image has one embedding, in whatever company, from one program.
 const together = 32
 
@@ -65,7 +70,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	row := t.network.StageInput(opt.Stages.List()[0])
 	var err error
 	if x.Device == nil {
-		if opt.Mode == engine.Eval {
+		if !r.trains(opt) {
 			t.rows = (n + together - 1) / together * together
 		}
 		if err = x.Check(n, row); err == nil {
@@ -105,6 +110,9 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	defer t.free(keep...)
 	for _, s := range opt.Stages.List() {
 		p, err := t.stage(key{s, opt.In(s), t.rows, t.fusesAttention(), opt.Pooled})
+		if err == nil && t.trains(opt) && !opt.Still {
+			err = t.compileBothPasses(p)
+		}
 		if err != nil {
 			return err
 		}

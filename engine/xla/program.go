@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"unsafe"
 
 	"github.com/ebitengine/purego"
@@ -14,13 +15,26 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// compile translates a program once in the life of the client. Compiled programs are kept in the user's cache
-// as well, under a hash of all that made them.
+// executable is a program that has been compiled, or is being compiled.
+type executable struct {
+	mu     sync.Mutex
+	loaded handle
+}
+
+// compile translates a program once in the life of the client, while others may be compiled and run. Compiled programs are kept in
+// the user's cache as well, under a hash of all that made them.
 func (c *client) compile(text string) (handle, error) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if loaded := c.programs[text]; loaded != nil {
-		return loaded, nil
+	x := c.programs[text]
+	if x == nil {
+		x = &executable{}
+		c.programs[text] = x
+	}
+	c.mu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.loaded != nil {
+		return x.loaded, nil
 	}
 	path := c.cached(text)
 	loaded, err := c.load(path)
@@ -30,7 +44,7 @@ func (c *client) compile(text string) (handle, error) {
 		}
 		_ = c.save(path, loaded) // without a cache the next process compiles again
 	}
-	c.programs[text] = loaded
+	x.loaded = loaded
 	return loaded, nil
 }
 
@@ -146,10 +160,15 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 	if err != nil {
 		return nil, err
 	}
+	return c.guarded(launch{loaded, device}, func() ([][]handle, error) { return c.launch(loaded, p.results, device, arguments) })
+}
+
+// launch is execute of a compiled program with n results.
+func (c *client) launch(loaded handle, n int, device handle, arguments [][]handle) ([][]handle, error) {
 	results := make([][]handle, len(arguments))
 	in, out := make([]*handle, len(arguments)), make([]*handle, len(arguments))
 	for i := range arguments {
-		results[i] = make([]handle, p.results)
+		results[i] = make([]handle, n)
 		in[i], out[i] = unsafe.SliceData(arguments[i]), unsafe.SliceData(results[i])
 	}
 	options := struct {

@@ -24,6 +24,7 @@ type replica struct {
 	moments          []handle // of the optimizer; none where the host updates the weights
 	averages         handle   // see engine.Blocks
 	groups           handle   // the number of each weight's group
+	xbm              storedMemory
 	version          uint64
 	ahead            bool // the device has newer weights than Blocks
 	proxiesFetched   bool // but for the proxies and their moments
@@ -93,7 +94,8 @@ func (r *replica) take() (err error) {
 
 // drop frees what take has brought.
 func (r *replica) drop() {
-	r.free(append(r.moments, r.weights, r.buffers, r.averages)...)
+	r.free(append(r.moments, r.weights, r.buffers, r.averages, r.xbm.at)...)
+	r.xbm = storedMemory{}
 	r.weights, r.buffers, r.averages, r.moments = nil, nil, nil, nil
 }
 

@@ -1,7 +1,10 @@
 package xla
 
 import (
+	"context"
+
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -24,6 +27,7 @@ type stage struct {
 	// statistics is the range of those in the block.
 	statistics engine.Part
 	legs       []leg // the backward pass, in the order in which they run
+	compiled   bool  // all of them
 }
 
 // stage returns the programs for a key.
@@ -36,6 +40,22 @@ func (t *tape) stage(k key) (*stage, error) {
 		t.replica.stages[k] = s
 	}
 	return s, err
+}
+
+// compileBothPasses compiles the forward and the backward programs of a stage in parallel, once.
+func (t *tape) compileBothPasses(s *stage) error {
+	if s.compiled {
+		return nil
+	}
+	s.compiled = true
+	texts := []string{s.forward.text}
+	for _, leg := range s.legs {
+		texts = append(texts, leg.text)
+	}
+	return parallel.Each(context.Background(), t.threads, len(texts), func(i int) error {
+		_, err := t.compile(texts[i])
+		return err
+	})
 }
 
 // newStage writes the programs of a stage. The network's parameters are the first of so many weights.

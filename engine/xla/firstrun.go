@@ -1,0 +1,84 @@
+package xla
+
+import (
+	"errors"
+	"sync"
+)
+
+// firstRuns keeps collectives apart from the first run of any program on any device. A first run loads kernels and grows the
+// allocator, which waits for the whole GPU; XLA and NCCL can deadlock if a collective is waiting for that GPU meanwhile. First runs
+// are not confined to the first step: they also follow head-only epochs, evaluations and changes of the world size.
+type firstRuns struct {
+	gate sync.RWMutex // held by the launch of a collective, and shared by first runs until they have ended
+	seen sync.Map     // of launch
+
+	mu      sync.Mutex
+	pending []handle // the ends of the latest collective, by device
+}
+
+// launch is a program on a device; a collective has none.
+type launch struct{ program, device handle }
+
+// guarded calls start, which launches a program and returns its results by device.
+func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle, error) {
+	f, collective := &c.firstRuns, l.device == nil
+	_, seen := f.seen.Load(l)
+	switch {
+	case !c.several || seen && !collective:
+		return start()
+	case collective:
+		f.gate.Lock()
+		defer f.gate.Unlock()
+	default:
+		f.gate.RLock()
+		defer f.gate.RUnlock()
+	}
+	if !seen {
+		if err := c.awaitCollective(); err != nil {
+			return nil, err
+		}
+	}
+	results, err := start()
+	if err != nil {
+		return nil, err
+	}
+	if seen {
+		return results, c.noteCollective(results)
+	}
+	for _, own := range results {
+		err = errors.Join(err, c.wait(own[0]))
+	}
+	f.seen.Store(l, true)
+	return results, err
+}
+
+// noteCollective remembers the end of a collective in place of that of the one before: a device runs them in order.
+func (c *client) noteCollective(results [][]handle) error {
+	f := &c.firstRuns
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, event := range f.pending {
+		c.destroy(eventDestroy, event)
+	}
+	f.pending = f.pending[:0]
+	for _, own := range results {
+		q, err := c.ask(bufferReady, own[0])
+		if err != nil {
+			return err
+		}
+		f.pending = append(f.pending, q.first)
+	}
+	return nil
+}
+
+// awaitCollective waits until all collectives have ended.
+func (c *client) awaitCollective() (err error) {
+	f := &c.firstRuns
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, event := range f.pending {
+		err = errors.Join(err, c.await(event))
+	}
+	f.pending = f.pending[:0]
+	return err
+}
