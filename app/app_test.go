@@ -121,6 +121,13 @@ func TestProgramOfAnotherModule(t *testing.T) {
 	}
 }
 
+func TestTheExamplesOfTrainingAndSearchingCompile(t *testing.T) {
+	for _, name := range []string{"train", "search"} {
+		out, err := exec.Command("go", "vet", filepath.Join("..", "examples", name, "main.go")).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+}
+
 // docs/extending.md shows the example's main.
 func TestPageShowsTheProgram(t *testing.T) {
 	page, err := os.ReadFile("../docs/extending.md")

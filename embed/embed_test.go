@@ -96,6 +96,12 @@ func TestEmbed(t *testing.T) {
 	}
 	assert.Equal(t, vectors[0], vectors[2])
 	assert.NotEqual(t, vectors[0], vectors[1])
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err = e.EmbedContext(ended, []image.Image{red})
+	require.ErrorIs(t, err, context.Canceled)
+	_, calibrated := e.Threshold()
+	assert.False(t, calibrated)
 	none, err := e.Embed(nil)
 	require.NoError(t, err)
 	assert.Empty(t, none)

@@ -187,6 +187,7 @@ func (s *state) loadPretrained() error {
 	whole := s.whole(now)
 	start, err := trained.Begin(m, whole.Network, whole.Params, whole.Buffers, head)
 	s.inherited, s.seenBefore = trained.ClassesOf(start.Manifest), start.Record.SeenWith(head)
+	s.earlierHead = head != "" && len(start.Heads) > 0
 	s.written(now)
 	if err == nil {
 		s.log.Info("pretrained", "weights", m.Pretrained, "applied", start.Report.String())

@@ -37,6 +37,7 @@ type state struct {
 	lastLoss       Loss
 	last           StepRecord       // of the last step, so that any rank can write it down
 	best           rundir.Selection // every rank knows it, as any may have to save the next one
+	earlierHead    bool             // the run began from a head that lacks the refit of its run
 	standIn        *snapshot        // is saved as the best model of step 0, in place of the state at hand; nil for most runs
 	faults         int              // how often it was not what others had, and may have been wrong
 	doubt          string           // why this worker may be faulty, for people

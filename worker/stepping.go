@@ -8,11 +8,13 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/step"
 	"github.com/metrixml/metrix/weights"
 )
@@ -56,7 +58,7 @@ func (s *stepping) embed(ctx context.Context, g *generation) (embedded, error) {
 }
 
 func (s *stepping) calibrate(ctx context.Context, e *Evaluation, of embedded) error {
-	if s.inherits() && s.step == 0 {
+	if s.step == 0 && (s.inherits() || s.earlierHead && !compat.Of(s.cfg.Recipe).StrictSelection) {
 		return s.defendParent(e)
 	}
 	if !s.cfg.Data.HeldOut {
@@ -171,6 +173,10 @@ func (s *stepping) loadBest(n *model.Network, params, buffers []float32) error {
 	}
 	path, err := s.cfg.folder.FindBest(int64(s.best.BestAt))
 	if err != nil {
+		return err
+	}
+	if s.best.BestAt == 0 { // which may be the model of an earlier run, with its heads
+		_, err = trained.Begin(recipe.Model{Pretrained: path}, n, params, buffers, workflow.HeadBeforeRefit)
 		return err
 	}
 	return trained.LoadNetwork(path, n, params, buffers)

@@ -124,8 +124,10 @@ func TestFineTuningThatDoesNotHelpDeliversTheEarlierModel(t *testing.T) {
 			require.Zero(t, second.Best.Step)
 			require.Equal(t, first.Test.Recall, second.Test.Recall)
 			require.NotContains(t, strings.Join(second.Tested.Warnings, " "), "initial model")
-			var models [2]weights.Model
-			for i, out := range []string{"first", "second"} {
+			other := answers[trainReport](t, "train", "photos", "--from", "first", "--out", "other", brief[0], "--set=train.steps=1", "--set=optimizer.lr=1e-9", "--protocol=new")
+			require.Contains(t, strings.Join(other.Tested.Warnings, " "), "initial model was trained on", "it has another split")
+			var models [3]weights.Model
+			for i, out := range []string{"first", "second", "other"} {
 				n, err := trained.Open(t.Context(), out, nil)
 				require.NoError(t, err)
 				require.Equal(t, first.Best.Threshold.Threshold, *n.Threshold())
@@ -133,6 +135,7 @@ func TestFineTuningThatDoesNotHelpDeliversTheEarlierModel(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.Equal(t, models[0].Params, models[1].Params)
+			require.Equal(t, models[0].Params, models[2].Params)
 		})
 	}
 }

@@ -57,3 +57,18 @@ func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, result.Best.Step)
 }
+
+func TestRandomWeightsVetoNoModel(t *testing.T) {
+	scoring := func(step run.Step, known, fresh float64) *Evaluation {
+		of := func(recall float64) *retrieval.Metrics {
+			return &retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}
+		}
+		return &Evaluation{Step: step, Metrics: *of((known + fresh) / 2), Known: of(known), New: of(fresh)}
+	}
+	for version, want := range map[int]bool{1: false, 2: true} {
+		s, r := Selection{Best: -1}, recipe.Default()
+		r.Version = version
+		require.False(t, s.Offer(r, scoring(0, 0.13, 0.28)))
+		require.Equal(t, want, s.Offer(r, scoring(50, 0.69, 0.17)))
+	}
+}

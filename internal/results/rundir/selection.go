@@ -13,7 +13,7 @@ type Selection struct {
 	Floor  Jobs `json:",omitzero"` // the scores of step 0
 }
 
-// Offer reports whether an evaluation is the best so far: by Recall@1, and without a loss against step 0 on known or new classes. The
+// Offer reports whether an evaluation is the best so far: by Recall@1, and without a loss against a pretrained model on known or new classes. The
 // best one is the best again if it is repeated, as after the loss of rank 0.
 func (s *Selection) Offer(r *recipe.Recipe, e *Evaluation) bool {
 	margin := e.Margin
@@ -24,7 +24,11 @@ func (s *Selection) Offer(r *recipe.Recipe, e *Evaluation) bool {
 	}
 	switch {
 	case e.Step == 0:
-		if s.Floor = jobs; r.Model.Pretrained == "" || r.DeliversLast() && !r.Searches() {
+		random := r.Model.Pretrained == ""
+		if !random || compat.Of(r).StrictSelection { // random weights are nothing to fall back on, so they veto nothing
+			s.Floor = jobs
+		}
+		if random || r.DeliversLast() && !r.Searches() {
 			return false
 		}
 	case r.DeliversLast():

@@ -34,7 +34,7 @@ type Effect struct {
 }
 
 func (e *Effect) String() string {
-	text := fmt.Sprintf("It rejects %v known images, and %v of those that would be recognised correctly.", e.Rejected, e.Lost)
+	text := fmt.Sprintf("it rejects %v known images, and %v of those that would be recognised correctly.", e.Rejected, e.Lost)
 	if e.Accepted.Of == 0 {
 		return text + " No classes were held out, so it is not known how many strangers it accepts."
 	}
@@ -47,7 +47,7 @@ func (t *Tested) Sentences() (all []string) {
 		all = append(all, "Kept on one side of the split: "+text+".")
 	}
 	if t.Threshold != nil {
-		all = append(all, fmt.Sprintf("Search and serve answer \"unknown\" below a similarity of %.3f. On the test images: %v", t.Threshold.Threshold, t.Threshold))
+		all = append(all, fmt.Sprintf("Search and serve answer \"unknown\" below a similarity of %.3f. On the test images %v", t.Threshold.Threshold, t.Threshold))
 	} else if t.NoThreshold != "" {
 		all = append(all, "No threshold for \"unknown\" is stored: "+t.NoThreshold+".")
 	}

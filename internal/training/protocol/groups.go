@@ -102,6 +102,9 @@ func (p *Plan) join(kind string, pairs [][2]int) bool {
 		return false
 	}
 	text := fmt.Sprintf("%d images in %d groups, %s", len(images), len(roots), kind)
+	if len(roots) == 1 {
+		text = fmt.Sprintf("%d images in one group, %s", len(images), kind)
+	}
 	if p.divisible(groups) < min(2, p.divisible(p.Groups)) {
 		p.Ungrouped = append(slices.Clone(p.Ungrouped), text)
 		return false
