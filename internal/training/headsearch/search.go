@@ -11,6 +11,7 @@ package headsearch
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -242,10 +243,29 @@ func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []pro
 			return err
 		}
 	}
-	if hasNewClasses(s.Plan.Test) {
-		r.Strangers = evaluate.Searches{}
-	}
 	r.Threshold, r.NoThreshold = searches.Calibrate(len(s.Plan.Pool.Select(s.Plan.Test.Train).Classes))
+	return s.dropUseless(ctx, r)
+}
+
+// dropUseless removes a threshold that accepts most strangers among the test images. They never move one.
+func (s *Search) dropUseless(ctx context.Context, r *Result) error {
+	strangers := r.Strangers
+	if test := s.Plan.Test; hasNewClasses(test) {
+		strangers, r.Strangers = evaluate.Searches{}, evaluate.Searches{}
+		queries, gallery, err := s.embed(ctx, r.Tested, test)
+		if err == nil {
+			err = strangers.AddStrangers(ctx, evaluate.Part(queries, test.Known, queries.Len()), gallery, 0)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if r.Threshold == nil {
+		return nil
+	}
+	if accepted := strangers.Effect(r.Threshold.Threshold).Accepted; accepted.Share() > evaluate.MostAccepted {
+		r.Threshold, r.NoThreshold = nil, fmt.Sprintf("the one that validation calibrated accepts %v strangers among the test images", accepted)
+	}
 	return nil
 }
 

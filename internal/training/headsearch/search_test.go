@@ -177,3 +177,15 @@ func TestNearDuplicatesStayOnOneSide(t *testing.T) {
 		}
 	}
 }
+
+func TestAThresholdThatAcceptsTheStrangersOfTheTestIsDropped(t *testing.T) {
+	s := noisy(t, 3)
+	test := s.Plan.Test
+	for k, q := range test.Queries[test.Known:] {
+		copy(s.Features[q*dim:][:dim], s.Features[test.Train[k]*dim:])
+	}
+	r, err := s.Run(t.Context())
+	require.NoError(t, err)
+	require.Nil(t, r.Threshold)
+	require.Contains(t, r.NoThreshold, "among the test images")
+}
