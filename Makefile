@@ -39,8 +39,8 @@ check: ## check formatting, vet and staticcheck only
 
 python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and mypy
 	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --target bin/python ruff==0.17.8 mypy==2.5.0
-	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON)
-	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)
+	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON) examples/quickstart.ipynb
+	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports --exclude deploy/wheel/tests $(CHECKED_PYTHON)
 
 fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 	@FUZZTIME=$(FUZZTIME) scripts/fuzz.sh $(PKG)
@@ -103,10 +103,10 @@ upgrade-check: ## replace the coordinators of an earlier commit (FROM) by these 
 images: ## build the container images with docker or buildah; IMAGES="coordinator worker worker-gpu"
 	@scripts/images.sh
 
-release: setup ## write an archive and a wheel for Linux to bin/release: programs, oneDNN, recipes, documents, checksum
+release: setup ## write an archive and a wheel for Linux to bin/release: programs, oneDNN, licences, documents; needs micromamba
 	@GO="$(GO)" scripts/release.sh
 
-wheel-check: release ## install the wheel in a fresh virtual environment and train there; EXTRA=cuda12 also installs XLA's plugin
+wheel-check: release ## test the wheel in fresh virtual environments: on glibc 2.28, its Python package and the notebook; EXTRA=cuda12 also installs XLA's plugin
 	@scripts/wheel-check.sh
 
 clean: ## remove built files

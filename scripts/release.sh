@@ -25,7 +25,8 @@ if [ "$($go env GOARCH)" = amd64 ]; then
     # from finding its own C library before that of the sysroot.
     old="--sysroot=$libraries/sysroot -B$libraries/sysroot/usr/lib64"
     linking="-L$libraries/lib -L$libraries/sysroot/usr/lib64 -L$libraries/sysroot/lib64"
-    "${shim[@]}" "$old" "$linking" "-I$libraries/include"
+    "${shim[@]}" "$old" "$linking" "-I$libraries/include" &
+    compiling=$!
     export CGO_ENABLED=1 CGO_CFLAGS="-O2 -g $old" CGO_LDFLAGS="-O2 -g $old $linking"
     cp "$libraries"/lib/*.so.* "$place/bin"
     cp -r "$libraries"/licenses/* "$place/licenses"
@@ -44,6 +45,7 @@ else
     cp /usr/share/common-licenses/GPL-3 "$place/licenses"
 fi
 $go build -trimpath -ldflags "-s -w -X github.com/metrixml/metrix/internal/cli.version=$version" -o "$place/bin/" "${programs[@]}"
+[ -z "${compiling:-}" ] || wait "$compiling"
 
 git ls-files -z README.md CHANGELOG.md LICENSE docs recipes '*.ipynb' | xargs -0 cp --parents -t "$place"
 when=$(git log -1 --format=%cI)

@@ -1,21 +1,55 @@
 #!/usr/bin/env bash
-# Installs the newest wheel of bin/release in a fresh virtual environment outside the checkout, and trains there with oneDNN, without
-# Go or a compiler. EXTRA=cuda12 or cuda13 also installs that extra, about 4 GB, and checks that metrix finds its plugin.
+# Tests the newest wheel of bin/release outside the checkout, without Go or a compiler: its platform tag, its commands and the README's example
+# in a fresh virtual environment of Python 3.9, training on glibc 2.28, and the Python package (deploy/wheel/tests, with the arguments as pytest's).
+# It downloads DINOv2-S, 88 MB. EXTRA=cuda12 or cuda13 also installs that extra, about 4 GB, and checks that metrix finds its plugin.
 set -euo pipefail
+root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck disable=SC2012
-wheel=$(ls -t "$(cd "$(dirname "$0")/.." && pwd)"/bin/release/metrixml-*.whl | head -n 1)
+wheel=$(ls -t "$root"/bin/release/metrixml-*.whl | head -n 1)
+sysroot=$("$root/scripts/release-libraries.sh")/sysroot
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-"${PYTHON:-python3}" -m venv venv
-venv/bin/pip install -q --disable-pip-version-check --no-compile "$wheel${EXTRA:+[$EXTRA]}"
-
+export HF_HOME=${HF_HOME:-${XDG_CACHE_HOME:-$HOME/.cache}/huggingface} PIP_DISABLE_PIP_VERSION_CHECK=1
+fail() { echo "wheel-check: $*" >&2; exit 1; }
 bare() { env -i HOME="$work" PATH=/nowhere "$@"; }
+
+# old is the oldest supported Python, with a libstdc++ that runs on glibc 2.28. venv has only the wheel, and tests also what the tests need.
+timeout 900 micromamba create -q -y -p "$work/old" --override-channels -c conda-forge --no-pyc python=3.9 libstdcxx
+old/bin/python -m venv venv
+venv/bin/pip install -q --no-compile "$wheel"
+"${PYTHON:-python3}" -m venv tests
+tests/bin/pip install -q --no-compile "$wheel${EXTRA:+[$EXTRA]}" -r "$root/deploy/wheel/tests/requirements.txt"
+export XDG_CACHE_HOME=$work/cache
+
+tests/bin/auditwheel show "$wheel" | tr -s '\n ' ' ' >audit.txt
+needs=$(sed -nE 's/.*consistent with the following platform tag: "manylinux_2_([0-9]+)_.*/\1/p' audit.txt)
+[[ $wheel = *manylinux_2_28_* && ${needs:-99} -le 28 ]] || fail "the wheel is not manylinux_2_28: $(cat audit.txt)"
+for file in go/LICENSE onednn/LICENSE libgomp/GPL-3 libjpeg-turbo/LICENSE.md github.com/hashicorp/raft/raft.go github.com/prometheus/client_golang/prometheus/NOTICE; do
+    ls venv/lib/*/site-packages/metrixml-*.dist-info/licenses/$file >/dev/null
+done
+! venv/bin/pip install --dry-run "$wheel[cuda12]" >extra.txt 2>&1 && grep -q need.python.3.11 extra.txt || fail "pip does not say which Python the GPU extras need"
+
 bare venv/bin/coordinator --help >/dev/null
 bare venv/bin/worker --help >/dev/null
-bare venv/bin/metrix doctor | tee doctor.txt || true # it may miss a GPU
-[ -z "${EXTRA:-}" ] || grep -q "$work/venv/.*jax_plugins" doctor.txt || { echo "wheel-check: metrix does not find the plugin of $EXTRA" >&2; exit 1; }
-bare LD_DEBUG=libs LD_DEBUG_OUTPUT="$work/loaded" venv/bin/metrix train demo --out run --set engine.name=onednn --set train.epochs=4 --set compare=none --set data.decoder=turbo --set data.synth.test_classes=24
-! grep -hE 'calling init: .*lib(dnnl|gomp|metrix|turbojpeg)' loaded.* | grep -v "$work/venv/" || { echo "wheel-check: these libraries are not of the wheel" >&2; exit 1; }
-grep -q "calling init: $work/venv/.*libdnnl" loaded.*
+bare tests/bin/metrix doctor | tee doctor.txt || true # it may miss a GPU
+[ -z "${EXTRA:-}" ] || grep -q "$work/tests/.*jax_plugins" doctor.txt || fail "metrix does not find the plugin of $EXTRA"
+
+# The same run on this machine's C library and on glibc 2.28. metrix starts its workers itself, so a copy is given the old loader.
+train=(train demo --json --set engine.name=onednn --set train.epochs=2 --set compare=none --set data.decoder=turbo --set data.synth.test_classes=24)
+bare venv/bin/metrix "${train[@]}" --out here >here.json
+cp -r venv/lib/*/site-packages/metrixml/bin copy
+cp -L old/lib/{libstdc++.so.6,libgcc_s.so.1} copy
+tests/bin/patchelf --set-interpreter "$sysroot/lib64/ld-linux-x86-64.so.2" copy/metrix
+bare LD_LIBRARY_PATH="$sysroot/lib64" LD_DEBUG=libs LD_DEBUG_OUTPUT="$work/loaded" copy/metrix "${train[@]}" --out there --workers 2 >there.json
+! grep -h 'calling init: ' loaded.* | grep -vF -e "$work/copy/" -e "$sysroot/" || fail "these libraries are of neither the wheel nor glibc 2.28"
+grep -q "calling init: $work/copy/libdnnl" loaded.* || fail "oneDNN was not loaded"
+[ "$(grep -m1 parameter_hash here.json)" = "$(grep -m1 parameter_hash there.json || echo none)" ] || fail "glibc 2.28 gives other parameters"
+
+venv/bin/metrix data synth photos --classes=6 --images=5 --side=128
+cp "$(find photos -iname '*.jpg' -print -quit)" shoe.jpg
+{ sed -n '/^```python$/,/^```$/p' "$root/README.md" | grep -v '^```'; echo 'assert vectors.shape == (1, 384) and hits[0]["similarity"] > 0.999'; } >example.py
+venv/bin/python example.py
+
+PYTHONPYCACHEPREFIX=$work/pyc timeout 1800 tests/bin/python -m pytest -q -p no:cacheprovider --basetemp "$work/tmp" "$root/deploy/wheel/tests" "$@"
 echo "wheel-check: passed"

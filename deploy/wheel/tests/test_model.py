@@ -1,0 +1,108 @@
+import http.client
+import json
+import shutil
+from pathlib import Path
+
+import numpy
+import psutil
+import pytest
+from PIL import Image
+
+import metrixml
+
+
+@pytest.fixture
+def model(run):
+    with metrixml.load(run) as model:
+        yield model
+
+
+def server():
+    (process,) = [p for p in psutil.Process().children() if p.name() == "metrix"]
+    return process
+
+
+def test_embeddings_are_those_of_the_command(run, model, command):
+    command("embed", run.path, "photos", "--out=cli.npy")
+    with open("cli.npy", "rb") as file:
+        want = numpy.load(file)
+        files = [Path("photos", p) for p in json.loads(numpy.load(file).tobytes())["paths"]]
+    got = model.embed(iter(files * 11))  # several requests
+    assert got.dtype == numpy.float32 and got.tobytes() == numpy.tile(want, (11, 1)).tobytes()
+    assert model.embed([files[5].read_bytes()]).tobytes() == want[5].tobytes()
+    assert numpy.load(model.index("photos", "own.npy")).tobytes() == want.tobytes()
+    assert len(model.embed([])) == 0
+
+
+def test_a_pil_image_is_embedded_as_its_lossless_file(model):
+    with Image.open("photos/café 0/c.png") as image:
+        image.load()
+    translucent = image.convert("RGBA")
+    translucent.putalpha(100)
+    for i, variant in enumerate([image, translucent, image.convert("L"), image.convert("P")]):
+        variant.save(f"{i}.png")
+        assert numpy.array_equal(*model.embed([variant, f"{i}.png"])), variant.mode
+    exif = Image.Exif()
+    exif[0x0112] = 6
+    image.save("turned.webp", lossless=True, exif=exif)
+    with Image.open("turned.webp") as turned:
+        opened, file, upright = model.embed([turned, "turned.webp", image])
+    assert numpy.array_equal(opened, file) and not numpy.array_equal(opened, upright)
+
+
+def test_search_is_that_of_the_command(run, model, command):
+    query = "photos/café 3/a.jpg"
+    hits = model.search(query, model.index("photos", "all.npy"), top=4)
+    (want,) = json.loads(command("search", run.path, "--index=all.npy", query, "--top=4", "--json"))["results"]
+    assert hits == want["hits"] and hits.prediction == want["prediction"]
+    assert hits[0]["path"] == "café 3/a.jpg"
+    assert model.search("photos/café 3/a.jpg", "all.npy", threshold=0.25).prediction["threshold"] == 0.25
+    shutil.copytree("photos/café 4", "few")
+    assert len(model.search(query, model.index("few", "few.parquet"))) == 4
+
+
+def test_bad_input_is_named_and_leaves_the_model_usable(model):
+    good = "photos/café 0/a.jpg"
+    with pytest.raises(metrixml.MetrixError, match=r"^recipe\.yaml cannot be used"):
+        model.embed([good] * 130 + ["recipe.yaml", good])
+    with pytest.raises(metrixml.MetrixError, match=r"recipe\.yaml"):
+        model.search(good, "recipe.yaml")
+    with pytest.raises(FileNotFoundError):
+        model.embed(["missing.jpg"])
+    with pytest.raises(TypeError, match="list of images"):
+        model.embed("photos")
+    with pytest.raises(TypeError, match="index 1 is of type ndarray"):
+        model.embed([good, numpy.zeros((8, 8, 3))])
+    assert model.embed([good]).shape == (1, 16)
+    model.close()
+    with pytest.raises(ValueError, match="closed"):
+        model.embed([good])
+
+
+def test_the_server_is_closed_to_other_users(run, monkeypatch):
+    for name, value in ("METRIX_LISTEN", ":0"), ("METRIX_TOKEN", "known"), ("METRIX_INDEX", "missing.npy"):
+        monkeypatch.setenv(name, value)
+    with metrixml.load(run):
+        (address,) = [c.laddr for c in server().net_connections() if c.status == "LISTEN"]
+        assert address.ip == "127.0.0.1"
+        assert server().environ()["METRIX_TOKEN"] not in " ".join(server().cmdline())
+        for headers in {}, {"Authorization": "Bearer known"}:
+            connection = http.client.HTTPConnection(*address, timeout=60)
+            connection.request("GET", "/v1/models", headers=headers)
+            assert connection.getresponse().status == 401
+            connection.close()
+
+
+def test_a_forgotten_model_ends_its_server(run):
+    model = metrixml.load(run)
+    process = server()
+    del model
+    assert not process.is_running()
+
+
+def test_export_is_that_of_the_command(run, model, command):
+    command("export", run.path, "--out=cli.onnx")
+    assert model.export("own.onnx").read_bytes() == Path("cli.onnx").read_bytes()
+    with pytest.raises(metrixml.MetrixError, match="force"):
+        model.export("own.onnx")
+    model.export("own.onnx", force=True)
