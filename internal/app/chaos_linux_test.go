@@ -164,7 +164,7 @@ func (j *chaosJob) befall(started bool) {
 		faults = faults[:5]
 	}
 	f := faults[j.random.IntN(len(faults))]
-	j.Log(f.name, "in", j.stage())
+	j.Log(f.name, "in", filepath.Base(j.stage()))
 	j.drawn[f.name]++
 	j.drawn["all"]++
 	f.do()
@@ -180,7 +180,9 @@ func TestAnyFateIsTheSameJob(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	seed, _ := strconv.Atoi(os.Getenv("METRIX_CHAOS_SEED"))
 	w, drawn := newWorkspace(t), map[string]int{}
-	refitted := []string{"--protocol=new", "--set=train.steps=120", "--set=train.eval_every_steps=30", "--set=train.checkpoint_every_steps=10", "--set=batch.classes=4"}
+	w.data = filepath.Join(w.dir, "photos") // without splits, so the model is refitted
+	tiled(t, filepath.Join(w.data, "c%02d/%d.png"), 0, 20, 0, 6)
+	refitted := []string{"--protocol=new", "--set=train.steps=50", "--set=train.eval_every_steps=20", "--set=train.checkpoint_every_steps=10", "--set=batch.classes=4"}
 	kinds := [][]string{
 		append([]string{"--set=optimizer.ema_decay=0.9"}, refitted...),
 		append([]string{"--set=loss.form=arcface", "--set=mix.level=none", "--set=loss.sample_rate=0.6"}, refitted...),
