@@ -44,7 +44,7 @@ func (e *Effect) String() string {
 // Sentences says all of it, after the description.
 func (t *Tested) Sentences() (all []string) {
 	for _, text := range t.Grouped {
-		all = append(all, "Kept on one side of the split: "+text+".")
+		all = append(all, "Grouped as related, for every split that the run drew: "+text+".")
 	}
 	if t.Threshold != nil {
 		all = append(all, fmt.Sprintf("Search and serve answer \"unknown\" below a similarity of %.3f. On the test images %v", t.Threshold.Threshold, t.Threshold))

@@ -12,9 +12,11 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// nearDuplicate is the share of the usual distance within a class below which two images are near-duplicates. Being relative, it
-// needs no tuning to a model.
-const nearDuplicate = 0.2
+// Two images are near-duplicates below this share of the usual distance within a class. Being relative, it needs no tuning to a model.
+const (
+	NearInFeatures   = 0.2
+	NearInEmbeddings = 0.03 // of a model that was trained to pull these classes together, unrelated images included
+)
 
 // Related is what the embeddings of a split show of images that are not independent.
 type Related struct {
@@ -32,7 +34,7 @@ func (r Related) Sequences() bool {
 }
 
 // FindRelated compares the images of each class with each other. rows are those of RowsOf.
-func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, threads int) (r Related, err error) {
+func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, nearDuplicate float32, threads int) (r Related, err error) {
 	const neighbours, window = 8, 2
 	classes, widest := make([][]int32, len(split.Classes)), make([]float32, len(split.Classes))
 	row := func(i int32) []float32 { return rows.X[int(i)*rows.Dim:][:rows.Dim] }

@@ -60,7 +60,7 @@ func TestFramesOfOneRecordingAreNoticed(t *testing.T) {
 			}
 		}
 		metrix.Normalize(rows.X, rows.X, 64)
-		r, err := FindRelated(t.Context(), split, rows, 1)
+		r, err := FindRelated(t.Context(), split, rows, NearInFeatures, 1)
 		require.NoError(t, err)
 		require.Empty(t, r.Pairs, "they are alike, but no near-duplicates")
 		require.Equal(t, recorded, r.Sequences(), "%+v", r)

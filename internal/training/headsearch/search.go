@@ -307,7 +307,7 @@ func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Rela
 	all.Gallery = all.Queries
 	rows, err := s.Embed(ctx, nil, all)
 	if err == nil {
-		related, err = evaluate.FindRelated(ctx, s.Plan.Split(all), rows, threads)
+		related, err = evaluate.FindRelated(ctx, s.Plan.Split(all), rows, evaluate.NearInFeatures, threads)
 	}
 	if err != nil || s.Plan.Settled {
 		return related, err

@@ -32,7 +32,7 @@ func (f *Findings) Look(ctx context.Context, plan *protocol.Plan, rows retrieval
 	if err = f.Searches.Add(ctx, queries, gallery, plan.Test.Known, threads); err != nil {
 		return err
 	}
-	if f.Related, err = evaluate.FindRelated(ctx, split, rows, threads); err != nil || plan.Settled && !plan.Inherited { // its groups have them
+	if f.Related, err = evaluate.FindRelated(ctx, split, rows, evaluate.NearInEmbeddings, threads); err != nil || plan.Settled && !plan.Inherited { // its groups have them
 		return err
 	}
 	images, _ := plan.Test.Scored()
