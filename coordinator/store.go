@@ -43,7 +43,7 @@ func openStore(dir string, others bool, logger hclog.Logger) (*store, error) {
 		memory := raft.NewInmemStore()
 		return &store{logs: memory, stable: memory, snapshots: raft.NewInmemSnapshotStore(), closer: io.NopCloser(nil)}, nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, fmt.Errorf("coordinator: data directory: %w", err)
 	}
 	lostLog, err := mend(dir, others, logger)
@@ -62,6 +62,7 @@ func openStore(dir string, others bool, logger hclog.Logger) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: open the log in %s: %w", dir, err)
 	}
+	_ = os.Mkdir(filepath.Join(dir, "snapshots"), 0o777) // as would raft, which reports a failure
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, logger)
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: open the snapshots in %s: %w", dir, errors.Join(err, bolt.Close()))
