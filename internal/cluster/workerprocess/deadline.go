@@ -1,6 +1,7 @@
 package workerprocess
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,7 @@ var errStalled = errors.New("this worker has stopped")
 func (p *Process) waitsFor(ctx context.Context, client *api.Client) error {
 	s, err := p.status(ctx, client)
 	if s == nil {
-		return errors.Join(p.unwritable(), err) // a coordinator whose log is on a full disk does not answer
+		return cmp.Or(p.unwritable(), err) // a coordinator whose log is on a full disk does not answer
 	}
 	if len(s.Members) > 0 && strings.Contains(s.Members[0].Progress.Fault, "cannot be written") {
 		return errors.New(s.Members[0].Progress.Fault)
