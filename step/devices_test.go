@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/run"
 )
 
 // onXLA opens so many devices of XLA's plugin for CPUs.
@@ -84,4 +85,36 @@ func TestDevicesOfXLA(t *testing.T) {
 	}
 	edit = func(c *Config) { c.Short = true } // gradients are rounded for other workers, whether or not there are any
 	require.Equal(t, train(one, metrix.LevelEmbed, testShards), train(one, metrix.LevelEmbed, 1, testShards-1), "short")
+}
+
+// wholeMemory has a replica upload the whole cross-batch memory in every step.
+type wholeMemory struct{ engine.Replica }
+
+func (w wholeMemory) Compare(c engine.Comparison) ([]engine.Value, error) {
+	c.Enqueued = 0
+	return w.Replica.Compare(c)
+}
+
+// The copy of the cross-batch memory on the device follows the host's while it grows, wraps around, and is overwritten.
+func TestCrossBatchMemoryOnTheDevice(t *testing.T) {
+	c := testConfig(t, metrix.LevelNone, func(c *Config) { c.Engine, c.Memory.Size = onXLA(t, 1), 31 })
+	train := func(whole bool) (losses []engine.Value) {
+		tr, place := open(t, c), places(t, testShards)[0]
+		if whole {
+			tr.replica = wholeMemory{tr.replica}
+		}
+		for at := range run.Step(8) {
+			if at == 6 {
+				s, err := tr.State()
+				require.NoError(t, err)
+				slices.Reverse(s.Memory)
+				tr.Written()
+			}
+			out, err := tr.Step(t.Context(), place, batch(place, at))
+			require.NoError(t, err)
+			losses = append(losses, out.Loss)
+		}
+		return losses
+	}
+	require.Equal(t, train(true), train(false))
 }

@@ -241,6 +241,7 @@ func (s *step) compare(ctx context.Context) error {
 	}
 	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
 	c := engine.Comparison{Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exact}
+	c.Enqueued = int64(s.batch.Step) * int64(s.cfg.Rows)
 	if m := s.mixed; m != nil {
 		c.Mix.Rows = &metrix.MixedRows{Embeddings: m.rows, First: m.first, Second: m.second, Lambda: m.lambda}
 		c.Mixed = m.exact

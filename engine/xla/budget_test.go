@@ -109,7 +109,7 @@ func TestBudgetOfTheBus(t *testing.T) {
 	}
 	for _, name := range []string{
 		"sop/multi_similarity_metrix_feature mix.hardest=1 optimizer.clip_norm=1 optimizer.average=0.99", "sop/multi_similarity_metrix_input batch.gradient_cache=on",
-		"sop/proxy_anchor_metrix_feature mix.hardest=1",
+		"sop/proxy_anchor_metrix_feature mix.hardest=1", "sop/contrastive_xbm",
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newIdleRun(t, 1, name)
