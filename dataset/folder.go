@@ -17,17 +17,9 @@ import (
 func (r Reading) openFolder(root string, lenient bool) (*Set, error) {
 	set := &Set{Name: baseName(root), Root: root, lenient: lenient}
 	err := set.openClasses(r)
-	if table := tableIn(set.Root, root); table != "" && r == (Reading{Layout: r.Layout}) && cmp.Or(r.Layout, LayoutAuto) == LayoutAuto {
-		listed, failed := r.openTable(table, false)
-		switch {
-		case failed != nil && err != nil:
-			return nil, failed
-		case failed != nil || !isFile(listed.Train.File(0)):
-		case err != nil || set.Layout == LayoutNames || len(set.Pool().Classes) < len(listed.Pool().Classes):
-			if listed.Name, listed.ambiguity = set.Name, "the classes are those of "+table; err == nil {
-				listed.ambiguity += fmt.Sprintf("; --layout %s reads %s from the paths instead", set.Layout, count(len(set.Pool().Classes), "class", "classes"))
-			}
-			return listed, nil
+	if r == (Reading{Layout: r.Layout}) && cmp.Or(r.Layout, LayoutAuto) == LayoutAuto {
+		if set, err = set.orTable(r, root, err); set == nil {
+			return nil, err
 		}
 	}
 	if err == nil {
@@ -37,18 +29,6 @@ func (r Reading) openFolder(root string, lenient bool) (*Set, error) {
 		err = fmt.Errorf("%w; %s", err, text)
 	}
 	return nil, withArchives(err, root)
-}
-
-// tableIn returns the table that labels the images of a folder, as Hugging Face and Kaggle name it; "" if there is none.
-func tableIn(dirs ...string) string {
-	for _, dir := range dirs {
-		for _, name := range []string{"metadata.csv", "labels.csv", "train.csv"} {
-			if file := filepath.Join(dir, name); isFile(file) {
-				return file
-			}
-		}
-	}
-	return ""
 }
 
 func (s *Set) openClasses(r Reading) error {
@@ -98,9 +78,20 @@ func (s *Set) openClasses(r Reading) error {
 		if items[part], labels, err = s.listLabelled(r, labels, root, below); err != nil {
 			return err
 		}
-		if len(items[part]) == 0 && part != partVal {
-			return fmt.Errorf("dataset: %s holds no folder with images; it must hold one folder per class", filepath.Join(root, below))
+		dir := filepath.Join(root, below)
+		if (part == partVal || part == partTest) && !r.Legacy && unlabelled(items[part], items[partTrain]) && holdsImages(dir) {
+			s.noteUnlabelled(dir)
+			items[part] = nil
+		} else if len(items[part]) == 0 && part != partVal {
+			return fmt.Errorf("dataset: %s holds no folder with images; it must hold one folder per class, or %s", dir, otherLayouts)
 		}
+	}
+	if len(items[partTest])+len(items[partQuery]) == 0 {
+		if len(items[partVal]) == 0 {
+			s.Halved = true
+			return s.halve(trainRoot, items[partTrain])
+		}
+		items[partTest], items[partVal], testRoot = items[partVal], nil, trainRoot
 	}
 	if s.Layout == LayoutNested && !r.Legacy {
 		for _, part := range []string{partVal, partTest} {
@@ -113,6 +104,25 @@ func (s *Set) openClasses(r Reading) error {
 	return nil
 }
 
+// otherLayouts ends the refusal of a folder whose labels are not found.
+const otherLayouts = "give a CSV table with the columns path and label, or say with --pattern where file names have the class"
+
+// unlabelled reports whether the images of a split have no usable labels: none, or all one such as unknown or images, which
+// only lets torchvision's ImageFolder load them.
+func unlabelled(items, train []item) bool {
+	classes := classesOf(items)
+	if len(classes) != 1 {
+		return len(classes) == 0
+	}
+	name := strings.ToLower(classes[0].name)
+	dummy := placeholder.MatchString(name) || partOfFolder(name) != "" || slices.Contains([]string{"images", "imgs", "img", "data", "all"}, name)
+	return dummy && !slices.ContainsFunc(train, func(it item) bool { return it.class == classes[0] })
+}
+
+func (s *Set) noteUnlabelled(split string) {
+	s.note("the images in %s have no labels, so they are neither trained on nor scored", split)
+}
+
 // openWhole opens a folder without splits.
 func (s *Set) openWhole(r Reading) error {
 	items, _, err := s.listLabelled(r, nil, s.Root, ".")
@@ -121,7 +131,7 @@ func (s *Set) openWhole(r Reading) error {
 	}
 	if len(classesOf(items)) < 2 {
 		return fmt.Errorf("dataset: %s holds neither two or more class folders nor a public benchmark; "+
-			"put the images of each class into a folder, say with --pattern where file names have the class, or search them without classes (metrix embed)", s.Root)
+			"put the images of each class into a folder, %s; or search them without classes (metrix embed)", s.Root, otherLayouts)
 	}
 	s.Halved = true
 	return s.halve(s.Root, items)
@@ -181,15 +191,29 @@ func holdsAnyImage(dir string) bool {
 // findParts returns the folders of root that hold parts of a set. train and test are always meant as such; other names for
 // them could be those of classes, and count where there are two parts. query and gallery count together, also inside test.
 func findParts(root string, legacy bool) (map[string]string, error) {
-	parts, err := partsIn(root, partTrain, partTest, partVal)
+	parts, err := partsIn(root, partOf, partTrain, partTest, partVal)
 	if err != nil {
 		return nil, err
+	}
+	if !legacy && (parts[partTrain] == "" || len(parts) < 2) {
+		if loose, _ := partsIn(root, partOfFolder, partTrain, partTest, partVal, partQuery, partGallery); loose[partTrain] != "" && len(loose) > 1 {
+			if loose[partQuery] != "" { // as in VeRi-776, whose gallery is image_test
+				loose[partGallery] = cmp.Or(loose[partGallery], loose[partTest])
+			}
+			if loose[partQuery] == "" || loose[partGallery] == "" {
+				delete(loose, partQuery)
+				delete(loose, partGallery)
+			}
+			if len(loose) > 1 {
+				return loose, nil
+			}
+		}
 	}
 	for _, below := range []string{".", parts[partTest]} {
 		if legacy || below == "" {
 			break
 		}
-		if pair, _ := partsIn(filepath.Join(root, below), partQuery, partGallery); len(pair) == 2 {
+		if pair, _ := partsIn(filepath.Join(root, below), partOf, partQuery, partGallery); len(pair) == 2 {
 			parts[partQuery], parts[partGallery] = path.Join(below, pair[partQuery]), path.Join(below, pair[partGallery])
 			return parts, nil
 		}
@@ -206,7 +230,7 @@ func findParts(root string, legacy bool) (map[string]string, error) {
 }
 
 // partsIn returns the folders of root whose names mean some parts.
-func partsIn(root string, wanted ...string) (map[string]string, error) {
+func partsIn(root string, partOf func(name string) string, wanted ...string) (map[string]string, error) {
 	entries, err := os.ReadDir(root)
 	if err != nil {
 		return nil, fmt.Errorf("dataset: list %s: %w", root, err)

@@ -14,6 +14,7 @@ import (
 type labeller struct {
 	layout  string         // LayoutFolder: the first folder; LayoutNested: all folders; LayoutNames: what pattern finds
 	pattern *regexp.Regexp // has a group
+	named   bool           // folders give the classes, and file names the cameras
 	supers  numbering
 	cameras numbering
 	groups  numbering
@@ -104,6 +105,9 @@ func (l *labeller) label(below string, paths []string) (items []item, left []str
 				it.group = l.groups.of(l.group(rel, "group"))
 			}
 		}
+		if found := identityAndCamera.FindStringSubmatch(path.Base(rel)); l.named && found != nil {
+			it.camera = l.cameras.of(found[2])
+		}
 		if parent != "." {
 			it.super = l.supers.of(parent)
 		}
@@ -173,6 +177,7 @@ func (r Reading) newLabeller(paths []string) (l, other *labeller, err error) {
 	case len(classes) < 2:
 		return names, nil, nil
 	case len(names.classes(paths)) < 2*len(classes): // the names only repeat the folders
+		l.named = names.pattern == identityAndCamera
 	case names.pattern == identityAndCamera || names.likeProducts(paths):
 		return names, l, nil
 	case other == nil:
@@ -182,6 +187,23 @@ func (r Reading) newLabeller(paths []string) (l, other *labeller, err error) {
 		other = nil
 	}
 	return l, other, nil
+}
+
+// repeatedClasses returns a note if most innermost folders have the name of one in another parent, as in cam1/anna and cam2/anna.
+func repeatedClasses(items []item) string {
+	classes, parents, repeated := classesOf(items), map[string]int{}, 0
+	for _, c := range classes {
+		parents[path.Base(c.name)]++
+	}
+	for _, n := range parents {
+		if n > 1 {
+			repeated += n
+		}
+	}
+	if 2*repeated <= len(classes) {
+		return ""
+	}
+	return "folders of the same name in several parents are different classes; --pattern '([^/]+)/[^/]+$' makes them one"
 }
 
 // matchMoved gives the name that it has in training to a nested class that lies in other folders in another split, if most classes of

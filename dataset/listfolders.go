@@ -30,7 +30,8 @@ func (s *Set) listLabelled(r Reading, labels *labeller, root, below string) (ite
 		folderB, _, _ := strings.Cut(b, "/")
 		return cmp.Or(strings.Compare(folderA, folderB), strings.Compare(a, b))
 	})
-	if labels == nil {
+	first := labels == nil
+	if first {
 		var other *labeller
 		if labels, other, err = r.newLabeller(paths); err != nil {
 			return nil, nil, err
@@ -40,7 +41,11 @@ func (s *Set) listLabelled(r Reading, labels *labeller, root, below string) (ite
 		}
 	}
 	items, left := labels.label(below, paths)
+	if first && labels.layout == LayoutNested {
+		s.notes = append(s.notes, repeatedClasses(items))
+	}
 	switch n := len(left); {
+	case len(items) == 0 && !first: // the whole split has no labels
 	case n > 0 && labels.layout == LayoutNames:
 		s.note("%s left out, whose %s no class by the pattern %s: %s", count(n, "image is", "images are"), word(n, "name has", "names have"), labels.pattern, firstOf(left))
 	case n > 0:
@@ -130,7 +135,7 @@ func holdsImages(file string) bool {
 
 // remarks are the notes, after that on the layout.
 func (s *Set) remarks() []string {
-	return slices.DeleteFunc(append([]string{s.ambiguity}, s.notes...), func(note string) bool { return note == "" })
+	return slices.DeleteFunc(slices.Concat([]string{s.ambiguity}, s.notes, s.placeholderLabels()), func(note string) bool { return note == "" })
 }
 
 // LeftOut says what one should know of a set that was opened, such as images that are left out of it; it is empty if there is

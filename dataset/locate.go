@@ -40,13 +40,20 @@ func locate(base, name string) string {
 func completePaths(items []item, base, table string) {
 	folders := []string{"", table, table + "_images", "images", "img", "train", "train_images", "test", "test_images"}
 	extensions := []string{"", ".jpg", ".png", ".jpeg", ".JPG", ".PNG", ".JPEG", ".webp", ".bmp", ".tif", ".tiff"}
+	depths := []int{0, 3} // of the folders that are named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
 	find := func(name string) string {
-		for f, folder := range folders {
-			for e, extension := range extensions {
-				if p := path.Join(folder, name) + extension; isFile(locate(base, p)) {
-					folders[0], folders[f] = folder, folders[0] // the next is probably beside it
-					extensions[0], extensions[e] = extension, extensions[0]
-					return p
+		for d, depth := range depths {
+			if len(name) <= depth {
+				continue
+			}
+			for f, folder := range folders {
+				for e, extension := range extensions {
+					if p := path.Join(folder, strings.Join(strings.Split(name[:depth], ""), "/"), name) + extension; isFile(locate(base, p)) {
+						folders[0], folders[f] = folder, folders[0] // the next is probably beside it
+						extensions[0], extensions[e] = extension, extensions[0]
+						depths[0], depths[d] = depth, depths[0]
+						return p
+					}
 				}
 			}
 		}

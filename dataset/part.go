@@ -1,6 +1,9 @@
 package dataset
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // The parts of a set, as folders and tables name them. Classes for validation choose the best network. They are the last
 // of the training split, until HoldOut makes a test of them.
@@ -26,6 +29,17 @@ func partOf(name string) string {
 		return name
 	}
 	return ""
+}
+
+// splitFolder matches the names of folders that put a word or a number beside that of a part: train_images, image_query, test1.
+var splitFolder = regexp.MustCompile(`(?i)^(?:(?:images?|imgs?|data|bounding_box)[ _-])?([a-z]+?)(?:[ _-]?(?:images?|imgs?|data|\d+))?$`)
+
+// partOfFolder is partOf that also knows those.
+func partOfFolder(name string) string {
+	if found := splitFolder.FindStringSubmatch(name); found != nil {
+		return partOf(found[1])
+	}
+	return partOf(name)
 }
 
 // Part names the part of the set to which image i of one of its splits belongs: train, val, test, query or gallery, or ""

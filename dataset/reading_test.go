@@ -164,7 +164,7 @@ func TestTablesOfOthers(t *testing.T) {
 	listed, err := Open(kaggle, LayoutAuto)
 	require.NoError(t, err)
 	require.Equal(t, []string{"a", "b", "c"}, listed.Pool().Classes)
-	require.Contains(t, listed.LeftOut(), "--layout folder reads 2 classes from the paths instead")
+	require.Contains(t, listed.LeftOut(), "the classes are those of")
 
 	file := writeTable(t, t.TempDir(), "path,shop,kind\n1.jpg,x,a\n")
 	_, err = Open(file, LayoutAuto)

@@ -42,6 +42,27 @@ func isTable(path string) bool {
 
 // openTable opens a table; all says that images without a label are wanted, too.
 func (r Reading) openTable(file string, all bool) (*Set, error) {
+	set := &Set{Name: strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)), Layout: LayoutTable}
+	items, err := r.readTable(set, file, &tableNumbers{}, all)
+	if err != nil {
+		return nil, err
+	}
+	if err := set.place(filepath.Dir(file), items); err != nil && (!all || set.Train == nil) {
+		return nil, fmt.Errorf("dataset: %s: %w", file, err)
+	}
+	return set, nil
+}
+
+// noLabels is the error of a table that is well formed, but has no labels.
+type noLabels struct{ error }
+
+func isUnlabelled(err error) bool { return errors.As(err, new(noLabels)) }
+
+// tableNumbers number what the tables of a set name.
+type tableNumbers struct{ cameras, supers, groups numbering }
+
+// readTable returns the images of a table, and notes in set how it was read.
+func (r Reading) readTable(set *Set, file string, numbers *tableNumbers, all bool) ([]item, error) {
 	if err := disk.CheckPlain(file); err != nil {
 		return nil, fmt.Errorf("dataset: %w", err)
 	}
@@ -50,50 +71,57 @@ func (r Reading) openTable(file string, all bool) (*Set, error) {
 		return nil, fmt.Errorf("dataset: open table: %w", err)
 	}
 	defer f.Close()
-	items, found, err := r.parseTable(progress.Reading(f, filepath.Base(file), fileSize(file)), file)
+	items, found, err := r.parseTable(progress.Reading(f, filepath.Base(file), fileSize(file)), file, numbers)
 	if err != nil {
 		return nil, err
 	}
-	set := &Set{Name: strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)), Layout: LayoutTable}
 	switch advice := fmt.Sprintf("its columns are %s; name the one with the class with --label", found.names()); {
-	case found.has(columnLabel):
+	case found.has(columnLabel) || found.oneHot:
 	case !all || r.Label != "":
-		return nil, fmt.Errorf("dataset: %s has no column %q: %s", file, cmp.Or(r.Label, columnLabel), advice)
+		return nil, noLabels{fmt.Errorf("dataset: %s has no column %q: %s", file, cmp.Or(r.Label, columnLabel), advice)}
 	case len(found.header) > len(found.at):
 		set.note("%s has no labels: %s", file, advice)
 	}
-	if taken := found.taken(); taken != "" {
+	if taken := found.taken(); taken != "" && !slices.ContainsFunc(set.notes, func(note string) bool { return strings.HasSuffix(note, taken) }) {
 		set.note("in %s, %s", filepath.Base(file), taken)
 	}
 	if !all {
 		listed := len(items)
 		if items = slices.DeleteFunc(items, func(it item) bool { return it.class.name == "" }); len(items) == 0 {
-			return nil, fmt.Errorf("dataset: %s lists %s, and none has a %s; it must have a line for each image", file, count(listed, "image", "images"), columnLabel)
+			return nil, noLabels{fmt.Errorf("dataset: %s lists %s, and none has a %s; it must have a line for each image", file, count(listed, "image", "images"), columnLabel)}
 		}
 	}
-	root, err := filepath.Abs(filepath.Dir(file))
-	if err != nil {
-		return nil, err
-	}
+	dir, err := filepath.Abs(filepath.Dir(file))
 	for _, it := range items {
-		if !utf8.ValidString(it.path) && !isFile(locate(root, it.path)) {
+		if !utf8.ValidString(it.path) && !isFile(locate(dir, it.path)) {
 			return nil, fmt.Errorf("dataset: %s: the path %q %s", file, clip(it.path), notUTF8)
 		}
 	}
-	completePaths(items, root, set.Name)
-	set.Root = commonFolder(items, root)
+	return items, err
+}
+
+// place finds the images of tables, whose paths begin at dir, and deals them to the splits.
+func (s *Set) place(dir string, items []item) error {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	completePaths(items, dir, s.Name)
+	s.Root = commonFolder(items, dir)
 	if unify(items) {
-		set.corrected = append(set.corrected, alike)
+		s.corrected = append(s.corrected, alike)
 	}
-	err = set.deal(set.Root, items)
-	if err != nil && !all {
-		return nil, fmt.Errorf("dataset: %s: %w", file, err)
+	if len(items) > 0 && items[0].camera > 0 && !slices.ContainsFunc(items, func(it item) bool { return it.camera != items[0].camera }) {
+		s.note("the cameras are not used, because all images have the same one")
+		for i := range items {
+			items[i].camera = 0
+		}
 	}
-	return set, nil
+	return s.deal(s.Root, items)
 }
 
 // parseTable reads the lines of a table, which is in UTF-8, or in UTF-16 if its first two bytes say so.
-func (r Reading) parseTable(text io.Reader, name string) ([]item, columns, error) {
+func (r Reading) parseTable(text io.Reader, name string, numbers *tableNumbers) ([]item, columns, error) {
 	lines, header, err := openLines(transform.NewReader(text, unicode.BOMOverride(transform.Nop)))
 	if err != nil {
 		return nil, columns{}, fmt.Errorf("dataset: %s has no first line that names its columns: %w", name, err)
@@ -102,18 +130,20 @@ func (r Reading) parseTable(text io.Reader, name string) ([]item, columns, error
 	if !c.has(columnPath) {
 		return nil, c, fmt.Errorf("dataset: %s has no column %q, nor file_name or image: its first line has %s, and must name the columns", name, columnPath, c.names())
 	}
-	items, err := c.parseLines(lines, name)
+	if filepath.Base(name) == oneHotTable && r.Label == "" {
+		c = columns{header: c.header, at: map[string]int{columnPath: c.at[columnPath]}, oneHot: true}
+	}
+	items, err := c.parseLines(lines, name, numbers)
 	return items, c, err
 }
 
 // parseLines reads the lines of a table after its first.
-func (c columns) parseLines(lines *tableLines, name string) (items []item, err error) {
-	var cameras, supers, groups numbering
+func (c columns) parseLines(lines *tableLines, name string, numbers *tableNumbers) (items []item, err error) {
 	type crop struct {
 		path string
 		box  image.Rectangle
 	}
-	seen := map[crop]bool{}
+	seen := map[crop]int{} // among the items
 	for {
 		fields, err := lines.Read()
 		if errors.Is(err, io.EOF) {
@@ -137,7 +167,10 @@ func (c columns) parseLines(lines *tableLines, name string) (items []item, err e
 			return strings.Clone(usertext.Cell(fields[c.at[column]]))
 		}
 		it := item{path: cell(columnPath), class: class{name: cell(columnLabel)}, part: partOf(cell(columnSplit))}
-		it.camera, it.super, it.group = cameras.of(cell(columnCamera)), supers.of(cell(columnSuper)), groups.of(cell(columnGroup))
+		it.camera, it.super, it.group = numbers.cameras.of(cell(columnCamera)), numbers.supers.of(cell(columnSuper)), numbers.groups.of(cell(columnGroup))
+		if c.oneHot {
+			it.class.name = c.hotClass(fields)
+		}
 		if it.box, err = c.parseBox(fields); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", name, line, err)
 		}
@@ -149,6 +182,7 @@ func (c columns) parseLines(lines *tableLines, name string) (items []item, err e
 		default:
 			it.part = partGallery
 		}
+		earlier, repeated := seen[key]
 		switch {
 		case it.path == "" || strings.ContainsRune(it.path, 0):
 			return nil, fmt.Errorf("%s:%d: the path is missing", name, line)
@@ -157,12 +191,14 @@ func (c columns) parseLines(lines *tableLines, name string) (items []item, err e
 				name, line, len(it.path), len(it.class.name), maxTableCell)
 		case !utf8.ValidString(it.class.name):
 			return nil, fmt.Errorf("%s:%d: the label %q %s", name, line, clip(it.class.name), notUTF8)
-		case seen[key]:
-			return nil, fmt.Errorf("%s:%d: image %q is a duplicate; an image has one line", name, line, clip(it.path))
+		case repeated && items[earlier] == it:
+			continue
+		case repeated:
+			return nil, fmt.Errorf("%s:%d: image %q is a duplicate, with another label or split than before; an image has one line", name, line, clip(it.path))
 		case it.part == "" && cell(columnSplit) != "":
 			return nil, fmt.Errorf("%s:%d: the split is %q; it must be train, val, test, query or gallery", name, line, clip(cell(columnSplit)))
 		}
-		seen[key] = true
+		seen[key] = len(items)
 		items = append(items, it)
 	}
 }

@@ -133,7 +133,7 @@ func TestOpenImagesInAnyOrder(t *testing.T) {
 func FuzzTable(f *testing.F) {
 	f.Add("path,label,split\na/b.jpg,x,train\n/c.jpg,\"y\",test\n../d,y,test\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		items, _, err := Reading{}.parseTable(strings.NewReader(text), "t")
+		items, _, err := Reading{}.parseTable(strings.NewReader(text), "t", &tableNumbers{})
 		if err != nil {
 			return
 		}

@@ -2,10 +2,8 @@ package dataset
 
 import (
 	"fmt"
-	"image"
-	"math"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -32,16 +30,11 @@ var otherNames = map[string][]string{
 	columnSuper:  {"super_class_id", "superclass", "supercategory", "coarse_label", "category"},
 }
 
-// boxColumns are the names of left, top, right and bottom of a bounding box, or of left, top, width and height.
-var boxColumns = []struct {
-	names [4]string
-	sizes bool
-}{
-	{[4]string{"x_1", "y_1", "x_2", "y_2"}, false}, {[4]string{"x1", "y1", "x2", "y2"}, false},
-	{[4]string{"xmin", "ymin", "xmax", "ymax"}, false}, {[4]string{"x_min", "y_min", "x_max", "y_max"}, false},
-	{[4]string{"bbox_x1", "bbox_y1", "bbox_x2", "bbox_y2"}, false},
-	{[4]string{"x", "y", "width", "height"}, true}, {[4]string{"x", "y", "w", "h"}, true}, {[4]string{"bbox_x", "bbox_y", "bbox_w", "bbox_h"}, true},
-}
+// meaningful matches the keys of columns that may hold a label, a split, a camera or a box.
+var meaningful = regexp.MustCompile(`label|class|categor|identity|species|split|(^|_)(fold|set|subset|partition|cam|camera|roi)($|_)|box`)
+
+// oneHotTable is what Roboflow calls a table with a column for each class.
+const oneHotTable = "_classes.csv"
 
 // columns says where a table has what.
 type columns struct {
@@ -49,6 +42,8 @@ type columns struct {
 	at     map[string]int // of the columns that are there
 	box    []int          // nil without
 	sizes  bool           // its last two are width and height
+	oneHot bool           // every other column is a class, with 1 for its images
+	unused []string       // look like labels, splits, cameras or boxes
 }
 
 // columnKey is the name of a column without case and with _ between its words.
@@ -83,13 +78,8 @@ func (r Reading) findColumns(header []string) columns {
 			take(column, append([]string{column}, otherNames[column]...)...)
 		}
 	}
-	for _, b := range boxColumns {
-		if !r.Legacy && c.box == nil && !slices.ContainsFunc(b.names[:], func(name string) bool { return !slices.Contains(keys, name) }) {
-			for _, name := range b.names {
-				i := slices.Index(keys, name)
-				c.box, c.sizes, keys[i] = append(c.box, i), b.sizes, ""
-			}
-		}
+	if !r.Legacy {
+		c.findBox(keys)
 	}
 	if left := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == "" }); !c.has(columnLabel) && r.Label == "" {
 		if len(left) == 1 && !c.has(columnSuper) {
@@ -101,6 +91,11 @@ func (r Reading) findColumns(header []string) columns {
 	}
 	if !r.Legacy { // last, as the only other column is the label, whatever its name
 		take(columnGroup, append([]string{columnGroup}, otherNames[columnGroup]...)...)
+	}
+	for i, key := range keys {
+		if meaningful.MatchString(key) {
+			c.unused = append(c.unused, clip(header[i]))
+		}
 	}
 	return c
 }
@@ -121,34 +116,24 @@ func (c columns) taken() string {
 			all = append(all, fmt.Sprintf("%s is the %s", clip(c.header[at]), strings.ReplaceAll(column, "_", " ")))
 		}
 	}
-	if c.box != nil {
+	if len(c.box) == 1 {
+		all = append(all, fmt.Sprintf("images are cropped to the box in %s, read as [x, y, width, height]", c.header[c.box[0]]))
+	} else if c.box != nil {
 		all = append(all, fmt.Sprintf("images are cropped to the box in %s, %s, %s and %s", c.header[c.box[0]], c.header[c.box[1]], c.header[c.box[2]], c.header[c.box[3]]))
+	}
+	if len(c.unused) > 0 {
+		all = append(all, fmt.Sprintf("%s %s not used", firstOf(c.unused), word(len(c.unused), "is", "are")))
 	}
 	return strings.Join(all, ", ")
 }
 
-// parseBox reads the bounding box of a line, in pixels; it is empty if its cells are.
-func (c columns) parseBox(fields []string) (image.Rectangle, error) {
-	var v [4]float64
-	var cells []string
-	for _, at := range c.box {
-		cells = append(cells, strings.TrimSpace(fields[at]))
-	}
-	if strings.Join(cells, "") == "" {
-		return image.Rectangle{}, nil
-	}
-	wrong := fmt.Errorf("the bounding box is %s; it must be four numbers of pixels that enclose an area, or be empty", clip(strings.Join(cells, " ")))
-	for i, cell := range cells {
-		var err error
-		if v[i], err = strconv.ParseFloat(strings.Replace(cell, ",", ".", 1), 64); err != nil || !(math.Abs(v[i]) < 1<<24) {
-			return image.Rectangle{}, wrong
+// hotClass names the columns of a one-hot line that have a 1.
+func (c columns) hotClass(fields []string) string {
+	var names []string
+	for i, cell := range fields {
+		if i != c.at[columnPath] && isTrue(strings.TrimSpace(cell)) {
+			names = append(names, strings.TrimSpace(c.header[i]))
 		}
 	}
-	if c.sizes {
-		v[2], v[3] = v[0]+v[2], v[1]+v[3]
-	}
-	if v[2]-v[0] <= 1 || v[3]-v[1] <= 1 { // also fractions of the image's size
-		return image.Rectangle{}, wrong
-	}
-	return image.Rect(int(math.Floor(v[0])), int(math.Floor(v[1])), int(math.Ceil(v[2])), int(math.Ceil(v[3]))), nil
+	return strings.Join(names, " + ")
 }

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -39,6 +40,15 @@ func (t *tableLines) Read() ([]string, error) {
 	return fields, err
 }
 
+// carriageReturns reads lines that end in CR alone, as in Excel's "Macintosh Comma Separated", as if they ended in LF.
+type carriageReturns struct{ io.Reader }
+
+func (r carriageReturns) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	copy(p, bytes.ReplaceAll(p[:n], []byte("\r"), []byte("\n")))
+	return n, err
+}
+
 // openLines finds out what separates the columns of a table, and returns them and what reads the other lines.
 func openLines(r io.Reader) (lines *tableLines, header []string, err error) {
 	text := &io.LimitedReader{R: r, N: readAhead}
@@ -47,8 +57,13 @@ func openLines(r io.Reader) (lines *tableLines, header []string, err error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
-	first, _, _ := strings.Cut(string(begin), "\n")
-	lines = &tableLines{Reader: csv.NewReader(all), text: text}
+	first, _, endsInLF := strings.Cut(string(begin), "\n")
+	var rest io.Reader = all
+	if !endsInLF {
+		first, _, _ = strings.Cut(first, "\r")
+		rest = carriageReturns{all}
+	}
+	lines = &tableLines{Reader: csv.NewReader(rest), text: text}
 	lines.FieldsPerRecord = -1
 	if said, ok := strings.CutPrefix(strings.TrimSpace(first), "sep="); ok && len(said) == 1 { // as Excel understands it
 		lines.Comma = rune(said[0])

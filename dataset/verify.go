@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"image"
 	"io/fs"
 	"maps"
 	"runtime"
@@ -103,7 +104,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			return nil, fmt.Errorf("dataset: verify %s: %w", set.Root, err)
 		}
 		*part.report = reportSplit(s, checks)
-		r.Notes = append(r.Notes, faintNotes(s, part.name, checks)...)
+		r.Notes = slices.Concat(r.Notes, faintNotes(s, part.name, checks), boxNotes(s, part.name, checks))
 		for i, im := range s.Images {
 			sum := checks[i].sum
 			if sum == "" {
@@ -115,6 +116,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			bySum[sum] = append(bySum[sum], FileRef{part.name, s.Classes[im.Class], im.Path})
 		}
 	}
+	r.Notes = append([]string{}, r.Notes...) // never null in JSON
 	r.Duplicates = duplicates(sums, bySum)
 	r.OK = r.Train.usable() && r.Test.usable() && !r.Leaks()
 	return r, nil
@@ -130,8 +132,9 @@ type check struct {
 	bytes   int64
 	sum     string // SHA-256 in hexadecimal; "" if it was not read
 	missing bool
-	reason  string // why it cannot be used; "" if it can
-	faint   string // why next to nothing is left of it; "" for most
+	reason  string      // why it cannot be used; "" if it can
+	faint   string      // why next to nothing is left of it; "" for most
+	size    image.Point // of a file's image
 }
 
 func checkFile(file string) check {
@@ -143,6 +146,7 @@ func checkFile(file string) check {
 	if img, err := decodeBytes(data); err != nil {
 		c.reason = err.Error()
 	} else {
+		c.size = img.Bounds().Size()
 		c.faint = faint(img, func() ([]byte, error) { return data, nil })
 	}
 	return c

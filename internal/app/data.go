@@ -10,6 +10,9 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/recipe"
 )
 
 func newData() *cobra.Command {
@@ -185,7 +188,24 @@ func newDataInfo() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return show(cmd, asJSON, info)
+		return show(cmd, asJSON, dataInfo{info, defaultSplit(set)})
 	})
 	return cmd
+}
+
+// dataInfo is what data info prints.
+type dataInfo struct {
+	*dataset.Info
+	Protocol string `json:"protocol"` // what metrix train would test on, or why it would refuse
+}
+
+func (i dataInfo) String() string { return i.Info.String() + "metrix train " + i.Protocol + "\n" }
+
+// defaultSplit describes the split of metrix train DIR. Duplicates that a run finds in the files can move a few images.
+func defaultSplit(set *dataset.Set) string {
+	plan, err := protocol.New(set, recipe.Default())
+	if err != nil {
+		return "refuses it: " + usertext.Line(err.Error())
+	}
+	return "tests on " + plan.String()
 }

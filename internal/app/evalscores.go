@@ -2,10 +2,12 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -56,6 +58,9 @@ func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s sco
 		return s, err
 	}
 	e := rundir.NewEvaluation(0, results, rows.queries, rows.known, o.recall)
+	if e.Metrics.Queries == 0 {
+		return s, cli.Usage(errors.New("there is nothing to score: no query has another image of its class to find; label at least two images of each class"))
+	}
 	return scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, SearchSeconds: time.Since(start).Seconds()}, nil
 }
 

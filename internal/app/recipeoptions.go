@@ -187,7 +187,7 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun str
 		stages = append(stages, string(stage))
 	}
 	say.line("stages      %s", strings.Join(stages, ", "))
-	for _, text := range set.Notes() {
+	for _, text := range plan.Notes() {
 		say.line("Note: %s", text)
 	}
 	if text := set.Faint(); text != "" {

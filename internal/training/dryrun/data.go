@@ -53,7 +53,7 @@ func Describe(path string, set *dataset.Set, plan *protocol.Plan, r *recipe.Reci
 	if r.Searches() {
 		test = plan.Pool.Select(plan.Test.Queries)
 	}
-	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: set.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
+	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: plan.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
 	if _, packed := set.Packed(); !packed {
 		data.decoded = decodedSize(train)
 	}

@@ -95,6 +95,9 @@ func (p *Plan) draw() error {
 	if p.Given {
 		p.Final, p.Test.given = p.Test.Train, true
 	}
+	if err := p.scorable(); err != nil && !halves {
+		return err
+	}
 	if p.OwnValidation = len(validation) > 0; p.OwnValidation {
 		if r.Data.Validation > 0 {
 			return fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", r.Data.Validation, set.Root)
@@ -126,6 +129,38 @@ func (p *Plan) learnable(set *dataset.Set) error {
 		return fmt.Errorf("%s has too few images to learn from: each of its %d classes, such as %q, has a single one", set.Root, classes, p.Pool.Classes[0])
 	}
 	return nil
+}
+
+// scorable refuses a given test split on which every model scores the same: its gallery has one class, or no query has a match.
+func (p *Plan) scorable() error {
+	if !p.Given {
+		return nil
+	}
+	const remedy = "label it, or remove it so that images are held out"
+	ofClass := map[int][]int{} // the gallery
+	for _, i := range p.Test.Gallery {
+		ofClass[p.Pool.Images[i].Class] = append(ofClass[p.Pool.Images[i].Class], i)
+	}
+	if len(ofClass) < 2 {
+		return fmt.Errorf("the test split of %s has a single class, so it gives no score; %s", p.set.Root, remedy)
+	}
+	for _, q := range p.Test.Queries {
+		query := p.Pool.Images[q]
+		if slices.ContainsFunc(ofClass[query.Class], func(g int) bool { return g != q && (query.Camera == 0 || p.Pool.Images[g].Camera != query.Camera) }) {
+			return nil
+		}
+	}
+	return fmt.Errorf("no image of the test split of %s has another of its class to find (with cameras, from another camera), so it gives no score; %s", p.set.Root, remedy)
+}
+
+// Notes are those of the set, and a warning if its splits are not kept.
+func (p *Plan) Notes() []string {
+	notes := p.set.Notes()
+	if !p.Given && !p.set.Halved && p.recipe.Data.Protocol != recipe.ProtocolAll {
+		notes = append(notes, fmt.Sprintf("the given splits do not fit --protocol %s, so they are pooled and split anew, and classes of the same name are merged; "+
+			"if each split numbers its own identities, give them different names", p.recipe.Data.Protocol))
+	}
+	return notes
 }
 
 // given returns the splits of the set, and those of its training images that are for validation.

@@ -172,3 +172,23 @@ func TestGroupsThatAreClassesAreIgnoredAndSaidSo(t *testing.T) {
 	require.Len(t, p.Ungrouped, 1)
 	require.NotEmpty(t, p.Test.Queries)
 }
+
+func TestTestSplitsThatGiveNoScoreAreRefused(t *testing.T) {
+	oneCamera := split("b", 2, 2, 2)
+	for i := range oneCamera.Images {
+		oneCamera.Images[i].Camera = 1
+	}
+	for _, test := range []*dataset.Split{split("b", 2, 5), split("b", 2, 1, 1, 1), oneCamera} {
+		_, err := New(&dataset.Set{Train: split("a", 0, 4, 4), Test: test}, asking(recipe.ProtocolAuto, 1))
+		require.ErrorContains(t, err, "gives no score")
+	}
+}
+
+func TestPoolingGivenSplitsIsNoted(t *testing.T) {
+	set := &dataset.Set{Train: split("a", 0, 4, 4, 4, 4, 4), Test: split("b", 0, 4, 4, 4, 4, 4)}
+	for asked, notes := range map[string]int{recipe.ProtocolAuto: 0, recipe.ProtocolNew: 1} {
+		p, err := New(set, asking(asked, 1))
+		require.NoError(t, err)
+		require.Len(t, p.Notes(), notes)
+	}
+}

@@ -1,0 +1,90 @@
+package dataset
+
+import (
+	"fmt"
+	"image"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// boxColumns are the names of left, top, right and bottom of a bounding box, or of left, top, width and height.
+var boxColumns = []struct {
+	names [4]string
+	sizes bool
+}{
+	{[4]string{"x_1", "y_1", "x_2", "y_2"}, false}, {[4]string{"x1", "y1", "x2", "y2"}, false},
+	{[4]string{"xmin", "ymin", "xmax", "ymax"}, false}, {[4]string{"x_min", "y_min", "x_max", "y_max"}, false},
+	{[4]string{"bbox_x1", "bbox_y1", "bbox_x2", "bbox_y2"}, false},
+	{[4]string{"x", "y", "width", "height"}, true}, {[4]string{"x", "y", "w", "h"}, true}, {[4]string{"bbox_x", "bbox_y", "bbox_w", "bbox_h"}, true},
+}
+
+// findBox takes the columns of a bounding box out of keys: four, or one with [x, y, width, height], as COCO has it.
+func (c *columns) findBox(keys []string) {
+	for _, b := range boxColumns {
+		if !slices.ContainsFunc(b.names[:], func(name string) bool { return !slices.Contains(keys, name) }) {
+			for _, name := range b.names {
+				i := slices.Index(keys, name)
+				c.box, c.sizes, keys[i] = append(c.box, i), b.sizes, ""
+			}
+			return
+		}
+	}
+	if i := slices.Index(keys, "bbox"); i >= 0 {
+		c.box, c.sizes, keys[i] = []int{i}, true, ""
+	}
+}
+
+// parseBox reads the bounding box of a line, in pixels; it is empty if its cells are.
+func (c columns) parseBox(fields []string) (image.Rectangle, error) {
+	var v [4]float64
+	var cells []string
+	for _, at := range c.box {
+		cells = append(cells, strings.TrimSpace(fields[at]))
+	}
+	if len(cells) == 1 {
+		cells = strings.FieldsFunc(cells[0], func(r rune) bool { return strings.ContainsRune("[](),; ", r) })
+	}
+	if strings.Join(cells, "") == "" {
+		return image.Rectangle{}, nil
+	}
+	wrong := fmt.Errorf("the bounding box is %s; it must be four numbers of pixels that enclose an area, or be empty; rename the columns to ignore boxes", clip(strings.Join(cells, " ")))
+	if len(cells) != len(v) {
+		return image.Rectangle{}, wrong
+	}
+	for i, cell := range cells {
+		var err error
+		if v[i], err = strconv.ParseFloat(strings.Replace(cell, ",", ".", 1), 64); err != nil || !(math.Abs(v[i]) < 1<<24) {
+			return image.Rectangle{}, wrong
+		}
+	}
+	if c.sizes {
+		v[2], v[3] = v[0]+v[2], v[1]+v[3]
+	}
+	if v[2]-v[0] <= 1 || v[3]-v[1] <= 1 { // also fractions of the image's size
+		return image.Rectangle{}, wrong
+	}
+	return image.Rect(int(math.Floor(v[0])), int(math.Floor(v[1])), int(math.Ceil(v[2])), int(math.Ceil(v[3]))), nil
+}
+
+// mostlyOutside reports whether less than half of a box lies in an image, whichever way its EXIF data rotate it.
+func mostlyOutside(box image.Rectangle, size image.Point) bool {
+	inside := func(w, h int) int { part := box.Intersect(image.Rect(0, 0, w, h)); return part.Dx() * part.Dy() }
+	return 2*max(inside(size.X, size.Y), inside(size.Y, size.X)) < box.Dx()*box.Dy()
+}
+
+// boxNotes counts the boxes of a split that lie mostly outside their images.
+func boxNotes(s *Split, name string, checks []check) []string {
+	var paths []string
+	for i, c := range checks {
+		if c.size.X > 0 && mostlyOutside(s.Images[i].Box, c.size) {
+			paths = append(paths, s.Images[i].Path)
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("in %s of %s (%s), the bounding box lies mostly outside the image; if the images were resized, scale the boxes, too",
+		count(len(paths), "image", "images"), name, firstOf(paths))}
+}
