@@ -57,9 +57,9 @@ func TestTrainSaysWhatVerifySays(t *testing.T) {
 		require.Equal(t, cli.ExitUsage, code)
 	}
 	require.NoError(t, os.Rename(filepath.Join(w.data, "test/shoe"), filepath.Join(w.data, "test/boot")))
-	out, _, _, err := execute(NewMetrix(), "train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"))
-	require.ErrorContains(t, err, "classes")
-	require.Contains(t, out, "1 image is left out, since its format is not supported; convert it to JPEG or PNG (test/bag/IMG_1.HEIC is the first")
+	_, _, _, err := execute(NewMetrix(), "train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"))
+	require.ErrorContains(t, err, "single class")
+	require.ErrorContains(t, err, "convert it to JPEG or PNG (test/bag/IMG_1.HEIC")
 }
 
 func TestDataRefusesWrongLayouts(t *testing.T) {

@@ -113,22 +113,26 @@ func TestEvalEmbeddingsInAGallery(t *testing.T) {
 // Labels of an integer type are told apart to the last, though the labels 2^24 and 2^24 + 1 are one in float32, as which
 // they are refused.
 func TestEvalEmbeddingsReadsIntegersExactly(t *testing.T) {
-	header := `{"embeddings":{"dtype":"F32","shape":[3,1],"data_offsets":[0,12]},"labels":{"dtype":"I64","shape":[3],"data_offsets":[12,36]}}`
+	header := `{"embeddings":{"dtype":"F32","shape":[4,1],"data_offsets":[0,16]},"labels":{"dtype":"I64","shape":[4],"data_offsets":[16,48]}}`
 	b := binary.LittleEndian.AppendUint64(nil, uint64(len(header)))
 	b = append(b, header...)
-	for range 3 {
+	for range 4 {
 		b = binary.LittleEndian.AppendUint32(b, math.Float32bits(1))
 	}
-	for _, l := range []uint64{16777216, 16777217, 1 << 62} {
+	for _, l := range []uint64{16777216, 16777217, 1 << 62, 1 << 62} {
 		b = binary.LittleEndian.AppendUint64(b, l)
 	}
 	path := filepath.Join(t.TempDir(), "set.safetensors")
 	require.NoError(t, os.WriteFile(path, b, 0o644))
 	e := evaluateEmbeddings(t, path)
 	require.Equal(t, 3, e.Classes)
-	require.Equal(t, 3, e.Metrics.Skipped, "each is alone")
+	require.Equal(t, 2, e.Metrics.Skipped, "the first two are alone")
 
-	_, _, code, err := execute(NewMetrix(), "eval", "--embeddings", writeEmbeddings(t, embeddingsOf(1, 1, 1), labelsOf(5, 16777217)))
+	_, _, code, err := execute(NewMetrix(), "eval", "--embeddings", writeEmbeddings(t, embeddingsOf(1, 1, 1), labelsOf(5, 6)))
+	require.Equal(t, cli.ExitUsage, code)
+	require.ErrorContains(t, err, "nothing to score")
+
+	_, _, code, err = execute(NewMetrix(), "eval", "--embeddings", writeEmbeddings(t, embeddingsOf(1, 1, 1), labelsOf(5, 16777217)))
 	require.Equal(t, cli.ExitUsage, code)
 	require.ErrorContains(t, err, "cannot tell whole numbers from 16777216 on apart: write them as I64")
 }

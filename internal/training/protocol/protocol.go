@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
@@ -136,7 +137,7 @@ func (p *Plan) scorable() error {
 	if !p.Given {
 		return nil
 	}
-	const remedy = "label it, or remove it so that images are held out"
+	remedy := strings.Join(append([]string{"label it, or remove it so that images are held out"}, p.set.Notes()...), "; ")
 	ofClass := map[int][]int{} // the gallery
 	for _, i := range p.Test.Gallery {
 		ofClass[p.Pool.Images[i].Class] = append(ofClass[p.Pool.Images[i].Class], i)
