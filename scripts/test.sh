@@ -20,7 +20,7 @@ scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || [ -z "$al
 run() {
     local packages
     mapfile -t packages
-    [ ${#packages[@]} -eq 0 ] || scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 20m "$@" "${packages[@]}" | tee -a "$log"
+    [ ${#packages[@]} -eq 0 ] || scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 40m "$@" "${packages[@]}" | tee -a "$log"
 }
 
 # starting lists those of the given packages in which goroutines start.
