@@ -4,8 +4,7 @@
 # Time: docs/results.md.
 # Command: metrix train recipes/market1501.yaml --data DIR
 #
-# Model and loss were chosen in runs of six minutes with data.validation 0.1. There this model tied
-# with a ResNet-18 after a quarter as many images. The schedule is what fits into an hour.
+# Model and loss were chosen with data.validation 0.1. The schedule is what fits into an hour.
 name: market1501
 seed: 1
 data:
