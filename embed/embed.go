@@ -1,9 +1,9 @@
-// Package embed turns pictures into vectors of unit length. Those of similar pictures have a large dot product.
+// Package embed turns images into vectors of unit length. Those of similar images have a large dot product.
 //
 //	e, err := embed.Open(ctx, "facebook/dinov2-small")
 //	if err != nil { ... }
 //	defer e.Close()
-//	vectors, err := e.Embed(pictures)
+//	vectors, err := e.Embed(images)
 //
 // The vectors are those that `metrix embed` writes.
 package embed
@@ -71,8 +71,8 @@ func (e *Embedder) Dim() int { return e.encoder.Dim }
 func (e *Embedder) Decode(file []byte) (image.Image, error) { return e.encoder.Decode(file) }
 
 // Embed returns a vector for each picture. Pictures are cropped and resized as the network wants them.
-func (e *Embedder) Embed(pictures []image.Image) ([][]float32, error) {
-	return e.EmbedContext(context.Background(), pictures)
+func (e *Embedder) Embed(images []image.Image) ([][]float32, error) {
+	return e.EmbedContext(context.Background(), images)
 }
 
 // Threshold returns the similarity below which the nearest neighbour of an image says nothing of its class, if the model has one.
@@ -84,8 +84,8 @@ func (e *Embedder) Threshold() (similarity float64, ok bool) {
 }
 
 // EmbedContext is Embed that ends with the error of ctx if that ends first.
-func (e *Embedder) EmbedContext(ctx context.Context, pictures []image.Image) ([][]float32, error) {
-	for i, p := range pictures {
+func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]float32, error) {
+	for i, p := range images {
 		if p == nil || p.Bounds().Empty() {
 			return nil, fmt.Errorf("embed: image %d has no pixels", i)
 		}
@@ -97,9 +97,9 @@ func (e *Embedder) EmbedContext(ctx context.Context, pictures []image.Image) ([]
 	}
 	defer func() { e.free <- struct{}{} }()
 	dim, delivery := e.Dim(), e.network.Recipe.Data.Delivery(0)
-	x, vectors := make([]float32, len(pictures)*dim), make([][]float32, len(pictures))
-	err := e.encoder.Embed(ctx, x, len(pictures), func(_ context.Context, pixels []float32, i int) error {
-		e.encoder.Embedders[0].Transform.Eval(pixels, delivery.Picture(pictures[i]))
+	x, vectors := make([]float32, len(images)*dim), make([][]float32, len(images))
+	err := e.encoder.Embed(ctx, x, len(images), func(_ context.Context, pixels []float32, i int) error {
+		e.encoder.Embedders[0].Transform.Eval(pixels, delivery.Picture(images[i]))
 		return nil
 	})
 	for i := range vectors {

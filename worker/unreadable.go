@@ -33,8 +33,8 @@ func imageError(err error) *dataset.FileError {
 // hasTrained reports whether this worker's images have been accepted as the run's. From then on they must not change.
 func (m *member) hasTrained() bool { return m.trainer.generations > 0 }
 
-// mended reports whether the image of an error can be used again. One that was the run's must have its content back.
-func (m *member) mended(cause error) bool {
+// readableAgain reports whether the image of an error can be used again. One that was the run's must have its content back.
+func (m *member) readableAgain(cause error) bool {
 	f, im := imageError(cause), m.cfg.images
 	if m.hasTrained() {
 		for i := range im.Len() {
@@ -79,11 +79,11 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 			continue
 		case <-looks.C:
 		case <-nobody:
-			if !m.mended(cause) {
+			if !m.readableAgain(cause) {
 				return true, m.cfg.failRun(ctx, cause)
 			}
 		}
-		if m.mended(cause) {
+		if m.readableAgain(cause) {
 			m.log.Info("the images can be read again; joining the run")
 			return false, m.cfg.images.look(ctx, m.hasTrained())
 		}

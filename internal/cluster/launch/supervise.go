@@ -87,7 +87,7 @@ func (w *workers) terminate() {
 }
 
 // watch kills workers that hang: those that have dropped out of a run that nobody trains, and those that do not exit. Time counts in
-// looks, so that it stands still with this process.
+// looks, so that it pauses while this process is suspended.
 func (w *workers) watch(ctx context.Context, every time.Duration) {
 	s := w.cluster.status(ctx, w.run.ID)
 	for _, p := range slices.Clone(w.live) {

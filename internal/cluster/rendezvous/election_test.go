@@ -65,7 +65,7 @@ type snapshot struct {
 
 type simulated struct {
 	Voter
-	began, frozen, cut time.Duration // it stands still, or has no network, until then
+	began, frozen, cut time.Duration // it is frozen, or has no network, until then
 	dead               bool
 	leads              int
 	publishes          time.Duration

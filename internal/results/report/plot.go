@@ -46,12 +46,12 @@ func (t *Table) draw(format string) (file []byte, err error) {
 	x := watch.NewAxis([]float64{p.X.Min - 0.5, p.X.Max + 0.5})
 	p.X.Min, p.X.Max, p.X.Tick.Marker = x.Min, x.Max, plot.ConstantTicks(x.Ticks())
 	p.Y.Min, p.Y.Max = -0.5, float64(len(rows))-0.4
-	picture, err := p.WriterTo(vg.Length(380+5*longest), vg.Length(70+26*len(rows)), format)
+	figure, err := p.WriterTo(vg.Length(380+5*longest), vg.Length(70+26*len(rows)), format)
 	if err != nil {
 		return nil, err
 	}
 	var b bytes.Buffer
-	_, err = picture.WriteTo(&b)
+	_, err = figure.WriteTo(&b)
 	return b.Bytes(), err
 }
 
