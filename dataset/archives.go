@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -13,7 +14,7 @@ func withArchives(err error, dir string) error {
 	entries, _ := os.ReadDir(dir) // err says so if it cannot be listed
 	var names []string
 	for _, e := range entries {
-		if !hidden(e.Name()) && named(e.Name()) == nil && disk.Archive(disk.Head(filepath.Join(dir, e.Name()))) != "" {
+		if !hidden(e.Name()) && codec.Named(e.Name()) == nil && disk.Archive(disk.Head(filepath.Join(dir, e.Name()))) != "" {
 			names = append(names, e.Name())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -41,7 +42,7 @@ func BenchmarkDecode(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := decodeBytes(buf.Bytes()); err != nil {
+		if _, err := codec.Decode(buf.Bytes()); err != nil {
 			b.Fatal(err)
 		}
 	}

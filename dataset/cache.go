@@ -4,6 +4,7 @@ import (
 	"image"
 	"sync/atomic"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -49,25 +50,25 @@ func (c *Cache) keep(i int, img *image.RGBA) {
 
 // Train writes t.Train of image i to dst.
 func (c *Cache) Train(dst []float32, i int, t *Transform, r *random.Rand) error {
-	return c.use(i, func(p pixels) { t.train(dst, p, r) })
+	return c.use(i, func(p raster.Pixels) { t.train(dst, p, r) })
 }
 
 // TrainBytes writes a randomly cropped version of image i to dst, which has 3*Size*Width bytes: R, G, B
 // of one pixel after the other, row by row. It is still to be mirrored if so returned. All chance comes
 // from r.
 func (c *Cache) TrainBytes(dst []byte, i int, t *Transform, r *random.Rand) (mirrored bool, err error) {
-	err = c.use(i, func(p pixels) { mirrored = t.trainBytes(dst, p, r) })
+	err = c.use(i, func(p raster.Pixels) { mirrored = t.trainBytes(dst, p, r) })
 	return mirrored, err
 }
 
 // use calls do with image i, which is valid until do returns.
-func (c *Cache) use(i int, do func(pixels)) error {
+func (c *Cache) use(i int, do func(raster.Pixels)) error {
 	if c.split.pack != nil { // the system keeps the pages of the file
 		return c.split.view(i, do)
 	}
 	img, err := c.image(i)
 	if err == nil {
-		do(pixelsOf(img))
+		do(raster.Of(img))
 	}
 	return err
 }

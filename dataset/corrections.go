@@ -1,6 +1,10 @@
 package dataset
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+)
 
 // Corrections names what this version reads otherwise than the first release did, for this set: its pixels, or which images
 // and classes it has. A run that began without them must not go on with them. Files and their pack have the same.
@@ -20,11 +24,11 @@ func (s *Set) Corrections() []string {
 
 // holdsWebP tells by the names of all files and by the contents of some, as many files from the web have another name.
 func (s *Split) holdsWebP() bool {
-	if slices.ContainsFunc(s.Images, func(im Image) bool { return isWebP(im.Path) }) {
+	if slices.ContainsFunc(s.Images, func(im Image) bool { return codec.IsWebP(im.Path) }) {
 		return true
 	}
 	for i := 0; i < len(s.Images); i += len(s.Images)/maxSampled + 1 {
-		if f := sniffFile(s.File(i)); f != nil && f.name == "WebP" {
+		if f := codec.SniffFile(s.File(i)); f != nil && f.Name == "WebP" {
 			return true
 		}
 	}

@@ -1,41 +1,19 @@
 package dataset
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"image"
-	"image/draw"
-	"image/jpeg"
-	"image/png"
 	"io"
 	"io/fs"
-	"sync"
 
-	"golang.org/x/image/bmp"
-	"golang.org/x/image/tiff"
-
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// What one image may cost.
-const (
-	maxBytes  = 512 << 20   // size of the file
-	maxPixels = 250_000_000 // width x height, more than the 200 megapixels of phones: up to 12 bytes each while it is decoded
-	large     = 50_000_000  // images of more pixels are decoded one at a time
-)
-
-// largeOnes is held while an image of many pixels is decoded, so that a few of them do not fill the memory.
-var largeOnes sync.Mutex
-
-// reserve waits until an image of this size may be decoded, and returns what to call then.
-func reserve(pixels int64) (done func()) {
-	if pixels <= large {
-		return func() {}
-	}
-	largeOnes.Lock()
-	return largeOnes.Unlock
-}
+// maxBytes is the largest size of an image file.
+const maxBytes = 512 << 20
 
 // tooLarge is the size of a file that has more than maxBytes.
 type tooLarge int64
@@ -65,11 +43,11 @@ func (e *FileError) Error() string {
 
 func (e *FileError) Unwrap() error { return e.Err }
 
-// Decode reads and decodes image i and delivers it as Set.With says. See decodeBytes for what it
+// Decode reads and decodes image i and delivers it as Set.With says. See codec.Decode for what it
 // returns; errors name the file.
 func (s *Split) Decode(i int) (img *image.RGBA, err error) {
 	if s.pack != nil {
-		err = s.pack.view(i, func(p pixels) { img = p.rgba() })
+		err = s.pack.view(i, func(p raster.Pixels) { img = p.RGBA() })
 		return img, err
 	}
 	img, _, err = s.decodeFile(i)
@@ -80,20 +58,20 @@ func (s *Split) Decode(i int) (img *image.RGBA, err error) {
 }
 
 // view calls use with image i as Decode returns it, which is valid until use returns.
-func (s *Split) view(i int, use func(pixels)) error {
+func (s *Split) view(i int, use func(raster.Pixels)) error {
 	if s.pack != nil {
 		return s.pack.view(i, use)
 	}
 	img, err := s.Decode(i)
 	if err == nil {
-		use(pixelsOf(img))
+		use(raster.Of(img))
 	}
 	return err
 }
 
 // Eval writes t.Eval of image i to dst.
 func (s *Split) Eval(dst []float32, i int, t *Transform) error {
-	return s.view(i, func(p pixels) { t.eval(dst, p) })
+	return s.view(i, func(p raster.Pixels) { t.eval(dst, p) })
 }
 
 // decodeFile returns image i as it is delivered, and the bytes of its file.
@@ -121,14 +99,14 @@ func (s *Split) decodeFile(i int) (*image.RGBA, []byte, error) {
 
 // decoder makes pixels of the bytes of a file.
 type decoder struct {
-	delivery Delivery // with its defaults
-	turbo    *turbo   // decodes JPEG files; nil: Go does
+	delivery Delivery     // with its defaults
+	turbo    *codec.Turbo // decodes JPEG files; nil: Go does
 }
 
 func (d *decoder) decode(data []byte) (*image.RGBA, error) {
-	decode := decodeBytes
+	decode := codec.Decode
 	if d.turbo != nil {
-		decode = d.turbo.decode
+		decode = d.turbo.Decode
 	}
 	img, err := decode(data)
 	if err != nil {
@@ -136,7 +114,7 @@ func (d *decoder) decode(data []byte) (*image.RGBA, error) {
 	}
 	img = fit(img, d.delivery.Store)
 	if d.delivery.ExifRotation == RotationOn {
-		img = upright(img, orientation(data)) // last, for the fewest pixels
+		img = codec.Upright(img, codec.Orientation(data)) // last, for the fewest pixels
 	}
 	return img, nil
 }
@@ -155,7 +133,7 @@ func (d decoder) decodeBox(data []byte, box image.Rectangle) (*image.RGBA, error
 	if !box.Overlaps(img.Rect) {
 		return nil, fmt.Errorf("its bounding box %v lies outside its %dx%d pixels", box, img.Rect.Dx(), img.Rect.Dy())
 	}
-	return fit(toRGBA(img.SubImage(box)), side), nil
+	return fit(codec.ToRGBA(img.SubImage(box)), side), nil
 }
 
 // readFile reads a regular file of at most maxBytes.
@@ -173,61 +151,4 @@ func readFile(file string) ([]byte, error) {
 		return nil, err // also if it is shorter by now: another worker may read it whole
 	}
 	return data, nil
-}
-
-// decodeBytes decodes a JPEG, PNG, WebP or GIF (the first frame), BMP, TIFF, PGM or PPM, told apart by content: gray,
-// paletted, CMYK, 16-bit and interlaced kinds too, transparency laid over white. EXIF orientation is not
-// applied here. The result is opaque, with bounds from (0, 0) and no padding between rows.
-// Width and height are checked against maxPixels before any pixel memory is allocated.
-func decodeBytes(data []byte) (*image.RGBA, error) {
-	f, err := readable(data)
-	if err != nil {
-		return nil, err
-	}
-	size, err := f.size(bytes.NewReader(data))
-	if err != nil {
-		return nil, advise(f, err)
-	}
-	if int64(size.X)*int64(size.Y) > maxPixels {
-		return nil, fmt.Errorf("it is %dx%d, more than the limit of %d pixels", size.X, size.Y, maxPixels)
-	}
-	defer reserve(int64(size.X) * int64(size.Y))()
-	img, err := f.decode(bytes.NewReader(data))
-	if err != nil {
-		return nil, advise(f, err)
-	}
-	return toRGBA(img), nil
-}
-
-// advise says what to do with a file of a rare kind of its format.
-func advise(f *format, err error) error {
-	if errors.As(err, new(tiff.UnsupportedError)) || errors.As(err, new(jpeg.UnsupportedError)) || errors.As(err, new(png.UnsupportedError)) || errors.Is(err, bmp.ErrUnsupported) {
-		return fmt.Errorf("it is a %s file of an unsupported kind (%w); convert it to PNG", f.name, err)
-	}
-	return err
-}
-
-// size reads width and height from the header.
-func (f *format) size(r io.Reader) (image.Point, error) {
-	c, err := f.config(r)
-	if err != nil {
-		return image.Point{}, err
-	}
-	if c.Width <= 0 || c.Height <= 0 {
-		return image.Point{}, fmt.Errorf("it is %dx%d, without pixels", c.Width, c.Height)
-	}
-	return image.Pt(c.Width, c.Height), nil
-}
-
-// toRGBA copies img over white, unless it is such an image already.
-func toRGBA(img image.Image) *image.RGBA {
-	b := img.Bounds()
-	dst := image.NewRGBA(image.Rect(0, 0, b.Dx(), b.Dy()))
-	if o, ok := img.(interface{ Opaque() bool }); ok && o.Opaque() {
-		draw.Draw(dst, dst.Rect, img, b.Min, draw.Src)
-		return dst
-	}
-	draw.Draw(dst, dst.Rect, image.White, image.Point{}, draw.Src)
-	draw.Draw(dst, dst.Rect, img, b.Min, draw.Over)
-	return dst
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 func pngBytes(t testing.TB, img image.Image) []byte {
@@ -67,7 +69,7 @@ func TestDecodeKinds(t *testing.T) {
 		"clear":       {set(image.NewNRGBA(r), color.NRGBA{200, 100, 40, 0}), color.RGBA{255, 255, 255, 255}},
 		"clear 16":    {set(image.NewNRGBA64(r), color.NRGBA64{0xc812, 0, 0, 0}), color.RGBA{255, 255, 255, 255}},
 	} {
-		got, err := decodeBytes(pngBytes(t, c.img))
+		got, err := codec.Decode(pngBytes(t, c.img))
 		require.NoError(t, err, name)
 		require.Equal(t, image.Rect(0, 0, 4, 3), got.Rect, name)
 		require.Equal(t, 4*4, got.Stride, name)
@@ -79,7 +81,7 @@ func TestDecodeKinds(t *testing.T) {
 		"JPEG":      set(image.NewRGBA(r), color.Gray{90}),
 		"gray JPEG": set(image.NewGray(r), color.Gray{90}),
 	} {
-		got, err := decodeBytes(jpegBytes(t, img))
+		got, err := codec.Decode(jpegBytes(t, img))
 		require.NoError(t, err, name)
 		require.InDeltaSlice(t, []uint8{90, 90, 90, 255}, got.Pix[:4], 2, name)
 	}
@@ -91,7 +93,7 @@ func TestCMYKBecomesRGB(t *testing.T) {
 	for i := range 4 {
 		copy(img.Pix[4*i:], []uint8{0, 255, 255, 0}) // red
 	}
-	require.Equal(t, []uint8{255, 0, 0, 255}, toRGBA(img).Pix[:4])
+	require.Equal(t, []uint8{255, 0, 0, 255}, codec.ToRGBA(img).Pix[:4])
 }
 
 func TestDecodeRefuses(t *testing.T) {
@@ -109,12 +111,12 @@ func TestDecodeRefuses(t *testing.T) {
 		"nothing":    {nil, "it is empty"},
 		"web page":   {[]byte("<!DOCTYPE html><title>404</title>"), "it is a web page in place of an image"},
 		"Git LFS":    {[]byte("version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 5\n"), "fetch the images with `git lfs pull`"},
-		"raw WebP":   {webpChunks([]byte("VP8X\x0a\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00ANMF\x22\x00\x00\x00" + strings.Repeat("\x00", 16) + "VP8 \x0a\x00\x00\x00\x10\x00\x00\x9d\x01\x2a\xff\x3f\xff\x3f")), "its first frame is larger than the image"},
+		"raw WebP":   {codec.WebPChunks([]byte("VP8X\x0a\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00ANMF\x22\x00\x00\x00" + strings.Repeat("\x00", 16) + "VP8 \x0a\x00\x00\x00\x10\x00\x00\x9d\x01\x2a\xff\x3f\xff\x3f")), "its first frame is larger than the image"},
 		"cut PNG":    {small[:len(small)/2], ""},
 		"cut JPEG":   {jpegBytes(t, picture(20, 10))[:300], ""},
 		"empty JPEG": {[]byte("\xff\xd8\xff"), ""},
 	} {
-		_, err := decodeBytes(c.data)
+		_, err := codec.Decode(c.data)
 		require.ErrorContains(t, err, c.want, name)
 	}
 }
@@ -124,7 +126,7 @@ func TestBombCostsNothing(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range 100 {
-		_, err := decodeBytes(bomb)
+		_, err := codec.Decode(bomb)
 		require.Error(t, err)
 	}
 	runtime.ReadMemStats(&after)
@@ -157,11 +159,11 @@ func TestDecodeNamesTheFile(t *testing.T) {
 
 // largeImage reports whether fuzzing leaves data out: large images take time and find nothing more.
 func largeImage(data []byte) bool {
-	f, err := readable(data)
+	f, err := codec.Readable(data)
 	if err != nil {
 		return false
 	}
-	size, err := f.size(bytes.NewReader(data))
+	size, err := f.Size(bytes.NewReader(data))
 	return err == nil && size.X*size.Y > 1<<14
 }
 
@@ -192,10 +194,10 @@ func FuzzDecode(f *testing.F) {
 		if largeImage(data) {
 			return
 		}
-		img, err := decodeBytes(data)
+		img, err := codec.Decode(data)
 		if err != nil {
 			return
 		}
-		t.Eval(dst, upright(img, orientation(data))) // any shape of image can be used
+		t.Eval(dst, codec.Upright(img, codec.Orientation(data))) // any shape of image can be used
 	})
 }

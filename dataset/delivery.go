@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"image"
 	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 // The decoders that a Delivery names. They give different pixels, so a recipe must say which one
@@ -74,7 +76,7 @@ func (d Delivery) decoder(layout string) (out decoder, err error) {
 		return out, err
 	}
 	if out.delivery = d.of(layout); out.delivery.Decoder == DecoderTurbo {
-		out.turbo, err = openTurbo()
+		out.turbo, err = codec.OpenTurbo()
 	}
 	return out, err
 }
@@ -113,7 +115,7 @@ func (d Delivery) DecodeFunc() (func(data []byte) (*image.RGBA, error), error) {
 
 // Picture returns an image that a program has decoded itself as d delivers those of files: opaque, and stored at the side
 // that d says. Such an image has no EXIF data, so it is not turned.
-func (d Delivery) Picture(img image.Image) *image.RGBA { return fit(toRGBA(img), d.Store) }
+func (d Delivery) Picture(img image.Image) *image.RGBA { return fit(codec.ToRGBA(img), d.Store) }
 
 // agrees says why a pack made as m cannot deliver as d.
 func (m Delivery) agrees(root string, d Delivery) error {
@@ -152,3 +154,6 @@ func (s *Set) Close() error {
 	}
 	return s.Train.pack.reader.Close()
 }
+
+// HasTurbo reports whether this machine has what DecoderTurbo needs.
+func HasTurbo() bool { return codec.LoadTurbo() != nil }

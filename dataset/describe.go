@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
@@ -202,13 +203,13 @@ func headerSize(file string) (w, h int) {
 		return 0, 0
 	}
 	defer f.Close()
-	head := make([]byte, sniffBytes)
+	head := make([]byte, codec.SniffBytes)
 	n, _ := f.ReadAt(head, 0)
-	kind, err := readable(head[:n])
+	kind, err := codec.Readable(head[:n])
 	if err != nil {
 		return 0, 0
 	}
-	p, err := kind.size(f)
+	p, err := kind.Size(f)
 	if err != nil {
 		return 0, 0
 	}

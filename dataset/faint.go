@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"image"
 	"image/color"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 // Images can be decoded as their format says and still lose what they show. Their pixels decide the bits of a run, so they are
@@ -25,19 +27,19 @@ func faint(img *image.RGBA, read func() ([]byte, error)) string {
 		}
 	}
 	data, err := read()
-	f := sniff(data)
-	if err != nil || f == nil || f.decode == nil {
+	f := codec.Sniff(data)
+	if err != nil || f == nil || f.Decode == nil {
 		return "" // it has changed since it was decoded
 	}
-	config, err := f.config(bytes.NewReader(data))
+	config, err := f.Config(bytes.NewReader(data))
 	switch {
-	case err != nil || int64(config.Width)*int64(config.Height) > large:
+	case err != nil || int64(config.Width)*int64(config.Height) > codec.Large:
 	case hi < darkest:
 		if m := config.ColorModel; m == color.Gray16Model || m == color.RGBA64Model || m == color.NRGBA64Model {
 			return faintDark
 		}
 	default:
-		source, err := f.decode(bytes.NewReader(data))
+		source, err := f.Decode(bytes.NewReader(data))
 		if o, ok := source.(interface{ Opaque() bool }); err == nil && ok && !o.Opaque() {
 			return faintWhite
 		}
@@ -60,7 +62,7 @@ func (s *Set) Faint() string {
 	const samples, budget = 16, 16 << 20 // images and bytes of each split: commands start with this
 	for _, split := range []*Split{s.Train, s.Test} {
 		for i, spent := 0, 0; split.pack == nil && i < len(split.Images) && spent < budget; i += len(split.Images)/samples + 1 {
-			if f := sniffFile(split.File(i)); f == nil || f.name == "JPEG" { // 8 bits and opaque
+			if f := codec.SniffFile(split.File(i)); f == nil || f.Name == "JPEG" { // 8 bits and opaque
 				continue
 			}
 			img, data, err := split.decodeFile(i)

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -155,7 +157,7 @@ func (c *Files) File(i int) string {
 func (c *Files) Usable(i int) error {
 	p, i := c.at(i)
 	if p.split.pack != nil {
-		return p.split.pack.view(i, func(pixels) {})
+		return p.split.pack.view(i, func(raster.Pixels) {})
 	}
 	_, _, err := p.split.decodeFile(i)
 	return err
@@ -224,7 +226,7 @@ func (e *FileError) Mended() bool {
 	}
 	data, err := readFile(e.File)
 	if err == nil {
-		_, err = decodeBytes(data)
+		_, err = codec.Decode(data)
 	}
 	return err == nil
 }

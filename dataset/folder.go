@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 // openFolder opens images whose classes are in their paths: under train/ and test/ (or query/ and gallery/), or all in root, of
@@ -155,7 +157,7 @@ func (s *Set) unwrap() {
 			switch dir := filepath.Join(s.Root, e.Name()); {
 			case hidden(e.Name()):
 			case !isFolder(dir):
-				if isImageName(e.Name()) {
+				if codec.IsImageName(e.Name()) {
 					loose++
 				}
 			case holdsAnyImage(dir):

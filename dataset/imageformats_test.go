@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/image/bmp"
 	"golang.org/x/image/tiff"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 // webpPixel is a lossless WebP of one pixel; there is no encoder.
@@ -39,7 +41,7 @@ func TestEveryFormatIsRead(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for extension, data := range filesOf(t, img) {
-		got, err := decodeBytes(data)
+		got, err := codec.Decode(data)
 		require.NoError(t, err, extension)
 		if extension != ".webp" {
 			require.Equal(t, img.Rect, got.Rect, extension)

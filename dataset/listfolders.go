@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -86,9 +87,9 @@ func (s *Set) listImages(root, rel string) ([]string, error) {
 			paths = append(paths, below...)
 			continue
 		}
-		switch f := formatOf(file); {
+		switch f := codec.FormatOf(file); {
 		case f == nil:
-		case f.decode != nil:
+		case f.Decode != nil:
 			paths = append(paths, p)
 		default:
 			rel, err := filepath.Rel(s.Root, file)
@@ -124,7 +125,7 @@ func holdsImages(file string) bool {
 			return nil
 		case e.IsDir() && hidden(e.Name()):
 			return fs.SkipDir
-		case !e.IsDir() && !hidden(e.Name()) && isImageName(p):
+		case !e.IsDir() && !hidden(e.Name()) && codec.IsImageName(p):
 			found = true
 			return fs.SkipAll
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
@@ -52,7 +53,7 @@ func TestTrainOfANonSquareInput(t *testing.T) {
 		floats, written := make([]float32, 3*32*16), make([]float32, 3*32*16)
 		tr.Train(floats, img, random.Of(seed, random.Test))
 		x := engine.Input{Pixels: make([]byte, len(floats)), Deviation: tr.Std}
-		x.Mirrored = []bool{tr.trainBytes(x.Pixels, pixelsOf(img), random.Of(seed, random.Test))}
+		x.Mirrored = []bool{tr.trainBytes(x.Pixels, raster.Of(img), random.Of(seed, random.Test))}
 		x.Write(written, tr.Width)
 		require.Equal(t, floats, written, "bytes give the same bits")
 

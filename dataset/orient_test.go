@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 // withOrientation is a JPEG whose EXIF data hold nothing but an orientation.
@@ -23,8 +25,8 @@ func TestUprightIsAsTheStandardSays(t *testing.T) {
 		{"left", "top"}, {"right", "top"}, {"right", "bottom"}, {"left", "bottom"},
 	} {
 		o := i + 1
-		require.Equal(t, o, orientation(withOrientation(jpegBytes(t, img), byte(o))))
-		got := upright(img, o)
+		require.Equal(t, o, codec.Orientation(withOrientation(jpegBytes(t, img), byte(o))))
+		got := codec.Upright(img, o)
 		row, column := sides[0], sides[1]
 		for y := range 3 {
 			for x := range 5 {
@@ -41,9 +43,9 @@ func TestUprightIsAsTheStandardSays(t *testing.T) {
 			}
 		}
 	}
-	require.Equal(t, 1, orientation(jpegBytes(t, img)))
-	require.Equal(t, 1, orientation(withOrientation(jpegBytes(t, img), 9)))
-	require.Equal(t, 1, orientation([]byte("text")))
+	require.Equal(t, 1, codec.Orientation(jpegBytes(t, img)))
+	require.Equal(t, 1, codec.Orientation(withOrientation(jpegBytes(t, img), 9)))
+	require.Equal(t, 1, codec.Orientation([]byte("text")))
 }
 
 // Folders of one's own are turned, published sets are not, unless a recipe says otherwise; a pack delivers

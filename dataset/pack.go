@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -131,7 +133,7 @@ func (s *Set) asReleased(layout string) {
 	washed := 0
 	for _, split := range []*Split{s.Train, s.Test} {
 		for _, im := range split.Images {
-			if isWebP(im.Path) {
+			if codec.IsWebP(im.Path) {
 				washed++
 			}
 		}
@@ -142,7 +144,7 @@ func (s *Set) asReleased(layout string) {
 }
 
 // view calls use with image i, which is valid until use returns.
-func (p *pack) view(i int, use func(pixels)) error {
+func (p *pack) view(i int, use func(raster.Pixels)) error {
 	if i < 0 || i >= len(p.images) {
 		return fmt.Errorf("dataset: decode image %d: the split has images 0 to %d", i, len(p.images)-1)
 	}
@@ -152,11 +154,11 @@ func (p *pack) view(i int, use func(pixels)) error {
 	}
 	defer p.buffers.Put(buf)
 	im := p.images[i]
-	*buf = grow(*buf, int(im.bytes()))
+	*buf = raster.Grow(*buf, int(im.bytes()))
 	if err := p.read(*buf, im); err != nil {
 		return &FileError{File: p.reader.Name(), Err: fmt.Errorf("image %d: %w", i, err)}
 	}
-	use(pixels{pix: *buf, stride: 3 * int(im.width), step: 3, w: int(im.width), h: int(im.height)})
+	use(raster.Pixels{Pix: *buf, Stride: 3 * int(im.width), Step: 3, W: int(im.width), H: int(im.height)})
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -58,7 +59,7 @@ func (s *Split) Ahead(list func() []int) {
 		return
 	}
 	for _, i := range list() {
-		r.Ahead(func() error { return s.pack.view(i, func(pixels) {}) })
+		r.Ahead(func() error { return s.pack.view(i, func(raster.Pixels) {}) })
 	}
 }
 

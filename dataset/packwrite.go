@@ -168,7 +168,7 @@ func packedPixels(img *image.RGBA) []byte {
 // decoderVersion names what decodes the split's files.
 func (s *Split) decoderVersion() string {
 	if s.decoder.turbo != nil {
-		return s.decoder.turbo.path
+		return s.decoder.turbo.Path
 	}
 	return runtime.Version()
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/raster"
 )
 
 // Every filter has the bits of Pillow 12.3 (bench/peers/pillow_golden.py), and a window those of the whole.
@@ -23,14 +25,14 @@ func TestFiltersHaveTheBitsOfPillow(t *testing.T) {
 	}
 	require.NoError(t, json.Unmarshal(raw, &recorded))
 	require.Len(t, recorded, 21)
-	var p pillow
+	var p raster.Pillow
 	for _, r := range recorded {
 		img, full := formula(r.Size[0], r.Size[1]), image.Pt(r.Size[2], r.Size[3])
 		resize := func(window image.Rectangle) (rgb []byte) {
-			p.start(filters[r.Filter], pixelsOf(img), img.Rect, full, window)
+			p.Start(raster.Filters[r.Filter], raster.Of(img), img.Rect, full, window)
 			for y := range window.Dy() {
-				for _, v := range p.at(y) {
-					rgb = append(rgb, uint8(v), uint8(v>>laneBits), uint8(v>>(2*laneBits)))
+				for _, v := range p.At(y) {
+					rgb = append(rgb, uint8(v), uint8(v>>raster.LaneBits), uint8(v>>(2*raster.LaneBits)))
 				}
 			}
 			return rgb

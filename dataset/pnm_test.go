@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 func TestPGMAndPPM(t *testing.T) {
@@ -16,15 +18,15 @@ func TestPGMAndPPM(t *testing.T) {
 		"P6\n1 2\n255\n\x00\x00\x00\xff\x00\x00": red,
 		"P3\n1 2\n15\n0 0 0 15 0 0":              red,
 	} {
-		img, err := decodeBytes([]byte(file))
+		img, err := codec.Decode([]byte(file))
 		require.NoError(t, err, "%q", file)
 		require.Equal(t, color.RGBA{0, 0, 0, 255}, img.RGBAAt(0, 0), "%q", file)
 		require.Equal(t, want, img.RGBAAt(0, 1), "%q", file)
-		_, err = decodeBytes([]byte(file[:len(file)-2]))
+		_, err = codec.Decode([]byte(file[:len(file)-2]))
 		require.Error(t, err, "%q is cut off", file)
 	}
 	for _, file := range []string{"P5\n", "P5\n0 1\n255\n", "P5\n99999999999999999999 1 255\n", "P2\n1 1\n255\n300", "P5\nx", "P6\n16777216 16777216 255\n."} {
-		_, err := decodeBytes([]byte(file))
+		_, err := codec.Decode([]byte(file))
 		require.Error(t, err, "%q", file)
 	}
 }

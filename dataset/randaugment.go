@@ -4,6 +4,7 @@ import (
 	"math"
 	"sync"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -19,7 +20,7 @@ type operation struct {
 	// at returns its strength for a share of the largest magnitude, in [0, 1], and images of a side; nil if it has none.
 	at     func(share float64, side int) float64
 	signed bool // the strength is negated with a probability of 1/2
-	apply  func(p *planes8, strength float64)
+	apply  func(p *raster.Planes, strength float64)
 }
 
 func upTo(most float64) func(share float64, side int) float64 {
@@ -32,40 +33,40 @@ func shift(share float64, side int) float64 {
 
 // operations are those of torchvision's RandAugment, in its order.
 var operations = []operation{
-	{"Identity", nil, false, func(*planes8, float64) {}},
-	{"ShearX", upTo(0.3), true, func(p *planes8, m float64) { p.move([6]float64{1, m, 0, 0, 1, 0}) }},
-	{"ShearY", upTo(0.3), true, func(p *planes8, m float64) { p.move([6]float64{1, 0, 0, m, 1, 0}) }},
-	{"TranslateX", shift, true, func(p *planes8, m float64) { p.move([6]float64{1, 0, -math.Trunc(m), 0, 1, 0}) }},
-	{"TranslateY", shift, true, func(p *planes8, m float64) { p.move([6]float64{1, 0, 0, 0, 1, -math.Trunc(m)}) }},
-	{"Rotate", upTo(30), true, (*planes8).rotate},
-	{"Brightness", upTo(0.9), true, func(p *planes8, m float64) { p.blend(1+m, func(int, int) uint8 { return 0 }) }},
-	{"Color", upTo(0.9), true, func(p *planes8, m float64) { p.blend(1+m, func(_, i int) uint8 { return p.gray(i) }) }},
-	{"Contrast", upTo(0.9), true, (*planes8).contrast},
-	{"Sharpness", upTo(0.9), true, (*planes8).sharpen},
-	{"Posterize", func(share float64, _ int) float64 { return 8 - math.RoundToEven(4*share) }, false, func(p *planes8, bits float64) {
-		p.lookUp(func(_, v int) int { return v &^ (1<<(8-int(bits)) - 1) })
+	{"Identity", nil, false, func(*raster.Planes, float64) {}},
+	{"ShearX", upTo(0.3), true, func(p *raster.Planes, m float64) { p.Move([6]float64{1, m, 0, 0, 1, 0}) }},
+	{"ShearY", upTo(0.3), true, func(p *raster.Planes, m float64) { p.Move([6]float64{1, 0, 0, m, 1, 0}) }},
+	{"TranslateX", shift, true, func(p *raster.Planes, m float64) { p.Move([6]float64{1, 0, -math.Trunc(m), 0, 1, 0}) }},
+	{"TranslateY", shift, true, func(p *raster.Planes, m float64) { p.Move([6]float64{1, 0, 0, 0, 1, -math.Trunc(m)}) }},
+	{"Rotate", upTo(30), true, (*raster.Planes).Rotate},
+	{"Brightness", upTo(0.9), true, func(p *raster.Planes, m float64) { p.Blend(1+m, func(int, int) uint8 { return 0 }) }},
+	{"Color", upTo(0.9), true, func(p *raster.Planes, m float64) { p.Blend(1+m, func(_, i int) uint8 { return p.Gray(i) }) }},
+	{"Contrast", upTo(0.9), true, (*raster.Planes).Contrast},
+	{"Sharpness", upTo(0.9), true, (*raster.Planes).Sharpen},
+	{"Posterize", func(share float64, _ int) float64 { return 8 - math.RoundToEven(4*share) }, false, func(p *raster.Planes, bits float64) {
+		p.LookUp(func(_, v int) int { return v &^ (1<<(8-int(bits)) - 1) })
 	}},
-	{"Solarize", func(share float64, _ int) float64 { return float64(float32(255 * (1 - share))) }, false, func(p *planes8, least float64) {
-		p.lookUp(func(_, v int) int {
+	{"Solarize", func(share float64, _ int) float64 { return float64(float32(255 * (1 - share))) }, false, func(p *raster.Planes, least float64) {
+		p.LookUp(func(_, v int) int {
 			if float64(v) < least {
 				return v
 			}
 			return 255 - v
 		})
 	}},
-	{"AutoContrast", nil, false, (*planes8).stretch},
-	{"Equalize", nil, false, (*planes8).equalize},
+	{"AutoContrast", nil, false, (*raster.Planes).Stretch},
+	{"Equalize", nil, false, (*raster.Planes).Equalize},
 }
 
-// change applies random operations.
-func (p *planes8) change(r *random.Rand, count, magnitude int) {
+// randAugment applies random operations.
+func randAugment(p *raster.Planes, r *random.Rand, count, magnitude int) {
 	for range count {
 		o := operations[r.IntN(len(operations))]
 		strength := 0.0
 		if o.at != nil {
-			side := p.width
+			side := p.Width
 			if o.name == "TranslateY" {
-				side = p.height
+				side = p.Height
 			}
 			strength = o.at(float64(magnitude)/(magnitudes-1), side)
 		}
@@ -76,7 +77,7 @@ func (p *planes8) change(r *random.Rand, count, magnitude int) {
 	}
 }
 
-var planePool = sync.Pool{New: func() any { return new(planes8) }}
+var planePool = sync.Pool{New: func() any { return new(raster.Planes) }}
 
 // asBytes are the levels of values that stay what they are.
 var asBytes = func() (l levels) {
@@ -90,13 +91,13 @@ var asBytes = func() (l levels) {
 
 // randAugment changes planes that hold 8-bit values and brings them to other levels.
 func (t *Transform) randAugment(dst []float32, r *random.Rand, l *levels) {
-	p := planePool.Get().(*planes8)
+	p := planePool.Get().(*raster.Planes)
 	defer planePool.Put(p)
-	p.load(dst, t.Bounds().X, t.Size)
-	p.change(r, t.Operations, t.Magnitude)
+	p.Load(dst, t.Bounds().X, t.Size)
+	randAugment(p, r, t.Operations, t.Magnitude)
 	area := t.area()
 	for c := range l {
-		for i, v := range p.planes[c] {
+		for i, v := range p.Planes[c] {
 			dst[c*area+i] = l[c][v]
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -33,16 +34,16 @@ func TestOperationsHaveThePixelsOfTorchvision(t *testing.T) {
 		if o.at != nil {
 			assert.InDelta(t, math.Abs(r.Strength), o.at(float64(r.Step)/30, r.Side), 1e-5, r)
 		}
-		var p planes8
+		var p raster.Planes
 		img, x := formula(r.Side, r.Side), make([]float32, 3*r.Side*r.Side)
 		for i := range x {
 			x[i] = float32(img.Pix[4*(i%(r.Side*r.Side))+i/(r.Side*r.Side)])
 		}
-		p.load(x, r.Side, r.Side)
+		p.Load(x, r.Side, r.Side)
 		o.apply(&p, r.Strength)
 		var rgb []byte
 		for i := range r.Side * r.Side {
-			rgb = append(rgb, p.planes[0][i], p.planes[1][i], p.planes[2][i])
+			rgb = append(rgb, p.Planes[0][i], p.Planes[1][i], p.Planes[2][i])
 		}
 		sum := sha256.Sum256(rgb)
 		assert.Equal(t, r.SHA256, hex.EncodeToString(sum[:]), "%s %v, %d pixels", r.Name, r.Strength, r.Side)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -14,7 +15,7 @@ import (
 // and results move forward.
 func TestTapsAreSound(t *testing.T) {
 	r := random.Of(1, random.Test)
-	var x taps
+	var x raster.Taps
 	for n := range 600 {
 		size, full := 1+r.IntN(700), 1+r.IntN(300)
 		lo := r.IntN(full)
@@ -22,16 +23,16 @@ func TestTapsAreSound(t *testing.T) {
 		if n%10 == 0 { // a window beyond the border
 			lo, hi = lo-5, hi+5
 		}
-		x.set(size, full, lo, hi)
-		require.LessOrEqual(t, x.n, size)
+		x.Set(size, full, lo, hi)
+		require.LessOrEqual(t, x.N, size)
 		before := int32(0)
-		for i, first := range x.first {
+		for i, first := range x.First {
 			sum := uint64(0)
-			for _, w := range x.w[i*x.n : (i+1)*x.n] {
+			for _, w := range x.W[i*x.N : (i+1)*x.N] {
 				sum += w
 			}
-			if sum != weightOne || first < before || int(first)+x.n > size {
-				t.Fatalf("size %d to %d, result %d: weights %v from %d", size, full, lo+i, x.w[i*x.n:(i+1)*x.n], first)
+			if sum != raster.WeightOne || first < before || int(first)+x.N > size {
+				t.Fatalf("size %d to %d, result %d: weights %v from %d", size, full, lo+i, x.W[i*x.N:(i+1)*x.N], first)
 			}
 			before = first
 		}
@@ -67,11 +68,11 @@ func TestResamplerFollowsItsFormula(t *testing.T) {
 	for _, c := range [][4]int{{50, 37, 22, 22}, {20, 21, 31, 22}, {90, 10, 7, 11}, {7, 5, 12, 10}, {13, 13, 13, 13}, {1, 1, 3, 3}} {
 		img := formula(c[0], c[1])
 		want := reference(img, c[2], c[3])
-		var rs resampler
+		var rs raster.Resampler
 		full := image.Pt(c[2], c[3])
-		rs.start(pixelsOf(img), img.Rect, full, image.Rectangle{Max: full})
+		rs.Start(raster.Of(img), img.Rect, full, image.Rectangle{Max: full})
 		for y := range full.Y {
-			for x, v := range rs.at(y) {
+			for x, v := range rs.At(y) {
 				d := math.Abs(float64(uint8(v)) - want[y*full.X+x])
 				require.LessOrEqual(t, d, 1.0, "%v at %d, %d", c, x, y)
 				worst = max(worst, d)
@@ -85,16 +86,16 @@ func TestResamplerFollowsItsFormula(t *testing.T) {
 func TestAWindowIsPartOfTheWhole(t *testing.T) {
 	img := formula(60, 45)
 	full := image.Pt(40, 30)
-	var whole, part resampler
+	var whole, part raster.Resampler
 	var rows [][]uint64
-	whole.start(pixelsOf(img), img.Rect, full, image.Rectangle{Max: full})
+	whole.Start(raster.Of(img), img.Rect, full, image.Rectangle{Max: full})
 	for y := range full.Y {
-		rows = append(rows, append([]uint64(nil), whole.at(y)...))
+		rows = append(rows, append([]uint64(nil), whole.At(y)...))
 	}
 	window := image.Rect(7, 9, 31, 25)
-	part.start(pixelsOf(img), img.Rect, full, window)
+	part.Start(raster.Of(img), img.Rect, full, window)
 	for y := range window.Dy() {
-		require.Equal(t, rows[window.Min.Y+y][window.Min.X:window.Max.X], part.at(y))
+		require.Equal(t, rows[window.Min.Y+y][window.Min.X:window.Max.X], part.At(y))
 	}
 }
 

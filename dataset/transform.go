@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/pixel"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
@@ -64,14 +65,14 @@ func (t *Transform) area() int { return t.Bounds().X * t.Size }
 // Train writes a randomly cropped, flipped and coloured version of img to dst, which has
 // 3*Size*Width floats. Randomness comes from r alone.
 func (t *Transform) Train(dst []float32, img *image.RGBA, r *random.Rand) {
-	t.train(dst, pixelsOf(img), r)
+	t.train(dst, raster.Of(img), r)
 }
 
 // Eval writes the centre crop of img to dst, which has 3*Size*Width floats.
-func (t *Transform) Eval(dst []float32, img *image.RGBA) { t.eval(dst, pixelsOf(img)) }
+func (t *Transform) Eval(dst []float32, img *image.RGBA) { t.eval(dst, raster.Of(img)) }
 
-func (t *Transform) train(dst []float32, src pixels, r *random.Rand) {
-	crop := t.crop(src.w, src.h, r)
+func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
+	crop := t.crop(src.W, src.H, r)
 	flip := r.Float64() < t.Flip
 	colours := t.tint(r)
 	size := t.Bounds()
@@ -89,8 +90,8 @@ func (t *Transform) train(dst []float32, src pixels, r *random.Rand) {
 	t.erase(dst, r)
 }
 
-func (t *Transform) eval(dst []float32, src pixels) {
-	v := view{area: image.Rect(0, 0, src.w, src.h)}
+func (t *Transform) eval(dst []float32, src raster.Pixels) {
+	v := view{area: image.Rect(0, 0, src.W, src.H)}
 	if t.Fit != FitSqueeze {
 		v.area = trimLongSide(v.area, t.Bounds())
 	}
@@ -129,38 +130,38 @@ func (t *Transform) levels(colours tint) (l levels) {
 }
 
 // resize writes a view of src to the planes of dst.
-func (t *Transform) resize(dst []float32, src pixels, v view, l *levels) {
+func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) {
 	n, plane := t.Bounds().X, t.area()
 	rows := t.rows(src, v)
-	defer rows.release()
+	defer rows.Release()
 	for y := range t.Size {
-		line := rows.at(y)
+		line := rows.At(y)
 		if v.flip {
 			slices.Reverse(line)
 		}
 		r, g, b := dst[y*n:][:len(line)], dst[plane+y*n:][:len(line)], dst[2*plane+y*n:][:len(line)]
 		for x, p := range line {
 			r[x] = l[0][uint8(p)]
-			g[x] = l[1][uint8(p>>laneBits)]
-			b[x] = l[2][uint8(p>>(2*laneBits))]
+			g[x] = l[1][uint8(p>>raster.LaneBits)]
+			b[x] = l[2][uint8(p>>(2*raster.LaneBits))]
 		}
 	}
 }
 
 // rows are those of a view that is being resized.
 type rows interface {
-	at(y int) []uint64 // in ascending order of y, see resampler.at
-	release()
+	At(y int) []uint64 // in ascending order of y, see raster.Resampler.At
+	Release()
 }
 
-func (t *Transform) rows(src pixels, v view) rows {
-	if f := filters[t.Filter]; f != nil {
-		p := pillows.Get().(*pillow)
-		p.start(f, src, v.area, v.full, v.window)
+func (t *Transform) rows(src raster.Pixels, v view) rows {
+	if f := raster.Filters[t.Filter]; f != nil {
+		p := raster.Pillows.Get().(*raster.Pillow)
+		p.Start(f, src, v.area, v.full, v.window)
 		return p
 	}
-	rs := resamplers.Get().(*resampler)
-	rs.start(src, v.area, v.full, v.window)
+	rs := raster.Resamplers.Get().(*raster.Resampler)
+	rs.Start(src, v.area, v.full, v.window)
 	return rs
 }
 
@@ -239,20 +240,20 @@ func cover(w, h int, least image.Point) image.Point {
 // fit returns img with its shorter side brought to side; img itself where that is 0 or would enlarge.
 // Packs and files are both delivered through it.
 func fit(img *image.RGBA, side int) *image.RGBA {
-	src := pixelsOf(img)
-	if side == 0 || min(src.w, src.h) <= side {
+	src := raster.Of(img)
+	if side == 0 || min(src.W, src.H) <= side {
 		return img
 	}
-	full := shorterSide(src.w, src.h, side)
+	full := shorterSide(src.W, src.H, side)
 	out := image.NewRGBA(image.Rectangle{Max: full})
-	rs := resamplers.Get().(*resampler)
-	defer rs.release()
-	rs.start(src, image.Rect(0, 0, src.w, src.h), full, out.Rect)
+	rs := raster.Resamplers.Get().(*raster.Resampler)
+	defer rs.Release()
+	rs.Start(src, image.Rect(0, 0, src.W, src.H), full, out.Rect)
 	for y := range full.Y {
 		row := out.Pix[y*out.Stride:][:4*full.X]
-		for x, v := range rs.at(y) {
+		for x, v := range rs.At(y) {
 			p := row[4*x:][:4]
-			p[0], p[1], p[2], p[3] = uint8(v), uint8(v>>laneBits), uint8(v>>(2*laneBits)), 255
+			p[0], p[1], p[2], p[3] = uint8(v), uint8(v>>raster.LaneBits), uint8(v>>(2*raster.LaneBits)), 255
 		}
 	}
 	return out

@@ -3,6 +3,7 @@ package dataset
 import (
 	"image"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -15,17 +16,17 @@ import (
 func (t *Transform) TakesBytes() bool { return t.Color <= 0 && t.Operations == 0 && t.Erase <= 0 }
 
 // trainBytes draws what train draws, in the same order.
-func (t *Transform) trainBytes(dst []byte, src pixels, r *random.Rand) (mirrored bool) {
-	crop := t.crop(src.w, src.h, r)
+func (t *Transform) trainBytes(dst []byte, src raster.Pixels, r *random.Rand) (mirrored bool) {
+	crop := t.crop(src.W, src.H, r)
 	mirrored = r.Float64() < t.Flip
 	size := t.Bounds()
 	rs := t.rows(src, view{area: crop, full: size, window: image.Rectangle{Max: size}})
-	defer rs.release()
+	defer rs.Release()
 	for y := range t.Size {
 		row := dst[3*size.X*y:][:3*size.X]
-		for x, v := range rs.at(y) {
+		for x, v := range rs.At(y) {
 			p := row[3*x:][:3]
-			p[0], p[1], p[2] = uint8(v), uint8(v>>laneBits), uint8(v>>(2*laneBits))
+			p[0], p[1], p[2] = uint8(v), uint8(v>>raster.LaneBits), uint8(v>>(2*raster.LaneBits))
 		}
 	}
 	return mirrored

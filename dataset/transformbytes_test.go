@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -17,7 +18,7 @@ func TestColoursTakeFloats(t *testing.T) {
 
 // Images that wait as bytes are resized with the same filter.
 func TestBytesAreThoseOfTrain(t *testing.T) {
-	src := pixelsOf(formula(90, 70))
+	src := raster.Of(formula(90, 70))
 	for _, filter := range []string{FilterBilinear, FilterExact, FilterBicubic, FilterLanczos} {
 		tr := plain(31, 31)
 		tr.Filter = filter

@@ -11,14 +11,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
-func needTurbo(t testing.TB) *turbo {
+func needTurbo(t testing.TB) *codec.Turbo {
 	t.Helper()
 	if !HasTurbo() {
 		t.Skip("libturbojpeg is not installed; install libturbojpeg0 to run this")
 	}
-	tb, err := openTurbo()
+	tb, err := codec.OpenTurbo()
 	require.NoError(t, err)
 	return tb
 }
@@ -40,8 +42,8 @@ func TestTurboDecodesLikePillow(t *testing.T) {
 		"progressive": "325ad7e35df369fd", "gray": "9be3ce327e27778f",
 	} {
 		data := jpegFile(t, name)
-		require.NotNil(t, tb.tryDecode(data), name)
-		img, err := tb.decode(data)
+		require.NotNil(t, tb.TryDecode(data), name)
+		img, err := tb.Decode(data)
 		require.NoError(t, err)
 		require.True(t, img.Opaque())
 		sum := sha256.Sum256(packedPixels(img))
@@ -55,9 +57,9 @@ func TestDecodersDiffer(t *testing.T) {
 	tb := needTurbo(t)
 	for name, largest := range map[string]int{"gray": 1, "444": 3, "420": 80} {
 		data := jpegFile(t, name)
-		fast, err := tb.decode(data)
+		fast, err := tb.Decode(data)
 		require.NoError(t, err)
-		slow, err := decodeBytes(data)
+		slow, err := codec.Decode(data)
 		require.NoError(t, err)
 		require.NotEqual(t, slow.Pix, fast.Pix, name)
 		require.InDeltaSlice(t, slow.Pix, fast.Pix, float64(largest), name)
@@ -72,16 +74,16 @@ func TestTurboLeavesTheRestToGo(t *testing.T) {
 		"CMYK": jpegFile(t, "cmyk"), "PNG": pngBytes(t, picture(9, 7)), "text": []byte("text"), "nothing": nil,
 		"cut": whole[:len(whole)-200], "a start": []byte("\xff\xd8\xff"), "a bomb": pngHeader(60_000, 60_000),
 	} {
-		want, wantErr := decodeBytes(data)
-		got, err := tb.decode(data)
+		want, wantErr := codec.Decode(data)
+		got, err := tb.Decode(data)
 		require.Equal(t, wantErr, err, name)
 		require.Equal(t, want, got, name)
 	}
 	large := slices.Clone(whole)
 	copy(large[bytes.Index(large, []byte{0xff, 0xc0})+5:], "\xff\xff\xff\xff") // height and width
-	_, err := tb.decode(large)
+	_, err := tb.Decode(large)
 	require.ErrorContains(t, err, "it is 65535x65535, more than the limit of 250000000 pixels")
-	img, err := tb.decode(whole) // a handle that has failed serves again
+	img, err := tb.Decode(whole) // a handle that has failed serves again
 	require.NoError(t, err)
 	require.Equal(t, 29, img.Rect.Dx())
 }
@@ -89,13 +91,13 @@ func TestTurboLeavesTheRestToGo(t *testing.T) {
 func TestTurboFromManyGoroutines(t *testing.T) {
 	tb := needTurbo(t)
 	data := jpegFile(t, "420")
-	want, err := tb.decode(data)
+	want, err := tb.Decode(data)
 	require.NoError(t, err)
 	var wg sync.WaitGroup
 	for range 12 {
 		wg.Go(func() {
 			for range 20 {
-				img, err := tb.decode(data)
+				img, err := tb.Decode(data)
 				if err != nil || string(img.Pix) != string(want.Pix) {
 					t.Errorf("other pixels, error %v", err)
 				}
@@ -103,7 +105,7 @@ func TestTurboFromManyGoroutines(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.LessOrEqual(t, len(tb.idle), cap(tb.idle))
+	require.LessOrEqual(t, len(tb.Idle), cap(tb.Idle))
 }
 
 func FuzzTurbo(f *testing.F) {
@@ -113,7 +115,7 @@ func FuzzTurbo(f *testing.F) {
 	tb := needTurbo(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if !largeImage(data) {
-			_, _ = tb.decode(data)
+			_, _ = tb.Decode(data)
 		}
 	})
 }

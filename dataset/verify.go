@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
 )
@@ -143,7 +144,7 @@ func checkFile(file string) check {
 		return check{missing: errors.Is(err, fs.ErrNotExist), reason: err.Error()}
 	}
 	c := check{bytes: int64(len(data)), sum: hexSum(data)}
-	if img, err := decodeBytes(data); err != nil {
+	if img, err := codec.Decode(data); err != nil {
 		c.reason = err.Error()
 	} else {
 		c.size = img.Bounds().Size()

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
 )
 
 // Pictures of 7x5 pixels and what Pillow 12.3 (libwebp) makes of them, as R, G, B, A.
@@ -38,7 +40,7 @@ func TestWebPHasThePixelsOfPillow(t *testing.T) {
 		require.NoError(t, err)
 		want, err := base64.StdEncoding.DecodeString(s.pixels)
 		require.NoError(t, err)
-		img, err := decodeWebP(bytes.NewReader(file))
+		img, err := codec.DecodeWebP(bytes.NewReader(file))
 		require.NoError(t, err, name)
 		got := img.(*image.NRGBA)
 		require.Equal(t, s.size, got.Rect.Size(), name)
@@ -49,7 +51,7 @@ func TestWebPHasThePixelsOfPillow(t *testing.T) {
 		}
 		require.Equal(t, want, got.Pix, name)
 		for n := range file {
-			_, _ = decodeBytes(file[:n]) // does not panic
+			_, _ = codec.Decode(file[:n]) // does not panic
 		}
 	}
 }
@@ -80,7 +82,7 @@ func TestOrientationOfWebP(t *testing.T) {
 	for _, prefix := range []string{"", "Exif\x00\x00"} {
 		exif := prefix + "II*\x00\x08\x00\x00\x00\x01\x00\x12\x01\x03\x00\x01\x00\x00\x00\x06\x00\x00\x00\x00\x00\x00\x00"
 		chunk := append(binary.LittleEndian.AppendUint32([]byte("EXIF"), uint32(len(exif))), exif...)
-		require.Equal(t, 6, orientation(webpChunks(append(bytes.Clone(file[12:]), chunk...))))
+		require.Equal(t, 6, codec.Orientation(codec.WebPChunks(append(bytes.Clone(file[12:]), chunk...))))
 	}
-	require.Equal(t, 1, orientation(file))
+	require.Equal(t, 1, codec.Orientation(file))
 }

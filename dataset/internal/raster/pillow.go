@@ -1,4 +1,4 @@
-package dataset
+package raster
 
 import (
 	"image"
@@ -12,12 +12,12 @@ type filter struct {
 	weight func(x float64) float64
 }
 
-// filters are those that networks were trained with, as Pillow defines them. The bilinear one is that of resampler, which is
+// Filters are those that networks were trained with, as Pillow defines them. The bilinear one is that of Resampler, which is
 // faster and rounds otherwise; "exact" has Pillow's bits.
-var filters = map[string]*filter{
-	FilterExact:   {1, func(x float64) float64 { return max(0, 1-math.Abs(x)) }},
-	FilterBicubic: {2, cubic},
-	FilterLanczos: {3, func(x float64) float64 {
+var Filters = map[string]*filter{
+	"exact":   {1, func(x float64) float64 { return max(0, 1-math.Abs(x)) }},
+	"bicubic": {2, cubic},
+	"lanczos": {3, func(x float64) float64 {
 		if x < -3 || x >= 3 {
 			return 0
 		}
@@ -49,10 +49,10 @@ func sinc(x float64) float64 {
 // pillowBits is the precision of Pillow's weights, which can be negative.
 const pillowBits = 32 - 8 - 2
 
-// pillow resizes as Pillow does, to the bit: along x and then along y, rounded to 8 bits and cut off at 0 and 255 after
-// each. Like resampler it makes only a window of the result, row by row, and keeps its buffers.
-type pillow struct {
-	src   pixels
+// Pillow resizes as Pillow does, to the bit: along x and then along y, rounded to 8 bits and cut off at 0 and 255 after
+// each. Like Resampler it makes only a window of the result, row by row, and keeps its buffers.
+type Pillow struct {
+	src   Pixels
 	x, y  kernels
 	width int
 	ring  []uint8 // rows of the source that have been resized along x: row s at s mod y.n, 3 bytes a pixel
@@ -61,28 +61,28 @@ type pillow struct {
 	line  []uint64
 }
 
-var pillows = sync.Pool{New: func() any { return new(pillow) }}
+var Pillows = sync.Pool{New: func() any { return new(Pillow) }}
 
-func (p *pillow) release() {
-	p.src = pixels{}
-	pillows.Put(p)
+func (p *Pillow) Release() {
+	p.src = Pixels{}
+	Pillows.Put(p)
 }
 
-func (p *pillow) start(f *filter, src pixels, area image.Rectangle, full image.Point, window image.Rectangle) {
+func (p *Pillow) Start(f *filter, src Pixels, area image.Rectangle, full image.Point, window image.Rectangle) {
 	p.src = src
-	p.src.pix = src.pix[area.Min.Y*src.stride+area.Min.X*src.step:]
-	p.src.w, p.src.h = area.Dx(), area.Dy()
-	p.x.set(f, p.src.w, full.X, window.Min.X, window.Max.X)
-	p.y.set(f, p.src.h, full.Y, window.Min.Y, window.Max.Y)
+	p.src.Pix = src.Pix[area.Min.Y*src.Stride+area.Min.X*src.Step:]
+	p.src.W, p.src.H = area.Dx(), area.Dy()
+	p.x.set(f, p.src.W, full.X, window.Min.X, window.Max.X)
+	p.y.set(f, p.src.H, full.Y, window.Min.Y, window.Max.Y)
 	p.width = window.Dx()
-	p.ring = grow(p.ring, 3*p.y.n*p.width)
-	p.sum = grow(p.sum, 3*p.width)
-	p.line = grow(p.line, p.width)
+	p.ring = Grow(p.ring, 3*p.y.n*p.width)
+	p.sum = Grow(p.sum, 3*p.width)
+	p.line = Grow(p.line, p.width)
 	p.next = 0
 }
 
-// at returns row y of the window as resampler.at does.
-func (p *pillow) at(y int) []uint64 {
+// At returns row y of the window as Resampler.At does.
+func (p *Pillow) At(y int) []uint64 {
 	first, weights := p.y.of(y)
 	for p.next = max(p.next, first); p.next < first+len(weights); p.next++ {
 		p.shrinkRow(p.row(p.next), p.next)
@@ -98,19 +98,19 @@ func (p *pillow) at(y int) []uint64 {
 	}
 	for i := range p.line {
 		s := p.sum[3*i:][:3]
-		p.line[i] = uint64(clip8(s[0])) | uint64(clip8(s[1]))<<laneBits | uint64(clip8(s[2]))<<(2*laneBits)
+		p.line[i] = uint64(clip8(s[0])) | uint64(clip8(s[1]))<<LaneBits | uint64(clip8(s[2]))<<(2*LaneBits)
 	}
 	return p.line
 }
 
-func (p *pillow) row(s int) []uint8 {
+func (p *Pillow) row(s int) []uint8 {
 	size := 3 * p.width
 	return p.ring[s%p.y.n*size:][:size]
 }
 
 // shrinkRow resizes row s of the source along x.
-func (p *pillow) shrinkRow(dst []uint8, s int) {
-	row, step := p.src.pix[s*p.src.stride:], p.src.step
+func (p *Pillow) shrinkRow(dst []uint8, s int) {
+	row, step := p.src.Pix[s*p.src.Stride:], p.src.Step
 	for i := range p.width {
 		first, weights := p.x.of(i)
 		r, g, b := int32(1<<(pillowBits-1)), int32(1<<(pillowBits-1)), int32(1<<(pillowBits-1))
@@ -145,8 +145,8 @@ func (k *kernels) set(f *filter, size, full, lo, hi int) {
 	wide := max(scale, 1)
 	support := float64(f.reach * wide)
 	k.n = min(int(math.Ceil(support))*2+1, size)
-	k.first, k.count = grow(k.first, hi-lo), grow(k.count, hi-lo)
-	k.w, k.exact = grow(k.w, (hi-lo)*k.n), grow(k.exact, k.n)
+	k.first, k.count = Grow(k.first, hi-lo), Grow(k.count, hi-lo)
+	k.w, k.exact = Grow(k.w, (hi-lo)*k.n), Grow(k.exact, k.n)
 	for i := range k.first {
 		centre := float64((float64(min(max(lo+i, 0), full-1)) + 0.5) * scale)
 		from := max(int(centre-support+0.5), 0)

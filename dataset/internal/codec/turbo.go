@@ -1,7 +1,7 @@
-package dataset
+package codec
 
 import (
-	"fmt"
+	"errors"
 	"image"
 	"runtime"
 )
@@ -19,50 +19,47 @@ const (
 	turboFlags = turboAccurateDCT | turboStopOnDamage | turboLimitScans
 )
 
-// turbo decodes JPEG with libjpeg-turbo, found when the program runs. It is safe for concurrent use.
+// Turbo decodes JPEG with libjpeg-turbo, found when the program runs. It is safe for concurrent use.
 //
 // Its pixels are those of Pillow, which torchvision loads images with: exact integer DCT, chroma
 // interpolated ("fancy" upsampling). Go's decoder rounds its DCT otherwise and repeats chroma
 // samples, so the two differ by a few steps in most pixels, and no flag of either removes that.
-type turbo struct {
+type Turbo struct {
 	init       func() uintptr
 	destroy    func(handle uintptr) int32
 	header     func(handle uintptr, data *byte, bytes uintptr, w, h, sampling, colours *int32) int32
 	decompress func(handle uintptr, data *byte, bytes uintptr, dst *byte, w, pitch, h, format, flags int32) int32
 
-	path string       // of the library
-	idle chan uintptr // handles not in use; a handle serves one goroutine at a time
+	Path string       // of the library
+	Idle chan uintptr // handles not in use; a handle serves one goroutine at a time
 }
 
-// openTurbo finds the library or says how to install it.
-func openTurbo() (*turbo, error) {
-	t := loadTurbo()
+// OpenTurbo finds the library or says how to install it.
+func OpenTurbo() (*Turbo, error) {
+	t := LoadTurbo()
 	if t == nil {
-		return nil, fmt.Errorf("dataset: decoder %s needs libjpeg-turbo, which is not installed; install it (Debian and Ubuntu: "+
-			"apt-get install libturbojpeg0, or libturbojpeg; macOS: brew install jpeg-turbo) or set data.decoder: %s, "+
-			"which changes the result: its pixels differ slightly", DecoderTurbo, DecoderGo)
+		return nil, errors.New("dataset: decoder turbo needs libjpeg-turbo, which is not installed; install it (Debian and Ubuntu: " +
+			"apt-get install libturbojpeg0, or libturbojpeg; macOS: brew install jpeg-turbo) or set data.decoder: go, " +
+			"which changes the result: its pixels differ slightly")
 	}
-	t.idle = make(chan uintptr, 2*runtime.GOMAXPROCS(0))
+	t.Idle = make(chan uintptr, 2*runtime.GOMAXPROCS(0))
 	return t, nil
 }
 
-// HasTurbo reports whether this machine has what DecoderTurbo needs.
-func HasTurbo() bool { return loadTurbo() != nil }
-
-// decode is decodeBytes with JPEG decoded by the library. What the library does not turn into RGB
+// Decode is the function Decode with JPEG decoded by the library. What the library does not turn into RGB
 // (CMYK), finds damaged, or is not JPEG, is left to Go's decoders: which of them decodes a file
 // depends on the file alone.
-func (t *turbo) decode(data []byte) (*image.RGBA, error) {
-	if f := sniff(data); f != nil && f.name == "JPEG" {
-		if img := t.tryDecode(data); img != nil {
+func (t *Turbo) Decode(data []byte) (*image.RGBA, error) {
+	if f := Sniff(data); f != nil && f.Name == "JPEG" {
+		if img := t.TryDecode(data); img != nil {
 			return img, nil
 		}
 	}
-	return decodeBytes(data)
+	return Decode(data)
 }
 
-// tryDecode returns nil if the file is not for the library.
-func (t *turbo) tryDecode(data []byte) *image.RGBA {
+// TryDecode returns nil if the file is not for the library.
+func (t *Turbo) TryDecode(data []byte) *image.RGBA {
 	handle := t.take()
 	if handle == 0 {
 		return nil
@@ -84,18 +81,18 @@ func (t *turbo) tryDecode(data []byte) *image.RGBA {
 	return img
 }
 
-func (t *turbo) take() uintptr {
+func (t *Turbo) take() uintptr {
 	select {
-	case h := <-t.idle:
+	case h := <-t.Idle:
 		return h
 	default:
 		return t.init()
 	}
 }
 
-func (t *turbo) give(handle uintptr) {
+func (t *Turbo) give(handle uintptr) {
 	select {
-	case t.idle <- handle:
+	case t.Idle <- handle:
 	default:
 		t.destroy(handle)
 	}

@@ -1,4 +1,4 @@
-package dataset
+package codec
 
 import (
 	"bytes"
@@ -8,10 +8,10 @@ import (
 	"github.com/bep/imagemeta"
 )
 
-// orientation is the EXIF orientation of a file, 1 (upright) to 8. Damaged data and
+// Orientation is the EXIF orientation of a file, 1 (upright) to 8. Damaged data and
 // formats that have none say 1.
-func orientation(data []byte) int {
-	f := sniff(data)
+func Orientation(data []byte) int {
+	f := Sniff(data)
 	if f == nil || f.exif == 0 {
 		return 1
 	}
@@ -68,8 +68,8 @@ var walks = [...]walk{
 	{true, false, image.Pt(0, 1), image.Pt(-1, 0)},
 }
 
-// upright returns img turned as its orientation says; img itself where that is 1.
-func upright(img *image.RGBA, orientation int) *image.RGBA {
+// Upright returns img turned as its orientation says; img itself where that is 1.
+func Upright(img *image.RGBA, orientation int) *image.RGBA {
 	if orientation == 1 {
 		return img
 	}

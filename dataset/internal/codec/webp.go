@@ -1,4 +1,4 @@
-package dataset
+package codec
 
 import (
 	"bytes"
@@ -14,11 +14,11 @@ import (
 	"golang.org/x/image/webp"
 )
 
-// decodeWebP decodes a WebP file, of an animated one the first frame.
+// DecodeWebP decodes a WebP file, of an animated one the first frame.
 //
 // Lossy files hold luma from 16 to 235 and halved chroma, as video does. The decoder returns them as an image.YCbCr, whose
 // luma is taken to go from 0 to 255: black would become dark gray. They are therefore converted here.
-func decodeWebP(r io.Reader) (image.Image, error) {
+func DecodeWebP(r io.Reader) (image.Image, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
@@ -29,8 +29,8 @@ func decodeWebP(r io.Reader) (image.Image, error) {
 	return decodeStill(data)
 }
 
-// isWebP tells by the name of a file.
-func isWebP(name string) bool { return strings.EqualFold(path.Ext(name), ".webp") }
+// IsWebP tells by the name of a file.
+func IsWebP(name string) bool { return strings.EqualFold(path.Ext(name), ".webp") }
 
 func decodeStill(data []byte) (image.Image, error) {
 	img, err := webp.Decode(bytes.NewReader(data))
@@ -60,12 +60,12 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 	if len(frame) < head {
 		return nil, errors.New("its first frame is cut off")
 	}
-	still := webpChunks(frame[head:])
+	still := WebPChunks(frame[head:])
 	if alpha := webpChunk(still, "ALPH"); alpha != nil { // wants a header of its own
 		x := make([]byte, 18)
 		copy(x, "VP8X\x0a\x00\x00\x00\x10")
 		copy(x[12:], frame[6:12])
-		still = webpChunks(append(x, frame[head:]...))
+		still = WebPChunks(append(x, frame[head:]...))
 	}
 	size, err := webp.DecodeConfig(bytes.NewReader(still))
 	if err != nil {
@@ -86,8 +86,8 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 
 func int24(b []byte) int { return int(b[0]) | int(b[1])<<8 | int(b[2])<<16 }
 
-// webpChunks makes a file of some chunks.
-func webpChunks(chunks []byte) []byte {
+// WebPChunks makes a file of some chunks.
+func WebPChunks(chunks []byte) []byte {
 	file := binary.LittleEndian.AppendUint32([]byte("RIFF"), uint32(4+len(chunks)))
 	return append(append(file, "WEBP"...), chunks...)
 }

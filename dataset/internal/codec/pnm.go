@@ -1,4 +1,4 @@
-package dataset
+package codec
 
 import (
 	"bytes"
@@ -59,7 +59,7 @@ func (p *pnm) number(largest int) (int, error) {
 	}
 	n, err := strconv.Atoi(string(p.rest[:end]))
 	if err != nil || n > largest {
-		return 0, fmt.Errorf("it has %q in place of a number up to %d", clip(string(p.rest[:min(end+1, len(p.rest))])), largest)
+		return 0, fmt.Errorf("it has %.60q in place of a number up to %d", p.rest[:min(end+1, len(p.rest))], largest)
 	}
 	p.rest = p.rest[end:]
 	return n, nil

@@ -1,6 +1,6 @@
 //go:build (linux || darwin || freebsd || netbsd) && (amd64 || arm64)
 
-package dataset
+package codec
 
 import (
 	"os"
@@ -15,9 +15,9 @@ var turboLibraries = [...]string{
 	"/opt/homebrew/opt/jpeg-turbo/lib/libturbojpeg.dylib", "/usr/local/opt/jpeg-turbo/lib/libturbojpeg.dylib",
 }
 
-// loadTurbo opens the first usable library, or returns nil. The system counts repeated openings of
+// LoadTurbo opens the first usable library, or returns nil. The system counts repeated openings of
 // one library and loads it once; it stays loaded until the process ends.
-func loadTurbo() *turbo {
+func LoadTurbo() *Turbo {
 	paths := turboLibraries[:]
 	if program, err := os.Executable(); err == nil { // a release brings its own
 		paths = append([]string{filepath.Join(filepath.Dir(program), turboLibraries[0])}, paths...)
@@ -27,7 +27,7 @@ func loadTurbo() *turbo {
 		if err != nil {
 			continue
 		}
-		t := &turbo{path: path}
+		t := &Turbo{Path: path}
 		if bindTurbo(handle, map[string]any{
 			"tjInitDecompress":    &t.init,
 			"tjDestroy":           &t.destroy,

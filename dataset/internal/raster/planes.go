@@ -1,0 +1,161 @@
+package raster
+
+import "math"
+
+// Planes is an image of 8 bits that operations change, each as Pillow does.
+type Planes struct {
+	Width, Height int
+	Planes, other [3][]uint8 // red, green, blue; other is where the next operation writes
+}
+
+func (p *Planes) Load(src []float32, width, height int) {
+	p.Width, p.Height = width, height
+	area := width * height
+	for c := range p.Planes {
+		if len(p.Planes[c]) != area {
+			p.Planes[c], p.other[c] = make([]uint8, area), make([]uint8, area)
+		}
+		for i := range p.Planes[c] {
+			p.Planes[c][i] = uint8(src[c*area+i])
+		}
+	}
+}
+
+func (p *Planes) swap() { p.Planes, p.other = p.other, p.Planes }
+
+// Move takes each pixel (x, y) from (ax + by + c, dx + ey + f), to the nearest, and black from outside. Coordinates have 16 bits
+// behind the point.
+func (p *Planes) Move(m [6]float64) {
+	fix := func(v float64) int { return int(math.Floor(v*65536 + 0.5)) }
+	n := p.Width
+	x0, y0 := fix(m[2]+m[0]*0.5+m[1]*0.5), fix(m[5]+m[3]*0.5+m[4]*0.5)
+	for i := range n * p.Height {
+		x, y := i%n, i/n
+		from, row := (x0+x*fix(m[0])+y*fix(m[1]))>>16, (y0+x*fix(m[3])+y*fix(m[4]))>>16
+		inside := from >= 0 && from < n && row >= 0 && row < p.Height
+		for c := range p.other {
+			if p.other[c][i] = 0; inside {
+				p.other[c][i] = p.Planes[c][row*n+from]
+			}
+		}
+	}
+	p.swap()
+}
+
+// Rotate turns the image around its middle, by degrees against the clock.
+func (p *Planes) Rotate(degrees float64) {
+	if degrees == 0 {
+		return
+	}
+	sin, cos := math.Sincos(-degrees * math.Pi / 180)
+	x, y := float64(p.Width)/2, float64(p.Height)/2
+	p.Move([6]float64{cos, sin, -cos*x - sin*y + x, -sin, cos, sin*x - cos*y + y})
+}
+
+// Blend goes from another image towards this one by a factor, or beyond it.
+func (p *Planes) Blend(factor float64, other func(channel, i int) uint8) {
+	f := float32(factor)
+	for c := range p.Planes {
+		for i, v := range p.Planes[c] {
+			from := int(other(c, i))
+			p.other[c][i] = uint8(min(max(float32(from)+float32(f*float32(int(v)-from)), 0), 255))
+		}
+	}
+	p.swap()
+}
+
+// Gray is the luma of pixel i.
+func (p *Planes) Gray(i int) uint8 {
+	return uint8((int(p.Planes[0][i])*19595 + int(p.Planes[1][i])*38470 + int(p.Planes[2][i])*7471 + 1<<15) >> 16)
+}
+
+// Contrast blends with the mean gray.
+func (p *Planes) Contrast(m float64) {
+	sum := 0
+	for i := range p.Planes[0] {
+		sum += int(p.Gray(i))
+	}
+	mean := uint8(float64(sum)/float64(len(p.Planes[0])) + 0.5)
+	p.Blend(1+m, func(int, int) uint8 { return mean })
+}
+
+// Sharpen blends with a smooth image: the mean of each pixel, which counts 5 times, and its 8 neighbours. The edge stays as it is.
+func (p *Planes) Sharpen(m float64) {
+	n := p.Width
+	p.Blend(1+m, func(c, i int) uint8 {
+		plane, x, y := p.Planes[c], i%n, i/n
+		if x == 0 || y == 0 || x == n-1 || y == p.Height-1 {
+			return plane[i]
+		}
+		sum := 4 * int(plane[i])
+		for _, row := range []int{i - n, i, i + n} {
+			sum += int(plane[row-1]) + int(plane[row]) + int(plane[row+1])
+		}
+		return uint8((2*sum + 13) / 26)
+	})
+}
+
+// LookUp replaces values by others, which are clipped to 8 bits.
+func (p *Planes) LookUp(to func(channel, v int) int) {
+	for c, plane := range p.Planes {
+		var table [256]uint8
+		for v := range table {
+			table[v] = uint8(min(max(to(c, v), 0), 255))
+		}
+		for i, v := range plane {
+			plane[i] = table[v]
+		}
+	}
+}
+
+// count returns how often each channel has each value.
+func (p *Planes) count() (counts [3][256]int) {
+	for c, plane := range p.Planes {
+		for _, v := range plane {
+			counts[c][v]++
+		}
+	}
+	return counts
+}
+
+// Stretch makes the least value of each channel 0 and the largest 255.
+func (p *Planes) Stretch(float64) {
+	counts := p.count()
+	var scale, offset [3]float64
+	for c := range counts {
+		lo, hi := 0, 255
+		for counts[c][lo] == 0 {
+			lo++
+		}
+		for counts[c][hi] == 0 {
+			hi--
+		}
+		if scale[c] = 1; hi > lo {
+			scale[c] = 255 / float64(hi-lo)
+			offset[c] = -float64(lo) * scale[c]
+		}
+	}
+	p.LookUp(func(c, v int) int { return int(float64(float64(v)*scale[c]) + offset[c]) })
+}
+
+// Equalize makes all values of a channel about equally frequent.
+func (p *Planes) Equalize(float64) {
+	counts := p.count()
+	var step, below [3]int
+	for c := range counts {
+		last := 255
+		for counts[c][last] == 0 {
+			last--
+		}
+		step[c] = (len(p.Planes[c]) - counts[c][last]) / 255
+		below[c] = step[c] / 2
+	}
+	p.LookUp(func(c, v int) int {
+		if step[c] == 0 {
+			return v
+		}
+		to := below[c] / step[c]
+		below[c] += counts[c][v]
+		return to
+	})
+}
