@@ -19,7 +19,7 @@ func Claim(path string) (release func(), err error) {
 		if err != nil {
 			return func() {}, nil
 		}
-		if !tryLock(f) {
+		if _, busy := TryLock(f); busy {
 			_ = f.Close() // nothing was written
 			return nil, fmt.Errorf("another command is writing %s; repeat this one when that has ended", path)
 		}
@@ -35,4 +35,15 @@ func removed(f *os.File) bool {
 	opened, err := f.Stat()
 	now, missing := os.Stat(f.Name())
 	return os.IsNotExist(missing) || err == nil && missing == nil && !os.SameFile(opened, now)
+}
+
+// Lockable reports whether the file system of a folder has file locks. Lustre and NFS can be mounted without.
+func Lockable(folder string) bool {
+	f, err := os.CreateTemp(folder, unfinished+"*.tmp")
+	if err != nil {
+		return true // whoever writes there next says what is wrong
+	}
+	defer func() { _, _ = f.Close(), os.Remove(f.Name()) }()
+	locked, _ := TryLock(f)
+	return locked
 }

@@ -4,8 +4,5 @@ package disk
 
 import "os"
 
-// tryLock keeps nobody out on systems without flock.
-func tryLock(*os.File) bool { return true }
-
-// Lockable reports whether the file system of a folder has file locks.
-func Lockable(string) bool { return false }
+// TryLock has no lock to give on systems without flock.
+func TryLock(*os.File) (locked, busy bool) { return false, false }

@@ -1,14 +1,12 @@
-//go:build unix && !solaris && !illumos && !aix
-
 package hub
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // lock waits until no other process, Python's libraries included, holds the file, and holds it until it is released. Where there
@@ -21,22 +19,13 @@ func lock(ctx context.Context, path string) (release func(), err error) {
 	if err != nil {
 		return nil, nil
 	}
-	again := time.NewTicker(100 * time.Millisecond)
-	defer again.Stop()
-	for {
-		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if err == nil {
+	for again := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-again {
+		if locked, busy := disk.TryLock(f); locked {
 			return func() { _ = f.Close() }, nil
-		}
-		if !errors.Is(err, syscall.EWOULDBLOCK) && !errors.Is(err, syscall.EINTR) {
-			_ = f.Close()
-			return nil, nil
-		}
-		select {
-		case <-ctx.Done():
-			_ = f.Close()
-			return nil, ctx.Err()
-		case <-again.C:
+		} else if !busy {
+			break
 		}
 	}
+	_ = f.Close()
+	return nil, ctx.Err()
 }
