@@ -41,6 +41,7 @@ func TestOneDNN(t *testing.T) {
 	conform(t, e, single())
 	conformWithNonSquareImages(t, e, single())
 	conformWithTokens(t, e, single())
+	testBatchInvariance(t, e, append(networks(t), transformers(t)...))
 	stepsOfResNet(t, e)
 	stepsOfTransformer(t, e)
 }
@@ -53,6 +54,7 @@ func TestOneDNNInBF16(t *testing.T) {
 	conform(t, e, tolerance{Output: 5e-2, Gradient: 1.5})
 	conformSmoothly(t, e, 2e-2)
 	conformWithTokens(t, e, tolerance{Output: 2e-2, Gradient: 5e-2, Deciding: 0.2})
+	testBatchInvariance(t, e, append(networks(t), transformers(t)...))
 }
 
 // onXLA returns the engine on the plugin that METRIX_XLA_PLUGIN names, as on a card, or on the one for the CPU.
@@ -80,6 +82,7 @@ func TestXLA(t *testing.T) {
 	conformWithNonSquareImages(t, e, most)
 	conformWithTokens(t, e, most)
 	conformInShort(t, e)
+	testBatchInvariance(t, e, transformers(t)[:1])
 	stepsOfResNet(t, e)
 	stepsOfTransformer(t, e)
 }

@@ -392,6 +392,26 @@ func testRows(t *testing.T, e engine.Engine, networks []*model.Network) {
 	}
 }
 
+// testBatchInvariance checks that an embedding has the same bits in a batch of any size, and when the head gets its features later.
+func testBatchInvariance(t *testing.T, e engine.Engine, networks []*model.Network) {
+	const n = 32
+	for _, m := range networks {
+		b, size := open(t, e, m, func(c *engine.Config) { c.Training = nil }), m.Input.Size()
+		x := engine.Input{Floats: noise(1, n*size)}
+		all, err := b.Forward(x, n, engine.Forward{Mode: engine.Eval, Maps: true})
+		require.NoError(t, err)
+		want := b.embed(t, x, n, engine.Eval)
+		for _, p := range []engine.Part{{Lo: 0, Hi: 1}, {Lo: 31, Hi: 32}, {Lo: 3, Hi: 8}, {Lo: 5, Hi: 24}} {
+			assert.Equal(t, want[p.Lo*m.Dim:p.Hi*m.Dim], b.embed(t, x.Slice(p.Lo, p.Hi, size), p.Len(), engine.Eval), "%s, rows %v", m.Name, p)
+			head, err := b.Forward(engine.Input{Floats: all.Maps()}.Slice(p.Lo, p.Hi, m.Features.Size()), p.Len(), engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly})
+			require.NoError(t, err)
+			assert.Equal(t, all.Embeddings()[p.Lo*m.Dim:p.Hi*m.Dim], head.Embeddings(), "%s, head of rows %v", m.Name, p)
+			head.Release()
+		}
+		all.Release()
+	}
+}
+
 // embed returns the embeddings of n rows.
 func (b *bench) embed(t *testing.T, x engine.Input, n int, mode engine.Mode) []float32 {
 	tape, err := b.Forward(x, n, engine.Forward{Mode: mode})

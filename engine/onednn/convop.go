@@ -72,8 +72,16 @@ func (o *convOp) forward(b *builder) {
 	c := o.c
 	b.convolve(c, forward, o.x, o.y)
 	x, y := b.read(o.x), b.write(o.y)
+	// oneDNN may choose its order of summation by the number of rows, and an image is to have one embedding in any batch.
+	singly := b.g.mode == engine.Eval && c.base.pointwise == 0 && b.lib.kernelOf(c.like[forward]) != "winograd"
 	b.step(func(r *execution, w *worker, s span) {
-		w.convolve(c, forward, s, r.at(w, x, s), c.packed[forward].Address, c.bias(r.net), r.at(w, y, s))
+		calls, each := int64(1), s
+		if singly {
+			calls, each = s.rows(), span{0, 1}
+		}
+		for i := range calls {
+			w.convolve(c, forward, each, r.at(w, x, s)+uintptr(i*x.row), c.packed[forward].Address, c.bias(r.net), r.at(w, y, s)+uintptr(i*y.row))
+		}
 	})
 }
 

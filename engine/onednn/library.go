@@ -23,6 +23,7 @@ type library struct {
 	newConv     func(g *geometry, like uintptr) uintptr
 	freeConv    func(conv uintptr)
 	errorOf     func(conv uintptr) string
+	kernelOf    func(conv uintptr) string
 	convWeights func(conv uintptr) int64 // bytes of its weights
 	convScratch func(conv uintptr) int64 // bytes that it needs to run
 	convBlocked func(conv uintptr) int64 // 1 if the kernel unpack knows the layout of its weight gradient
@@ -44,7 +45,7 @@ func load(path string) (*library, error) {
 	for name, target := range map[string]any{
 		"mx_start": &start, "mx_abi": &number, "mx_block": &block, "mx_bf16": &bf16, "mx_version": &version, "mx_kernel": &l.find,
 		"dnnl_get_effective_cpu_isa": &isa, "mx_alloc": &l.alloc, "mx_free": &l.free,
-		"mx_conv": &l.newConv, "mx_conv_free": &l.freeConv, "mx_conv_error": &l.errorOf,
+		"mx_conv": &l.newConv, "mx_conv_free": &l.freeConv, "mx_conv_error": &l.errorOf, "mx_conv_way": &l.kernelOf,
 		"mx_conv_weights": &l.convWeights, "mx_conv_scratch": &l.convScratch, "mx_conv_blocked": &l.convBlocked,
 		"mx_conv_run": &l.run, "mx_conv_pack": &l.pack,
 	} {
