@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	phase "github.com/metrixml/metrix/internal/progress"
@@ -31,7 +32,11 @@ func (t *trunk) computeAll(ctx context.Context, g *generation, split *dataset.Sp
 		k.blocks, k.done = blocks, make([]bool, len(blocks))
 	}
 	parts, width := g.deal(len(k.blocks)), t.network.Features.Size()
-	if err := t.compute(ctx, split, k, parts[g.Rank]); err != nil {
+	compute := t.compute
+	if r := t.cfg.Recipe; r.Searches() && !compat.Of(r).FeaturesByBatch && featurecache.BatchInvariant(t.cfg.Engine) {
+		compute = t.computeByImage
+	}
+	if err := compute(ctx, split, k, parts[g.Rank]); err != nil {
 		return err
 	}
 	order, sizes := slices.Concat(k.blocks...), make([]int, len(parts))
@@ -51,7 +56,7 @@ func (t *trunk) computeAll(ctx context.Context, g *generation, split *dataset.Sp
 
 // put takes the features of some images.
 func (k *featureRows) put(images []int, rows []float32) {
-	width := len(rows) / len(images)
+	width := len(rows) / max(1, len(images))
 	for at, i := range images {
 		copy(k.rows[i*width:], rows[at*width:][:width])
 	}
@@ -105,6 +110,48 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 		}
 		k.put(images, rows)
 		k.done[b] = true
+		cached(len(images))
+	}
+	return nil
+}
+
+// computeByImage is compute with the cache that embed, eval and audit share. Several blocks go through the trunk in one call, so that a GPU
+// computes one while the next is decoded.
+func (t *trunk) computeByImage(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) error {
+	replica, err := t.open(false)
+	if err != nil {
+		return err
+	}
+	defer replica.Close()
+	r := t.cfg.Recipe
+	e := evaluate.Embedder{Replica: replica, Network: t.network, Transform: r.Data.Transform(), Threads: t.cfg.Threads, Features: true}
+	e.Cache = featurecache.OpenRows(t.cfg.Features, r, t.network, t.blocks, t.cfg.Engine)
+	cached := phase.Begin(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
+	for b := p.Lo; b < p.Hi; {
+		var images []int
+		first := b
+		for ; b < p.Hi && len(images)+len(k.blocks[b]) <= evaluate.CachedRows; b++ {
+			if k.done[b] {
+				cached(len(k.blocks[b]))
+			} else {
+				images = append(images, k.blocks[b]...)
+			}
+		}
+		rows, sums := make([]float32, len(images)*e.Width()), make([]string, len(images))
+		for at, i := range images {
+			sums[at] = k.sums[i]
+		}
+		if err := e.EmbedImages(ctx, rows, split, images); err != nil {
+			return err
+		}
+		if err := unchanged(ctx, split, images, sums); err != nil {
+			k.blocks = nil
+			return err
+		}
+		k.put(images, rows)
+		for ; first < b; first++ {
+			k.done[first] = true
+		}
 		cached(len(images))
 	}
 	return nil
@@ -169,15 +216,5 @@ func (t *trunk) store(frozen bool) *featurecache.Store {
 	for _, name := range t.cfg.featureCorrections() {
 		fmt.Fprintln(sum, name)
 	}
-	return featurecache.Open(t.cfg.Features, sum.Sum(nil), m.Arch, m.Pool, m.Registers, preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), arithmetic(), numerics)
-}
-
-// preprocessing is the part of the cache's key that says how images are prepared. Its wording belongs to version 1 of the cache.
-func preprocessing(t *dataset.Transform) string {
-	key := fmt.Sprintf("{Size:%d Resize:%d Scale:[0 0] Ratio:[0 0] Flip:0 Color:0 Erase:0 Mean:%v Std:%v Filter:%s Fit:%s Operations:0 Magnitude:0}",
-		t.Size, t.Resize, t.Mean, t.Std, t.Filter, t.Fit)
-	if t.Width > 0 {
-		key += fmt.Sprint(" Width:", t.Width)
-	}
-	return key
+	return featurecache.Open(t.cfg.Features, sum.Sum(nil), m.Arch, m.Pool, m.Registers, featurecache.Preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), arithmetic(), numerics)
 }

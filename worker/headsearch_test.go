@@ -23,6 +23,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -151,5 +152,5 @@ func TestANewImageChangesOneBlockOfFeatures(t *testing.T) {
 // The text is part of the names of the folders in which commit 23867ca cached features.
 func TestTheKeyOfCachedFeaturesStays(t *testing.T) {
 	require.Equal(t, "{Size:224 Resize:256 Scale:[0 0] Ratio:[0 0] Flip:0 Color:0 Erase:0 Mean:[0.485 0.456 0.406] Std:[0.229 0.224 0.225] Filter:bilinear Fit:crop Operations:0 Magnitude:0}",
-		preprocessing(recipe.Default().Data.Transform()))
+		featurecache.Preprocessing(recipe.Default().Data.Transform()))
 }

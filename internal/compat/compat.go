@@ -14,6 +14,8 @@ type Options struct {
 	Ungrouped        bool // splits and scores ignore related images, and --from draws its own split
 	StrictSelection  bool // any loss against the initial model rejects a candidate
 	AlwaysRefitsHead bool // the head search ignores data.refit
+	FeaturesByBatch  bool // it computes features as a training step does, and caches whole batches
+	PublishedPixels  bool // metrix train FOLDER crops elongated images, too
 }
 
 // Of returns the options of a recipe.
@@ -22,6 +24,7 @@ func Of(r *recipe.Recipe) Options {
 	return Options{
 		Halves: legacy || r.Data.Protocol == recipe.ProtocolHalves, DisjointClasses: legacy, FeaturesBySplit: legacy && !r.Searches(), FirstDefaults: legacy,
 		Ungrouped: legacy || first, StrictSelection: legacy || first, AlwaysRefitsHead: first,
+		FeaturesByBatch: legacy || first, PublishedPixels: legacy || first,
 	}
 }
 

@@ -126,9 +126,23 @@ func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, upda
 func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []int) error {
 	dim := w.encoder.Dim
 	x := make([]float32, len(part)*dim)
-	err := e.EmbedEach(ctx, x, len(part), func(ctx context.Context, pixels []float32, k int) error {
-		clear(pixels) // of an image that is left out
-		return w.load(ctx, pixels, part[k], e.Transform)
+	for at := 0; at < len(part) && e.Cache != nil; at++ { // a cached image is not loaded
+		if i := part[at]; w.table.Contents[i] == (vectors.Key{}) {
+			w.table.Contents[i], _ = w.images[i].key() // load says what is wrong
+		}
+	}
+	err := e.EmbedSource(ctx, x, len(part), evaluate.Source{
+		Sum: func(k int) (string, error) {
+			if im := w.images[part[k]]; w.table.Contents[part[k]] != (vectors.Key{}) {
+				return im.split.Sum(im.at)
+			}
+			return "", nil
+		},
+		Intact: func(k int) bool { return w.table.Contents[part[k]] != vectors.Key{} },
+		Load: func(ctx context.Context, pixels []float32, k int) error {
+			clear(pixels) // of an image that is left out
+			return w.load(ctx, pixels, part[k], e.Transform)
+		},
 	})
 	if err != nil {
 		return err

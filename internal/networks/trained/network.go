@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -25,7 +26,8 @@ type Network struct {
 	Manifest checkpoint.Manifest
 	Recipe   *recipe.Recipe
 
-	Published bool // by others
+	Published  bool // by others
+	FromExport bool // it is published, and metrix export has written it
 }
 
 // Open opens what a user has named: a published network, as pretrained.Find takes it, or a folder of metrix, as
@@ -53,7 +55,7 @@ func (n *Network) describe(ctx context.Context, found *pretrained.Network) (err 
 	if dataset.HasTurbo() { // the pixels with which it was trained; no run depends on them
 		n.Recipe.Data.Decoder = dataset.DecoderTurbo
 	}
-	n.Path = found.Name
+	n.Path, n.FromExport = found.Name, found.Exported() != nil
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
 		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: found.SHA256}},
@@ -84,7 +86,8 @@ func (n *Network) Embedder(eng engine.Engine, threads int) (*evaluate.Embedder, 
 	if err != nil {
 		return nil, err
 	}
-	return &evaluate.Embedder{Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads}, nil
+	cache := featurecache.OpenRows(featurecache.Folder(), n.Recipe, network, blocks, eng)
+	return &evaluate.Embedder{Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads, Cache: cache}, nil
 }
 
 // EmbedSplit embeds a whole split.

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -37,6 +38,9 @@ type Embedder struct {
 	Features bool
 	// Frozen computes them as a step does with batch norm that is frozen, which can round otherwise than an evaluation.
 	Frozen bool
+	// Cache, if not nil, has features of this network in the mode Eval.
+	Cache    *featurecache.Rows
+	uncached bool // writing to it has failed
 }
 
 // Width is the number of values of an image.
@@ -63,12 +67,17 @@ func (e *Embedder) EmbedImages(ctx context.Context, dst []float32, split *datase
 }
 
 func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int, loaded func(n int)) error {
-	err := e.EmbedEach(ctx, dst, len(images), func(ctx context.Context, pixels []float32, i int) error {
-		defer loaded(1)
-		if i%BlockRows == 0 {
-			split.Ahead(func() []int { return images[i:min(i+announced, len(images))] })
-		}
-		return dataset.Persistently(ctx, func() error { return split.Eval(pixels, images[i], e.Transform) })
+	err := e.EmbedSource(ctx, dst, len(images), Source{
+		Sum:    func(i int) (string, error) { return split.Sum(images[i]) },
+		Intact: func(i int) bool { return split.Replaced(images[i]) == nil && split.Lost(images[i]) == nil },
+		Cached: func(int) { loaded(1) },
+		Load: func(ctx context.Context, pixels []float32, i int) error {
+			defer loaded(1)
+			if i%BlockRows == 0 {
+				split.Ahead(func() []int { return images[i:min(i+announced, len(images))] })
+			}
+			return dataset.Persistently(ctx, func() error { return split.Eval(pixels, images[i], e.Transform) })
+		},
 	})
 	for i, at := range images {
 		if split.Lost(at) != nil {

@@ -1,8 +1,8 @@
 // Package featurecache keeps on disk what a network that is not trained gives for images, so that this is computed once.
 //
-// Rows are kept in blocks, as they were computed: a row can have other bits in other company. A block is known by what
-// decides its bits, which are the network, how it computes and prepares images, and all images of the block in their order.
-// So nothing is ever out of date, and whatever is damaged or missing is computed again.
+// Features are known by all that decides their bits: the network, the engine, the preprocessing and the images. So nothing is ever out of
+// date, and whatever is damaged or missing is computed again. Rows has them by image. Where the bits of an image can depend on the rest of
+// its batch, a Store has them by batch.
 package featurecache
 
 import (
@@ -17,6 +17,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -84,22 +85,10 @@ func (s *Store) Save(rows []float32, images []string) error {
 // Trim deletes the blocks that were not used for the longest time, until those of all networks in a folder take at most so
 // many bytes.
 func Trim(folder string, most int64) error {
-	type block struct {
-		path string
-		info fs.FileInfo
+	blocks, err := list(folder)
+	for _, b := range blocks {
+		most -= b.info.Size()
 	}
-	var blocks []block
-	err := filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return nil // what is gone takes no room
-		}
-		if info, err := d.Info(); err == nil {
-			blocks = append(blocks, block{path, info})
-			most -= info.Size()
-		}
-		return nil
-	})
-	slices.SortFunc(blocks, func(a, b block) int { return a.info.ModTime().Compare(b.info.ModTime()) })
 	for _, b := range blocks {
 		if most >= 0 || err != nil {
 			break
@@ -111,4 +100,34 @@ func Trim(folder string, most int64) error {
 	return err
 }
 
+type cacheFile struct {
+	path string
+	info fs.FileInfo
+}
+
+// list returns the files below a folder, the least recently used first.
+func list(folder string) (files []cacheFile, err error) {
+	err = filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() {
+			return nil // what is gone takes no room
+		}
+		if info, err := d.Info(); err == nil {
+			files = append(files, cacheFile{path, info})
+		}
+		return nil
+	})
+	slices.SortFunc(files, func(a, b cacheFile) int { return a.info.ModTime().Compare(b.info.ModTime()) })
+	return files, err
+}
+
 func sum(rows []byte) uint32 { return crc32.Checksum(rows, crc32.MakeTable(crc32.Castagnoli)) }
+
+// Preprocessing is the part of the cache's key that says how images are prepared. Its wording belongs to version 1 of the cache.
+func Preprocessing(t *dataset.Transform) string {
+	key := fmt.Sprintf("{Size:%d Resize:%d Scale:[0 0] Ratio:[0 0] Flip:0 Color:0 Erase:0 Mean:%v Std:%v Filter:%s Fit:%s Operations:0 Magnitude:0}",
+		t.Size, t.Resize, t.Mean, t.Std, t.Filter, t.Fit)
+	if t.Width > 0 {
+		key += fmt.Sprint(" Width:", t.Width)
+	}
+	return key
+}

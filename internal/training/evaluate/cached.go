@@ -1,0 +1,98 @@
+package evaluate
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+)
+
+// CachedRows is the number of images whose features are looked up, computed and cached together.
+const CachedRows = 4 * BlockRows
+
+// Source is images whose features may be cached.
+type Source struct {
+	// Sum is dataset.Split.Sum of image i. An image that it fails for is not cached, and Load says what is wrong.
+	Sum func(i int) (string, error)
+	// Load is as for EmbedEach.
+	Load func(ctx context.Context, pixels []float32, i int) error
+	// Intact reports whether Load has delivered image i, and not a substitute.
+	Intact func(i int) bool
+	// Cached, if not nil, is called for each image that need not be loaded.
+	Cached func(i int)
+}
+
+// EmbedSource is EmbedEach that takes features from Cache, and adds to it those that it computes. The result has the same bits.
+func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from Source) error {
+	if e.Cache == nil {
+		return e.EmbedEach(ctx, dst, n, from.Load)
+	}
+	width := e.Network.Features.Size()
+	for lo := 0; lo < n; lo += CachedRows {
+		features := make([]float32, min(CachedRows, n-lo)*width)
+		if err := e.cachedFeatures(ctx, features, lo, from); err != nil {
+			return err
+		}
+		if e.Features {
+			copy(dst[lo*width:], features)
+			continue
+		}
+		at := lo
+		for block := range slices.Chunk(features, BlockRows*width) {
+			if err := e.block(dst[at*e.Width():], block, len(block)/width, engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly}); err != nil {
+				return err
+			}
+			at += BlockRows
+		}
+	}
+	return nil
+}
+
+// cachedFeatures fills dst with the features of the images from number first on.
+func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int, from Source) error {
+	trunk := *e
+	trunk.Features = true
+	width := trunk.Width()
+	sums, found := make([]string, len(dst)/width), make([]bool, len(dst)/width)
+	if err := parallel.Each(ctx, e.Threads, len(sums), func(i int) error {
+		sums[i], _ = from.Sum(first + i)
+		if found[i] = sums[i] != "" && e.Cache.Load(dst[i*width:][:width], sums[i]); found[i] && from.Cached != nil {
+			from.Cached(first + i)
+		}
+		return ctx.Err()
+	}); err != nil {
+		return err
+	}
+	var missing []int
+	for i := range found {
+		if !found[i] {
+			missing = append(missing, i)
+		}
+	}
+	rows, unchanged := make([]float32, len(missing)*width), make([]bool, len(missing))
+	if err := trunk.EmbedEach(ctx, rows, len(missing), func(ctx context.Context, pixels []float32, k int) error {
+		i := missing[k]
+		if err := from.Load(ctx, pixels, first+i); err != nil || sums[i] == "" || !from.Intact(first+i) {
+			return err
+		}
+		now, _ := from.Sum(first + i)
+		unchanged[k] = now == sums[i]
+		return nil
+	}); err != nil {
+		return err
+	}
+	var keep []float32
+	var kept []string
+	for k, i := range missing {
+		if copy(dst[i*width:], rows[k*width:][:width]); unchanged[k] {
+			keep, kept = append(keep, rows[k*width:][:width]...), append(kept, sums[i])
+		}
+	}
+	if err := e.Cache.Save(keep, kept); err != nil && !e.uncached {
+		slog.Warn("features cannot be cached for other commands", "error", err)
+		e.uncached = true
+	}
+	return nil
+}

@@ -1,0 +1,146 @@
+package featurecache
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Rows caches features image by image, so that all commands share them. A file has an entry for each of its images, which is the key and
+// the checksum of key and row, and then their rows. Several goroutines and processes may use one folder.
+type Rows struct {
+	folder, dir string
+	width       int
+
+	mu      sync.Mutex
+	index   map[key]place // nil before the folder is read
+	written int64         // bytes
+}
+
+type key [16]byte
+
+type place struct {
+	file   *string
+	offset int64
+	sum    uint32
+}
+
+const (
+	entryBytes = len(key{}) + 4
+	mostRows   = 1 << 16 // of a file that is read
+	// rowsRevision is raised whenever decoding, preprocessing or an engine changes the bits of features.
+	rowsRevision = "rows 1"
+)
+
+// OpenRows returns the cache of a recipe's trunk in a folder. It is nil if the recipe has no cached features, or if the engine's bits for an
+// image can depend on the rest of its batch.
+func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Blocks, e engine.Engine) *Rows {
+	if folder == "" || !r.KeepsFeatures() || !BatchInvariant(e) {
+		return nil
+	}
+	weights := sha256.New()
+	weights.Write(dtype.Bytes(b.Trunk.Of(b.Weights)))
+	weights.Write(dtype.Bytes(b.Buffers))
+	m := r.Model
+	maker := name(rowsRevision, weights.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, n.Features), Preprocessing(r.Data.Transform()), e.Description())
+	return &Rows{folder: folder, dir: filepath.Join(folder, maker), width: n.Features.Size()}
+}
+
+// BatchInvariant reports whether an engine embeds an image to the same bits in any batch.
+func BatchInvariant(e engine.Engine) bool { return e.Name() == "onednn" || e.Name() == "xla" }
+
+func keyOf(image string) key {
+	sum := sha256.Sum256([]byte(image))
+	return key(sum[:])
+}
+
+func rowSum(k key, row []float32) uint32 { return sum(k[:]) ^ sum(dtype.Bytes(row)) }
+
+// Load fills row with the features of an image, given by its dataset.Split.Sum, and reports whether they are cached.
+func (c *Rows) Load(row []float32, image string) bool {
+	k := keyOf(image)
+	c.mu.Lock()
+	c.scan()
+	p, found := c.index[k]
+	c.mu.Unlock()
+	if !found {
+		return false
+	}
+	f, err := os.Open(*p.file)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	now := time.Now()
+	_ = os.Chtimes(*p.file, now, now) // for Trim
+	_, err = f.ReadAt(dtype.Bytes(row), p.offset)
+	return err == nil && rowSum(k, row) == p.sum
+}
+
+// scan reads the entries of all files, once. Of two for an image, the newer file's counts: the older may be damaged.
+func (c *Rows) scan() {
+	if c.index != nil {
+		return
+	}
+	c.index = map[key]place{}
+	files, _ := list(c.dir)
+	for _, file := range files {
+		n := file.info.Size() / int64(entryBytes+4*c.width)
+		f, err := os.Open(file.path)
+		if err != nil {
+			continue
+		}
+		entries := make([]byte, min(n, mostRows)*int64(entryBytes))
+		if _, err := f.ReadAt(entries, 0); err == nil {
+			c.note(file.path, entries)
+		}
+		_ = f.Close() // nothing was written
+	}
+}
+
+// note adds the entries of a file to the index.
+func (c *Rows) note(path string, entries []byte) {
+	for i := range len(entries) / entryBytes {
+		entry := entries[i*entryBytes:]
+		c.index[key(entry)] = place{&path, int64(len(entries) + i*4*c.width), binary.LittleEndian.Uint32(entry[len(key{}):])}
+	}
+}
+
+// Save caches the rows of some images. It also keeps the cache within Most.
+func (c *Rows) Save(rows []float32, images []string) error {
+	if len(images) == 0 {
+		return nil
+	}
+	var entries []byte
+	for i, image := range images {
+		k := keyOf(image)
+		entries = binary.LittleEndian.AppendUint32(append(entries, k[:]...), rowSum(k, rows[i*c.width:][:c.width]))
+	}
+	if err := os.MkdirAll(c.dir, 0o777); err != nil {
+		return err
+	}
+	path, data := filepath.Join(c.dir, name(images)), append(entries, dtype.Bytes(rows)...)
+	if err := disk.WriteFile(path, data); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.scan()
+	c.note(path, entries)
+	const between = Most / 16
+	before := c.written
+	if c.written += int64(len(data)); before > 0 && before/between == c.written/between {
+		return nil
+	}
+	return Trim(c.folder, Most)
+}
