@@ -33,6 +33,8 @@ type recipeOptions struct {
 	scale   bool            // batches may be smaller than the recipe says
 	fewer   string          // says so, if they are
 	origins []recipe.Origin // of the recipe that was loaded last
+	given   map[string]bool // which keys of the preprocessing it sets itself
+	pixels  string          // how its images are resized, if they have decided that
 
 	opener   workflow.Opener
 	parent   string // what --from names
@@ -52,11 +54,19 @@ func (o *recipeOptions) settings(more ...string) []string {
 func (o *recipeOptions) load(path, from string, more ...string) (*recipe.Recipe, error) {
 	o.scale, o.parent = o.scales(path), from
 	// Signals end the program at once until something has begun.
-	return trained.Load(context.Background(), path, o.settings(more...), from, fetching(), o.asParent(from), o.asPacked, o.complete)
+	r, err := trained.Load(context.Background(), path, o.settings(more...), from, fetching(), o.asParent(from), o.asPacked, o.complete)
+	if err != nil || path != onFeatures && path != allLayers {
+		return r, err
+	}
+	return o.fitAspect(r)
 }
 
 // complete completes a recipe for its images and its target, and notes where its values came from.
 func (o *recipeOptions) complete(r *recipe.Recipe, given func(key string) bool) (recipe.Completion, error) {
+	o.given = map[string]bool{}
+	for _, key := range []string{"data.fit", "data.resize", "data.width", "data.augment.ratio"} {
+		o.given[key] = given(key)
+	}
 	c, err := o.fit(r, given)
 	if c.GPU = o.target; o.target == nil {
 		c.GPU = thisMachine
@@ -178,6 +188,9 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun str
 	say.line("data        %s", plan.Contents(set))
 	if r.Data.Protocol != recipe.ProtocolAll {
 		say.line("test        %s", plan)
+	}
+	if o.pixels != "" && !resume {
+		say.line("images      %s", o.pixels)
 	}
 	for _, text := range plan.Grouped {
 		say.line("grouped     %s", text)

@@ -1,13 +1,17 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/recipe"
@@ -45,6 +49,38 @@ func (o *recipeOptions) useImages(path, from string) string {
 		return allLayers
 	}
 	return onFeatures
+}
+
+// fitAspect adapts the recipes for images to their aspect ratio: elongated ones are squeezed and not cropped, and random crops follow that. The
+// model of an earlier run keeps its preprocessing.
+func (o *recipeOptions) fitAspect(r *recipe.Recipe) (*recipe.Recipe, error) {
+	path, squeezed := cmp.Or(o.data, r.Data.Path), r.Data.Fit == dataset.FitSqueeze
+	_, _, _, notARun := rundir.Checkpoint(r.Model.Pretrained)
+	decides := !squeezed && (notARun != nil || r.Model.Pretrained == "") && !o.given["data.fit"] && !o.given["data.resize"] && !o.given["data.width"]
+	crops := !r.KeepsFeatures() && !o.given["data.augment.ratio"]
+	if o.pixels = ""; path == "" || compat.Of(r).PublishedPixels || !decides && !(squeezed && crops) {
+		return r, nil
+	}
+	set, err := trainset.Open(path, r)
+	if err != nil { // others say so
+		return r, nil
+	}
+	defer set.Close()
+	aspects := trainset.Aspects(set.Pool())
+	var settings []string
+	if decides {
+		settings, o.pixels = trainset.Squeezing(aspects, r.Data.Size)
+	}
+	if crops && (squeezed || settings != nil) {
+		settings = append(settings, trainset.SqueezedCrops(aspects, r)...)
+	}
+	for _, s := range settings {
+		key, value, _ := strings.Cut(s, "=")
+		if at := slices.IndexFunc(o.origins, func(x recipe.Origin) bool { return x.Key == key }); at >= 0 {
+			o.origins[at].Value, o.origins[at].From = value, "the data in "+path
+		}
+	}
+	return recipe.Parse(r.Name, r.Canonical(), settings)
 }
 
 // withoutTraining adds to the error of images that cannot be trained on that they can be searched.
