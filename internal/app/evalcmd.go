@@ -218,7 +218,7 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	if notes.Restricted {
+	if warn(cmd, notes.Seen); notes.Restricted {
 		warn(cmd, "The images have cameras or episodes, which a file of embeddings does not hold, so these are not the scores of their protocol; metrix eval CHECKPOINT DATA gives those.")
 	}
 	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}

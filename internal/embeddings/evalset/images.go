@@ -25,6 +25,8 @@ const (
 	SplitAll   = "all"
 )
 
+const seenImages = "The model was trained on %d of these %d queries, so the scores are higher than those of new images."
+
 // Images are what eval measures: a split, or all images of a set together.
 type Images struct {
 	*dataset.Split
@@ -84,11 +86,11 @@ func Choose(n *trained.Network, data string, asked dataset.Reading, split string
 	default:
 		c.Split = everything(set)
 	}
-	if c.Name != splitTrain && c.Known == 0 {
+	if c.Name != splitTrain && (c.Known == 0 || n.FromExport) {
 		c.Note = seen(n, c.Split, c.Note)
 	}
 	if seen := seenQueries(record, c.Split); seen > 0 {
-		c.Note = strings.TrimSpace(fmt.Sprintf("%s\nThe model was trained on %d of these %d queries, so the scores are higher than those of new images.", c.Note, seen, c.Queries()))
+		c.Note = strings.TrimSpace(c.Note + "\n" + fmt.Sprintf(seenImages, seen, c.Queries()))
 	}
 	return set, c, nil
 }
@@ -177,6 +179,8 @@ func seen(n *trained.Network, s *dataset.Split, note string) string {
 	case len(both) > 0:
 		more = fmt.Sprintf("The model was trained on %d of these %d classes, such as %q: scores of its training images are too high. Its run reports those of held-out images.",
 			len(both), len(s.Classes), both[0])
+	case n.FromExport:
+		more = "An exported model does not record its training images; if some are among these, the scores are too high."
 	case classes == nil && !n.Published && note != "":
 		more = "The checkpoint does not list the classes that it was trained on; if some are among these, the scores are too high."
 	}

@@ -1,9 +1,12 @@
 package evalset
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -11,7 +14,10 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -22,6 +28,7 @@ const unitTolerance = 1e-5
 type Notes struct {
 	Normalised []string // files whose rows had to be
 	Restricted bool     // see vectors.Table
+	Seen       string   // says so if the model was trained on queries
 }
 
 // Read reads queries and what they are searched in: the other file, if there is one, or each other.
@@ -48,7 +55,7 @@ func Read(file, other, split string) (queries, gallery retrieval.Rows, notes Not
 	if err != nil {
 		return queries, gallery, notes, err
 	}
-	if other == "" {
+	if notes.Seen = s.seen; other == "" {
 		queries, gallery = s.divide()
 		return queries, gallery, notes, nil
 	}
@@ -96,6 +103,7 @@ const (
 // savedRows are embeddings from a file, by whatever made them.
 type savedRows struct {
 	restricted bool // see vectors.Table
+	seen       string
 	rows       retrieval.Rows
 	parts      []string       // of each row, such as query or gallery; nil: the file says nothing
 	maker      *vectors.Maker // nil likewise
@@ -133,9 +141,13 @@ func chooseVectors(set *vectors.Set, split string, classes classNumbers) (s save
 	}
 	maker := set.Maker // a copy, which does not keep the set in memory
 	s.rows.Dim, s.maker, s.restricted = set.Dim, &maker, set.Restricted
+	var queries []int
 	for i, name := range set.Labels {
 		if name == "" || !wanted(set.Splits[i]) {
 			continue
+		}
+		if set.Splits[i] != "gallery" {
+			queries = append(queries, i)
 		}
 		s.rows.X = append(s.rows.X, set.X[i*set.Dim:(i+1)*set.Dim]...)
 		s.rows.Labels, s.parts = append(s.rows.Labels, classes.of(name)), append(s.parts, set.Splits[i])
@@ -143,7 +155,36 @@ func chooseVectors(set *vectors.Set, split string, classes classNumbers) (s save
 	if len(s.parts) == 0 {
 		err = errors.New("it has no such image with a class, so nothing can be scored; embed a folder with one folder per class")
 	}
+	s.seen = seenVectors(&set.Table, queries)
 	return s, err
+}
+
+// seenVectors says so if the model that made a file was trained on some of its rows, or may have been.
+func seenVectors(t *vectors.Table, rows []int) string {
+	if !filepath.IsAbs(t.Checkpoint) { // the name of a published model
+		return ""
+	}
+	_, m, _, err := rundir.Checkpoint(t.Checkpoint)
+	if err != nil {
+		if _, err := os.Stat(t.Checkpoint); err == nil { // a published model
+			return ""
+		}
+		return "The model that made these embeddings is gone; if it was trained on these images, the scores are too high."
+	}
+	var sums []uint64
+	labels := map[string]bool{}
+	for _, i := range rows {
+		if labels[t.Labels[i]] = true; len(t.Contents) > 0 {
+			sums = append(sums, binary.BigEndian.Uint64(t.Contents[i][:])>>16) // as dataset.Files.Sums
+		}
+	}
+	if record, _ := workflow.ReadRecord(t.Checkpoint); record != nil && record.Seen.Among(sums) > 0 {
+		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
+	}
+	if both := trained.ClassesOf(m).Among(slices.Collect(maps.Keys(labels))); len(both) > 0 {
+		return fmt.Sprintf("The model was trained on %d of these %d classes; if also on these images, the scores are too high.", len(both), len(labels))
+	}
+	return ""
 }
 
 // divide returns the rows that are queries and those that they are compared with: each other, unless the file tells
