@@ -150,3 +150,5 @@ func (s *searching) fitted(sums []uint64) (own []uint64) {
 	}
 	return own
 }
+
+func (*searching) used(images []int, _ run.Step) []int { return images }

@@ -66,10 +66,7 @@ func (s *state) continueWith(ctx context.Context) error {
 		return s.unfit(fmt.Sprintf("it has %d images, and the run had %d at step %d", len(sums)/2, len(begun)/2, im.begunFor))
 	}
 	at := slices.DeleteFunc(differences(sums, begun), func(i int) bool { return sumIn(begun[2*i:]) == 0 }) // nobody could read it then
-	used, err := s.used(at, im.begunFor)
-	if err != nil {
-		return err
-	}
+	used := s.used(at, im.begunFor)
 	for _, i := range used {
 		if sumIn(sums[2*i:]) == 0 { // it is missing, and no other one
 			if why := im.Usable(i); why != nil {
@@ -85,28 +82,9 @@ func (s *state) continueWith(ctx context.Context) error {
 }
 
 // used returns those of some images that took part in the run before a step. All test images did.
-func (s *state) used(images []int, before run.Step) (used []int, err error) {
+func (s *state) used(images []int, before run.Step) []int {
 	if len(images) == 0 || before == 0 {
-		return nil, nil
+		return nil
 	}
-	if s.cfg.Recipe.Searches() {
-		return images, nil
-	}
-	train := s.cfg.Data.Train
-	batches, err := s.cfg.Recipe.NewSampler(train)
-	if err != nil {
-		return nil, err
-	}
-	seen := make([]bool, len(train.Images))
-	for step := range before {
-		for _, it := range batches.Batch(step) {
-			seen[it.Image] = true
-		}
-	}
-	for _, i := range images {
-		if i >= len(seen) || seen[i] {
-			used = append(used, i)
-		}
-	}
-	return used, nil
+	return s.method.used(images, before)
 }

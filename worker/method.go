@@ -7,6 +7,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/run"
 )
 
 // method is how a run leads from its initial model to its best one: by training steps, or by a head search. Membership, evaluations,
@@ -24,6 +25,8 @@ type method interface {
 	heads() []checkpoint.Tensor
 	// fitted returns the sums of the images that the model is fitted on after step 0, given those of all, as dataset.Files orders them.
 	fitted(sums []uint64) []uint64
+	// used returns those of some images, by their place in that order, that the first steps of the run have read.
+	used(images []int, steps run.Step) []int
 }
 
 // embedded is a split with its embeddings. Its first known queries are of classes that are trained on.

@@ -71,12 +71,8 @@ func (s *state) chooseImage(ctx context.Context, g *generation, others []int, mi
 	for r, a := range answers {
 		copies[r] = copyOf{sum: a >> 1, broken: a&1 == 1}
 	}
-	used, err := s.used([]int{at}, done)
-	if err != nil {
-		return err
-	}
 	right := rightOf(copies)
-	if len(used) > 0 {
+	if len(s.used([]int{at}, done)) > 0 {
 		right = copies[root].sum
 	}
 	switch {

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
 	"github.com/metrixml/metrix/weights"
 )
@@ -185,3 +186,13 @@ func (s *stepping) loadBest(n *model.Network, params, buffers []float32) error {
 func (s *stepping) heads() []checkpoint.Tensor { return nil }
 
 func (s *stepping) fitted(sums []uint64) []uint64 { return sums[:len(s.cfg.Data.Train.Images)] }
+
+func (s *stepping) used(images []int, steps run.Step) []int {
+	seen := make([]bool, len(s.cfg.Data.Train.Images))
+	for step := range steps {
+		for _, it := range s.sampler.Batch(step) {
+			seen[it.Image] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return i < len(seen) && !seen[i] })
+}
