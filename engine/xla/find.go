@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ebitengine/purego"
@@ -89,9 +90,16 @@ func packages(prefix string) []string {
 	return found
 }
 
+// pythons are the answers of askPython, each of which takes a tenth of a second.
+var pythons sync.Map
+
 // askPython asks a Python where its packages are. With pyenv, asdf and mise, the python3 in PATH is a program that starts
 // another, and nothing lies beside it.
-func askPython(python string) []string {
+func askPython(python string) (folders []string) {
+	if known, ok := pythons.Load(python); ok {
+		return known.([]string)
+	}
+	defer func() { pythons.Store(python, folders) }()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	ask := exec.CommandContext(ctx, python, "-c", `import sysconfig as s; print(s.get_path("purelib"), s.get_path("platlib"), sep="\n")`)
