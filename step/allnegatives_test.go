@@ -145,13 +145,60 @@ func onOneDNN(t testing.TB) engine.Engine {
 	return e
 }
 
+// A fused step has the same bits wherever its shards are, and nearly those of the host's pooling.
 func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
-	one, three := onXLA(t, 1), onXLA(t, 3)
-	c := testConfig(t, metrix.LevelFeature, wideMaps, func(c *Config) { c.Mix.Hardest, c.Schedule.HeadOnlyEpochs, c.Average = 0, 0.2, 0.9 })
-	want, _ := cluster{one, 0, []int{testShards}}.train(t, c)
-	for _, x := range []cluster{{three, 99, []int{testShards}}, {three, 99, []int{1, 3}}} {
-		got, _ := x.train(t, c)
-		require.Equal(t, want, got, fmt.Sprint(x.shards))
+	one, two := onXLA(t, 1), onXLA(t, 2)
+	for name, edit := range map[string]func(*Config){
+		"pairs": func(c *Config) {
+			c.Schedule.HeadOnlyEpochs, c.Average, c.GradientCache, c.Scratch = 0.2, 0.9, true, t.TempDir()
+		},
+		"proxies as anchors, within shards": func(c *Config) {
+			c.Loss, _ = metrix.NewForm("proxy_anchor", nil)
+			c.Mix.WithinShards, c.Mix.Per, c.Shards = true, "pair", 2
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := testConfig(t, metrix.LevelFeature, wideMaps, edit, func(c *Config) {
+				c.Mix.Hardest, c.Mix.Pairs, c.Optimizer.Name, c.Schedule.Base = 0, "positive_negative", "sgd", 0.1
+			})
+			n := c.Shards
+			want, done := cluster{one, 99, []int{n}}.train(t, c)
+			require.EqualValues(t, testSteps, done.fused.Load())
+			for _, x := range []cluster{{two, 99, []int{n}}, {two, 1, []int{1, n - 1}}} {
+				got, _ := x.train(t, c)
+				require.Equal(t, want, got, fmt.Sprint(x.shards))
+			}
+			onHost, done := cluster{testConfig(t, metrix.LevelNone).Engine, 0, []int{n}}.train(t, c)
+			require.Zero(t, done.fused.Load())
+			require.InDeltaSlice(t, onHost, want, 1e-4)
+		})
+	}
+}
+
+// No weights are given out after a fused step whose gradients were out of range, although that step does not wait to learn it.
+func TestAFusedStepDivergesLater(t *testing.T) {
+	c := testConfig(t, metrix.LevelFeature, wideMaps, func(c *Config) { c.Mix.Hardest, c.Mix.Pairs, c.Mix.Weight = 0, "positive_negative", 1e3 })
+	c.Engine = onXLA(t, 1)
+	tr, place := open(t, c), places(t, testShards)[0]
+	state, err := tr.State()
+	require.NoError(t, err)
+	for i := range tr.blocks.Head.Of(state.Params) {
+		tr.blocks.Head.Of(state.Params)[i] *= 1e-9 // the L2 norm then makes the gradients huge, and leaves the loss as it is
+	}
+	tr.Written()
+	_, err = tr.Step(t.Context(), place, batch(place, 0))
+	require.NoError(t, err)
+	_, err = tr.State()
+	require.ErrorIs(t, err, ErrDiverged)
+	_, err = tr.Step(t.Context(), place, batch(place, 1))
+	require.ErrorIs(t, err, ErrDiverged)
+}
+
+func TestClassRows(t *testing.T) {
+	for want, all := range map[int][][]int32{2: {{7, 7, 1, 1}}, 0: {{7, 7, 1}, {7, 1, 7, 1}, {7, 1, 1, 1}, {1, 1, -1, -1}}} {
+		for _, labels := range all {
+			require.Equal(t, want, classRows(labels), "%v", labels)
+		}
 	}
 }
 

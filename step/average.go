@@ -62,7 +62,7 @@ func (t *Trainer) Averaged(steps run.Step, do func() error) error {
 		return do()
 	}
 	if err := t.replica.Fetch(); err != nil {
-		return err
+		return diverged(err)
 	}
 	exchange := func() {
 		swap(a.values, t.blocks.Weights)

@@ -14,6 +14,10 @@ import (
 func (s *step) backward(ctx context.Context) error {
 	propagate := s.backwardShard
 	switch {
+	case s.fused && s.headOnly:
+		return nil
+	case s.fused:
+		propagate = s.backwardTrunk
 	case mixesAll(s.mix):
 		if err := s.mixed.backwardHeadsOfAll(ctx); err != nil || s.headOnly {
 			return err
@@ -148,6 +152,8 @@ func (s *step) backwardTrunk(i int, ready func(lo, hi int)) (err error) {
 	var dMaps []float32
 	opt := engine.Backward{Stages: engine.TrunkOnly, Whole: true, Ready: ready}
 	switch {
+	case s.fused:
+		opt.DeviceOut = s.dMaps[i]
 	case mixesAll(s.mix):
 		dMaps, err = s.mixed.mapGradientOfAll(i)
 	case s.onDevice:

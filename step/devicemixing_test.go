@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/run"
 )
@@ -29,6 +30,22 @@ func (l limited) Download(dst []float32, x engine.DeviceRows) error {
 	return l.Accelerator.Download(dst, x)
 }
 
+// fusing is a limited accelerator that also fuses the head.
+type fusing struct {
+	limited
+	mixpool.Device
+	steps *atomic.Int64
+}
+
+func (f fusing) Fuse(s mixpool.Step) ([]engine.DeviceRows, func() ([]engine.Value, error), error) {
+	f.steps.Add(1)
+	s.Devices = slices.Clone(s.Devices)
+	for i, d := range s.Devices {
+		s.Devices[i] = d.(fusing).Accelerator
+	}
+	return f.Device.Fuse(s)
+}
+
 // cluster is workers that own so many shards each, on devices with memory for so many passes; with 0, rows stay on the host.
 type cluster struct {
 	engine engine.Engine
@@ -37,7 +54,7 @@ type cluster struct {
 }
 
 // counts is what the workers of a cluster have done.
-type counts struct{ forwards, loads, downloads atomic.Int64 }
+type counts struct{ forwards, loads, downloads, fused atomic.Int64 }
 
 // countingForwards counts the forward passes through the trunk.
 type countingForwards struct {
@@ -60,11 +77,17 @@ const testSteps = 3
 func (x cluster) train(t *testing.T, c Config) (state []float32, done *counts) {
 	c.Engine, done = x.engine, &counts{}
 	var workers sync.WaitGroup
-	for rank, place := range places(t, x.shards...) {
+	var members []run.Shards
+	rings := places(t, x.shards...)
+	for _, p := range rings {
+		members = append(members, p.Own)
+	}
+	for rank, place := range rings {
 		tr := open(t, c)
+		place = NewPlace(place.Ring, place.Rank, members, c.Rows/c.Shards)
 		tr.replica = countingForwards{tr.replica, done}
 		for i, d := range tr.devices {
-			tr.devices[i] = limited{d, x.passes, &done.downloads}
+			tr.devices[i] = fusing{limited{d, x.passes, &done.downloads}, d.(mixpool.Device), &done.fused}
 		}
 		if x.passes == 0 {
 			tr.devices, tr.blocks.Averages = nil, nil

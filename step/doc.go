@@ -20,7 +20,8 @@
 //	update      change the weights
 //
 // On accelerators, own images and feature maps stay in device memory from the upload to the backward pass (residence.go), and only
-// the partners of mixes that are on another device or worker travel (devicemixing.go).
+// the partners of mixes that are on another device or worker travel (devicemixing.go). With all negatives, they fuse the stages from gather
+// to scatter with the head, and never wait for the host (fusedhead.go). Gradients out of range then fail the next step, or State.
 //
 // # Invariants
 //

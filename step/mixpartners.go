@@ -74,7 +74,7 @@ func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 	var x []float32
 	width := s.width()
 	switch {
-	case s.onDevice:
+	case s.onDevice, s.fused:
 		return nil
 	case s.keepsMaps():
 		x, width = t.Maps(), s.cfg.Network.Features.Size()

@@ -40,8 +40,13 @@ type gauged interface {
 func (t *Trainer) fit(place *Place, b *Batch) residence {
 	shards, n := (place.Own.Count+len(t.devices)-1)/len(t.devices), t.cfg.Network
 	images, maps := t.hardest(metrix.LevelInput), t.hardest(metrix.LevelFeature)
+	fuser, workspace := t.fuser()
+	if fuser != nil {
+		maps = 1
+	}
 	// Floats of a row: its image in this batch and the next, and the copies and gradients of what is mixed.
 	rows := 4 * int64((n.Input.Size()*(2+3*images)+n.Features.Size()*(1+6*maps))*shards*place.shardRows)
+	rows += workspace
 	fits := func(passes int) bool {
 		return !slices.ContainsFunc(t.devices, func(d engine.Accelerator) bool { return !d.Reserve(passes*(1+images), place.shardRows, rows) })
 	}

@@ -51,13 +51,18 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 		}
 		t.cfg.Phase("update")
 	}
-	if errors.Is(err, exact.ErrRange) {
-		err = ErrDiverged
-	}
 	if err == nil {
 		t.memory.enqueue(b.Step, s.rows, b.Labels)
 	}
-	return out, err
+	return out, diverged(err)
+}
+
+// diverged translates the error of gradients that are out of range.
+func diverged(err error) error {
+	if errors.Is(err, exact.ErrRange) {
+		return ErrDiverged
+	}
+	return err
 }
 
 // step is one step in progress. The files follow the order of the stages.
@@ -67,6 +72,8 @@ type step struct {
 	reduction reduction
 	own       uploaded            // images, if they are on accelerators
 	maps      []engine.DeviceRows // and the feature maps of own shards, if they are kept
+	fused     bool                // see fusedhead.go
+	dMaps     []engine.DeviceRows // of a fused step: the gradients with respect to maps
 	place     *Place
 	batch     *Batch
 	mix       metrix.Mix
@@ -81,7 +88,8 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
 	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
 	s.residence = t.reside(place, b)
-	s.onDevice = s.onDevice && !mixesAll(s.mix) // the host pools those mixes
+	s.fused = s.fuses()
+	s.onDevice = s.onDevice && (s.fused || !mixesAll(s.mix)) // otherwise the host pools those mixes
 	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.cfg.Short}
 	return s
 }
@@ -96,44 +104,54 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 		return out, fmt.Errorf("forward: %w", err)
 	}
 	s.cfg.Phase("forward")
-
-	if err := s.place.Ring.AllGather(ctx, s.batch.Step, "embeddings", s.rows, s.place.batchParts(s.dim)); err != nil {
+	finish, err := s.lossGradient(ctx)
+	if err != nil {
 		return out, err
 	}
-	if !allFinite(s.cfg.Threads, s.rows) {
-		return out, ErrDiverged
-	}
-	s.cfg.Phase("gather")
-
-	if err := s.mixRows(ctx); err != nil {
-		return out, fmt.Errorf("mixing: %w", err)
-	}
-	s.cfg.Phase("mix")
-
-	if err := s.compare(ctx); err != nil {
-		return out, fmt.Errorf("loss: %w", err)
-	}
-	s.cfg.Phase("loss")
-
-	if err := s.scatter(ctx); err != nil {
-		return out, err
-	}
-	s.cfg.Phase("scatter")
-
 	if err := s.uploadNext(); err != nil {
 		return out, fmt.Errorf("uploading the next batch: %w", err)
 	}
 	if err := s.backward(ctx); err != nil {
 		return out, fmt.Errorf("backward: %w", err)
 	}
+	if err := finish(); err != nil {
+		return out, fmt.Errorf("loss: %w", err)
+	}
 	s.cfg.Phase("backward")
-
 	err = s.reduction.reduceRest(ctx)
 	s.cfg.Phase("reduce")
 	if err != nil {
 		return out, err
 	}
 	return s.outcome()
+}
+
+// lossGradient leads from the forward pass to the gradient with which the backward pass begins. finish follows that pass.
+func (s *step) lossGradient(ctx context.Context) (finish func() error, err error) {
+	if s.fused {
+		defer s.cfg.Phase("loss")
+		return s.fuse(ctx)
+	}
+	if err := s.place.Ring.AllGather(ctx, s.batch.Step, "embeddings", s.rows, s.place.batchParts(s.dim)); err != nil {
+		return nil, err
+	}
+	if !allFinite(s.cfg.Threads, s.rows) {
+		return nil, ErrDiverged
+	}
+	s.cfg.Phase("gather")
+	if err := s.mixRows(ctx); err != nil {
+		return nil, fmt.Errorf("mixing: %w", err)
+	}
+	s.cfg.Phase("mix")
+	if err := errors.Join(s.addLoss(s.compare(ctx)), s.addReplaced()); err != nil {
+		return nil, fmt.Errorf("loss: %w", err)
+	}
+	s.cfg.Phase("loss")
+	if err := s.scatter(ctx); err != nil {
+		return nil, err
+	}
+	s.cfg.Phase("scatter")
+	return func() error { return nil }, nil
 }
 
 // outcome reads what the step has summed beside gradients.
@@ -173,7 +191,7 @@ func (s *step) release() {
 		s.mixed.pool.release()
 		release(s.mixed.mapGrads)
 	}
-	release(s.own.shards, s.maps)
+	release(s.own.shards, s.maps, s.dMaps)
 	for _, t := range tapes {
 		if t != nil {
 			t.Release()
@@ -205,7 +223,7 @@ func (s *step) embed(ctx context.Context) error {
 			return err
 		}
 		opt := s.cleanForward(i)
-		if s.onDevice && s.keepsMaps() {
+		if s.fused || s.onDevice && s.keepsMaps() {
 			opt.DeviceMaps = &s.maps[i]
 		}
 		s.clean[i], err = s.replica.Forward(images[i], n, opt)
@@ -222,7 +240,11 @@ func (s *step) embed(ctx context.Context) error {
 
 // cleanForward describes the forward pass of own shard i.
 func (s *step) cleanForward(i int) engine.Forward {
-	return engine.Forward{Shard: i, Mode: s.mode, Maps: s.keepsMaps() && !s.onDevice, Still: s.headOnly, Keep: s.keepShard(i)}
+	opt := engine.Forward{Shard: i, Mode: s.mode, Maps: s.keepsMaps() && !s.onDevice, Still: s.headOnly, Keep: s.keepShard(i)}
+	if s.fused {
+		opt.Stages, opt.Maps = engine.TrunkOnly, false
+	}
+	return opt
 }
 
 // lossBatch is the global batch as the loss sees it.
@@ -233,10 +255,10 @@ func (s *step) lossBatch() metrix.Batch {
 }
 
 // compare evaluates the loss of own anchors against the whole batch, shard by shard.
-func (s *step) compare(ctx context.Context) error {
+func (s *step) compare(ctx context.Context) ([]engine.Value, error) {
 	if s.semi != nil {
 		if err := s.semi.begin(s.rows, s.batch.Labels, s.dim); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
@@ -246,15 +268,18 @@ func (s *step) compare(ctx context.Context) error {
 		c.Mix.Rows = &metrix.MixedRows{Embeddings: m.rows, First: m.first, Second: m.second, Lambda: m.lambda}
 		c.Mixed = m.exact
 	}
-	values, err := s.replica.Compare(c)
-	if err != nil {
-		return err
-	}
+	return s.replica.Compare(c)
+}
+
+// addLoss adds the loss of own shards to the step's own sums, unless there is an error.
+func (s *step) addLoss(values []engine.Value, err error) error {
 	for _, v := range values {
 		err = errors.Join(err, s.add(extraClean, v.Clean), s.add(extraMixed, v.Mixed), s.add(extraMined, v.Mined))
 	}
-	return errors.Join(err, s.add(extraReplaced, float64(s.batch.Replaced())))
+	return err
 }
+
+func (s *step) addReplaced() error { return s.add(extraReplaced, float64(s.batch.Replaced())) }
 
 // add adds a summand to one of the step's own sums.
 func (s *step) add(i int, v float64) error {

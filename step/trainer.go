@@ -219,7 +219,7 @@ func (s State) Blocks() [][]float32 {
 
 // State returns the state as it is now.
 func (t *Trainer) State() (State, error) {
-	b, err := t.blocks, t.replica.Fetch()
+	b, err := t.blocks, diverged(t.replica.Fetch())
 	return State{
 		Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Proxies: t.proxies(), Optimizer: b.Optimizer,
 		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values, ProxyState: t.proxyState(t.average.values),

@@ -4,6 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +17,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/standin"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
@@ -28,6 +33,7 @@ type idleRun struct {
 	trainer *step.Trainer
 	place   *step.Place
 	batch   step.Batch
+	pixels  int               // bytes of an image
 	phase   func(name string) // hears the end of each phase of a step
 }
 
@@ -40,13 +46,27 @@ func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
 	return x
 }
 
-// openIdleRun is a run before its first step, on devices of so many GiB.
-func openIdleRun(t testing.TB, devices, gib int, hasBF16 bool, recipeAndSettings string) *idleRun {
+func recipeForGPUs(t testing.TB, hasBF16 bool, recipeAndSettings string) *recipe.Recipe {
 	words := strings.Fields(recipeAndSettings)
 	r, err := recipe.LoadWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{GPU: func(*recipe.Recipe) (gpus, bf16 bool) { return true, hasBF16 }}, nil
 	}, "../../recipes/"+words[0]+".yaml", words[1:]...)
 	require.NoError(t, err)
+	return r
+}
+
+// openIdleRun is a run before its first step, on devices of so many GiB.
+func openIdleRun(t testing.TB, devices, gib int, hasBF16 bool, recipeAndSettings string) *idleRun {
+	r := recipeForGPUs(t, hasBF16, recipeAndSettings)
+	plugin, e := newIdle(t, devices, gib, engine.Precision(r.Engine.Precision), r.Model.Dim)
+	x := openRun(t, e, r)
+	x.idle = plugin
+	return x
+}
+
+// openRun is a run on any engine.
+func openRun(t testing.TB, e engine.Engine, r *recipe.Recipe) *idleRun {
+	var err error
 	o, rows := r.Optimizer, r.Batch.Classes*r.Batch.Images
 	c := step.Config{
 		Threads: 1, Frozen: r.Model.BatchNorm == "frozen", Rows: rows, Shards: r.Batch.Shards, LossShards: r.Loss.Shards, GradientCache: r.Batch.GradientCache == "on",
@@ -60,7 +80,7 @@ func openIdleRun(t testing.TB, devices, gib int, hasBF16 bool, recipeAndSettings
 	require.NoError(t, err)
 	x := &idleRun{phase: func(string) {}}
 	c.Phase = func(name string) { x.phase(name) }
-	x.idle, c.Engine = newIdle(t, devices, gib, engine.Precision(r.Engine.Precision), c.Network.Dim)
+	c.Engine = e
 	x.trainer, err = step.New(c)
 	require.NoError(t, err)
 	state, err := x.trainer.State()
@@ -74,6 +94,7 @@ func openIdleRun(t testing.TB, devices, gib int, hasBF16 bool, recipeAndSettings
 	x.place = step.NewPlace(ring, 0, []vocabulary.Shards{{Count: c.Shards}}, rows/c.Shards)
 
 	size := c.Network.Input.Size()
+	x.pixels = size
 	images := engine.Input{Pixels: slices.Repeat([]byte{1}, rows*size), Mirrored: make([]bool, rows), Deviation: [3]float32{1, 1, 1}}
 	x.batch = step.Batch{
 		Items: make([]sampler.Item, rows), Loaded: true, Replaced: func() int { return 0 },
@@ -94,32 +115,80 @@ func (x *idleRun) step(t testing.TB) {
 
 // cost is that of the programs that the first device has run since the last reset, as far as they are wanted.
 func (x *idleRun) cost(t testing.TB, card *target, wanted func(text string) bool) (total cost) {
+	var texts []string
+	var runs []int
 	for _, p := range x.programs {
 		if p.runs > 0 && wanted(p.text) {
-			total.add(card.cost(t, p.text), p.runs)
+			texts, runs = append(texts, p.text), append(runs, p.runs)
 		}
+	}
+	for i, c := range card.costsOf(t, texts) {
+		total.add(c, runs[i])
 	}
 	return total
 }
 
-// Little more than the 15 MB of images crosses the bus in a step of the paper's recipes with the hardest negatives.
+// The host queues a step of eight GPUs without waiting for them. It then reads loss and statistics, and the range of the last step's
+// gradients, while the backward pass runs; only the update follows.
+func TestBudgetOfAStep(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs gigabytes under the race detector")
+	}
+	const devices = 8
+	x := newIdleRun(t, devices, "sop/metrix_8gpu data.size=32")
+	x.step(t)
+	t.Logf("%d executions, %d uploads, %d downloads", x.executions, x.uploads, len(x.waits))
+	assert.LessOrEqual(t, x.executions, 130)
+	assert.LessOrEqual(t, x.uploads, 40)
+	assert.Zero(t, x.peers)
+	assert.Equal(t, []int{x.executions - 1 - devices}, slices.Compact(x.waits), "all but the gather of the gradients and the updates are queued")
+}
+
+// Little more than the 15 MB of images crosses the bus in a step, also with clipping, an EMA or the gradient cache.
 func TestBudgetOfTheBus(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs gigabytes under the race detector")
 	}
-	for _, name := range []string{
-		"sop/multi_similarity_metrix_feature mix.hardest=1 optimizer.clip_norm=1 optimizer.average=0.99", "sop/multi_similarity_metrix_input batch.gradient_cache=on",
-		"sop/proxy_anchor_metrix_feature mix.hardest=1", "sop/contrastive_xbm",
-	} {
+	for _, name := range []string{"sop/multi_similarity_metrix_feature mix.hardest=1 optimizer.clip_norm=1 optimizer.average=0.99", "sop/multi_similarity_metrix_input batch.gradient_cache=on"} {
+		x := newIdleRun(t, 1, name)
+		x.step(t)
+		require.InDelta(t, 20e6, x.bus, 5e6, name)
+	}
+}
+
+// Every shipped recipe trains on a T4, or is refused with a setting that fits, and little more than its images crosses the bus.
+func TestNVIDIABudgetsOfAllRecipes(t *testing.T) {
+	standin.Packages(t) // not needed, but these minutes belong to make xla-check
+	files, _ := filepath.Glob("../../recipes/*/*.yaml")
+	others, _ := filepath.Glob("../../recipes/*.yaml")
+	seen := map[string]bool{}
+	for _, file := range append(files, others...) {
+		name := strings.TrimSuffix(strings.TrimPrefix(file, "../../recipes/"), ".yaml")
+		if strings.HasPrefix(name, "base/") {
+			continue
+		}
+		r := recipeForGPUs(t, false, name)
+		loss, err := r.Loss.NewForm()
+		require.NoError(t, err)
+		kind := fmt.Sprint(r.Model.Arch, r.Data.Size, r.Batch.Classes*r.Batch.Images, r.Batch.Shards, r.Mix.Level, r.Memory.Size, loss.UsesProxies(), loss.Reduction)
+		if seen[kind] || r.KeepsFeatures() || r.Semi.Unlabelled > 0 { // which train on the host's rows
+			continue
+		}
+		seen[kind] = true
 		t.Run(name, func(t *testing.T) {
-			x := newIdleRun(t, 1, name)
+			x := openIdleRun(t, 1, 15, false, name)
+			if _, err := x.trainer.Step(t.Context(), x.place, &x.batch); err != nil {
+				x = openIdleRun(t, 1, 15, false, name+" "+regexp.MustCompile(`batch.micro=\d+`).FindString(err.Error()))
+				x.step(t)
+			}
 			x.batch.Step = 1000 // the cross-batch memory is full
 			x.step(t)
 			x.reset()
 			x.step(t)
-			t.Logf("%.1f MB", float64(x.bus)/1e6)
-			require.Greater(t, x.bus, 15_000_000)
-			require.Less(t, x.bus, 25_000_000)
+			images := len(x.batch.Labels) * x.pixels
+			t.Logf("%.1f MB, of which %.1f are images", float64(x.bus)/1e6, float64(images)/1e6)
+			require.GreaterOrEqual(t, x.bus, images)
+			require.Less(t, x.bus, images*4/3+4_000_000)
 		})
 	}
 }
@@ -133,18 +202,21 @@ func TestNVIDIABudgetsOfTrunks(t *testing.T) {
 			require.NoError(t, err)
 			s, err := newStage(m, engine.BF16, key{stage: model.Trunk, mode: engine.Train, rows: 128}, m.NumParams())
 			require.NoError(t, err)
-			total := card.cost(t, s.forward.text)
+			texts, total := []string{s.forward.text}, cost{}
 			for _, leg := range s.legs {
-				total.add(card.cost(t, leg.text), 1)
+				texts = append(texts, leg.text)
+			}
+			for _, c := range card.costsOf(t, texts) {
+				total.add(c, 1)
 			}
 			requireWithin(t, most, total)
 		})
 	}
 }
 
-// A whole step of feature mixup with the hardest negative on CUB, whose batch norm is frozen.
+// A whole step of feature mixup with all negatives on CUB, whose batch norm is frozen.
 func TestNVIDIABudgetOfCUB(t *testing.T) {
-	card, x := newTarget(t), newIdleRun(t, 1, "cub/multi_similarity_metrix_feature mix.hardest=1")
+	card, x := newTarget(t), newIdleRun(t, 1, "cub/multi_similarity_metrix_feature")
 	x.step(t)
 	requireWithin(t, cost{kernels: 1499, bytes: 36e9}, x.cost(t, card, func(string) bool { return true }))
 }
@@ -176,29 +248,12 @@ func BenchmarkRecipe(b *testing.B) {
 		devices int
 		recipe  string
 	}{
-		{1, "cub/multi_similarity_metrix_feature mix.hardest=1"}, {1, "sop/multi_similarity_metrix_feature mix.hardest=1"},
-		{1, "sop/proxy_anchor_metrix_feature mix.hardest=1"}, {1, "cars/multi_similarity_metrix_feature"},
-		{8, "sop/metrix_8gpu"}, {8, "sop/metrix_32gpu batch.classes=200 batch.shards=8"},
-		{8, "sop/metrix_vit_s16_32gpu batch.classes=256 batch.shards=8"},
+		{1, "cub/multi_similarity_metrix_feature"}, {1, "sop/multi_similarity_metrix_feature"}, {1, "sop/proxy_anchor_metrix_feature"},
+		{8, "sop/metrix_8gpu"}, {8, "sop/metrix_vit_s16_32gpu batch.classes=256 batch.shards=8"},
 	} {
 		b.Run(fmt.Sprintf("%s/%d", strings.Fields(c.recipe)[0], c.devices), func(b *testing.B) {
 			x := newIdleRun(b, c.devices, c.recipe)
-			before, _ := usage(b)
-			last, exposed := before, 0.0
-			x.phase = func(name string) {
-				now, _ := usage(b)
-				if name != "forward" && name != "backward" {
-					exposed += now - last
-				}
-				last = now
-			}
-			for b.Loop() {
-				x.reset()
-				x.step(b)
-			}
-			after, _ := usage(b)
-			b.ReportMetric(1e3*(after-before)/float64(b.N), "host-cpu-ms")
-			b.ReportMetric(1e3*exposed/float64(b.N), "exposed-cpu-ms")
+			x.measure(b, x.reset)
 			b.ReportMetric(float64(x.bus)/1e6, "bus-MB")
 			b.ReportMetric(float64(x.peers)/1e6, "peer-MB")
 			if card != nil {
@@ -209,4 +264,56 @@ func BenchmarkRecipe(b *testing.B) {
 			}
 		})
 	}
+}
+
+// measure reports the processor time of a step, and its part outside of the forward and the backward pass.
+func (x *idleRun) measure(b *testing.B, beforeStep func()) {
+	before, _ := usage(b)
+	last, exposed := before, 0.0
+	x.phase = func(name string) {
+		now, _ := usage(b)
+		if name != "forward" && name != "backward" {
+			exposed += now - last
+		}
+		last = now
+	}
+	for b.Loop() {
+		beforeStep()
+		x.step(b)
+	}
+	after, _ := usage(b)
+	b.ReportMetric(1e3*(after-before)/float64(b.N), "host-cpu-ms")
+	b.ReportMetric(1e3*exposed/float64(b.N), "exposed-cpu-ms")
+}
+
+// BenchmarkHost is the host's share of a step of eight GPUs with NVIDIA's plugin on the stand-in driver: fused, and with mining, for
+// which the embeddings must be as short as those that the stand-in delivers. It needs about 10 GB of memory.
+func BenchmarkHost(b *testing.B) {
+	if _, inside := os.LookupEnv("STANDIN_TRACE"); !inside { // libraries are searched where the process began
+		cmd := exec.Command(os.Args[0], "-test.run=xxx", "-test.bench=Host$", "-test.benchtime=20x")
+		cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(os.Environ(), standin.New(b).Env, []string{"STANDIN_TRACE="}), os.Stdout, os.Stderr
+		require.NoError(b, cmd.Run())
+		b.SkipNow()
+	}
+	plugin, err := Look()
+	require.NoError(b, err)
+	plugin.Preload()
+	e, err := plugin.OpenSeveral(engine.BF16, 0, 1, 2, 3, 4, 5, 6, 7)
+	require.NoError(b, err)
+	for _, c := range [][2]string{{"fused", ""}, {"mined", fmt.Sprint("mix.hardest=1 mix.partners=batch model.dim=", standin.Dim)}} {
+		b.Run(c[0], func(b *testing.B) {
+			x := openRun(b, e, recipeForGPUs(b, true, "sop/metrix_8gpu "+c[1]))
+			for range 10 { // which compile
+				x.step(b)
+			}
+			x.measure(b, func() {})
+		})
+	}
+}
+
+// costsOf compiles programs on all cores.
+func (t *target) costsOf(tb testing.TB, texts []string) []cost {
+	costs := make([]cost, len(texts))
+	parallel.For(runtime.GOMAXPROCS(0), len(texts), func(_, i int) { costs[i] = t.cost(tb, texts[i]) })
+	return costs
 }

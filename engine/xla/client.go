@@ -28,6 +28,7 @@ type compiled struct {
 	mu        sync.Mutex
 	programs  map[string]*executable
 	written   sync.Map // see once
+	constants sync.Map // see invocation.constant
 	firstRuns firstRuns
 }
 
@@ -164,6 +165,9 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 func (c *client) Close() error {
 	for _, event := range c.firstRuns.pending {
 		c.destroy(eventDestroy, event)
+	}
+	for _, x := range c.constants.Range {
+		c.free(x.(handle))
 	}
 	for _, x := range c.programs {
 		c.destroy(programDestroy, x.loaded)

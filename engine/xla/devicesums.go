@@ -3,6 +3,7 @@ package xla
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/engine"
@@ -33,7 +34,7 @@ func (g *gradients) Join(all []engine.Replica) error {
 		defer g.free(none...)
 		sums[i] = none
 	}
-	results, err := g.together(scatter(len(all), len(all)), sums)
+	results, err := g.together(scatter(len(all), len(all), false, false), sums)
 	for i, one := range g.all {
 		if err == nil {
 			one.joined = true
@@ -89,29 +90,46 @@ func (g *gradients) complete(i int) bool {
 
 // add makes what each device has of a sum its share of that over all devices.
 func (g *gradients) add(all []*sum) error {
-	n, own := all[0].part.Len(), make([][]handle, len(all))
-	for d, x := range all {
-		if x.whole == nil { // it had no shard
-			none, err := g.all[d].run(nothing(n))
-			if err != nil {
-				return err
-			}
-			x.whole, x.largest = none[0], none[1]
-		}
-		own[d] = []handle{x.whole, x.largest}
+	n, short := all[0].part.Len(), g.training.Short
+	own, floats, err := g.summands(all, short)
+	if err != nil {
+		return err
 	}
-	results, err := g.together(scatter(n, len(all)), own)
+	results, err := g.together(g.once(purpose{"scatter", [4]int{n, len(all)}, [2]bool{floats, short}}, func() program { return scatter(n, len(all), floats, short) }), own)
 	if err != nil {
 		return err
 	}
 	for d, x := range all {
-		g.free(x.whole, x.largest)
-		x.whole, x.largest, x.total = results[d][0], results[d][1], true
+		g.free(own[d]...)
+		x.shard, x.whole, x.largest, x.total = nil, results[d][0], results[d][1], true
 		if len(results[d]) > 2 {
 			x.rest = results[d][2]
 		}
 	}
 	return nil
+}
+
+// summands returns what each device adds to a sum, as builder.summand takes it: floats, if each has a single shard that is not converted yet.
+func (g *gradients) summands(all []*sum, short bool) (own [][]handle, floats bool, err error) {
+	floats = !slices.ContainsFunc(all, func(x *sum) bool { return x.shard == nil || x.whole != nil })
+	for d, x := range all {
+		var none []handle
+		switch {
+		case floats:
+			own = append(own, []handle{x.shard})
+			continue
+		case x.shard != nil:
+			err = g.all[d].settle(x, short)
+		case x.whole == nil: // it had no shard
+			if none, err = g.all[d].run(nothing(x.part.Len())); err == nil {
+				x.whole, x.largest = none[0], none[1]
+			}
+		}
+		if own = append(own, []handle{x.whole, x.largest}); err != nil {
+			return nil, false, err
+		}
+	}
+	return own, floats, nil
 }
 
 // nothing is what a device without a shard adds to a sum of n gradients.
@@ -122,18 +140,26 @@ func nothing(n int) program {
 
 // scatter is the program that adds up n integers of each device and returns a device's share, the largest magnitude of all,
 // and the rest if there is one.
-func scatter(n, devices int) program {
+func scatter(n, devices int, floats, short bool) program {
 	b := &builder{function: &function{}}
-	x, largest := b.input("i64", n), b.input("i32")
+	x, largest := b.summand(n, floats, short)
 	share := n / devices
 	results := []tensor{
 		b.op("reduce_scatter", region("add", x.kind)+fmt.Sprintf(" {scatter_dimension = 0 : i64, %s}", everyone(devices)), x.kind, []int{share}, b.part(x, engine.Part{Hi: share * devices})),
-		b.op("all_reduce", region("maximum", largest.kind)+fmt.Sprintf(" {%s}", everyone(devices)), largest.kind, nil, largest),
+		b.allReduce("maximum", largest, devices),
 	}
 	if rest := b.part(x, engine.Part{Lo: share * devices, Hi: n}); rest.size() > 0 {
-		results = append(results, b.op("all_reduce", region("add", x.kind)+fmt.Sprintf(" {%s}", everyone(devices)), x.kind, rest.dims, rest))
+		results = append(results, b.allReduce("add", rest, devices))
 	}
 	return b.program(results...)
+}
+
+func (b *builder) allReduce(operation string, x tensor, devices int) tensor {
+	return b.op("all_reduce", region(operation, x.kind)+fmt.Sprintf(" {%s}", everyone(devices)), x.kind, x.dims, x)
+}
+
+func (b *builder) allGather(x tensor, devices int) tensor {
+	return b.op("all_gather", fmt.Sprintf("{all_gather_dim = 0 : i64, %s}", everyone(devices)), x.kind, []int{x.size() * devices}, x)
 }
 
 // everyone is the attribute by which all devices work together.
@@ -170,25 +196,28 @@ func (g *gradients) Spread(headOnly bool) error {
 			copy(b.Proxies.Of(one.blocks.Sums), b.Proxies.Of(b.Sums))
 		}
 	}
-	for i := range g.sums {
-		if !g.sums[i].total {
-			continue // it is not trained
-		}
-		shares := make([][]handle, len(g.all))
-		for d, one := range g.all {
-			shares[d] = one.sums[i].own()
-		}
-		sums, err := g.together(gather("i64", g.sums[i].part.Len(), len(g.all)), shares)
-		if err != nil {
-			return err
-		}
-		for d, one := range g.all {
-			x := &one.sums[i]
-			g.free(x.own()...)
-			x.whole, x.rest, x.total = sums[d][0], nil, false
+	var trained, sizes []int
+	shares := make([][]handle, len(g.all))
+	for i, x := range g.sums {
+		if x.total {
+			trained, sizes = append(trained, i), append(sizes, x.part.Len())
+			for d, one := range g.all {
+				shares[d] = append(shares[d], one.sums[i].own()...)
+			}
 		}
 	}
-	return nil
+	if len(trained) == 0 {
+		return nil
+	}
+	sums, err := g.together(gather("i64", len(g.all), sizes...), shares)
+	for d := 0; d < len(sums) && err == nil; d++ {
+		g.free(shares[d]...)
+		for k, i := range trained {
+			x := &g.all[d].sums[i]
+			x.whole, x.rest, x.total = sums[d][k], nil, false
+		}
+	}
+	return err
 }
 
 // own is what a device has of a sum over all.
@@ -220,16 +249,17 @@ func (g *gradients) send(x []float32) (all [][]handle, err error) {
 			shares[d] = append(shares[d], sent)
 		}
 	}
-	return g.together(gather("f32", len(x), len(g.all)), shares)
+	return g.together(gather("f32", len(g.all), len(x)), shares)
 }
 
-// gather is the program that gives every device all n numbers, of which each has a share and the rest.
-func gather(kind string, n, devices int) program {
+// gather is the program that gives every device whole vectors of some sizes, of which each has a share and the rest.
+func gather(kind string, devices int, sizes ...int) program {
 	b := &builder{function: &function{}}
-	share := b.input(kind, n/devices)
-	all := b.op("all_gather", fmt.Sprintf("{all_gather_dim = 0 : i64, %s}", everyone(devices)), kind, []int{share.size() * devices}, share)
-	if rest := n % devices; rest > 0 {
-		all = b.join(0, all, b.input(kind, rest))
+	all := make([]tensor, len(sizes))
+	for i, n := range sizes {
+		if all[i] = b.allGather(b.input(kind, n/devices), devices); n%devices > 0 {
+			all[i] = b.join(0, all[i], b.input(kind, n%devices))
+		}
 	}
-	return b.program(all)
+	return b.program(all...)
 }

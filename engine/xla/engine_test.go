@@ -195,7 +195,7 @@ func TestDevicesSumAmongThemselves(t *testing.T) {
 			require.NoError(t, err)
 			own = append(own, []handle{sent, largest})
 		}
-		shares, err := joint.execute(scatter(n, 3), nil, own...)
+		shares, err := joint.execute(scatter(n, 3, false, false), nil, own...)
 		require.NoError(t, err)
 		for i, c := range clients {
 			got, largest := make([]int64, n/3), make([]int32, 1)
@@ -205,7 +205,7 @@ func TestDevicesSumAmongThemselves(t *testing.T) {
 			c.free(append(own[i], shares[i][1])...)
 			shares[i] = append(shares[i][:1], shares[i][2:]...)
 		}
-		all, err := joint.execute(gather("i64", n, 3), nil, shares...)
+		all, err := joint.execute(gather("i64", 3, n), nil, shares...)
 		require.NoError(t, err)
 		for i, c := range clients {
 			got := make([]int64, n)

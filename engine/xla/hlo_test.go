@@ -36,8 +36,8 @@ func (c cost) String() string {
 
 // cost compiles a program and reads its optimized HLO.
 func (t *target) cost(tb testing.TB, text string) cost {
-	if known, ok := t.costs[text]; ok {
-		return known
+	if known, ok := t.costs.Load(text); ok {
+		return known.(cost)
 	}
 	const overrides, textValue = 7, 1
 	message := func(b []byte, field protowire.Number, m []byte) []byte {
@@ -51,8 +51,9 @@ func (t *target) cost(tb testing.TB, text string) cost {
 	hlo, err := os.ReadFile(files[0])
 	require.NoError(tb, err)
 	require.NoError(tb, os.RemoveAll(dir))
-	t.costs[text] = parseHLO(string(hlo)).cost("ENTRY")
-	return t.costs[text]
+	c := parseHLO(string(hlo)).cost("ENTRY")
+	t.costs.Store(text, c)
+	return c
 }
 
 // instruction is a line of HLO: %name = shape operation(operands), attributes.

@@ -28,6 +28,10 @@ type idle struct {
 	bus      int // bytes to and from the host
 	peers    int // bytes between devices
 
+	executions, uploads int
+	download            tensor // the event of every download
+	waits               []int  // for each wait for one, the executions before it
+
 	limit    int                  // bytes of each device
 	running  map[*idleProgram]int // first runs and collectives that nobody has waited for
 	seen     map[launch]bool
@@ -82,6 +86,7 @@ func newIdle(t testing.TB, devices, gib int, precision engine.Precision, dim int
 	})
 	on(bufferFromHost, func(w *words) {
 		kind := int32(w.number(2))
+		p.uploads++
 		n := *(*int)(w.at[3]) * map[int32]int{4: 4, 5: 8, 6: 1, 11: 4, 12: 8}[kind]
 		p.staging, p.bus, w.at[12] = append(p.staging[:0], unsafe.Slice((*byte)(w.at[1]), n)...), p.bus+n, handle(others)
 		if kind == 11 {
@@ -89,7 +94,7 @@ func newIdle(t testing.TB, devices, gib int, precision engine.Precision, dim int
 		}
 	})
 	on(bufferToHost, func(w *words) {
-		p.bus += w.number(3)
+		p.bus, w.at[4] = p.bus+w.number(3), handle(&p.download)
 		if (*tensor)(w.at[0]).kind != "f32" {
 			return // large sums go to locked memory, which costs the host nothing
 		}
@@ -104,6 +109,7 @@ func newIdle(t testing.TB, devices, gib int, precision engine.Precision, dim int
 		if w.at[7] == nil || w.at[7] == handle(&numbers[0]) {
 			program.runs++
 		}
+		p.executions++
 		p.watch(program, w.at[7], w.number(3))
 		for _, out := range unsafe.Slice((**handle)(w.at[5]), w.number(3)) {
 			for i := range program.results {
@@ -152,6 +158,9 @@ func (p *idle) watch(program *idleProgram, device handle, devices int) {
 }
 
 func (p *idle) awaited(result *tensor) {
+	if result == &p.download {
+		p.waits = append(p.waits, p.executions)
+	}
 	for program, n := range p.running {
 		if result == &program.results[0] {
 			p.running[program] = max(0, n-1)
@@ -161,7 +170,7 @@ func (p *idle) awaited(result *tensor) {
 
 // reset begins to count anew.
 func (p *idle) reset() {
-	p.bus, p.peers = 0, 0
+	p.bus, p.peers, p.executions, p.uploads, p.waits = 0, 0, 0, 0, nil
 	for _, program := range p.programs {
 		program.runs = 0
 	}

@@ -4,7 +4,7 @@ import "errors"
 
 // invocation is a program in the making together with its arguments.
 type invocation struct {
-	builder
+	*builder
 	device         *client
 	arguments, own []handle // own are those of this invocation alone
 	zero           tensor   // see rounded
@@ -12,7 +12,7 @@ type invocation struct {
 }
 
 func newInvocation(c *client) *invocation {
-	return &invocation{builder: builder{function: &function{}, precision: "HIGHEST"}, device: c}
+	return &invocation{builder: &builder{function: &function{}, precision: "HIGHEST"}, device: c}
 }
 
 // argument gives the program a vector of the device.
@@ -29,9 +29,24 @@ func send[E element](v *invocation, x []E) tensor {
 	return v.argument(kind, len(x), sent)
 }
 
+// constant gives it a number that stays on the device. Unlike a literal, it leaves the program the same for all values.
+func (v *invocation) constant(n int) tensor {
+	c, key := v.device, [2]any{v.device.device, n}
+	sent, ok := c.constants.Load(key)
+	if !ok {
+		own, err := upload(c, []int32{int32(n)})
+		if v.err, sent = errors.Join(v.err, err), own; err == nil {
+			if sent, ok = c.constants.LoadOrStore(key, own); ok {
+				c.free(own)
+			}
+		}
+	}
+	return v.argument("i32", 1, sent.(handle))
+}
+
 func (v *invocation) sendZero() {
 	if v.zero.from == nil {
-		v.zero = send(v, []int32{0})
+		v.zero = v.constant(0)
 	}
 }
 

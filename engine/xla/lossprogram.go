@@ -30,6 +30,10 @@ type share struct {
 	dAnchors, dCandidates tensor // to rows,
 	dMixed                tensor // and to rows that were mixed before
 
+	// mixes, if not nil, makes mixed rows within the program and compares them, given the labels of the batch.
+	mixes                   func(labels tensor)
+	allAnchors, dAllAnchors tensor // of all shares, and what mixes adds to the gradient with respect to them
+
 	counts []tensor // of terms above zero, where those are all that is asked for
 }
 
@@ -56,11 +60,11 @@ func kept[E element](s *share, name string, x func() []E) tensor {
 // write writes the program. It returns both parts of the loss and the gradients with respect to rows, and to proxies
 // and mixed rows if there are any.
 func (s *share) write() []tensor {
-	x, b := s.of, s.of.Batch
+	x := s.of
 	s.numbers = kept(s, "numbers", func() []float32 { return x.numbers })
-	first := s.reshape(send(s.invocation, []int32{int32(s.lo)}))
+	first := s.reshape(s.constant(s.lo))
 	rows, toRows := s.rows()
-	examples := side{rows, kept(s, "labels", func() []int32 { return b.Labels })}
+	examples := side{rows, s.labels()}
 	anchors, candidates := examples, examples
 	var toProxies back
 	if !x.own() {
@@ -71,15 +75,17 @@ func (s *share) write() []tensor {
 			candidates = proxies
 		}
 	}
-	s.anchors = side{s.window(anchors.rows, first), s.window(anchors.labels, first)}
+	s.allAnchors, s.anchors = anchors.rows, side{s.window(anchors.rows, first, s.n), s.window(anchors.labels, first, s.n)}
 	s.places = s.do("add", s.numbering(s.anchors.labels, 0), s.spread(first, s.anchors.labels))
 	s.columns = s.withMemory(candidates)
 	s.dAnchors, s.dCandidates = s.number(s.anchors.rows, 0), s.number(candidates.rows, 0)
 	s.compareClean()
 	switch {
 	case x.Mix.Weight == 0:
+	case s.mixes != nil:
+		s.mixes(examples.labels)
 	case x.Mix.Rows != nil:
-		s.compareMixed()
+		s.compareMixed(s.givenMixes())
 	case x.firsts > 0:
 		s.comparePairs()
 	}
@@ -94,6 +100,9 @@ func (s *share) write() []tensor {
 
 	whole := s.number(anchors.rows, 0)
 	whole = s.op("dynamic_update_slice", "", "f32", whole.dims, whole, s.dAnchors, first, s.fill(first, "0"))
+	if s.dAllAnchors.from != nil {
+		whole = s.do("add", whole, s.dAllAnchors)
+	}
 	results := []tensor{s.join(0, s.reshape(s.clean, 1), s.reshape(s.mixed, 1))}
 	switch {
 	case x.own():
@@ -103,7 +112,7 @@ func (s *share) write() []tensor {
 	default:
 		results = append(results, whole, toProxies(s.dCandidates))
 	}
-	if x.Mix.Rows != nil {
+	if x.Mix.Rows != nil && s.mixes == nil {
 		results = append(results, s.dMixed)
 	}
 	for i, r := range results {
@@ -149,13 +158,13 @@ func (s *share) proxies() (side, back) {
 	return side{rows, classes}, func(d tensor) tensor { return toRaw(s.reshape(d, unit.dims...)) }
 }
 
-// window takes the anchors of the share.
-func (s *share) window(x, first tensor) tensor {
-	dims, from := append([]int{s.n}, x.dims[1:]...), []tensor{x, first}
-	if len(dims) > 1 {
-		from = append(from, s.fill(first, "0"))
+// labels are those of the batch.
+func (s *share) labels() tensor {
+	if k := s.of.classRows; k > 0 {
+		rows := s.numbering(tensor{dims: []int{s.of.Batch.Size()}}, 0)
+		return s.do("divide", rows, s.fill(rows, fmt.Sprint(k)))
 	}
-	return s.op("dynamic_slice", "{slice_sizes = "+integersText(dims)+"}", x.kind, dims, from...)
+	return kept(s, "labels", func() []int32 { return s.of.Batch.Labels })
 }
 
 // withMemory adds the rows of the memory.
@@ -220,7 +229,7 @@ func (s *share) compareClean() {
 		self := s.sum(s.do("select", itself, h, s.number(h, 0)), 1)
 		h = s.do("select", s.compare("EQ", h, s.spread(self, h, 0)), s.number(h, 1), h)
 	}
-	t := terms{builder: &s.builder, s: h, label: s.as("f32", positive), member: s.as("f32", s.do("or", positive, negative))}
+	t := terms{builder: s.builder, s: h, label: s.as("f32", positive), member: s.as("f32", s.do("or", positive, negative))}
 	if s.of.loss.lists {
 		t.at = s.reshape(send(s.invocation, s.of.pairs(s.lo, s.lo+s.n)), s.n, s.of.firsts)
 	}
@@ -269,7 +278,7 @@ func (s *share) comparePairs() {
 	similar := s.do("add", s.do("multiply", first, toFirst), s.do("multiply", second, toSecond))
 	member := s.as("f32", s.do("and", s.spread(s.mixable(m), g, 0, 2), s.compare("GE", at, s.fill(at, "0"))))
 	var c tensor
-	s.mixed, c = s.evaluate(terms{builder: &s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
+	s.mixed, c = s.evaluate(terms{builder: s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
 
 	byFirst, bySecond := s.do("multiply", c, first), s.do("multiply", c, second)
 	dh := s.sum(bySecond, 1)
@@ -337,34 +346,56 @@ func (s *share) mixable(m int) tensor {
 	return s.do("and", negative, s.compare("LT", rank, s.number(rank, float64(s.of.Mix.Hardest))))
 }
 
-// compareMixed compares anchors with rows that were mixed before the network, those that begin with a row of their class.
-func (s *share) compareMixed() {
+// mixedRows are embeddings of mixes. Each has the class and the place of its first row, the class of the other, and its lambda.
+type mixedRows struct{ rows, class, other, first, lambda tensor }
+
+// givenMixes are those that the host has.
+func (s *share) givenMixes() mixedRows {
 	x, m := s.of, s.of.Mix.Rows
-	n := len(m.Lambda)
-	rows := s.reshape(kept(s, "mixed", func() []float32 { return m.Embeddings }), n, x.Batch.Dim)
-	similar := s.product(s.anchors.rows, rows, 1, 1)
-	column := func(name string, of func(v int) int32) tensor {
-		return s.spread(kept(s, name, func() []int32 {
-			out := make([]int32, n)
-			for v := range out {
-				out[v] = of(v)
+	classes := func(name string, rows []int32) tensor {
+		return kept(s, name, func() (out []int32) {
+			for _, row := range rows {
+				out = append(out, x.Batch.Labels[row])
 			}
 			return out
-		}), similar, 1)
+		})
 	}
-	class := column("first classes", func(v int) int32 { return x.Batch.Labels[m.First[v]] })
-	other := column("second classes", func(v int) int32 { return x.Batch.Labels[m.Second[v]] })
+	return mixedRows{
+		s.reshape(kept(s, "mixed", func() []float32 { return m.Embeddings }), len(m.Lambda), x.Batch.Dim),
+		classes("first classes", m.First), classes("second classes", m.Second),
+		kept(s, "firsts", func() []int32 { return m.First }), kept(s, "lambdas", func() []float32 { return m.Lambda }),
+	}
+}
+
+// compareMixed compares anchors with rows that were mixed before the network, those that begin with a row of their class.
+func (s *share) compareMixed(m mixedRows) {
+	similar := s.product(s.anchors.rows, m.rows, 1, 1)
+	class, other := s.spread(m.class, similar, 1), s.spread(m.other, similar, 1)
 	used := s.do("and", s.compare("EQ", s.spread(s.anchors.labels, similar, 0), class), s.compare("NE", class, other))
-	if x.loss.Anchors == metrix.Example {
+	if s.of.loss.Anchors == metrix.Example {
 		relation := "NE"
-		if x.withAnchor() {
+		if s.of.withAnchor() {
 			relation = "EQ"
 		}
-		used = s.do("and", used, s.compare(relation, s.spread(s.places, similar, 0), column("firsts", func(v int) int32 { return m.First[v] })))
+		used = s.do("and", used, s.compare(relation, s.spread(s.places, similar, 0), s.spread(m.first, similar, 1)))
 	}
-	member := s.as("f32", used)
-	lambda := s.spread(kept(s, "lambdas", func() []float32 { return m.Lambda }), similar, 1)
+	member, lambda := s.as("f32", used), s.spread(m.lambda, similar, 1)
 	var c tensor
-	s.mixed, c = s.evaluate(terms{builder: &s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
-	s.dAnchors, s.dMixed = s.product(c, rows, 1, 0), s.product(c, s.anchors.rows, 0, 0)
+	s.mixed, c = s.evaluate(terms{builder: s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
+	s.dAnchors, s.dMixed = s.product(c, m.rows, 1, 0), s.product(c, s.anchors.rows, 0, 0)
+}
+
+// compareWithOwnClasses is compareMixed of the mixes that begin with some classes. Where proxies are the anchors, it takes those of
+// these classes, whichever share has their clean part.
+func (s *share) compareWithOwnClasses(m mixedRows, classes tensor) {
+	if s.of.loss.Anchors == metrix.Example {
+		s.compareMixed(m)
+		return
+	}
+	own := *s
+	own.n, own.anchors = classes.size(), side{s.lookup(s.allAnchors, classes), classes}
+	own.compareMixed(m)
+	chosen := tensor{dims: []int{own.n, s.allAnchors.dims[0]}} // the gradient goes back by a product, because a scatter has no fixed order
+	chosen = s.as("f32", s.compare("EQ", s.spread(classes, chosen, 0), s.numbering(chosen, 1)))
+	s.mixed, s.dMixed, s.dAllAnchors = own.mixed, own.dMixed, s.product(chosen, own.dAnchors, 0, 0)
 }

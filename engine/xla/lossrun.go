@@ -84,6 +84,7 @@ type comparison struct {
 	anchors, shards int
 	memory          int               // rows, filled up to a power of two, so that a growing memory needs few programs
 	members         map[int32][]int32 // rows by class, where rows are candidates
+	classRows       int               // if not 0, the classes are numbered in order and have so many rows each, so labels need no upload
 	firsts          int               // of an anchor's pairs, where embeddings are mixed
 	numbers         []float32         // see share
 	counting        bool              // terms above zero are counted first, on which the factors depend

@@ -294,6 +294,19 @@ func (b *builder) narrow(x tensor, dimension, from, to int) tensor {
 	return b.slice(x, lo, hi, slices.Repeat([]int{1}, len(lo)))
 }
 
+// window takes n rows of a vector or a matrix, from a number on that is known only when the program runs.
+func (b *builder) window(x, first tensor, n int) tensor {
+	dims, from := append([]int{n}, x.dims[1:]...), []tensor{x, first}
+	if len(dims) > 1 {
+		from = append(from, b.fill(first, "0"))
+	}
+	return b.op("dynamic_slice", "{slice_sizes = "+integersText(dims)+"}", x.kind, dims, from...)
+}
+
+func (b *builder) toBFloat16(x tensor) tensor {
+	return b.op("reduce_precision", "{exponent_bits = 8 : i32, mantissa_bits = 7 : i32}", x.kind, x.dims, x)
+}
+
 // numbering numbers the elements of a dimension.
 func (b *builder) numbering(like tensor, dimension int) tensor {
 	return b.op("iota", fmt.Sprintf("{iota_dimension = %d : i64}", dimension), "i32", like.dims)

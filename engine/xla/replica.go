@@ -102,8 +102,9 @@ func (r *replica) drop() {
 // Fetch implements engine.Replica.
 func (r *replica) Fetch() error {
 	b := r.blocks
-	if !r.ahead || r.version != b.Version {
-		return nil
+	r.endStep()
+	if err := r.checkEarlier(); err != nil || !r.ahead || r.version != b.Version {
+		return err
 	}
 	err := download(r.client, b.Weights, r.weights)
 	for i, state := range r.moments {
@@ -120,6 +121,7 @@ func (r *replica) Fetch() error {
 func (r *replica) Close() error {
 	r.drop()
 	r.forget()
+	_ = r.checkEarlier() // which ends the copies
 	for _, x := range r.locked {
 		x.unlock()
 	}

@@ -151,7 +151,7 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 			at := v.narrow(allNumbers, 0, j*n, (j+1)*n)
 			x := v.lookup(v.matrix(from, shape), at)
 			if c.BFloat16 {
-				x = v.op("reduce_precision", "{exponent_bits = 8 : i32, mantissa_bits = 7 : i32}", x.kind, x.dims, x)
+				x = v.toBFloat16(x)
 			}
 			x = v.times(v.spread(v.narrow(allWeights, 0, j*n, (j+1)*n), x, 0), x)
 			if sum.from != nil {

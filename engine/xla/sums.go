@@ -33,6 +33,8 @@ type gradients struct {
 	all    []*replica // of the first one: the devices that sum among themselves
 	joined bool       // it is one of those
 	given  handle     // for the update, if they were sent
+
+	late
 }
 
 // sum is gradients that are complete at the same time, in a step.
@@ -84,6 +86,7 @@ func (g *gradients) Begin(own int) error {
 
 // forget frees the sums of a step.
 func (g *gradients) forget() {
+	g.endStep()
 	for i := range g.sums {
 		x := &g.sums[i]
 		g.release(x)
@@ -122,7 +125,7 @@ func (g *gradients) sum(part engine.Part, gradients handle, whole bool) error {
 	if !whole {
 		return nil
 	}
-	if !g.single() || part.Lo >= g.blocks.Trunk.Hi {
+	if collective := g.joined && g.own == 1; !collective && (!g.single() || part.Lo >= g.blocks.Trunk.Hi) { // which converts it
 		if err := g.settle(x, g.training.Short); err != nil {
 			return err
 		}
@@ -173,18 +176,29 @@ func plus(n int) program {
 // ordered like the magnitudes, with NaN above all.
 func total(n int, short, further bool) program {
 	b := &builder{function: &function{}}
-	x := b.input("f32", n)
-	largest := b.greatest(x, 0)
-	if short {
-		x = b.round(x)
-	}
-	units := b.as("i64", b.scale(b.as("f64", x), 1/exact.Unit))
+	units, largest := b.summand(n, true, short)
 	if further {
 		units = b.do("add", units, b.input("i64", n))
 		largest = b.do("maximum", largest, b.input("i32"))
 	}
 	return b.program(units, largest)
 }
+
+// summand declares n gradients as integers, and their largest magnitude. With floats, the program makes both of a shard's gradients.
+func (b *builder) summand(n int, floats, short bool) (units, largest tensor) {
+	if !floats {
+		return b.input("i64", n), b.input("i32")
+	}
+	x := b.input("f32", n)
+	largest = b.greatest(x, 0)
+	if short {
+		x = b.round(x)
+	}
+	return b.as("i64", b.scale(b.as("f64", x), 1/exact.Unit)), largest
+}
+
+// fromUnits returns exact sums as floats.
+func (b *builder) fromUnits(x tensor) tensor { return b.as("f32", b.scale(b.as("f64", x), exact.Unit)) }
 
 // greatest is the bits of the largest magnitudes over a dimension.
 func (b *builder) greatest(x tensor, over int) tensor {

@@ -1,17 +1,20 @@
 package xla
 
 import (
-	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"unsafe"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/standin"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -35,7 +38,7 @@ type target struct {
 	*plugin
 	topology handle
 	toolkit  string
-	costs    map[string]cost // by program
+	costs    sync.Map // by program
 }
 
 // Entries that only this test uses.
@@ -67,7 +70,7 @@ func newTarget(t testing.TB) *target {
 		_        room
 	}{options: &options[0], count: uintptr(len(options))}
 	require.NoError(t, call(p, topologyCreate, &args))
-	return &target{p, args.topology, from.toolkit(), map[string]cost{}}
+	return &target{plugin: p, topology: args.topology, toolkit: from.toolkit()}
 }
 
 // compile compiles a program, which cannot be run, for one GPU or for all eight, with further options.
@@ -90,23 +93,17 @@ func (t *target) compile(p program, more ...byte) error {
 	return call(t.plugin, compileFor, &args)
 }
 
-// NVIDIA's compiler takes the programs of all losses and of the training steps of two small networks, with deterministic operations, on a machine
+// NVIDIA's compiler takes the programs of all losses and of the training steps of a small network with either norm, with deterministic operations, on a machine
 // without a card.
 func TestCompilesForNVIDIA(t *testing.T) {
 	card := newTarget(t)
-	for _, text := range lossPrograms(t) {
-		require.NoError(t, card.compile(program{text: text}), text)
-	}
 	t.Setenv(EnvPlugin, "")
-	for _, spec := range []model.Spec{{Arch: "conv4", Side: 32, Dim: 8, Width: 8}, {Arch: "resnet18", Side: 64, Dim: 8, Width: 8, Norm: "batch"}} {
-		for _, precision := range []engine.Precision{engine.F32, engine.BF16} {
-			t.Run(fmt.Sprintf("%s/%v", spec.Arch, precision), func(t *testing.T) {
-				for _, text := range programsOf(t, spec, precision) {
-					require.NoError(t, card.compile(program{text: text}), text)
-				}
-			})
-		}
-	}
+	texts := lossPrograms(t)
+	// The budgets compile a ResNet in bf16.
+	texts = append(texts, programsOf(t, model.Spec{Arch: "conv4", Side: 32, Dim: 8, Width: 8}, engine.BF16)...)
+	texts = append(texts, programsOf(t, model.Spec{Arch: "conv4", Side: 32, Dim: 8, Width: 8, Norm: "batch"}, engine.F32)...)
+	texts = slices.Compact(slices.Sorted(slices.Values(texts)))
+	parallel.For(runtime.GOMAXPROCS(0), len(texts), func(_, i int) { assert.NoError(t, card.compile(program{text: texts[i]}), texts[i]) })
 }
 
 // lossPrograms evaluate every loss of 4 anchors, and find its terms above zero.

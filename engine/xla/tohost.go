@@ -161,7 +161,9 @@ func (g *gradients) stay() (err error) {
 func (g *gradients) checkAll() (err error) {
 	for i := range g.sums {
 		x := &g.sums[i]
-		if err == nil && x.largest != nil {
+		if err == nil && x.largest != nil && g.lagging {
+			err = g.checkLater(x.largest)
+		} else if err == nil && x.largest != nil {
 			x.top = make([]int32, 1)
 			err = travel(x, g.client, x.top, x.largest)
 		}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
-	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/optim"
 )
 
@@ -35,7 +34,10 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		return err
 	}
 	u := &update{invocation: newInvocation(r.client), replica: r, first: first, moves: moves, clip: clip}
-	results, err := u.invocation.run(u.update(active)...)
+	updated := u.update(active)
+	table, err := upload(r.client, u.table)
+	u.arguments[0], u.invocation.own, u.err = table, append(u.invocation.own, table), errors.Join(u.err, err)
+	results, err := u.invocation.run(updated...)
 	if err != nil {
 		return err
 	}
@@ -58,11 +60,19 @@ type update struct {
 	moves []optim.Move // of the groups from first on
 	clip  float32      // factor of the gradients, if they are clipped by norm
 	group tensor       // the number of each weight's group
+
+	// Numbers of the groups, one kind after the other. They are the first argument, and are uploaded once the program is written.
+	table  []float32
+	tables tensor
+	kinds  int
 }
 
 // update writes the program. It returns the weights, the moments, and the EMA if there is one.
 func (u *update) update(active engine.Part) []tensor {
+	const mostKinds = 5
 	all := len(u.blocks.Weights)
+	u.table = make([]float32, mostKinds*len(u.training.Groups))
+	u.tables = u.argument("f32", len(u.table), nil)
 	u.group = u.part(u.argument("i32", all, u.groups), active)
 	blocks := []tensor{u.argument("f32", all, u.weights)}
 	for _, moment := range u.moments {
@@ -113,7 +123,7 @@ func (u *update) gradients(active engine.Part) tensor {
 		}
 		zeros(x.part.Lo)
 		at = x.part.Hi
-		v := u.as("f32", u.scale(u.as("f64", u.argument("i64", x.part.Len(), x.whole)), exact.Unit))
+		v := u.fromUnits(u.argument("i64", x.part.Len(), x.whole))
 		if limit := u.training.ClipValue; limit > 0 {
 			v = u.do("maximum", u.do("minimum", v, u.single(v, limit)), u.single(v, -limit))
 		}
@@ -167,11 +177,12 @@ func (u *update) single(like tensor, v float64) tensor { return u.number(like, f
 
 // byGroup gives each weight the number of its group.
 func (u *update) byGroup(number func(optim.Move) float32) tensor {
-	table := make([]float32, len(u.training.Groups))
+	own := engine.Part{Lo: u.kinds * len(u.training.Groups), Hi: (u.kinds + 1) * len(u.training.Groups)}
 	for i, m := range u.moves {
-		table[u.first+i] = number(m)
+		u.table[own.Lo+u.first+i] = number(m)
 	}
-	return u.lookup(send(u.invocation, table), u.group)
+	u.kinds++
+	return u.lookup(u.part(u.tables, own), u.group)
 }
 
 // precisely computes in double precision and rounds, which gives the nearest number in single precision. GPUs have

@@ -74,6 +74,9 @@ func projects(layers []model.Layer) bool {
 func (p *Pooling) positions() int { return p.in.H * p.in.W }
 func (p *Pooling) blocks() int    { return (p.Channels() + lanes - 1) / lanes }
 
+// Parts returns the linear part of the pooling, and whether max pooling is added to it.
+func (p *Pooling) Parts() (linear model.PoolTokens, withMax bool) { return p.linear, p.slots > 1 }
+
 // Channels is the number of pooled features.
 func (p *Pooling) Channels() int { return p.Rest.Features.C }
 

@@ -1,13 +1,11 @@
 # Trains: multi_similarity_metrix_feature.yaml on 32 GPUs, with a batch of 4000.
-# Reproduces: no published run. The rule is that of the recipe for 8 GPUs. An image is mixed with
-#   the hardest negative among the 125 of its shard, so that no feature map leaves its GPU.
+# Reproduces: no published run. The rule is that of the recipe for 8 GPUs.
 # Score: not yet measured; the paper has R@1 81.0 with a batch of 100.
 # Time: docs/scaling.md has an estimate.
 # Command: metrix train recipes/sop/metrix_32gpu.yaml --data DIR --devices 8 --tasks 4
 #   --out SHARED, on each of four machines (docs/cluster.md)
 extends: metrix_8gpu.yaml
 name: sop_metrix_32gpu
-mix: {partners: shard}
 batch: {classes: 800, shards: 32}
 optimizer: {lr: 3.8e-3} # 6e-4 x sqrt(4000 / 100)
 train: {checkpoint_every_steps: 140} # ten epochs

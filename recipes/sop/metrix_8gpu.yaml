@@ -1,14 +1,14 @@
 # Trains: multi_similarity_metrix_feature.yaml on 8 GPUs, with a batch of 1000.
 # Reproduces: no published run. Each GPU has a shard of 125 images, about the paper's batch of 100.
 #   The learning rate grows with the square root of the batch, the usual rule for Adam, after 5
-#   epochs of warm-up. Each image is mixed with its hardest negative, which runs on the GPUs. The
-#   paper mixes all negatives, which metrix pools on the host (docs/gpu.md).
+#   epochs of warm-up. Each image is mixed with all negatives of its shard, so that no feature map
+#   leaves its GPU.
 # Score: not yet measured; the paper has R@1 81.0 with a batch of 100.
 # Time: docs/scaling.md has an estimate.
 # Command: metrix train recipes/sop/metrix_8gpu.yaml --data DIR --devices 8
 extends: multi_similarity_metrix_feature.yaml
 name: sop_metrix_8gpu
-mix: {hardest: 1}
+mix: {partners: shard}
 batch: {classes: 200, shards: 8}
 optimizer: {lr: 1.9e-3} # 6e-4 x sqrt(1000 / 100)
 schedule: {warmup_epochs: 5}

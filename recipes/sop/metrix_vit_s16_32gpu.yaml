@@ -7,7 +7,7 @@
 #   --out SHARED, on each of four machines (docs/cluster.md)
 extends: vit_s16.yaml
 name: sop_metrix_vit_s16_32gpu
-mix: {level: feature, weight: 0.4, hardest: 1, partners: shard}
+mix: {level: feature, weight: 0.4, hardest: 0, partners: shard}
 batch: {classes: 1024, images: 4, micro: 0, shards: 32} # tensor cores want a multiple of 8 images
 optimizer: {lr: 4.6e-3} # 1e-3 x sqrt(4096 / 192)
 schedule: {warmup_epochs: 5}

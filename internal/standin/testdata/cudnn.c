@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 static int note(const char *event) {
+    if (!*getenv("STANDIN_TRACE")) return 0;
     int trace = open(getenv("STANDIN_TRACE"), O_WRONLY | O_APPEND | O_CREAT, 0600);
     dprintf(trace, "%s %d %d\n", event, getpid(), MINOR);
     return close(trace);

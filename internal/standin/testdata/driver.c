@@ -1,5 +1,5 @@
 // A stand-in for NVIDIA's driver, CUDA runtime, cuBLAS and NCCL on a machine with eight H100s. Kernels do nothing, and every
-// copy to the host delivers floats of 0.25. Each launch is a line "launch PID GPU" in the file STANDIN_TRACE.
+// copy to the host delivers floats of 0.25. Each launch is a line "launch PID GPU" in the file STANDIN_TRACE, unless that is empty.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <pthread.h>
@@ -17,6 +17,7 @@ static const size_t MEMORY = 80ul << 30, PAGE = 2 << 20;
 static __thread uintptr_t context;
 
 static int launch(void) {
+    if (!*getenv("STANDIN_TRACE")) return 0;
     int trace = open(getenv("STANDIN_TRACE"), O_WRONLY | O_APPEND | O_CREAT, 0600);
     dprintf(trace, "launch %d %d\n", getpid(), (int)context - 1);
     return close(trace);

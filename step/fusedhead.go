@@ -1,0 +1,88 @@
+package step
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// With all negatives nothing is mined, so accelerators can compute head, mixup and loss without the host (mixpool.Device). Whether they do
+// follows from the recipe and the batch alone, because it changes the rounding.
+
+// fuser returns the accelerator that fuses steps with all negatives, if there is one, and the bytes that it needs for that.
+func (t *Trainer) fuser() (d mixpool.Device, workspace int64) {
+	if len(t.devices) == 0 || t.all.Pooling == nil || t.cfg.Memory.Size > 0 || t.cfg.Mix.Level != metrix.LevelFeature || t.hardest(metrix.LevelFeature) > 0 {
+		return nil, 0
+	}
+	d, ok := t.devices[0].(mixpool.Device)
+	if ok {
+		workspace, ok = d.Fuses(t.cfg.Rows/t.cfg.Shards, t.partners())
+	}
+	if !ok {
+		return nil, 0
+	}
+	return d, workspace
+}
+
+// partners is the number of rows that a row can be mixed with.
+func (t *Trainer) partners() int {
+	if t.cfg.Mix.WithinShards {
+		return t.cfg.Rows / t.cfg.Shards
+	}
+	return t.cfg.Rows
+}
+
+// classRows returns k if the labels are different classes of k consecutive rows each, and otherwise 0.
+func classRows(labels []int32) int {
+	classes := slices.Compact(slices.Clone(labels))
+	k := len(labels) / len(classes)
+	for i, label := range labels {
+		if i/k >= len(classes) || label != classes[i/k] || label < 0 {
+			return 0
+		}
+	}
+	if slices.Sort(classes); len(slices.Compact(classes))*k != len(labels) {
+		return 0
+	}
+	return k
+}
+
+// fuses reports whether the accelerators fuse this step.
+func (s *step) fuses() bool {
+	if d, _ := s.fuser(); d == nil || !mixesAll(s.mix) {
+		return false
+	}
+	k := classRows(s.batch.Labels)
+	return k > 0 && k < s.partners() && s.place.shardRows%k == 0
+}
+
+// fuse takes the place of the stages from gather to scatter, and of the backward pass through the head.
+func (s *step) fuse(ctx context.Context) (finish func() error, err error) {
+	g := s.place
+	f := mixpool.Step{
+		Comparison: engine.Comparison{Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(g.Own.First), Count: g.Own.Count, Rows: s.exact},
+		Devices:    s.devices, Maps: s.maps, ClassRows: classRows(s.batch.Labels), WithinShards: s.cfg.Mix.WithinShards, BFloat16: s.cfg.Mix.Wire == allreduce.BFloat16,
+		Pairs: func() *metrix.MixedRows {
+			m := mixing{step: s}
+			_ = m.pairAll() // fuses has seen that there are negatives
+			return &metrix.MixedRows{First: m.first, Second: m.second, Lambda: s.mix.Lambdas(s.cfg.Rows, m.first, m.second)}
+		},
+	}
+	if g.World > 1 {
+		f.Gather = func(what string, x []float32, width int) error {
+			return g.Ring.AllGather(ctx, s.batch.Step, what, x, g.batchParts(width))
+		}
+		f.Scatter = func(what string, x []int64, width int) error {
+			return g.Ring.ReduceScatterInt64(ctx, s.batch.Step, what, x, g.batchParts(width))
+		}
+	}
+	d, _ := s.fuser()
+	dMaps, loss, err := d.Fuse(f)
+	s.dMaps = dMaps
+	return func() error { return s.addLoss(loss()) }, errors.Join(err, s.addReplaced())
+}
