@@ -72,7 +72,7 @@ func (n *node) on(subject string, answer func([]byte) any) {
 		}
 		b, err := json.Marshal(v)
 		require.NoError(n.t, err)
-		require.NoError(n.t, m.Respond(b))
+		_ = m.Respond(b) // the test may have ended and closed the connection
 	})
 	require.NoError(n.t, err)
 }
