@@ -5,23 +5,26 @@ FUZZTIME ?= 10s
 BENCH    ?= .
 PKG      ?= ./...
 
+# Programs, tests and checks share their compiled packages only if they are built with the same flags.
+export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
+
 CHECKED_PYTHON = bench/real bench/large deploy/wheel internal/app/testdata/model_card.py metrix/testdata
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build demo test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
+.PHONY: help setup build demo quick test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
 	@echo
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
 	@echo
-	@echo "  PKG=./metrix/ limits test, fuzz and bench to one package; FUZZTIME=1m, BENCH=Loss1024."
+	@echo "  PKG=./metrix/ limits quick, test, fuzz and bench to one package; FUZZTIME=1m, BENCH=Loss1024."
 
 setup: ## install missing packages (C compiler, oneDNN, OpenBLAS), as root or with sudo
 	@scripts/setup.sh
 
 build: bin/libmetrix_onednn.so ## build bin/metrix, bin/coordinator, bin/worker and the oneDNN shim
-	$(GO) build -trimpath -o bin/ ./cmd/metrix ./cmd/coordinator ./cmd/worker
+	$(GO) build -o bin/ ./cmd/metrix ./cmd/coordinator ./cmd/worker
 
 # If this library cannot be built, metrix uses the portable engine.
 bin/libmetrix_onednn.so: $(wildcard engine/onednn/shim/*)
@@ -30,6 +33,9 @@ bin/libmetrix_onednn.so: $(wildcard engine/onednn/shim/*)
 
 demo: setup build ## train on generated images and compare Recall@K without and with mixup
 	@bin/metrix train recipes/demo.yaml
+
+quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a change affects; Go's test cache answers for the others
+	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -short -skip 'XLA|Accelerators' $(PKG)
 
 test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run all tests; CI adds the race detector and an emulated GPU (METRIX_TEST_ALL=yes)
 	@GO="$(GO)" scripts/test.sh $(PKG)

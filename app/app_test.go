@@ -24,6 +24,9 @@ type program struct{ dir string }
 // build takes the versions of other packages from this module, so that it needs no network.
 func build(t *testing.T) program {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("builds programs")
+	}
 	p := program{t.TempDir()}
 	require.NoError(t, os.CopyFS(p.dir, os.DirFS("../examples/extend")))
 	root, err := filepath.Abs("..")
@@ -122,6 +125,9 @@ func TestProgramOfAnotherModule(t *testing.T) {
 }
 
 func TestTheExamplesOfTrainingAndSearchingCompile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds programs")
+	}
 	for _, name := range []string{"train", "search"} {
 		out, err := exec.Command("go", "vet", filepath.Join("..", "examples", name, "main.go")).CombinedOutput()
 		require.NoError(t, err, "%s", out)

@@ -12,6 +12,8 @@ trap 'rm -f "$log"' EXIT
 code=0 all=${METRIX_TEST_ALL:-}
 shim=$PWD/bin/libmetrix_onednn.so # so that not every package compiles one
 [ ! -f "$shim" ] || export METRIX_ONEDNN_SHIM=$shim
+# Every command asks Python for XLA's plugin, and the shims of pyenv and others take ten times as long as Python itself.
+if python=$(python3 -c 'import sys; print(sys.executable)' 2>/dev/null); then PATH=$(dirname "$python"):$PATH; fi
 
 scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || [ -z "$all" ] || code=1
 
@@ -32,9 +34,16 @@ starting() {
 }
 
 # The packages that take longest begin, so that none of them is left alone at the end.
-longest='/(engine/enginetest|internal/app|worker)$'
+# Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
+longest='/(engine/enginetest|step|worker)$' commands='/internal/app$' half='^Test[E-K]'
 listed=$(go list "$@") || code=1
-{ sed -nE "\#$longest#p" <<<"$listed" && sed -E "\#$longest#d" <<<"$listed"; } | run || code=1
+sed -nE "\#$commands#p" <<<"$listed" | run -run "$half" &
+first=$!
+sed -nE "\#$commands#p" <<<"$listed" | run -skip "$half" &
+second=$!
+{ sed -nE "\#$longest#p" <<<"$listed" && sed -E "\#$longest|$commands#d" <<<"$listed"; } | run || code=1
+wait $first || code=1
+wait $second || code=1
 if [ -n "$all" ]; then
     # Loops of arithmetic take ten times as long under the race detector. So it watches the packages that compute in their own tests
     # alone. It does not see their atomics elsewhere: where others read what these hand over, it would report races that are none.

@@ -84,6 +84,9 @@ var onnxSpecs = map[string]model.Spec{
 // The file, read and run by an interpreter of the standard that knows nothing of our networks, gives
 // the embeddings of our engine.
 func TestONNXMeansTheSame(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const rows = 2
 	for name, spec := range onnxSpecs {
 		t.Run(name, func(t *testing.T) {

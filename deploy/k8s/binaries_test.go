@@ -29,6 +29,9 @@ var flagName = regexp.MustCompile(`--([a-z][a-z-]*)`)
 // build makes the binaries of the images and returns their folder.
 func build(t *testing.T) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("builds programs")
+	}
 	dir := t.TempDir()
 	out, err := exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "github.com/metrixml/metrix/cmd/...").CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -61,4 +61,9 @@ func checkGradients(t *testing.T, m *model.Network, s model.Stage, mode engine.M
 func abs(x float64) float64 { return max(x, -x) }
 
 // The reference also keeps the engine contract.
-func TestReferenceConforms(t *testing.T) { keepContract(t, newReference(), single()) }
+func TestReferenceConforms(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	keepContract(t, newReference(), single())
+}

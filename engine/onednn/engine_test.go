@@ -29,6 +29,9 @@ func available(t testing.TB, p engine.Precision) engine.Engine {
 // TestManyStepsKeepTheirSize takes 300 steps and compares the process's memory, most of which is not
 // Go's, and its goroutines with those after the first.
 func TestManyStepsKeepTheirSize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	e := available(t, engine.F32)
 	m, err := model.Build(model.Spec{Arch: "conv4", Side: 32, Dim: 16, Norm: "batch", Width: 16})
 	require.NoError(t, err)

@@ -17,6 +17,9 @@ import (
 // Runs that were begun with oneDNN's products go on with ours, on any number of threads. Rows have 1 to 1600 pixels, and layers 16
 // to 1088 channels, so that chains, panels and tiles are whole and cut short.
 func TestPointwiseHasTheBitsOfOneDNN(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	ours := available(t, engine.F32).(*opener)
 	if !ours.lib.pointwise {
 		t.Skip("these kernels are for AVX2; ONEDNN_MAX_CPU_ISA=AVX2 tests them on other processors")

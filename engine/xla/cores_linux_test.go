@@ -24,6 +24,9 @@ const envCores = "METRIX_XLA_TEST_CORES"
 
 // Processes that compile and run the same steps with different numbers of cores get the same bits.
 func TestBitsDoNotDependOnCores(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	if cores := os.Getenv(envCores); cores != "" {
 		if cores == "1" {
 			useOneCore(t)

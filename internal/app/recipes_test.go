@@ -98,6 +98,9 @@ func TestPublishedRecipesStartFromANameAndAFolder(t *testing.T) {
 
 // A batch of theirs fits the memory of a laptop, and who has less can say so without knowing how many classes there are.
 func TestPublishedRecipesFitTheMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	dir := filepath.Join(t.TempDir(), "images")
 	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 36, Images: 2, Side: 24, Seed: 1}))
 	for _, name := range []string{"rsk", "hyp_vit", "oml", "unicom"} {
