@@ -4,7 +4,8 @@
 // runs it, forward and backward in one program with a pause between. The kernels are this package's
 // own Gorgonia operations (type op): convolutions as matrix products, norms, pools, ReLUs, with
 // gradients that are operations again. They spread over the threads of the network such that the
-// number of threads does not change a bit of the result.
+// number of threads does not change a bit of the result. Compiled graphs are cached by stage, mode and
+// batch size. The machine would keep a buffer for every node, so outputs come from an arena (countUses).
 //
 // Parameters are no part of the graph: kernels read them where they lie in the caller's flat block, and the way back
 // through a layer adds straight to the caller's gradients, so nothing is copied between the graph and the
