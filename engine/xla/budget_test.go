@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/standin"
+	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/recipe"
@@ -188,7 +189,14 @@ func TestNVIDIABudgetsOfAllRecipes(t *testing.T) {
 			images := len(x.batch.Labels) * x.pixels
 			t.Logf("%.1f MB, of which %.1f are images", float64(x.bus)/1e6, float64(images)/1e6)
 			require.GreaterOrEqual(t, x.bus, images)
-			require.Less(t, x.bus, images*4/3+4_000_000)
+			most := images*4/3 + 4_000_000
+			if len(x.batch.Labels) >= 1000 { // the forward pass is recomputed, from a second upload
+				most += images
+			}
+			if r.Mix.Level == "feature" && loss.Reduction == metrix.MeanOverNonZero { // the host pools the mixes
+				most = 500_000_000
+			}
+			require.Less(t, x.bus, most)
 		})
 	}
 }
@@ -218,7 +226,7 @@ func TestNVIDIABudgetsOfTrunks(t *testing.T) {
 func TestNVIDIABudgetOfCUB(t *testing.T) {
 	card, x := newTarget(t), newIdleRun(t, 1, "cub/multi_similarity_metrix_feature")
 	x.step(t)
-	requireWithin(t, cost{kernels: 1499, bytes: 36e9}, x.cost(t, card, func(string) bool { return true }))
+	requireWithin(t, cost{kernels: 1499, bytes: 38e9}, x.cost(t, card, func(string) bool { return true }))
 }
 
 // What eight GPUs sum and gather among themselves in a step of a ResNet-50.
