@@ -69,7 +69,7 @@ type update struct {
 
 // update writes the program. It returns the weights, the moments, and the EMA if there is one.
 func (u *update) update(active engine.Part) []tensor {
-	const mostKinds = 5
+	const mostKinds = 5 // Adam's four, and the counts
 	all := len(u.blocks.Weights)
 	u.table = make([]float32, mostKinds*len(u.training.Groups))
 	u.tables = u.argument("f32", len(u.table), nil)
@@ -90,8 +90,7 @@ func (u *update) update(active engine.Part) []tensor {
 	if u.training.ClipNorm > 0 {
 		gradients = u.times(gradients, u.spread(u.reshape(send(u.invocation, []float32{u.clip})), gradients))
 	}
-	for i, moved := range rule(gradients, moving[0], moving[1:]) {
-		moved = u.unlessStill(moved, moving[i])
+	for i, moved := range u.unlessStill(rule(gradients, moving[0], moving[1:]), moving) {
 		if active.Lo > 0 {
 			moved = u.join(0, u.part(blocks[i], engine.Part{Hi: active.Lo}), moved)
 		}
@@ -164,12 +163,16 @@ func (u *update) adam(grads, p tensor, state []tensor) []tensor {
 }
 
 // unlessStill is what was where weights are not trained.
-func (u *update) unlessStill(moved, was tensor) tensor {
+func (u *update) unlessStill(moved, was []tensor) []tensor {
 	if !slices.ContainsFunc(u.moves, func(m optim.Move) bool { return m.Count == 0 }) {
 		return moved
 	}
 	counts := u.byGroup(func(m optim.Move) float32 { return float32(m.Count) })
-	return u.do("select", u.compare("GT", counts, u.number(counts, 0)), moved, was)
+	trained := u.compare("GT", counts, u.number(counts, 0))
+	for i := range moved {
+		moved[i] = u.do("select", trained, moved[i], was[i])
+	}
+	return moved
 }
 
 // single is a tensor like another, of one number in single precision.
