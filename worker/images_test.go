@@ -134,7 +134,7 @@ func TestContinuingWithOtherPictures(t *testing.T) {
 func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 	cfg := &Config{Data: copyImages(t, ownImages(t)), Recipe: parse(t)}
 	require.NoError(t, cfg.openImages(t.Context()))
-	im, s, file := cfg.images, state{cfg: cfg}, cfg.Data.Test.File(0)
+	im, s, file := cfg.images, state{cfg: cfg, method: &searching{}}, cfg.Data.Test.File(0)
 	defer im.close()
 	begun, err := im.sums(t.Context())
 	require.NoError(t, err)
