@@ -61,6 +61,9 @@ which step they have reached, or why they do not start, and then their scores. C
 			if err != nil {
 				return cli.Usage(err)
 			}
+			if o.pixels != "" {
+				warn(cmd, "The images are "+o.pixels+".")
+			}
 			manifests, err := kube.Manifests(jobs)
 			switch {
 			case err != nil:

@@ -121,6 +121,10 @@ func TestAJobOnAPack(t *testing.T) {
 		require.Contains(t, text, want)
 	}
 
+	_, notes, _, err := execute(NewMetrix(), append([]string{"job", pack, "--out=s3://b/runs"}, tinyTrunk[:2]...)...)
+	require.NoError(t, err)
+	require.Contains(t, notes, "centre-cropped")
+
 	parent := "file://" + disturbed(t, "arch: vit4, width: 8", "size: 16")
 	text, _, _, err = execute(NewMetrix(), "job", pack, "--from", parent, "--out=s3://b/runs")
 	require.NoError(t, err)

@@ -62,7 +62,10 @@ func (o *recipeOptions) fitAspect(r *recipe.Recipe) (*recipe.Recipe, error) {
 		return r, nil
 	}
 	set, err := trainset.Open(path, r)
-	if err != nil { // others say so
+	if err != nil { // others say so, unless only the workers of a cluster read the images
+		if decides {
+			o.pixels = fmt.Sprint("not squeezed, as they cannot be read from here; for elongated ones, add --set data.fit=squeeze --set data.resize=", r.Data.Size)
+		}
 		return r, nil
 	}
 	defer set.Close()
