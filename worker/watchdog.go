@@ -71,6 +71,7 @@ type watch struct {
 	seen     int64
 	since    time.Time // nothing new was seen
 	left     bool      // the run, since this worker hangs
+	leftAt   time.Time
 }
 
 // look returns for how long there was no progress, and whether this worker waits for others.
@@ -107,7 +108,7 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 	switch {
 	case w.left || ctx.Err() != nil:
 	case !waits && silence >= limit.hangs:
-		w.left = true
+		w.left, w.leftAt = true, now
 		w.progress.hung++
 		m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
 		m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
@@ -115,7 +116,7 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 	case waits && plan.World() > 1 && rank == 0 && silence >= limit.lost && m.allWait(ctx, plan, limit.lost):
 		end(errLost)
 	}
-	return w.left && !waits && silence >= limit.hangs+limit.stuck
+	return w.left && !waits && min(silence, now.Sub(w.leftAt)) >= limit.stuck
 }
 
 // allWait reports whether every rank of a plan has been waiting for others for too long.

@@ -70,8 +70,9 @@ func TestAWorkerThatStaysStuckGivesUp(t *testing.T) {
 	m := &member{cfg: &Config{Run: "run", Name: "w0", images: &imageFiles{}, patience: patience{}.orDefault()}, log: discard()}
 	m.cfg.Coordinator = newCluster(t, 1, patient).client
 	w, now := watch{progress: &progress{}, images: m.cfg.images}, time.Now()
+	alone := api.Plan{Members: []api.Member{{Worker: "w0"}}} // whose patience doubles for the next generation only
 	for minutes := range 11 {
-		stuck := m.lookAfter(t.Context(), &w, now.Add(time.Duration(minutes)*time.Minute), api.Plan{}, 0, func(error) {})
+		stuck := m.lookAfter(t.Context(), &w, now.Add(time.Duration(minutes)*time.Minute), alone, 0, func(error) {})
 		require.Equal(t, []bool{minutes >= 5, minutes >= 10}, []bool{w.left, stuck}, minutes)
 	}
 }
