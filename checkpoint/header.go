@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"cmp"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -83,7 +82,7 @@ func (e entry) read(r io.Reader, room []float32) (Tensor, error) {
 			return Tensor{}, fmt.Errorf("tensor %q: the file ends inside its values", e.name)
 		}
 		if e.DType == "F32" { // what we write, and nearly all there is
-			_, _ = binary.Decode(b, binary.LittleEndian, dst) // b has the right length
+			copy(dtype.Bytes(dst), b)
 			continue
 		}
 		for i := range dst {

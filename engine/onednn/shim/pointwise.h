@@ -16,7 +16,7 @@ enum {
     BACK_CHAIN = 64,  /* channels of a chain of the gradient by the input */
     LAST_CHAIN = 192, /* fewer pixels than these at the end of a row are one chain */
     DEPTH = 256,      /* channels or pixels whose panel stays in the first cache */
-    HEIGHT = 240,     /* pixels whose DEPTH channels stay in the second */
+    HEIGHT = 264,     /* pixels whose DEPTH channels stay in the second: all tokens of a ViT/14 at 224 pixels */
     PIXELS = 6,       /* with two blocks of channels, their sums fill the registers */
     LINE = 16,        /* floats of a line of the cache */
 };
@@ -64,8 +64,9 @@ INLINE void multiply(panel *q, const float *x, const int64_t *at, const int coun
             UNROLLED for (int l = 0; l < BLOCK; l++, w += 2 * BLOCK) {
                 const V u = load_f32(w), v = load_f32(w + BLOCK);
                 UNROLLED for (int t = 0; t < count; t++) {
-                    a[t] += x[t * BLOCK + l] * u, b[t] += x[t * BLOCK + l] * v;
-                    __asm__ volatile("" : "+x"(a[t]), "+x"(b[t])); /* in this order, or registers do not suffice */
+                    V s; /* a[t] += s u, b[t] += s v. The sums fill the registers, and GCC would move them from one to another. */
+                    __asm__ volatile("vbroadcastss %3, %2; vfmadd231ps %4, %2, %0; vfmadd231ps %5, %2, %1"
+                            : "+x"(a[t]), "+x"(b[t]), "=&x"(s) : "m"(x[t * BLOCK + l]), "x"(u), "x"(v));
                 }
             }
             x += count * BLOCK, ahead += stride;

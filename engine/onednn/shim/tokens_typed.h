@@ -133,10 +133,10 @@ static void NAME(patches)(void *const *p, const int64_t *n) {
         if (channels % BLOCK) memset(dst, 0, size * sizeof(T));
         for (int64_t i = 0; i < area; i++) {
             const float *patch = src + (i / across * n[3] + i % across) * side;
-            for (int64_t c = 0; c < channels; c++) {
-                const int64_t line = c / side, y = line % side;
-                dst[(c / BLOCK * area + i) * BLOCK + c % BLOCK] = NARROW(patch[(line / side * n[2] + y) * n[3] + c % side]);
-            }
+            for (int64_t plane = 0, c = 0; plane < n[1]; plane++)
+                for (int64_t y = 0; y < side; y++)
+                    for (int64_t x = 0; x < side; x++, c++)
+                        dst[(c / BLOCK * area + i) * BLOCK + c % BLOCK] = NARROW(patch[(plane * n[2] + y) * n[3] + x]);
         }
     }
 }

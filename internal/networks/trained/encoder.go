@@ -15,6 +15,7 @@ type Encoder struct {
 	Dim       int
 	Embedders []*evaluate.Embedder
 	Decode    func(data []byte) (*image.RGBA, error) // pictures that belong to no data set
+	evenly    bool                                   // blocks may have any size, so that no replica is left idle at the end
 }
 
 // Encoder opens a replica on each engine. It must be closed.
@@ -23,7 +24,7 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	if err != nil {
 		return nil, err
 	}
-	e := &Encoder{Decode: decode}
+	e := &Encoder{Decode: decode, evenly: engines[0].Name() == "onednn"} // xla would compile each size
 	for _, eng := range engines {
 		embedder, err := n.Embedder(eng, max(1, threads/len(engines)))
 		if err != nil {
@@ -47,9 +48,17 @@ func (e *Encoder) Close() error {
 func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	parallel.For(len(e.Embedders), (n+evaluate.BlockRows-1)/evaluate.BlockRows, func(thread, block int) {
-		lo := block * evaluate.BlockRows
-		if err := embed(ctx, e.Embedders[thread], lo, min(lo+evaluate.BlockRows, n)); err != nil {
+	replicas := len(e.Embedders)
+	var starts []int
+	for lo, size := 0, evaluate.BlockRows; lo < n; lo += size {
+		if e.evenly && len(starts)%replicas == 0 {
+			size = min(size, (n-lo+replicas-1)/replicas)
+		}
+		starts = append(starts, lo)
+	}
+	bounds := append(starts, n)
+	parallel.For(replicas, len(starts), func(thread, block int) {
+		if err := embed(ctx, e.Embedders[thread], bounds[block], bounds[block+1]); err != nil {
 			stop(err)
 		}
 	})

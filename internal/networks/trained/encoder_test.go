@@ -1,0 +1,34 @@
+package trained
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/training/evaluate"
+)
+
+func TestBlocksLeaveNoReplicaIdle(t *testing.T) {
+	for _, c := range []struct {
+		images int
+		evenly bool
+		ends   []int
+	}{{0, true, nil}, {1, true, []int{1}}, {9, true, []int{5, 9}}, {96, true, []int{32, 64, 80, 96}}, {9, false, []int{9}}, {70, false, []int{32, 64, 70}}} {
+		e := &Encoder{Embedders: make([]*evaluate.Embedder, 2), evenly: c.evenly}
+		var mu sync.Mutex
+		var ends []int
+		images := 0
+		require.NoError(t, e.Blocks(t.Context(), c.images, func(_ context.Context, _ *evaluate.Embedder, lo, hi int) error {
+			mu.Lock()
+			defer mu.Unlock()
+			ends, images = append(ends, hi), images+hi-lo
+			return nil
+		}))
+		slices.Sort(ends)
+		require.Equal(t, c.ends, ends)
+		require.Equal(t, c.images, images)
+	}
+}
