@@ -162,8 +162,8 @@ func (o *recipeOptions) fit(r *recipe.Recipe, given func(key string) bool) (c re
 	return recipe.Completion{From: "the data in " + path, Unset: trainset.Fitting(r, train)}, nil
 }
 
-// job is a recipe whose data is there and fits.
-type job struct {
+// prepared is a recipe whose data is there and fits.
+type prepared struct {
 	recipe *recipe.Recipe
 	data   string // folder
 	steps  int64
@@ -173,15 +173,15 @@ type job struct {
 
 // prepare makes sure that recipe and data go together before anything is started. begun is the address of the run that is
 // continued, whose split holds, or empty.
-func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun string, resume bool, say *printer) (job, error) {
+func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun string, resume bool, say *printer) (prepared, error) {
 	data, err := trainset.Find(ctx, o.data, r, say.line)
 	if err != nil {
-		return job{}, err
+		return prepared{}, err
 	}
 	o.opener.Note = func(text string) { say.line("Note: %s", text) }
 	set, plan, err := o.opener.Open((&counter{say: say}).watch(ctx), workflow.Source{Data: data, Stored: begun}, r)
 	if err != nil {
-		return job{}, cli.Usage(err)
+		return prepared{}, cli.Usage(err)
 	}
 	defer set.Close()
 	train := trainset.Trained(set, plan, r)
@@ -209,7 +209,7 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun str
 	counts, _ := dryrun.Describe(data, set, plan, r)
 	needs, err := dryrun.Of(r, titles(r), counts, train)
 	if err != nil {
-		return job{}, cli.Usage(err)
+		return prepared{}, cli.Usage(err)
 	}
 	if text := trainset.Repeated(r.Batch.Images, train); text != "" {
 		say.line("Note: %s", text)
@@ -223,7 +223,7 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun str
 			say.line("Note: %s", text)
 		}
 	}
-	return job{r, data, needs.Steps, plan, needs}, cli.Usage(err)
+	return prepared{r, data, needs.Steps, plan, needs}, cli.Usage(err)
 }
 
 // seenByParent warns if a run begins from one that was trained on what it validates or tests with.

@@ -48,8 +48,8 @@ type trial struct {
 	result  *rundir.Result
 }
 
-// do runs a job in the output folder to its end and shows the outcome.
-func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, j job, say *printer) (err error) {
+// do runs a prepared recipe in the output folder to its end and shows the outcome.
+func (o *runner) do(ctx context.Context, stop <-chan struct{}, cmd *cobra.Command, j prepared, say *printer) (err error) {
 	if !o.inProcess {
 		defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent)) // the embedded server passes frames on
 	}

@@ -25,7 +25,7 @@ type trainReport struct {
 }
 
 // conclude prints the tables of a run and writes its report.
-func (o *runner) conclude(cmd *cobra.Command, trials []trial, j job, say *printer) error {
+func (o *runner) conclude(cmd *cobra.Command, trials []trial, j prepared, say *printer) error {
 	runs, err := report.ReadOwn(cmd.Context(), folders(trials))
 	if err != nil {
 		return fmt.Errorf("the run is finished, but its results cannot be read: %w", err)

@@ -130,7 +130,7 @@ func Scores(title string, m retrieval.Metrics) []string {
 	return append(row, Percent(m.MAPAtRError))
 }
 
-// CandidateTable is the scores of heads in validation, for the jobs that have queries.
+// CandidateTable is the scores of heads in validation, for known and new classes, as far as they have queries.
 func CandidateTable(all []rundir.Candidate) [][]string {
 	rows := [][]string{{""}}
 	for _, c := range all {
@@ -143,8 +143,8 @@ func CandidateTable(all []rundir.Candidate) [][]string {
 			if t.Queries == 0 {
 				continue
 			}
-			if job := []string{"known", "new"}[i]; len(rows) == 1 {
-				rows[0] = append(rows[0], job+" R@1", job+" MAP@R")
+			if kind := []string{"known", "new"}[i]; len(rows) == 1 {
+				rows[0] = append(rows[0], kind+" R@1", kind+" MAP@R")
 			}
 			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))
 		}

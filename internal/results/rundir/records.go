@@ -38,11 +38,11 @@ type Evaluation struct {
 }
 
 // Jobs returns the scores of known classes and of new ones; zeros unless there are both.
-func (e *Evaluation) Jobs() (jobs Jobs) {
+func (e *Evaluation) Jobs() (scores Jobs) {
 	if e.Known != nil && e.New != nil {
-		jobs = Jobs{tally(e.Known), tally(e.New)}
+		scores = Jobs{tally(e.Known), tally(e.New)}
 	}
-	return jobs
+	return scores
 }
 
 // Compared returns the scores by which the evaluations of a run are compared: those of the queries that all of them took.

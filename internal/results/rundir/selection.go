@@ -18,21 +18,21 @@ type Selection struct {
 func (s *Selection) Offer(r *recipe.Recipe, e *Evaluation) bool {
 	margin := e.Margin
 	e = e.Compared()
-	recall, jobs := e.RecallAt1(), e.Jobs()
-	if jobs == (Jobs{}) && (margin > 0 || s.Floor != Jobs{}) { // the model of another run has a floor in any case
-		jobs.Known = tally(&e.Metrics)
+	recall, scores := e.RecallAt1(), e.Jobs()
+	if scores == (Jobs{}) && (margin > 0 || s.Floor != Jobs{}) { // the model of another run has a floor in any case
+		scores.Known = tally(&e.Metrics)
 	}
 	switch {
 	case e.Step == 0:
 		random := r.Model.Pretrained == ""
 		if !random || compat.Of(r).StrictSelection { // random weights are nothing to fall back on, so they veto nothing
-			s.Floor = jobs
+			s.Floor = scores
 		}
 		if random || r.DeliversLast() && !r.Searches() {
 			return false
 		}
 	case r.DeliversLast():
-	case jobs.Worse(s.Floor, compat.Of(r).StrictSelection), recall < s.Best, recall == s.Best && e.Step != s.BestAt:
+	case scores.Worse(s.Floor, compat.Of(r).StrictSelection), recall < s.Best, recall == s.Best && e.Step != s.BestAt:
 		return false
 	}
 	s.Best, s.BestAt = recall+margin, e.Step

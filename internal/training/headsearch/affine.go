@@ -41,7 +41,7 @@ func (h Head) Residual(dim int) []float32 {
 	return params
 }
 
-var oneThread = retrieval.Options{Threads: 1} // jobs run side by side
+var oneThread = retrieval.Options{Threads: 1} // fits run side by side
 
 // Apply maps rows of features. A row of zeros, which stands for a broken image, stays one.
 func (h Head) Apply(ctx context.Context, x []float32, dim int) ([]float32, error) {

@@ -55,8 +55,8 @@ func (s *Search) score(ctx context.Context, dst []float32, h Head, f protocol.Fo
 // tally gives candidates their means over all folds, from the sums of one fold after the other.
 func tally(all []rundir.Candidate, sums []float32) {
 	for k := range all {
-		for job, t := range []*rundir.Tally{&all[k].Known, &all[k].New} {
-			for at := k*sumWidth + job*sumWidth/2; at < len(sums); at += len(all) * sumWidth {
+		for kind, t := range []*rundir.Tally{&all[k].Known, &all[k].New} {
+			for at := k*sumWidth + kind*sumWidth/2; at < len(sums); at += len(all) * sumWidth {
 				t.Queries, t.RecallAt1, t.MAPAtR = t.Queries+int(sums[at]), t.RecallAt1+float64(sums[at+1]), t.MAPAtR+float64(sums[at+2])
 			}
 			t.RecallAt1, t.MAPAtR = t.RecallAt1/float64(max(t.Queries, 1)), t.MAPAtR/float64(max(t.Queries, 1))

@@ -4,7 +4,7 @@
 // with Metrix. Each is an affine map of the features, so the one that is chosen becomes the residual head of the network, which
 // every engine and export format has.
 //
-// The work is a fixed list of jobs. Each is a function of the features and the seed, and runs on one thread of one worker, so the
+// The work is a fixed list of fits. Each is a function of the features and the seed, and runs on one thread of one worker, so the
 // result has the same bits for any number of them.
 package headsearch
 
@@ -38,8 +38,8 @@ type Search struct {
 	// Train trains a residual head on rows x of the given images, and calls stop with its parameters after each of Stops, up to the
 	// given one. It is called by several goroutines.
 	Train func(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func(params []float32) error) error
-	// Share runs n jobs, each of which fills dst with width values, on any workers, and returns the values of all jobs.
-	Share func(ctx context.Context, name string, n, width int, job func(ctx context.Context, i int, dst []float32) error) ([]float32, error)
+	// Share runs n fits, each of which fills dst with width values, on any workers, and returns the values of all fits.
+	Share func(ctx context.Context, name string, n, width int, fit func(ctx context.Context, i int, dst []float32) error) ([]float32, error)
 }
 
 // Result is what a search has found.

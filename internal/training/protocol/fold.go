@@ -16,8 +16,8 @@ type Fold struct {
 	given bool // the set has this split, so only the groups that it declares change the scores
 }
 
-// Job says which classes the queries have.
-func (f Fold) Job() string {
+// Protocol says which classes the queries have.
+func (f Fold) Protocol() string {
 	switch f.Known {
 	case len(f.Queries):
 		return recipe.ProtocolKnown
@@ -71,7 +71,7 @@ func (p *Plan) fold(train, held []int) Fold {
 // several classes goes where it was dealt first, but a class that is trained on always keeps a group. Classes with a single group are
 // never held out. Where there are too few classes to hold out new ones and train on two, the folds have known classes. level tells the
 // draws of test and validation apart.
-func (p *Plan) folds(images []int, job string, parts int, level uint64) []Fold {
+func (p *Plan) folds(images []int, protocol string, parts int, level uint64) []Fold {
 	byClass, seed := p.groupsByClass(p.Groups, images), p.recipe.Seed
 	var classes [][][]int
 	for _, c := range random.Of(seed, random.HoldOut, level).Perm(len(byClass)) {
@@ -85,11 +85,11 @@ func (p *Plan) folds(images []int, job string, parts int, level uint64) []Fold {
 	}
 	switch {
 	case len(classes) < 3:
-		job = recipe.ProtocolKnown
-	case job == recipe.ProtocolNew && len(classes) < 4:
-		job = recipe.ProtocolBoth
+		protocol = recipe.ProtocolKnown
+	case protocol == recipe.ProtocolNew && len(classes) < 4:
+		protocol = recipe.ProtocolBoth
 	}
-	if job == recipe.ProtocolNew {
+	if protocol == recipe.ProtocolNew {
 		parts = min(parts, len(classes)/2) // a single class would always find itself
 	}
 	turn, dealt := make([]int, len(p.Groups)), 0 // of each group, from 1
@@ -106,7 +106,7 @@ func (p *Plan) folds(images []int, job string, parts int, level uint64) []Fold {
 		var held []int
 		stays := func(group []int) bool { return (turn[p.Groups[group[0]]]-1)%parts != f }
 		for rank, own := range classes {
-			whole, some := job != recipe.ProtocolKnown && rank%parts == f, job != recipe.ProtocolNew && slices.ContainsFunc(own, stays)
+			whole, some := protocol != recipe.ProtocolKnown && rank%parts == f, protocol != recipe.ProtocolNew && slices.ContainsFunc(own, stays)
 			for _, group := range own {
 				if whole || some && !stays(group) {
 					held = append(held, group...)

@@ -163,7 +163,7 @@ func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
 			return nil, errors.New("the stored split leaves no image to test or none to train on")
 		}
 		p.Test = p.fold(without(p.Final, held), held)
-		p.Job = p.Test.Job()
+		p.Protocol = p.Test.Protocol()
 		p.crossValidate()
 	}
 	if held := having(Validates, p.Test.Train); p.Inherited && !p.OwnValidation {

@@ -1,6 +1,6 @@
 // Package protocol decides which images of a data set are trained on, which choose a model and which are reported.
 //
-// There are two jobs. With known classes, the queries are new images of the classes that were trained on, and the training images
+// There are two kinds of queries. With known classes, the queries are new images of the classes that were trained on, and the training images
 // are the gallery. With new classes, the images of classes that were never trained on are compared with each other. Both at once
 // share one gallery, as in a deployed index: the training images and those of the new classes.
 //
@@ -29,8 +29,8 @@ const (
 // Plan is the division of a set. Images are known by their place in Pool.
 type Plan struct {
 	Pool *dataset.Split
-	// Job is recipe.ProtocolKnown, ProtocolNew or ProtocolBoth.
-	Job string
+	// Protocol is recipe.ProtocolKnown, ProtocolNew or ProtocolBoth.
+	Protocol string
 	// Given says that Test is a split of the set. Otherwise it was held out, and Final has more images than Test.Train.
 	Given bool
 	Test  Fold
@@ -76,22 +76,22 @@ func (p *Plan) draw() error {
 	var validation []int
 	p.Test, validation = p.given(set)
 	halves := compat.Of(r).Halves
-	switch p.Job = p.Test.Job(); {
-	case asked == recipe.ProtocolHalves && p.Job == recipe.ProtocolKnown:
-		p.Test, p.Job, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
-	case p.Job != recipe.ProtocolNew && (halves || dataset.IsBenchmark(set.Layout)):
+	switch p.Protocol = p.Test.Protocol(); {
+	case asked == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
+		p.Test, p.Protocol, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
+	case p.Protocol != recipe.ProtocolNew && (halves || dataset.IsBenchmark(set.Layout)):
 		return shared(set)
-	case halves, !set.Halved && (asked == recipe.ProtocolAuto || asked == p.Job):
+	case halves, !set.Halved && (asked == recipe.ProtocolAuto || asked == p.Protocol):
 		p.Given = true
 	default:
-		p.Job, p.Final, validation = asked, span(0, len(p.Pool.Images)), nil
+		p.Protocol, p.Final, validation = asked, span(0, len(p.Pool.Images)), nil
 		if asked == recipe.ProtocolAuto || asked == recipe.ProtocolAll {
-			p.Job = recipe.ProtocolBoth
+			p.Protocol = recipe.ProtocolBoth
 		}
-		if p.Test = p.folds(p.Final, p.Job, testParts, 0)[0]; asked == recipe.ProtocolNew && p.Test.Job() != asked {
+		if p.Test = p.folds(p.Final, p.Protocol, testParts, 0)[0]; asked == recipe.ProtocolNew && p.Test.Protocol() != asked {
 			return fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two unrelated images or more; use --protocol known", set.Root, len(p.Pool.Classes))
 		}
-		p.Job = p.Test.Job()
+		p.Protocol = p.Test.Protocol()
 	}
 	if p.Given {
 		p.Final, p.Test.given = p.Test.Train, true
@@ -112,7 +112,7 @@ func (p *Plan) draw() error {
 
 func (p *Plan) crossValidate() {
 	parts := max(2, int(math.Round(1/cmp.Or(p.recipe.Data.Validation, 1.0/validationParts))))
-	p.Validation = slices.DeleteFunc(p.folds(p.Test.Train, p.Job, parts, 1), func(f Fold) bool { return len(f.Queries) == 0 })
+	p.Validation = slices.DeleteFunc(p.folds(p.Test.Train, p.Protocol, parts, 1), func(f Fold) bool { return len(f.Queries) == 0 })
 }
 
 // OpenSet returns folds of the training images with both known and new classes, on which a threshold for "unknown" is calibrated.

@@ -79,7 +79,7 @@ func TestAFifthIsHeldOutByTheSeed(t *testing.T) {
 		p, err := New(set, asking(asked, 1))
 		require.NoError(t, err)
 		require.Equal(t, want, [3]int{p.Test.Known, len(p.Test.Queries) - p.Test.Known, len(p.Test.Gallery)}, asked)
-		require.Equal(t, asked, p.Job)
+		require.Equal(t, asked, p.Protocol)
 		require.Len(t, p.Validation, 4)
 		same, _ := New(set, asking(asked, 1))
 		other, _ := New(set, asking(asked, 2))
@@ -93,7 +93,7 @@ func TestGivenSplitsDecideTheJob(t *testing.T) {
 	for first, want := range map[int]string{0: recipe.ProtocolKnown, 2: recipe.ProtocolBoth, 4: recipe.ProtocolNew} {
 		p, err := New(&dataset.Set{Train: train, Test: split("test", first, 2, 2, 2, 2)}, asking(recipe.ProtocolAuto, 1))
 		require.NoError(t, err)
-		require.Equal(t, want, p.Job)
+		require.Equal(t, want, p.Protocol)
 		require.True(t, p.Given)
 		require.Equal(t, span(0, 16), p.Final, "the test split is never trained on")
 		require.Equal(t, span(16, 24), p.Test.Queries)
@@ -123,7 +123,7 @@ func TestTooFewImagesIsSaidOnlyWhenItIsTrue(t *testing.T) {
 	require.ErrorContains(t, err, "too few images to learn from: each of its 4 classes")
 	p, err := New(unsplit(50, 50), asking(recipe.ProtocolAuto, 1))
 	require.NoError(t, err)
-	require.Equal(t, recipe.ProtocolKnown, p.Job, "cats and dogs have no class to spare")
+	require.Equal(t, recipe.ProtocolKnown, p.Protocol, "cats and dogs have no class to spare")
 }
 
 // Whatever relates images, and also if a group has several classes, no query has a training image of its class and group.

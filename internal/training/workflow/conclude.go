@@ -54,7 +54,7 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *protocol.Plan, f *F
 		result.Pending = string(Refitting)
 	}
 	best := cmp.Or(result.Best, result.Final, &rundir.Evaluation{})
-	t := &rundir.Tested{Protocol: plan.Job, Description: plan.String(), Step: best.Step, Validated: f.Validated, Grouped: plan.Grouped}
+	t := &rundir.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Grouped: plan.Grouped}
 	if result.Tested = t; f.Untested != nil {
 		t.Warnings = []string{"the best model could not be tested: " + f.Untested.Error()}
 		return
@@ -153,7 +153,7 @@ func fewGroups(plan *protocol.Plan) []string {
 func imbalance(plan *protocol.Plan, e *rundir.Evaluation) (all []string) {
 	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
 	if e.Known == nil {
-		kinds[plan.Job] = &e.Metrics
+		kinds[plan.Protocol] = &e.Metrics
 	}
 	for _, kind := range []string{recipe.ProtocolKnown, recipe.ProtocolNew} {
 		m := kinds[kind]
