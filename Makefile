@@ -8,7 +8,10 @@ PKG      ?= ./...
 # Programs, tests and checks share their compiled packages only if they are built with the same flags.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
-CHECKED_PYTHON = bench/real bench/large deploy/wheel internal/app/testdata/model_card.py metrix/testdata
+# Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults.
+NOT_QUICK = XLA|Accelerators|AnyFate|SurvivesAWorker
+
+CHECKED_PYTHON = bench/peers/onnx_embed.py bench/real bench/large deploy/wheel internal/app/testdata/model_card.py metrix/testdata
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build demo quick test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
@@ -34,8 +37,10 @@ bin/libmetrix_onednn.so: $(wildcard engine/onednn/shim/*)
 demo: setup build ## train on generated images and compare Recall@K without and with mixup
 	@bin/metrix train recipes/demo.yaml
 
+# The packages that take longest begin.
 quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a change affects; Go's test cache answers for the others
-	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -short -skip 'XLA|Accelerators' $(PKG)
+	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
+		-short -skip '$(NOT_QUICK)' $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
 
 test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run all tests; CI adds the race detector and an emulated GPU (METRIX_TEST_ALL=yes)
 	@GO="$(GO)" scripts/test.sh $(PKG)

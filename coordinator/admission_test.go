@@ -15,6 +15,7 @@ import (
 // TestLeftOut: generations break again and again before a step, and all wait for c, which itself hears nothing. It is left
 // out, the status says so, and it cannot join again while others train. When nobody does, it can.
 func TestLeftOut(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	client, node := c.client(), c.nodes["n0"]
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -60,6 +61,7 @@ func TestLeftOut(t *testing.T) {
 
 // TestNoBasis: a worker that does not say what it computes with may begin a run, but not join one of those that do.
 func TestNoBasis(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -72,6 +74,7 @@ func TestNoBasis(t *testing.T) {
 
 // TestPaces plays steps and broken generations against a clock that the test turns.
 func TestPaces(t *testing.T) {
+	t.Parallel()
 	at := func(seconds float64) time.Time {
 		return time.Unix(1000, 0).Add(time.Duration(seconds * float64(time.Second)))
 	}
@@ -104,6 +107,7 @@ func TestPaces(t *testing.T) {
 
 // TestAbsences: the waits of a host double until it has stayed long enough; workers that die together count once.
 func TestAbsences(t *testing.T) {
+	t.Parallel()
 	now := time.Unix(1000, 0)
 	var a backoffs
 	here := place{"r", "here"}
@@ -130,6 +134,7 @@ func TestAbsences(t *testing.T) {
 // TestRoomForAnotherRun: a group that is full of runs that nobody trains ends the one left longest for a new one. An operator
 // removes another, with its worker.
 func TestRoomForAnotherRun(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	client := c.client()
 	for i := range maxRuns {
@@ -157,6 +162,7 @@ func TestRoomForAnotherRun(t *testing.T) {
 
 // TestABrokenRingWaitsForNoStep: a newcomer waits for the end of a long step. If the ring breaks meanwhile, all go on at once.
 func TestABrokenRingWaitsForNoStep(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	node := c.nodes["n0"]
 	require.NoError(t, c.client().Create(c.ctx(), demo()))

@@ -15,6 +15,7 @@ import (
 // take effect exactly once, the members keep their membership, and the dead node catches up from its
 // disk when it comes back.
 func TestLeaderKilled(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -61,6 +62,7 @@ func (c *cluster) manyJoins(n int) *sync.WaitGroup {
 // TestLeaderCloses: a leader that is stopped in order hands over first, which costs less than an
 // election, and a client that knows only the old one is led to the new one.
 func TestLeaderCloses(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -80,6 +82,7 @@ func TestLeaderCloses(t *testing.T) {
 
 // TestFollowerRedirects: a follower does nothing and says who leads.
 func TestFollowerRedirects(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	c.agree(func(s *State) bool { return s.find("demo") != nil })
@@ -102,6 +105,7 @@ func TestFollowerRedirects(t *testing.T) {
 // TestDeafLeader: a leader whose NATS server fell silent, though the connection stands, ends nobody's
 // membership, is not ready, and makes way for one that hears.
 func TestDeafLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -124,6 +128,7 @@ func TestDeafLeader(t *testing.T) {
 // TestNoMajority: a node alone is ready, to let its peers find it, but leads nobody, and the client
 // says so.
 func TestNoMajority(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))

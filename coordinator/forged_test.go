@@ -27,6 +27,7 @@ func forge(t *testing.T, to raft.ServerAddress, certs *tls.Config) error {
 
 // Who has no certificate of a coordinator of this group cannot speak to its raft port, whatever else he has.
 func TestForgedRaftMessages(t *testing.T) {
+	t.Parallel()
 	ours, theirs := filepath.Join(t.TempDir(), "certs"), filepath.Join(t.TempDir(), "strangers")
 	require.NoError(t, credentials.Issue(ours))
 	require.NoError(t, credentials.Issue(theirs))

@@ -10,6 +10,7 @@ import (
 
 // Workers of two versions do not share a ring, but a run of the release goes on with newer ones.
 func TestWorkersSpeakOneVersion(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	client, node := c.client(), c.nodes["n0"]
 	basis := func(frames int) *api.Basis { return &api.Basis{Build: "numerics 4, frames 7", Frames: frames} }

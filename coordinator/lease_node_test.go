@@ -33,6 +33,7 @@ func leaves(n *Node) <-chan struct{} {
 
 // TestMembership follows two watchers through joins, a leave, a frozen worker and its return.
 func TestMembership(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -74,6 +75,7 @@ func TestMembership(t *testing.T) {
 
 // TestLostPush: a worker that misses a push learns the plan from its next beat.
 func TestLostPush(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	a := c.join("a")

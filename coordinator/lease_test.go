@@ -11,6 +11,7 @@ import (
 
 // TestLeases plays beats against a clock that the test turns.
 func TestLeases(t *testing.T) {
+	t.Parallel()
 	start := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
 	a, b := api.Lease{Run: "demo", Worker: "a", Joined: 1}, api.Lease{Run: "demo", Worker: "b", Joined: 2}

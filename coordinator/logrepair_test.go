@@ -25,6 +25,7 @@ func closed(t *testing.T, c *cluster, id string) (log string) {
 // TestHalfALog: a power failure has cut off a log. A node with others gets everything from them; the only one continues
 // from its snapshot, or begins anew. What was there is kept.
 func TestHalfALog(t *testing.T) {
+	t.Parallel()
 	for name, size := range map[string]int{"with others": 3, "alone": 1, "alone with a snapshot": 1} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, size)
@@ -58,6 +59,7 @@ func TestHalfALog(t *testing.T) {
 // TestAMissingLog: a coordinator died while it set its log aside. It still continues from its snapshot, in a later term than
 // that has: raft would otherwise take newer snapshots for older ones.
 func TestAMissingLog(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	require.NoError(t, c.nodes["n0"].consensus.raft.Snapshot().Error())
@@ -71,6 +73,7 @@ func TestAMissingLog(t *testing.T) {
 
 // TestFlippedBytes: whatever byte of a log is another one, a coordinator starts and leads.
 func TestFlippedBytes(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	log := closed(t, c, "n0")
@@ -105,6 +108,7 @@ func TestFlippedBytes(t *testing.T) {
 // TestRescue: two of three nodes lose their data at once, and none of them can lead. The third begins the group anew, with
 // what it knows, and the others join it.
 func TestRescue(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	c.agree(func(s *State) bool { return s.find("demo") != nil })
@@ -125,6 +129,7 @@ func TestRescue(t *testing.T) {
 
 // TestAFullDisk: a coordinator that cannot write says so to whoever looks for a leader.
 func TestAFullDisk(t *testing.T) {
+	t.Parallel()
 	s, err := openStore(t.TempDir(), false, hclog.NewNullLogger())
 	require.NoError(t, err)
 	require.NoError(t, s.stable.SetUint64([]byte("k"), 1))

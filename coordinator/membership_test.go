@@ -17,6 +17,7 @@ import (
 // TestGrowth: a group of one is started again with two more peers. It is one group that knows its runs, and
 // it outlives its first node. It cannot shrink unnoticed.
 func TestGrowth(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	require.NoError(t, c.nodes["n0"].Close())
@@ -39,6 +40,7 @@ func TestGrowth(t *testing.T) {
 // TestAddAndRemove: an operator adds a node that the others do not know, and removes the leader, a node that is down,
 // and nothing that would leave the group without a majority.
 func TestAddAndRemove(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -81,6 +83,7 @@ func TestAddAndRemove(t *testing.T) {
 
 // TestNewerCommands: a node that reads a command of a newer version ends instead of differing from the others.
 func TestNewerCommands(t *testing.T) {
+	t.Parallel()
 	var refused error
 	f := fsm{refused: func(err error) { refused = err }}
 	entry := func(version int, id run.ID) *raft.Log {
@@ -98,6 +101,7 @@ func TestNewerCommands(t *testing.T) {
 // TestLostData: a node comes back without its data directory, be it the one that founded the group. It
 // makes no group of its own, learns everything, and counts as much as before.
 func TestLostData(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	c.agree(func(s *State) bool { return s.find("demo") != nil })
@@ -115,6 +119,7 @@ func TestLostData(t *testing.T) {
 
 // TestFounding: a group begins when all of its nodes are there, and not before.
 func TestFounding(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 0)
 	l0, l1, l2 := c.name("n0"), c.name("n1"), c.name("n2")
 	c.start("n0", l0)

@@ -17,6 +17,7 @@ import (
 // are, two through the wire format, and one of these is restored from a snapshot now and then. They stay equal to the
 // byte, and every plan on the way keeps the invariants of the package comment.
 func TestReplicasAgree(t *testing.T) {
+	t.Parallel()
 	running, removed := 0, 0
 	for seed := range uint64(12) {
 		r := random.Of(seed, random.Test)
@@ -154,6 +155,7 @@ func throughSnapshot(t *testing.T, s *State) State {
 
 // TestBounds fills the state beyond its limits.
 func TestBounds(t *testing.T) {
+	t.Parallel()
 	var s State
 	n := 0
 	apply := func(cmd Command) Result {
@@ -191,6 +193,7 @@ func TestBounds(t *testing.T) {
 
 // TestRestoreRefuses keeps the state when a snapshot cannot be read.
 func TestRestoreRefuses(t *testing.T) {
+	t.Parallel()
 	var s State
 	require.Nil(t, s.Apply(Command{ID: "1", Op: api.OpCreate, Run: "demo", Spec: &api.Spec{Run: "demo", Hash: "h", Shards: 2}}).Err)
 	before, err := s.Snapshot()

@@ -12,6 +12,7 @@ import (
 // TestALeaderThatHearsNobody: the other nodes are cut off from NATS, but not from the leader, as if the route between two
 // servers were broken. It hears itself, and hands over all the same.
 func TestALeaderThatHearsNobody(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	leader := c.leader()
 	gone := leaves(c.nodes[leader])
@@ -30,6 +31,7 @@ func TestALeaderThatHearsNobody(t *testing.T) {
 // TestRivals: a coordinator that would be a second group of the same name does not start. Of two that meet later, the one
 // with the shorter log stops.
 func TestRivals(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	_, err := Start(context.Background(), Config{ID: "other", Group: "test", NATS: c.connect()})
 	require.ErrorContains(t, err, `n0 already leads a group "test" on this NATS server`)

@@ -15,6 +15,7 @@ import (
 // its members and its checkpoint are there, also those that only a snapshot holds, and the watchers
 // notice nothing.
 func TestSingleNodeRestarts(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	client := c.client()
 	require.NoError(t, client.Create(c.ctx(), demo()))
@@ -45,6 +46,7 @@ func TestSingleNodeRestarts(t *testing.T) {
 // TestForgottenRun: a coordinator without a disk comes back empty. The watcher learns that its run
 // is unknown; once the run is created again, plans count from 1 and are delivered.
 func TestForgottenRun(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.dirs["n0"] = ""
 	require.NoError(t, c.nodes["n0"].Close())
@@ -67,6 +69,7 @@ func TestForgottenRun(t *testing.T) {
 
 // TestDataDirectory: one directory, one node.
 func TestDataDirectory(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	cfg := c.config("n0")
 	cfg.RaftAddr, cfg.Peers = "", nil
@@ -83,6 +86,7 @@ func TestDataDirectory(t *testing.T) {
 
 // TestReady: readiness needs no quorum.
 func TestReady(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -101,6 +105,7 @@ func TestReady(t *testing.T) {
 
 // TestStatus: progress of the members is added up.
 func TestStatus(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	require.NoError(t, c.client().Create(c.ctx(), demo()))
 	a := c.join("a")
@@ -124,6 +129,7 @@ func TestStatus(t *testing.T) {
 
 // TestConfig: what cannot work is said before anything starts.
 func TestConfig(t *testing.T) {
+	t.Parallel()
 	ok := Config{ID: "a"}
 	require.NoError(t, ok.Validate())
 	_, err := Start(t.Context(), ok)

@@ -29,6 +29,7 @@ var update = flag.Bool("update", false, "rewrite testdata/*.txt with what the st
 //	remove RUN
 //	show RUN                                     @ID COMMAND...   (with this command id)
 func TestTranscripts(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)

@@ -11,6 +11,7 @@ import (
 
 // With EMA, a worker whose first step was aborted has the same state as one that has not begun.
 func TestEMAAndAJoinInTheFirstStep(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "optimizer.ema_decay=0.9")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)

@@ -22,6 +22,7 @@ func (named) Description() string { return "" }
 
 // What a worker says of its build lets runs of the release go on, except those of recipes that are computed otherwise now.
 func TestOnlySomeRunsOfTheReleaseNeedIt(t *testing.T) {
+	t.Parallel()
 	const released = "numerics 4, frames 7"
 	for _, c := range []struct {
 		build  string
@@ -68,6 +69,7 @@ func (w *asXLA) Open(c engine.Config) (engine.Replica, error) {
 
 // A run that the release began goes on as it did, and a new one does not.
 func TestARunOfTheReleaseKeepsItsBits(t *testing.T) {
+	t.Parallel()
 	for _, begun := range []bool{true, false} {
 		c, r := newCluster(t, 1, patient), parse(t, "loss.form=triplet", "mix.level=none", "train.steps=1", "train.eval_every_epochs=0")
 		c.create("run", r, 1)
@@ -87,6 +89,7 @@ func TestARunOfTheReleaseKeepsItsBits(t *testing.T) {
 }
 
 func TestABasisIsShort(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("a correction, ", 20)
 	require.Len(t, shorten(long), api.MaxName)
 	require.NotEqual(t, shorten(long+"x"), shorten(long+"y"))

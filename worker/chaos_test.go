@@ -263,6 +263,7 @@ func stored(t *testing.T, folder string) (int64, []checkpoint.Tensor) {
 // Whatever befalls workers, coordinators, servers, connections, frames and the output folder (fates): the run is the
 // same to the last line and the last bit: its log, its result, its last and its best network.
 func TestAnyFateIsTheSameRun(t *testing.T) {
+	t.Parallel()
 	kinds := [][]string{
 		{"mix.level=random"},
 		{"loss.form=proxy_anchor", "mix.level=feature"},

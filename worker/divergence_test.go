@@ -41,6 +41,7 @@ func (r *faultyReplica) Update(lr float64, headOnly bool) error {
 // The states of the workers are compared before the checkpoint of step 10. All return to that of step 5, and the run has
 // the bits of one on good machines. Of three workers the faulty one is named; of two it is not known.
 func TestAFlippedBitIsFoundAndUndone(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.checkpoint_every_steps=5")
 	for _, workers := range []int{2, 3} {
 		t.Run(fmt.Sprint(workers), func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 // The learning rate changes nothing, so the run ends for want of patience, and all evaluations see one network.
 func TestEvaluationsBeforeTheLastTakeASampleOfTheQueries(t *testing.T) {
+	t.Parallel()
 	set := []string{"optimizer.lr=1e-30", "train.eval_every_steps=2", "train.patience=2"}
 	_, exact := trainWith(t, parse(t, set...), 1)
 	_, one := trainWith(t, parse(t, append(set, "eval.queries=11")...), 1)

@@ -59,6 +59,7 @@ func requireUndisturbed(t *testing.T, r *recipe.Recipe, out string, workers ...<
 }
 
 func TestAWorkerThatLeavesIsNotMissed(t *testing.T) {
+	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 3)
@@ -74,6 +75,7 @@ func TestAWorkerThatLeavesIsNotMissed(t *testing.T) {
 func TestAWorkerThatJoinsTakesShards(t *testing.T) { joinARun(t, parse(t)) }
 
 func TestSampledProxiesAfterAJoinAndAResume(t *testing.T) {
+	t.Parallel()
 	set := []string{"loss.form=arcface", "batch.classes=4", "loss.shards=2", "optimizer.average=0.8"}
 	r := parse(t, append(set, "loss.sample_rate=0.6")...)
 	joinARun(t, r)
@@ -105,6 +107,7 @@ func joinARun(t *testing.T, r *recipe.Recipe) {
 }
 
 func TestTheLeaderOfTheCoordinatorsIsLost(t *testing.T) {
+	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 3, patient), t.TempDir()
 	c.create("run", r, 2)
@@ -117,6 +120,7 @@ func TestTheLeaderOfTheCoordinatorsIsLost(t *testing.T) {
 // A coordinator that keeps nothing on a disk forgets the run when it is restarted. The workers give it back,
 // also if that happens when the last step is done.
 func TestTheCoordinatorForgetsTheRun(t *testing.T) {
+	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
@@ -134,6 +138,7 @@ func TestTheCoordinatorForgetsTheRun(t *testing.T) {
 // A stopped run goes on from its checkpoint, which has its memory of rows and its average of weights, as if it had not stopped, with
 // another number of workers.
 func TestResumeAfterAStop(t *testing.T) {
+	t.Parallel()
 	resumeAfterAStop(t, parse(t, "memory.size=61", "mix.memory=yes", "optimizer.average=0.8", "model.norm=batch"))
 }
 
@@ -200,6 +205,7 @@ func (r hookedReplica) Forward(x engine.Input, n int, opt engine.Forward) (engin
 
 // An evaluation is left when the worker is asked to stop, and done when the run goes on.
 func TestAStopEndsAnEvaluation(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.eval_every_steps=10", "train.checkpoint_every_steps=0")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 1)
@@ -224,6 +230,7 @@ func TestAStopEndsAnEvaluation(t *testing.T) {
 }
 
 func TestADivergedRunFailsWithARemedy(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "optimizer.name=sgd", "optimizer.lr=1000", "optimizer.weight_decay=1000", "optimizer.clip_value=0")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
@@ -251,6 +258,7 @@ func (renamed) Description() string { return "another" }
 
 // A worker that would compute other bits is refused with a sentence, and disturbs nobody.
 func TestAWorkerThatWouldComputeOtherBitsIsRefused(t *testing.T) {
+	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 1)

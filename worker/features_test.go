@@ -81,6 +81,7 @@ func keepingRecipe(t *testing.T, set ...string) *recipe.Recipe {
 // Workers compute features once for all of them, and for later runs. Those who join get them, and a run that is resumed
 // has the bits of one that was not interrupted.
 func TestFeaturesAreComputedOnce(t *testing.T) {
+	t.Parallel()
 	r, kept, out, eng := keepingRecipe(t), t.TempDir(), t.TempDir(), &watched{Engine: gorgonia.New()}
 	c := newCluster(t, 1, patient)
 	configure := func(id run.ID, name, out string) Config {
@@ -121,6 +122,7 @@ func TestFeaturesAreComputedOnce(t *testing.T) {
 // Nor do they on the fast engine, which folds batch norm into convolutions where nothing is trained. Other protocols than
 // legacy cache each image once, with the rounding of a training step, so only their training has the same bits.
 func TestKeptFeaturesOnOneDNN(t *testing.T) {
+	t.Parallel()
 	set := small(t)
 	for _, arch := range []string{"{arch: conv4, width: 8, norm: batch, head: residual, batchnorm: frozen}", "{arch: vit4, width: 16, head: residual}"} {
 		for _, p := range []engine.Precision{engine.F32, engine.BF16} {
@@ -151,6 +153,7 @@ func (c corrected) Corrections(*model.Network) []string { return []string{c.name
 
 // A correction that is newer than the feature cache gets features of its own. An older one discards none.
 func TestCorrectionsAreInTheKeyOfCachedFeatures(t *testing.T) {
+	t.Parallel()
 	set, cache, r := small(t), t.TempDir(), parse(t, unchanging("model.features=keep", "train.steps=1")...)
 	stores := func(e engine.Engine) int {
 		c := newCluster(t, 1, patient)

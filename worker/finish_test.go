@@ -11,6 +11,7 @@ import (
 
 // Training does not wait for coordinators: what they are to hear waits for them, in order, and if there is too much of it, the newest.
 func TestNotesWaitForCoordinators(t *testing.T) {
+	t.Parallel()
 	n := openNotes(t.Context(), discard())
 	back, told := make(chan struct{}), []int{}
 	for i := range mostNotes + 10 {
@@ -29,6 +30,7 @@ func TestNotesWaitForCoordinators(t *testing.T) {
 
 // Workers that have done the last step while no coordinator was left end all the same, with the result.
 func TestTheEndWithoutCoordinators(t *testing.T) {
+	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)

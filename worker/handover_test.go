@@ -52,6 +52,7 @@ func dieAfter(frames int32, die func(), connect func(allreduce.Config) (allreduc
 // A generation may end at any frame of a handover: every rank still holds a whole state then, its own or
 // the one that it was to take over.
 func TestAHandoverLeavesEveryRankAWholeState(t *testing.T) {
+	t.Parallel()
 	newcomer, holder, twin := newTestTrainer(t, t.TempDir()), newTestTrainer(t, t.TempDir()), newTestTrainer(t, t.TempDir())
 	all := []*trainer{newcomer, holder, twin}
 	params := func(tr *trainer) []float32 { return stateOf(t, tr).Params }
@@ -96,6 +97,7 @@ func TestAHandoverLeavesEveryRankAWholeState(t *testing.T) {
 // Workers join one by one, and each second one is lost while it takes over the state. No step is done
 // twice, though there is no checkpoint to return to.
 func TestScalingUpLosesNoStep(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "batch.shards=8", "train.steps=24", "train.checkpoint_every_steps=0")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 1)

@@ -62,6 +62,7 @@ func requireSameSearch(t *testing.T, want, got *Result) {
 }
 
 func TestTheSearchHasTheSameBitsWhateverTheWorkers(t *testing.T) {
+	t.Parallel()
 	engines := []engine.Engine{gorgonia.New()}
 	if e, err := onednn.Find(engine.F32); err == nil {
 		engines = append(engines, e)
@@ -85,6 +86,7 @@ func TestTheSearchHasTheSameBitsWhateverTheWorkers(t *testing.T) {
 
 // A worker dies at a frame of the features, of the search or of its evaluations, and the other one finishes.
 func TestTheSearchSurvivesAWorker(t *testing.T) {
+	t.Parallel()
 	r, set := searchingRecipe(t), lit(t)
 	_, want := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
 	for frames, died := int32(8), true; died; frames += 5 {
@@ -106,6 +108,7 @@ func TestTheSearchSurvivesAWorker(t *testing.T) {
 
 // With a given test split, the reported scores are those of the checkpoint.
 func TestTheSearchReportsTheDeliveredModel(t *testing.T) {
+	t.Parallel()
 	r, set := searchingRecipe(t, "data.protocol=halves", "model.search=whitening"), lit(t)
 	out := trainSet(t, set, gorgonia.New(), 1, r, 1)
 	_, result := written(t, out)
@@ -126,6 +129,7 @@ func scoreCheckpoint(t *testing.T, out string, set *dataset.Set) float64 {
 }
 
 func TestANewImageChangesOneBlockOfFeatures(t *testing.T) {
+	t.Parallel()
 	blocks := func(sums []string) (all []string) {
 		seen := 0
 		for _, block := range byContent(sums) {
@@ -151,6 +155,7 @@ func TestANewImageChangesOneBlockOfFeatures(t *testing.T) {
 
 // The text is part of the names of the folders in which commit 23867ca cached features.
 func TestTheKeyOfCachedFeaturesStays(t *testing.T) {
+	t.Parallel()
 	require.Equal(t, "{Size:224 Resize:256 Scale:[0 0] Ratio:[0 0] Flip:0 Color:0 Erase:0 Mean:[0.485 0.456 0.406] Std:[0.229 0.224 0.225] Filter:bilinear Fit:crop Operations:0 Magnitude:0}",
 		featurecache.Preprocessing(recipe.Default().Data.Transform()))
 }

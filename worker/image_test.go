@@ -29,6 +29,7 @@ func ownImages(t *testing.T) *dataset.Set {
 // An image that no worker can load ends the run for all of them at once, also for those that would wait
 // for more, and the sentence names the file.
 func TestABrokenImageEndsTheRun(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.steps=8")
 	set := ownImages(t)
 	for part, split := range map[string]*dataset.Split{"training": set.Train, "evaluation": set.Test} {
@@ -67,6 +68,7 @@ func TestABrokenImageEndsTheRun(t *testing.T) {
 // With data.broken: replace, broken training images give way to others: to the same ones whatever the
 // workers, and counted. Broken test images are left out of the scores.
 func TestBrokenImagesAreReplaced(t *testing.T) {
+	t.Parallel()
 	r, set := parse(t, "train.steps=6", "data.broken=replace", "eval.geometry=yes"), ownImages(t)
 	for _, i := range []int{1, 4, 5, 20} {
 		require.NoError(t, os.WriteFile(set.Train.File(i), []byte("no image"), 0o644))
@@ -86,6 +88,7 @@ func TestBrokenImagesAreReplaced(t *testing.T) {
 
 // A disk that fails for a moment is asked again; a broken image is not.
 func TestReadingIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		err      error
 		failures int

@@ -59,6 +59,7 @@ func trainCopies(t *testing.T, r *recipe.Recipe, sets ...*dataset.Set) (out stri
 // Workers with copies of the images train together. One with another picture under the same name is told which, and the result
 // is that of the others.
 func TestOtherPicturesUnderTheSameNames(t *testing.T) {
+	t.Parallel()
 	set, r := ownImages(t), parse(t, "train.steps=8")
 	want, wantResult := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
 	same, other := copyImages(t, set), copyImages(t, set)
@@ -76,6 +77,7 @@ func TestOtherPicturesUnderTheSameNames(t *testing.T) {
 
 // An image that is damaged on one host is replaced on none: that host is left out until the image is whole again, also if it came first.
 func TestAnImageDamagedOnOneHost(t *testing.T) {
+	t.Parallel()
 	set, r := ownImages(t), parse(t, "train.steps=8", "data.broken=replace")
 	want, wantResult := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
 	for name, damage := range map[string]func(file string) error{
@@ -96,6 +98,7 @@ func TestAnImageDamagedOnOneHost(t *testing.T) {
 
 // A run is continued with the images with which it began. One that no step has used may be another: it was broken, say, and has been mended.
 func TestContinuingWithOtherPictures(t *testing.T) {
+	t.Parallel()
 	set := ownImages(t)
 	r := parse(t, "train.steps=8", "batch.classes=4", "batch.images=2")
 	batches, err := r.NewSampler(set.Train)
@@ -132,6 +135,7 @@ func TestContinuingWithOtherPictures(t *testing.T) {
 
 // An image that cannot be read is missing, and no other picture. One that could not be read before is none either.
 func TestAMissingImageIsNoOtherPicture(t *testing.T) {
+	t.Parallel()
 	cfg := &Config{Data: copyImages(t, ownImages(t)), Recipe: parse(t)}
 	require.NoError(t, cfg.openImages(t.Context()))
 	im, s, file := cfg.images, state{cfg: cfg, method: &searching{}}, cfg.Data.Test.File(0)
@@ -153,6 +157,7 @@ func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 
 // A worker whose images are gone leaves, the others go on, and it joins again when they are back.
 func TestImagesThatComeBack(t *testing.T) {
+	t.Parallel()
 	set, r := images(t), parse(t, "train.eval_every_steps=5")
 	want, wantResult := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
 	c, out := newCluster(t, 1, patient), t.TempDir()
@@ -177,6 +182,7 @@ func TestImagesThatComeBack(t *testing.T) {
 
 // A rank 0 that has left for want of images, and is asked to stop then, does not take the log from those who have gone on.
 func TestWhoHasLeftWritesNothing(t *testing.T) {
+	t.Parallel()
 	set, r := images(t), parse(t, "train.eval_every_steps=5")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
@@ -200,6 +206,7 @@ func TestWhoHasLeftWritesNothing(t *testing.T) {
 
 // Images that are overwritten during a run are not trained on: it fails and names one, or continues once they are restored.
 func TestOverwrittenImages(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.eval_every_steps=5")
 	for _, restored := range []bool{false, true} {
 		c, out, set := newCluster(t, 1, patient), t.TempDir(), copyImages(t, images(t))

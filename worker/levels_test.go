@@ -11,6 +11,7 @@ import (
 // Where the network is cut changes nothing but what is mixed: without feature mixing the run is the same,
 // with it the same on any number of workers.
 func TestCutByName(t *testing.T) {
+	t.Parallel()
 	set := []string{"model.norm=batch", "train.steps=6", "mix.level=input"}
 	want, wantResult := undisturbed(t, parse(t, set...))
 	got, gotResult := trainWith(t, parse(t, append(set, "model.cut=conv2")...), 2)
@@ -27,6 +28,7 @@ func TestCutByName(t *testing.T) {
 
 // Images that are fetched from their owners are those that a worker would load.
 func TestFetchedImagesAreTheLoadedOnes(t *testing.T) {
+	t.Parallel()
 	set := []string{"mix.level=input", "mix.input.hardest=2", "train.steps=6"}
 	want, wantResult := trainWith(t, parse(t, set...), 3)
 	r := parse(t, append(set, "mix.images=fetch")...)
@@ -42,6 +44,7 @@ func TestFetchedImagesAreTheLoadedOnes(t *testing.T) {
 // With mix.level random every level has its own weight, lambda, pairs and number of hardest negatives, and
 // the step log says which was drawn.
 func TestRandomLevelMixesAsItsLevelSays(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "mix.level=random", "mix.input.weight=0.1", "mix.feature.pairs=anchor_negative", "mix.feature.hardest=2",
 		"mix.embed.pairs=positive_negative", "mix.embed.per=pair", "mix.embed.alpha=1", "train.steps=12")
 	want, wantResult := undisturbed(t, r)
@@ -74,6 +77,7 @@ func TestRandomLevelMixesAsItsLevelSays(t *testing.T) {
 
 // A memory counts, and so does mixing with it.
 func TestMemoryCounts(t *testing.T) {
+	t.Parallel()
 	var first []float64
 	for _, set := range [][]string{nil, {"memory.size=61"}, {"memory.size=61", "mix.memory=yes"}} {
 		records, _ := undisturbed(t, parse(t, append(set, "train.steps=2")...))

@@ -18,6 +18,7 @@ import (
 
 // Whoever watches a run sees each step once, also if its state was lost and it was done again; and so does TensorBoard.
 func TestWhatPeopleSee(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.eval_every_steps=10")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("tiny", r, 1)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {
+	t.Parallel()
 	_, files, err := dataset.NewFiles(t.Context(), images(t))
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
@@ -34,6 +35,7 @@ func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {
 }
 
 func TestALongPhaseIsShownAndCountsForTheWatchdog(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var doing []string
 		tr := &trainer{onProgress: func(p api.Progress) { doing = append(doing, p.Doing) }}

@@ -21,6 +21,7 @@ import (
 // rank 0; everybody can see why nothing is written; the log, the best network, the checkpoint and the result
 // are made up for once the folder is back. The run ends only then.
 func TestAFolderThatCannotBeWritten(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.eval_every_steps=5", "train.checkpoint_every_steps=4")
 	want, wantResult := undisturbed(t, r)
 	c, out := newCluster(t, 1, patient), filepath.Join(t.TempDir(), "out")
@@ -59,6 +60,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 }
 
 func TestAFolderThatCannotBeWrittenAtTheStart(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o644))
 	c, r := newCluster(t, 1, patient), parse(t)
@@ -72,6 +74,7 @@ func TestAFolderThatCannotBeWrittenAtTheStart(t *testing.T) {
 // TestAFolderThatRank0CannotWrite: another worker that can write it takes the place of rank 0, and writes the best network, too,
 // though that was evaluated when rank 0 could not write it.
 func TestAFolderThatRank0CannotWrite(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.eval_every_steps=2", "train.checkpoint_every_steps=4")
 	want, wantResult := undisturbed(t, r)
 	c, out := newCluster(t, 1, patient), t.TempDir()
@@ -99,6 +102,7 @@ func TestAFolderThatRank0CannotWrite(t *testing.T) {
 
 // The coordinator's log may be on the full disk too. Rank 0 trains on while its request to leave is unanswered.
 func TestAFullDiskWithoutACoordinator(t *testing.T) {
+	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), filepath.Join(t.TempDir(), "out")
 	c.create("run", r, 2)

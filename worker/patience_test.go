@@ -15,6 +15,7 @@ import (
 // A run whose score no longer rises ends early, at the same step for any number of workers and also if it was stopped
 // and resumed. If it began with pretrained weights, and they were the best, it keeps them.
 func TestARunThatDoesNotImproveEndsEarly(t *testing.T) {
+	t.Parallel()
 	with := func(set ...string) *recipe.Recipe { // the learning rate changes nothing
 		return parse(t, append(set, "optimizer.lr=1e-30", "train.eval_every_steps=2", "train.patience=2")...)
 	}

@@ -11,6 +11,7 @@ import (
 
 // Weights that one machine cannot read are its own trouble. Weights that do not fit the network end the run for all.
 func TestWeightsThatCannotBeTaken(t *testing.T) {
+	t.Parallel()
 	weights := store(t, newTestTrainer(t, t.TempDir()), 1)
 	for path, phase := range map[string]api.Phase{t.TempDir() + "/missing.safetensors": api.Waiting, weights: api.Failed} {
 		r := parse(t, "model.width=16", "model.pretrained="+path)

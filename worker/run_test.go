@@ -35,6 +35,7 @@ func requireSameRun(t *testing.T, want, got []StepRecord, wantResult, gotResult 
 // of the four shards and the others one each, which have their own ways to sum gradients. Package step proves it for the
 // steps of every setting; here are those that other parts of a worker know, too.
 func TestSameRunWhateverTheWorkers(t *testing.T) {
+	t.Parallel()
 	for name, set := range map[string][]string{
 		"multi-similarity":             {"eval.geometry=yes"},
 		"few labels, orthonormal head": {"semi.labelled=0.5", "semi.unlabelled=8", "semi.orthogonal=yes", "batch.classes=4", "batch.images=2", "train.steps=10"},
@@ -67,6 +68,7 @@ func TestSameRunWhateverTheWorkers(t *testing.T) {
 
 // The gradient cache, in micro-batches of a shard's 6 rows, saves memory and changes no bit, on any number of workers.
 func TestGradientCacheIsExact(t *testing.T) {
+	t.Parallel()
 	for name, set := range map[string][]string{
 		"images fetched": {"mix.level=input", "mix.images=fetch", "mix.input.hardest=2"},
 		"live norm":      {"model.norm=batch", "mix.level=random"},
@@ -84,6 +86,7 @@ func TestGradientCacheIsExact(t *testing.T) {
 
 // Nor does it on the fast engine, where workers have different numbers of threads, too.
 func TestSameRunOnOneDNN(t *testing.T) {
+	t.Parallel()
 	for name, set := range map[string][]string{
 		"group norm": {"train.steps=10"},
 		"ResNet-18, live norm, maps mixed after layer2": {"model.arch=resnet18", "model.norm=batch", "model.width=8", "data.size=32", "data.resize=36", "mix.level=feature", "model.cut=layer2", "train.steps=4"},

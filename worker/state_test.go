@@ -58,6 +58,7 @@ func store(t *testing.T, tr *trainer, step run.Step) string {
 }
 
 func TestCheckpointOfAnotherRecipeIsRefused(t *testing.T) {
+	t.Parallel()
 	out := t.TempDir()
 	tr := newTestTrainer(t, out)
 	store(t, tr, 7)
@@ -70,6 +71,7 @@ func TestCheckpointOfAnotherRecipeIsRefused(t *testing.T) {
 
 // A run that is shorter than what was done ends with a sentence, and leaves the folder as it is.
 func TestAShorterRunDoesNotGoOn(t *testing.T) {
+	t.Parallel()
 	out := trainInto(t, gorgonia.New(), 1, parse(t, "train.steps=4"), 1)
 	c, r := newCluster(t, 1, patient), parse(t, "train.steps=3")
 	c.create("short", r, 1)
@@ -82,6 +84,7 @@ func TestAShorterRunDoesNotGoOn(t *testing.T) {
 // A run starts from the network of another one: its folder of checkpoints, a checkpoint, an exported
 // file. With another number of dimensions the trunk alone is taken; another trunk is refused.
 func TestStartsFromAnotherRunsNetwork(t *testing.T) {
+	t.Parallel()
 	out := t.TempDir()
 	from := newTestTrainer(t, out, "seed=8")
 	saved := store(t, from, 0)
@@ -122,6 +125,7 @@ func TestWeightsThatOthersMayHave(t *testing.T) {
 
 // A broken image ends the worker with the file's name; nothing hangs.
 func TestABrokenImageIsNamed(t *testing.T) {
+	t.Parallel()
 	set := images(t)
 	copied := *set.Train
 	copied.Root = t.TempDir()
@@ -151,6 +155,7 @@ func TestABrokenImageIsNamed(t *testing.T) {
 
 // A worker that waited, or was cut off, while others went on and were lost, begins where they were.
 func TestCatchUpTakesALaterCheckpoint(t *testing.T) {
+	t.Parallel()
 	out := t.TempDir()
 	waited, others := newTestTrainer(t, out), newTestTrainer(t, out)
 	stateOf(t, others).Params[0] = 7

@@ -60,6 +60,7 @@ func cutLog(t *testing.T, out string, step run.Step, n int) {
 // Rank 0 may die when a step or an evaluation is done by all, and not written down: the rank that takes
 // its place writes down what is missing, once.
 func TestWhatADeadWriterLeftUnwritten(t *testing.T) {
+	t.Parallel()
 	r := parse(t, "train.eval_every_steps=5", "train.checkpoint_every_steps=0")
 	want, wantResult := undisturbed(t, r)
 	for _, evaluated := range []bool{false, true} {
@@ -105,6 +106,7 @@ func TestWhatADeadWriterLeftUnwritten(t *testing.T) {
 // Rank 0 may be a step behind another, which then gives it the state, and with it the record of the
 // step, the best score so far and the loss.
 func TestARankBehindTakesTheRecordOver(t *testing.T) {
+	t.Parallel()
 	server, err := natsd.Start(natsd.Options{})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, server.Close()) }()
@@ -142,6 +144,7 @@ func TestARankBehindTakesTheRecordOver(t *testing.T) {
 }
 
 func TestTheBestIsTheFirstOfEquals(t *testing.T) {
+	t.Parallel()
 	tr := &state{cfg: &Config{Recipe: recipe.Default()}, best: rundir.Selection{Best: -1}}
 	for _, c := range []struct {
 		step   run.Step
