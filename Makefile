@@ -8,8 +8,8 @@ PKG      ?= ./...
 # Programs, tests and checks share their compiled packages only if they are built with the same flags.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
-# Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults.
-NOT_QUICK = XLA|Accelerators|AnyFate|SurvivesAWorker
+# Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults or settings.
+NOT_QUICK = XLA|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp
 
 CHECKED_PYTHON = bench/peers/onnx_embed.py bench/real bench/large deploy/wheel internal/app/testdata/model_card.py metrix/testdata
 
@@ -39,7 +39,7 @@ demo: setup build ## train on generated images and compare Recall@K without and 
 
 # The packages that take longest begin.
 quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a change affects; Go's test cache answers for the others
-	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
+	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
 		-short -skip '$(NOT_QUICK)' $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
 
 test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run all tests; CI adds the race detector and an emulated GPU (METRIX_TEST_ALL=yes)

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Runs go test with the given arguments. Prints a line for each package, why tests were skipped, all that
+# Runs go test with the given arguments. Prints a line for each package, why tests were skipped (unless HIDE=skipped), all that
 # failed tests said, and as the last line the count. Fails if a test did or if none ran. Vet is left out: it
 # runs over everything before (scripts/check.sh, scripts/gpu-test.sh).
 set -u -o pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 code=0
-"${GO:-go}" tool gotestsum --format pkgname --jsonfile "$log" -- -vet=off "$@" || code=1
+"${GO:-go}" tool gotestsum --format pkgname --hide-summary "${HIDE:-none}" --jsonfile "$log" -- -vet=off -ldflags=-s "$@" || code=1
 
 # count ACTION counts the tests that ended so.
 count() { grep -c "\"Action\":\"$1\".*\"Test\":" "$log"; }

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -203,9 +204,9 @@ func (r hookedReplica) Forward(x engine.Input, n int, opt engine.Forward) (engin
 	return r.Replica.Forward(x, n, opt)
 }
 
-// An evaluation is left when the worker is asked to stop, and done when the run goes on.
+// An evaluation is left when the worker is asked to stop, and done when the run goes on. The test is not parallel, since the stop
+// takes a goroutine to arrive.
 func TestAStopEndsAnEvaluation(t *testing.T) {
-	t.Parallel()
 	r := parse(t, "train.eval_every_steps=10", "train.checkpoint_every_steps=0")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 1)
@@ -217,6 +218,7 @@ func TestAStopEndsAnEvaluation(t *testing.T) {
 		if trained && mode == engine.Eval {
 			trained = false
 			close(stop)
+			runtime.Gosched()
 		}
 		trained = trained || mode == engine.Train
 	}}

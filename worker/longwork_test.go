@@ -14,7 +14,6 @@ import (
 )
 
 func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {
-	t.Parallel()
 	_, files, err := dataset.NewFiles(t.Context(), images(t))
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
@@ -35,7 +34,6 @@ func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {
 }
 
 func TestALongPhaseIsShownAndCountsForTheWatchdog(t *testing.T) {
-	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var doing []string
 		tr := &trainer{onProgress: func(p api.Progress) { doing = append(doing, p.Doing) }}

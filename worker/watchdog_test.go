@@ -18,7 +18,6 @@ import (
 
 // A worker whose card hangs is named and leaves; the others go on, and it joins again once it gets on.
 func TestAWorkerThatHangsLeavesUntilItGoesOn(t *testing.T) {
-	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
@@ -50,7 +49,6 @@ func TestAWorkerThatHangsLeavesUntilItGoesOn(t *testing.T) {
 
 // A worker without others is watched, too.
 func TestALoneWorkerThatHangsSaysSo(t *testing.T) {
-	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 1)
@@ -69,7 +67,6 @@ func TestALoneWorkerThatHangsSaysSo(t *testing.T) {
 
 // A call that ignores its context cannot be ended, so Run returns without it, and the process can exit.
 func TestAWorkerThatStaysStuckGivesUp(t *testing.T) {
-	t.Parallel()
 	m := &member{cfg: &Config{Run: "run", Name: "w0", images: &imageFiles{}, patience: patience{}.orDefault()}, log: discard()}
 	m.cfg.Coordinator = newCluster(t, 1, patient).client
 	w, now := watch{progress: &progress{}, images: m.cfg.images}, time.Now()
@@ -95,7 +92,6 @@ func (l lossy) Send(ctx context.Context, to run.Rank, frame []byte) error {
 
 // Frames may be lost without a trace. When all workers wait for each other they meet again.
 func TestWorkersThatWaitForEachOtherMeetAgain(t *testing.T) {
-	t.Parallel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
@@ -120,7 +116,6 @@ func TestWorkersThatWaitForEachOtherMeetAgain(t *testing.T) {
 
 // A faster worker evaluates more, and the run keeps its bits.
 func TestEvaluationIsDealtByWeight(t *testing.T) {
-	t.Parallel()
 	g := generation{Place: &step.Place{World: 3}, weights: []float64{1, 2, 1}}
 	require.Equal(t, []int{64, 128, 58}, lengths(g.dealImages(250), 1))
 	require.Equal(t, []int{32, 8, 0}, lengths(g.dealImages(40), 1))

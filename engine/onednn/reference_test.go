@@ -27,6 +27,9 @@ func TestNothingIsLeftToTheReference(t *testing.T) {
 	lib := *available(t, engine.F32).(*opener).lib
 	if os.Getenv(envISA) == "" {
 		for _, isa := range []string{"SSE41", "AVX2"} { // oneDNN reads it once in the life of a process
+			if isa == "AVX2" && lib.isa == "avx2" { // which this process tests
+				continue
+			}
 			older := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
 			older.Env = append(os.Environ(), envISA+"="+isa)
 			out, err := older.CombinedOutput()
