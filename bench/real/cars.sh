@@ -2,9 +2,10 @@
 # The paper's comparison of mixup on half of Cars196: trains the recipes in recipes/cars_half, and prints the test scores after the
 # last step with the parameter hashes. Repeat the command to resume it. Needs Python with Pillow.
 #
-#   bench/real/cars.sh CLONE [SEEDS]      CLONE is one of github.com/fmejbah/car_dataset1; RECIPES="contrastive ..." runs fewer
+#   bench/real/cars.sh CLONE [SEEDS]      CLONE is one of github.com/fmejbah/car_dataset1; SEEDS defaults to 1;
+#                                         RECIPES="contrastive ..." runs fewer
 set -eu
-seeds=${2:-2} metrix=${METRIX:-bin/metrix} out=${OUT:-bench/out/cars}
+seeds=${2:-1} metrix=${METRIX:-bin/metrix} out=${OUT:-bench/out/cars}
 [ -f "$out/data/cars.csv" ] || python3 "$(dirname "$0")/cars_prepare.py" "$1" "$out/data"
 recipes=()
 for name in ${RECIPES:-contrastive contrastive_feature contrastive_embed multi_similarity multi_similarity_feature}; do
