@@ -5,7 +5,7 @@
 # Command: metrix train recipes/market1501_long.yaml --data DIR
 #
 # The learning rate and its layer-wise decay were chosen in 300 steps at 98 x 42 pixels, with 150
-# identities of the training split as the validation set. Twelve epochs take four hours.
+# identities of the training split as the validation set.
 extends: market1501.yaml
 name: market1501_long
 data:
