@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -61,11 +62,25 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 		}
 		o.Region = cmp.Or(o.Region, "us-east-1")
 		o.UsePathStyle = !wantsHosts(*o.BaseEndpoint)
+		o.HTTPSignerV4 = withoutAcceptEncoding{o.HTTPSignerV4}
 		if os.Getenv("AWS_REQUEST_CHECKSUM_CALCULATION") == "" {
 			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		}
 	})
 	return &s3Store{p, client, &name, clientWith(p.completion)}, nil
+}
+
+// withoutAcceptEncoding leaves that header out of the signature. Proxies change it, such as the one in front of Google Cloud Storage.
+type withoutAcceptEncoding struct{ s3.HTTPSignerV4 }
+
+func (s withoutAcceptEncoding) SignHTTP(ctx context.Context, keys aws.Credentials, r *http.Request, payload, service, region string,
+	now time.Time, options ...func(*v4.SignerOptions)) error {
+	const header = "Accept-Encoding"
+	if values, ok := r.Header[header]; ok {
+		delete(r.Header, header)
+		defer func() { r.Header[header] = values }()
+	}
+	return s.HTTPSignerV4.SignHTTP(ctx, keys, r, payload, service, region, now, options...)
 }
 
 // HasEndpoint reports whether the user has configured another store than Amazon's for s3://.

@@ -41,7 +41,9 @@ func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, s
 		return err
 	}
 	notes[uploadKey] = time.Now().UTC().Format(time.RFC3339Nano)
-	begun, err := s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: s.bucket, Key: &name, ContentType: kind, Metadata: notes})
+	begun, err := s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
+		Bucket: s.bucket, Key: &name, ContentType: kind, Metadata: notes, ChecksumAlgorithm: s.partChecksum(),
+	})
 	if err != nil {
 		return err
 	}
@@ -59,6 +61,15 @@ func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, s
 	return err
 }
 
+// partChecksum is the checksum of an upload's parts, or empty if the client sends none. Amazon requires the creation of an upload,
+// its parts and its completion to agree on it.
+func (s *s3Store) partChecksum() types.ChecksumAlgorithm {
+	if s.client.Options().RequestChecksumCalculation == aws.RequestChecksumCalculationWhenRequired {
+		return ""
+	}
+	return types.ChecksumAlgorithmCrc32
+}
+
 // send sends the parts of an upload.
 func (s *s3Store) send(ctx context.Context, name string, upload *string, content io.ReaderAt, size int64) ([]types.CompletedPart, error) {
 	length := max(leastPart, (size+mostParts-1)/mostParts)
@@ -72,12 +83,16 @@ func (s *s3Store) send(ctx context.Context, name string, upload *string, content
 			number := aws.Int32(int32(i + 1))
 			sent, err := s.client.UploadPart(ctx, &s3.UploadPartInput{
 				Bucket: s.bucket, Key: &name, UploadId: upload, PartNumber: number, ContentLength: &n, Body: io.NewSectionReader(content, at, n),
+				ChecksumAlgorithm: s.partChecksum(),
 			})
-			if err == nil {
-				parts[i] = types.CompletedPart{PartNumber: number, ETag: sent.ETag,
-					ChecksumCRC32: sent.ChecksumCRC32, ChecksumCRC64NVME: sent.ChecksumCRC64NVME}
+			if err != nil {
+				return err
 			}
-			return err
+			parts[i] = types.CompletedPart{PartNumber: number, ETag: sent.ETag}
+			if s.partChecksum() != "" { // Amazon also answers with checksums that it was not asked for
+				parts[i].ChecksumCRC32 = sent.ChecksumCRC32
+			}
+			return nil
 		})
 	}
 	return parts, g.Wait()
