@@ -43,6 +43,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 	}
 	if g.Rank == 0 {
 		sample = t.sample(ctx, test.split, test.rows, results)
+		t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.split, test.rows, results))
 	}
 	if err := t.method.calibrate(ctx, e, test); err != nil {
 		return nil, nil, fmt.Errorf("evaluation: %w", err)
@@ -70,6 +71,7 @@ func (t *trainer) look(ctx context.Context, g *generation, f *workflow.Findings,
 	if f.Scores = rundir.NewEvaluation(t.best.BestAt, results, queries, test.known, t.cfg.Recipe.Eval.Recall); g.Rank != 0 {
 		return nil
 	}
+	t.out.keepQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.split, test.rows, results))
 	return f.Look(ctx, t.plan, test.rows, t.cfg.Threads)
 }
 

@@ -28,7 +28,8 @@ type output struct {
 	evaluation  *Evaluation    // the last one
 	result      func() *Result // of the run, once it is over
 	neighbours  *history.Neighbours
-	events      []byte // for TensorBoard
+	queries     map[string]*rundir.Queries // by the name of their file
+	events      []byte                     // for TensorBoard
 	eventFile   *tfevents.File
 	saved       *api.Checkpoint // the coordinators are to hear of it
 	notes       *notes
@@ -48,6 +49,14 @@ const (
 	firstPause = 100 * time.Millisecond
 	lastPause  = 30 * time.Second
 )
+
+// keepQueries makes a file of per-query scores due.
+func (o *output) keepQueries(name string, q *rundir.Queries) {
+	if o.queries == nil {
+		o.queries = map[string]*rundir.Queries{}
+	}
+	o.queries[name] = q
+}
 
 // urgent reports whether something is due that others wait for.
 func (o *output) urgent() bool { return o.bestNetwork != nil || o.checkpoint || o.result != nil }

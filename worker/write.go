@@ -89,6 +89,12 @@ func (o *output) writeDue(g *generation) error {
 		}
 	}
 	o.bestNetwork = nil
+	for name, q := range o.queries {
+		if err := o.cfg.folder.WriteQueries(name, q); err != nil {
+			return err
+		}
+		delete(o.queries, name)
+	}
 	if err := o.writeForPeople(); err != nil { // it must not hold up the log and the checkpoints
 		o.log.Warn("the TensorBoard events or the sample neighbours could not be written; trying again after the next step", "error", err)
 	}

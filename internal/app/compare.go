@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +24,10 @@ func newCompare() *cobra.Command {
 curves and sample neighbours. RUN is the output folder of a finished or unfinished run.
 
 Finished runs that differ only in their seed share a row, with the mean and standard deviation over the seeds. A single
-run shows the standard error over its queries, which does not include the variance between seeds.`,
+run shows the standard error over its queries, which does not include the variance between seeds.
+
+Rows that were scored on the same queries as the first one show their difference from it, with a paired standard error
+that is clustered by class.`,
 		Example: "  metrix compare runs/icons runs/icons-2 --page icons.html",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -56,10 +60,11 @@ run shows the standard error over its queries, which does not include the varian
 			if err := report.Print(say.out, table); err != nil {
 				return err
 			}
-			if err := report.WritePage(page, "Comparison of runs", errorsNote, table, runs); err != nil {
+			notes := append([]string{errorsNote}, t.Notes()...)
+			if err := report.WritePage(page, "Comparison of runs", strings.Join(notes, " "), table, runs); err != nil {
 				return fmt.Errorf("the page could not be written: %w; choose another file with --page", err)
 			}
-			say.line("\n%s", errorsNote)
+			say.line("\n%s", strings.Join(notes, "\n"))
 			say.line("page        %s", page)
 			return nil
 		},

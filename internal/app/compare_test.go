@@ -52,6 +52,14 @@ func TestCompare(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(out), &table))
 	require.NotNil(t, table.Rows[0].Recall[0].Deviation)
 
+	out, _, _, err = execute(NewMetrix(), "compare", path("one"), path("plain"), "--page", page)
+	require.NoError(t, err)
+	require.Regexp(t, `plain +20 .* [-+]\d+\.\d +\d+\.\d +[-+]\d+\.\d +\d+\.\d\n`, out)
+	require.NoError(t, os.Remove(filepath.Join(path("plain"), "queries.json"))) // as in a run of an earlier release
+	out, _, _, err = execute(NewMetrix(), "compare", path("one"), path("plain"), "--page", page)
+	require.NoError(t, err)
+	require.Contains(t, out, "plain: no paired difference")
+
 	for want, args := range map[string][]string{
 		"is not the output folder of a run": {"compare", w.data},
 		"is given twice":                    {"compare", path("one"), path("one") + "/"},

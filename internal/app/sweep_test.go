@@ -63,6 +63,10 @@ func TestSweep(t *testing.T) {
 	a, b := row.Runs[0], row.Runs[1]
 	require.NotEqual(t, a.ParameterHash, b.ParameterHash)
 	require.InDelta(t, (a.Final.MAPAtR+b.Final.MAPAtR)/2, row.MAPAtR.Mean, 1e-12)
+	require.Equal(t, 2, row.Difference.Pairs)
+	require.InDelta(t, row.MAPAtR.Mean-table.Rows[0].MAPAtR.Mean, row.Difference.MAPAtR, 1e-6)
+	require.InDelta(t, row.Recall[0].Mean-table.Rows[0].Recall[0].Mean, row.Difference.RecallAt1, 1e-6)
+	require.Positive(t, row.Difference.MAPAtRError)
 	single := w.train(t, "--out", filepath.Join(w.dir, "single"), "--set", "train.steps=6", "--set", "seed=2")
 	require.Equal(t, single.ParameterHash, b.ParameterHash, "a run of a sweep is the run that train makes")
 	require.Equal(t, single.Recipe, b.RecipeHash)
@@ -84,7 +88,7 @@ func requireSweepFiles(t *testing.T, out string, want report.Table) {
 	require.Equal(t, want, stored)
 	text, err := os.ReadFile(report.TableFile(out, "md"))
 	require.NoError(t, err)
-	for _, part := range []string{"| tiny mix.level=none | 2 of 2 |", "R@8", "MAP@R", " ± ", "images/s", "(table.svg)"} {
+	for _, part := range []string{"| tiny mix.level=none | 2 of 2 |", "R@8", "MAP@R", " ± ", "images/s", "SE(ΔR@1)", "(table.svg)"} {
 		require.Contains(t, string(text), part)
 	}
 	svg, err := os.ReadFile(report.TableFile(out, "svg"))

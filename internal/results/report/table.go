@@ -12,6 +12,7 @@ import (
 
 	"gonum.org/v1/gonum/stat"
 
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -36,7 +37,10 @@ type tableRow struct {
 	BestRecallAt1   *figure           `json:"best_recall_at_1,omitempty"`
 	TestRecallAt1   *figure           `json:"test_recall_at_1,omitempty"` // of the best models, if the other figures are of validation
 	ImagesPerSecond *figure           `json:"images_per_second,omitempty"`
-	Runs            []tableRun        `json:"runs"`
+	// Difference is that of the last evaluations from those of the first row, and TestDifference that of TestRecallAt1.
+	Difference     *rundir.Difference `json:"difference,omitempty"`
+	TestDifference *rundir.Difference `json:"test_difference,omitempty"`
+	Runs           []tableRun         `json:"runs"`
 }
 
 // figure is a mean over seeds. Deviation is the standard deviation with divisor n-1, absent for
@@ -67,9 +71,15 @@ type tableRun struct {
 
 func Tabulate(rows []*Row) *Table {
 	t := &Table{}
-	for _, row := range rows {
-		t.Seeds = len(row.Runs)
-		t.Rows = append(t.Rows, tabulateRow(row))
+	for i, row := range rows {
+		out := tabulateRow(row)
+		if i > 0 {
+			out.Difference = difference(rows[0], row, rundir.EvaluatedQueries)
+		}
+		if i > 0 && out.TestRecallAt1 != nil {
+			out.TestDifference = difference(rows[0], row, rundir.TestedQueries)
+		}
+		t.Seeds, t.Rows = len(row.Runs), append(t.Rows, out)
 	}
 	return t
 }
@@ -177,14 +187,25 @@ func (t *Table) Cells() [][]string {
 		header = append(header, fmt.Sprintf("R@%d", k))
 	}
 	rows := [][]string{append(header, "MAP@R", "best R@1", "images/s")}
+	if t.paired() {
+		rows[0] = append(rows[0], "ΔR@1", "SE(ΔR@1)", "ΔMAP@R", "SE(ΔMAP@R)")
+	}
 	for _, r := range t.Rows {
 		row := []string{r.Name, fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))}
 		for _, k := range ks {
 			row = append(row, r.recall(k).text(100, 1))
 		}
-		rows = append(rows, append(row, r.MAPAtR.text(100, 1), r.BestRecallAt1.text(100, 1), r.ImagesPerSecond.text(1, 0)))
+		if row = append(row, r.MAPAtR.text(100, 1), r.BestRecallAt1.text(100, 1), r.ImagesPerSecond.text(1, 0)); t.paired() {
+			row = append(row, differenceCells(r.Difference)...)
+		}
+		rows = append(rows, row)
 	}
 	return rows
+}
+
+// paired reports whether any row has a difference from the first.
+func (t *Table) paired() bool {
+	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return r.Difference != nil })
 }
 
 // text writes mean ± deviation, both times scale; – where there is no figure.
@@ -201,9 +222,18 @@ func (f *figure) text(scale float64, digits int) string {
 // Notes are sentences about what is not in the figures.
 func (t *Table) Notes() []string {
 	var notes []string
-	for _, row := range t.Rows {
+	if t.paired() {
+		notes = append(notes, differenceNote)
+	}
+	for i, row := range t.Rows {
 		if row.TestRecallAt1 != nil {
 			notes = append(notes, fmt.Sprintf("%s: these are validation scores; its best models have a test R@1 of %s", row.Name, row.TestRecallAt1.text(100, 1)))
+		}
+		if cells := differenceCells(row.TestDifference); row.TestDifference != nil {
+			notes[len(notes)-1] += fmt.Sprintf(" (Δ %s, SE %s)", cells[0], cells[1])
+		}
+		if i > 0 && row.Difference == nil && row.MAPAtR != nil && t.Rows[0].MAPAtR != nil {
+			notes = append(notes, row.Name+": no paired difference from the first row; that takes the same queries, a common seed, and "+rundir.EvaluatedQueries+" in both runs")
 		}
 		for _, r := range row.Runs {
 			switch r.State {

@@ -42,6 +42,7 @@ func TestSweepMarkdown(t *testing.T) {
 
 ![Recall@1 of every row](table.svg)
 
+- b\|x: no paired difference from the first row; that takes the same queries, a common seed, and queries.json in both runs
 - b\|x, seed 2, failed: out of a\|b
 - c, seed 1, has not been trained yet
 `, string(table.markdown()))

@@ -25,8 +25,8 @@ type Mirror struct {
 	local string
 }
 
-// telling are the files that tell how a run went; workers write all but the first, and only they the last three.
-var telling = []string{recipeName, splitName, logName, neighboursName, resultName}
+// telling are the files that tell how a run went; workers write all but the first, and only they those from the third on.
+var telling = []string{recipeName, splitName, logName, neighboursName, EvaluatedQueries, TestedQueries, resultName}
 
 // OpenMirror makes a folder of this machine stand for the output folder if that is in an object store.
 func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
