@@ -45,7 +45,7 @@ func supersOf(train *dataset.Split) []int {
 func (r *Recipe) NewSchedule() optim.Schedule {
 	s := r.Schedule
 	return optim.Schedule{
-		Name: s.Name, Base: r.Optimizer.LR, WarmupEpochs: s.WarmupEpochs, EveryEpochs: s.EveryEpochs, Factor: s.Factor,
+		Name: s.Name, Base: r.peakLR(), WarmupEpochs: s.WarmupEpochs, EveryEpochs: s.EveryEpochs, Factor: s.Factor,
 		HeadOnlyEpochs: s.HeadOnlyEpochs, MinLR: s.MinLR, Epochs: r.Train.Epochs, Steps: r.Train.Steps,
 	}
 }

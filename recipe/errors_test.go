@@ -17,7 +17,7 @@ func TestSentences(t *testing.T) {
 	for _, c := range []struct{ src, want string }{
 		// keys
 		{"nmae: x", "r.yaml:1: a recipe has no key nmae (did you mean name?); its keys are version, name, seed, data, model, loss, mix, memory, semi, batch, optimizer, schedule, train, eval, compare, workers, engine"},
-		{"seed: 1\noptimizer:\n  learning_rate: 1", "r.yaml:3: optimizer has no key learning_rate (did you mean optimizer.lr?); its keys are name, lr, weight_decay, momentum, betas, eps, trunk_lr_scale, layer_decay, proxy_lr_scale, clip_value, clip_norm"},
+		{"seed: 1\noptimizer:\n  learning_rate: 1", "r.yaml:3: optimizer has no key learning_rate (did you mean optimizer.lr?); its keys are name, lr, lr_batch_size, lr_scaling, weight_decay, momentum, betas, eps, trunk_lr_scale, layer_decay, proxy_lr_scale, clip_value, clip_norm"},
 		{"optimizer: {wieght_decay: 1}", "r.yaml:1: optimizer has no key wieght_decay (did you mean weight_decay?); its keys are"},
 		{"seed: 1\n\nseed: 2", `r.yaml:3: seed is given twice, first at r.yaml:1`},
 		{"data: {synth: {Classes: 3}}", "data.synth has no key Classes (did you mean classes?)"},

@@ -72,7 +72,7 @@ func TestReference(t *testing.T) {
 }
 
 func TestExplain(t *testing.T) {
-	for path, keys := range map[string]int{"optimizer.lr": 1, "optimizer": 12, "mix.embed": 5, "mix": 25} {
+	for path, keys := range map[string]int{"optimizer.lr": 1, "optimizer": 14, "mix.embed": 5, "mix": 25} {
 		found, err := Explain(path)
 		require.NoError(t, err)
 		n := 0

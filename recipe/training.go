@@ -6,6 +6,8 @@ import "github.com/metrixml/metrix/optim"
 type Optimizer struct {
 	Name         string    // optimizer
 	LR           float64   // peak learning rate
+	LRBatchSize  int       // batch size in images for which optimizer.lr was chosen; another batch size scales it by optimizer.lr_scaling (docs/scaling.md). 0 never scales it
+	LRScaling    string    // learning rate scaling rule: with the square root of the batch size ("sqrt"), in proportion to it ("linear"), or "none"
 	WeightDecay  float64   // weight decay; not applied to biases and norms
 	Momentum     float64   // momentum of sgd
 	Betas        []float64 // betas of adam and adamw
@@ -52,6 +54,8 @@ func (o *Optimizer) fields() []field {
 	return []field{
 		choice("name", &o.Name, optim.Names()...).initially("adamw"),
 		positiveField("lr", &o.LR, 1000).initially(1e-3),
+		intField("lr_batch_size", &o.LRBatchSize, 0, maxShards).addedWith("0"),
+		choice("lr_scaling", &o.LRScaling, "sqrt", "linear", "none").addedWith("sqrt"),
 		numberField("weight_decay", &o.WeightDecay, 0, 1000).initially(1e-4),
 		belowOneField("momentum", &o.Momentum).initially(0.9),
 		{key: "betas", value: &o.Betas, valid: "2 numbers, each at least 0 and below 1", schema: listOfNumbers(2, 0, 1), ok: validBetas(&o.Betas), initial: []float64{0.9, 0.999}},

@@ -139,6 +139,10 @@ func rateAndEngineArePossible(r *Recipe) *problem {
 		return refuse("schedule.min_lr optimizer.lr",
 			"schedule.min_lr is %s; it must be at most optimizer.lr, which is %s", number(r.Schedule.MinLR), number(r.Optimizer.LR))
 	}
+	if lr := r.peakLR(); r.Schedule.MinLR > lr {
+		return refuse("schedule.min_lr batch.classes optimizer.lr_batch_size",
+			"schedule.min_lr is %s; it must be at most the learning rate, which is scaled to %.3g for a batch of %d", number(r.Schedule.MinLR), lr, r.rows())
+	}
 	able := map[string][]string{"bf16": {"onednn", "cuda", "xla", "auto"}, "tf32": {"cuda", "xla", "auto"}}
 	names, special := able[r.Engine.Precision]
 	if !special || slices.Contains(names, r.Engine.Name) {

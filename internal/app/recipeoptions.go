@@ -211,6 +211,12 @@ func (o *recipeOptions) prepare(ctx context.Context, r *recipe.Recipe, begun str
 	if err != nil {
 		return prepared{}, cli.Usage(err)
 	}
+	if !r.Searches() {
+		say.line("schedule    %s", needs.Schedule())
+	}
+	for _, text := range needs.FewSteps(r) {
+		say.line("Warning: %s", text)
+	}
 	if text := trainset.Repeated(r.Batch.Images, train); text != "" {
 		say.line("Note: %s", text)
 	}

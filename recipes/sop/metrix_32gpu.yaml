@@ -1,5 +1,6 @@
 # Trains: multi_similarity_metrix_feature.yaml on 32 GPUs, with a batch of 4000.
-# Reproduces: no published run. The rule is that of the recipe for 8 GPUs.
+# Reproduces: no published run. The learning rate is scaled as in the recipe for 8 GPUs, to
+#   3.8e-3. That rate is untested on SOP, and may be too high (docs/scaling.md).
 # Score: not yet measured; the paper has R@1 81.0 with a batch of 100.
 # Time: docs/scaling.md has an estimate.
 # Command: metrix train recipes/sop/metrix_32gpu.yaml --data DIR --devices 8 --tasks 4
@@ -7,5 +8,4 @@
 extends: metrix_8gpu.yaml
 name: sop_metrix_32gpu
 batch: {classes: 800, shards: 32}
-optimizer: {lr: 3.8e-3} # 6e-4 x sqrt(4000 / 100)
 train: {checkpoint_every_steps: 140} # ten epochs

@@ -25,6 +25,7 @@ type Plan struct {
 	Batch       Batch           `json:"batch"`
 	PerEpoch    int             `json:"steps_per_epoch"`
 	Steps       int64           `json:"steps"`
+	Rates       Rates           `json:"learning_rates"`
 	Evaluations int64           `json:"evaluations"`
 	Search      Search          `json:"search"`
 	Advice      []string        `json:"advice,omitempty"`  // settings with which the run is worse than it could be
@@ -80,6 +81,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Proxies = form.NumProxies(len(train.Classes)) * network.Dim
 	d.sampled = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
 	d.Steps = r.Steps(d.PerEpoch)
+	d.Rates = d.rates(r)
 	d.Evaluations = 2 // before the first step and after the last
 	for _, period := range []int64{r.Train.EvalEverySteps, int64(r.Train.EvalEveryEpochs) * int64(d.PerEpoch)} {
 		if period > 0 {
@@ -92,7 +94,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		}
 	}
 	d.sizes, d.Search = d.needs(r, network, form), d.search(r, network.Dim)
-	d.Advice = slices.Concat(d.Advice, d.longTail(r, train), d.costlyLoss(r, form, network.Dim))
+	d.Advice = slices.Concat(d.Advice, d.FewSteps(r), d.longTail(r, train), d.costlyLoss(r, form, network.Dim))
 	return d, nil
 }
 
@@ -113,6 +115,7 @@ func (d *Plan) Print(out io.Writer) error {
 	b := d.Batch
 	line("batch", "%d classes x %d images = %d rows, in %d shards; a worker owns at most %d", b.Classes, b.Images, b.Rows, b.Shards, b.Own)
 	line("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
+	line("schedule", "%s", d.Schedule())
 	line("evaluations", "%d, including one before the first step", d.Evaluations)
 	line("search", "%v", d.Search)
 	line("checkpoint", "%s each; at most %s on disk for all of them, including the best model", BytesText(d.Checkpoint), BytesText(d.Disk))

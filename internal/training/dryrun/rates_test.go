@@ -1,0 +1,45 @@
+package dryrun
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/recipe"
+)
+
+func planOnSOP(t *testing.T, name string, set ...string) (*Plan, *recipe.Recipe) {
+	t.Helper()
+	r, err := recipe.Load(name, set...)
+	require.NoError(t, err)
+	data, train, err := Count("", r)
+	require.NoError(t, err)
+	d, err := Of(r, nil, data, train)
+	require.NoError(t, err)
+	return d, r
+}
+
+func TestThePlanStatesTheScaledRates(t *testing.T) {
+	d, _ := planOnSOP(t, "sop/metrix_32gpu")
+	require.Equal(t, "learning rate 0.00379 for the head, 0.00379 for the trunk (sqrt scaling of 0.0006 from a batch of 100 to 4000); 1400 steps, 70 of them warm-up", d.Schedule())
+	d, _ = planOnSOP(t, "sop/metrix_vit_s16_32gpu")
+	require.InEpsilon(t, 4.62e-5, d.Rates.Trunk, 1e-3)
+}
+
+func TestTheRemedyForTooFewStepsEndsTheWarning(t *testing.T) {
+	for _, short := range []string{"train.epochs=10", "train.steps=999"} {
+		d, r := planOnSOP(t, "sop/metrix_32gpu", short)
+		warnings := d.FewSteps(r)
+		require.Len(t, warnings, 1)
+		require.Contains(t, d.Advice, warnings[0])
+		_, remedy, _ := strings.Cut(warnings[0], "--set ")
+		d, r = planOnSOP(t, "sop/metrix_32gpu", short, strings.Fields(remedy)[0])
+		require.Empty(t, d.FewSteps(r))
+
+		for _, unscaled := range []string{"optimizer.lr_batch_size=0", "optimizer.lr_batch_size=4000"} {
+			d, r = planOnSOP(t, "sop/metrix_32gpu", short, unscaled)
+			require.Empty(t, d.FewSteps(r))
+		}
+	}
+}
