@@ -37,8 +37,12 @@ func (r *Recipe) Advice() (found []string) {
 		if classes == 1 {
 			what = "class"
 		}
-		found = append(found, fmt.Sprintf("batch norm normalises over each shard, here %d images of %d %s, which lowers Recall@K; set batch.shards to %d, or model.batchnorm to frozen if the weights are pretrained",
-			classes*r.Batch.Images, classes, what, better.Batch.Shards))
+		key, value := "batch.shards", better.Batch.Shards
+		if r.Batch.Micro > 0 { // which decides the shards
+			key, value = "batch.micro", r.rows()/better.Batch.Shards
+		}
+		found = append(found, fmt.Sprintf("batch norm normalises over each shard, here %d images of %d %s, which lowers Recall@K; set %s to %d, or model.batchnorm to frozen if the weights are pretrained",
+			classes*r.Batch.Images, classes, what, key, value))
 	}
 	return append(found, lossAdvice(r.Loss)...)
 }

@@ -63,6 +63,13 @@ func (d *decoder) value(f field, path string, n *yaml.Node) error {
 	if usual := f.usualValue; usual.name != "" && n.Value == usual.name {
 		*f.value.(*string) = usual.released
 	}
+	if text, isText := f.value.(*string); isText && n.ShortTag() == "!!bool" {
+		words := map[string][]string{"true": {"yes", "on"}, "false": {"no", "off"}}[strings.ToLower(n.Value)]
+		choices, _ := f.schema["enum"].([]string)
+		if at := slices.IndexFunc(choices, func(c string) bool { return slices.Contains(words, c) }); at >= 0 {
+			*text = choices[at]
+		}
+	}
 	if f.ok != nil && !f.ok() {
 		return fmt.Errorf("%s: %s is %s; it must be %s%s", d.at(n), path, show(n), f.valid, nearest(f, n.Value))
 	}

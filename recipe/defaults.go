@@ -45,8 +45,12 @@ func hasMicro(r *filling) bool   { return r.Batch.Micro > 0 }
 
 const (
 	whenPretrained = "`model.pretrained` is set"
+	whenNoLR       = "the recipe file does not set `optimizer.lr`"
 	whenOld        = "the recipe sets every key of version 0.1.0, as `recipe.yaml` of a run does"
 )
+
+// lrInFile counts as given if a file sets optimizer.lr. An override of it must scale all learning rates alike, so it moves no default.
+const lrInFile = "optimizer.lr in a file"
 
 // dependents lists them in the order in which they are applied; of several for a key, the last that applies holds. None applies to a
 // key that the recipe sets.
@@ -78,8 +82,8 @@ func dependents() []dependent {
 		{"data.augment.scale", "[0.3, 1]", whenPretrained, pretrained, func(r *filling) { r.Data.Augment.Scale = []float64{0.3, 1} }},
 		{"model.head", "`residual`", whenPretrained + ", and `model.dim` is not", func(r *filling) bool { return pretrained(r) && !r.given("model.dim") },
 			func(r *filling) { r.Model.Head = "residual" }},
-		{"optimizer.trunk_lr_scale", "0.01 for transformers, 0.1 for convolutional networks", whenPretrained + ", and `optimizer.lr` is not",
-			func(r *filling) bool { return pretrained(r) && !r.given("optimizer.lr") }, func(r *filling) {
+		{"optimizer.trunk_lr_scale", "0.01 for transformers, 0.1 for convolutional networks", whenPretrained + ", and " + whenNoLR,
+			func(r *filling) bool { return pretrained(r) && !r.given(lrInFile) }, func(r *filling) {
 				if r.Optimizer.TrunkLRScale = 0.1; r.arch().Patch > 0 {
 					r.Optimizer.TrunkLRScale = 0.01
 				}
@@ -106,8 +110,8 @@ func dependents() []dependent {
 
 		{"optimizer.proxy_lr_scale", "as published: 100 for `proxy_anchor`, 1 for the other proxy losses", "always", nil,
 			func(r *filling) { r.Optimizer.ProxyLRScale = cmp.Or(r.loss().ProxyRate, 100) }},
-		{"optimizer.proxy_lr_scale", "at most 10, as the default learning rate is ten times the published one", "`optimizer.lr` is not set",
-			func(r *filling) bool { return !r.given("optimizer.lr") }, func(r *filling) { r.Optimizer.ProxyLRScale = min(r.Optimizer.ProxyLRScale, 10) }},
+		{"optimizer.proxy_lr_scale", "at most 10, as the default learning rate is ten times the published one", whenNoLR,
+			func(r *filling) bool { return !r.given(lrInFile) }, func(r *filling) { r.Optimizer.ProxyLRScale = min(r.Optimizer.ProxyLRScale, 10) }},
 		{eachParameter, "as in [losses.md](losses.md)", "the recipe is not written out in full", func(r *filling) bool { return len(r.loss().Preferred) > 0 && !inFull(r) }, func(r *filling) {
 			params := maps.Clone(r.loss().Preferred)
 			maps.Copy(params, r.Loss.Params)

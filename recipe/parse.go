@@ -67,6 +67,9 @@ func decode(layers []layer, set []string, fill Completer) (*Recipe, error) {
 		if err := d.section(r, "", l.root); err != nil {
 			return nil, err
 		}
+		if !isOverride(l.file) {
+			d.given[lrInFile] = d.given["optimizer.lr"]
+		}
 	}
 	var more Completion
 	if fill != nil {
