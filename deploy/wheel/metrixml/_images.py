@@ -32,6 +32,7 @@ def _lossless(image: Any) -> bytes:
     """Encodes a PIL image. Transparency and the EXIF orientation are kept, for metrix to treat as in any file."""
     if image.mode in ("I", "F"):
         raise ValueError(f"an image of mode {image.mode} has no fixed range of values; scale it and convert it to RGB")
+    image.load()  # first: Pillow rotates a TIFF as it loads the pixels, and removes its orientation
     exif = image.getexif()
     upright = exif.get(EXIF_ORIENTATION, 1) == 1
     if image.mode not in ("1", "L", "LA", "P", "RGB", "RGBA", "I;16", "I;16B"):
@@ -53,7 +54,11 @@ def encode(image: Image, number: int) -> tuple[str, bytes]:
     elif isinstance(image, bytes):
         content = image
     elif is_image(image):
-        content = _lossless(image)
+        try:
+            content = _lossless(image)
+        except OSError as error:
+            file = getattr(image, "filename", "")
+            raise OSError(f"{file or name} cannot be decoded: {error}; repair it or leave it out") from error
     else:
         raise TypeError(
             f"{name} is of type {type(image).__name__}; pass paths, bytes or PIL images (Image.fromarray converts arrays)"

@@ -6,6 +6,7 @@ import base64
 import collections
 import os
 import threading
+import weakref
 from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
@@ -46,12 +47,18 @@ class Model:
 
     def __init__(self, source: str | os.PathLike[str], engine: str, threads: int | None, progress: bool) -> None:
         self._source = os.path.abspath(source) if os.path.exists(source) else os.fspath(source)
+        self._options = (engine, threads, progress)
         self._flags = flags(engine=engine, threads=threads)
         self._progress = progress
         self._lock = threading.RLock()
         self._closed = False
         self._index: tuple[str, int, int] | None = None  # path, inode and time of the file that the server has
         self._server = self._start("")
+        _models.add(self)
+
+    def __reduce__(self) -> tuple[type[Model], tuple[object, ...]]:
+        """A copy loads the model again, in a server of its own."""
+        return Model, (self._source, *self._options)
 
     def _start(self, index: str) -> Server:
         return Server([*self._flags, f"--index={index}", "--", self._source], self._progress)
@@ -142,6 +149,18 @@ class Model:
 
     def __repr__(self) -> str:
         return f"Model({self._source!r})"
+
+
+_models: weakref.WeakSet[Model] = weakref.WeakSet()
+
+
+def _renew_locks() -> None:
+    """A forked process lacks the threads that held them."""
+    for model in _models:
+        model._lock = threading.RLock()
+
+
+os.register_at_fork(after_in_child=_renew_locks)
 
 
 def load(

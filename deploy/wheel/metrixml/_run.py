@@ -78,6 +78,8 @@ class Run:
             raise MetrixError(
                 f"{self.path} has no finished run ({error}); train with resume=True to finish it"
             ) from None
+        if not self.result.get("finished", True):
+            raise MetrixError(f"{self.path} has no finished run (its refit is pending); train with resume=True to finish it")
 
     @property
     def scores(self) -> dict[str, float]:

@@ -50,6 +50,8 @@ def dataset(images: str | os.PathLike[str] | DataFrame) -> str:
 def _cell(value: object) -> str:
     """Writes a cell. None, NaN and pandas.NA are missing values, and must not become a class."""
     missing = value is None or (not isinstance(value, str) and str(value) in ("nan", "<NA>", "NaT"))
+    if isinstance(value, float) and value.is_integer():  # pandas stores whole numbers as floats if one is missing
+        return str(int(value))
     return "" if missing else str(value)
 
 

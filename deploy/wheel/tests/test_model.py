@@ -1,6 +1,9 @@
 import http.client
 import json
+import multiprocessing
+import pickle
 import shutil
+import threading
 from pathlib import Path
 
 import numpy
@@ -106,3 +109,47 @@ def test_export_is_that_of_the_command(run, model, command):
     with pytest.raises(metrixml.MetrixError, match="force"):
         model.export("own.onnx")
     model.export("own.onnx", force=True)
+
+
+@pytest.mark.parametrize("orientation", [3, 6])
+def test_a_pil_tiff_is_rotated_once(model, orientation):
+    with Image.open("photos/café 0/c.png") as image:
+        image.save("turned.tif", tiffinfo={0x0112: orientation})
+    with Image.open("turned.tif") as image:
+        assert model.embed([image]).tobytes() == model.embed(["turned.tif"]).tobytes()
+
+
+def test_a_damaged_pil_image_is_named(model):
+    Path("cut.png").write_bytes(Path("photos/café 0/c.png").read_bytes()[:500])
+    with Image.open("cut.png") as image, pytest.raises(OSError, match="cut.png cannot be decoded"):
+        model.embed([image])
+
+
+def test_a_pickled_model_embeds_alike(model):
+    with pickle.loads(pickle.dumps(model)) as copy:
+        assert copy.embed(["photos/café 0/c.png"]).tobytes() == model.embed(["photos/café 0/c.png"]).tobytes()
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of a fork with threads
+def test_a_process_that_forks_while_a_thread_embeds_can_embed(model):
+    entered, leave = threading.Event(), threading.Event()
+
+    def held_back():
+        entered.set()
+        leave.wait(60)
+        yield from ()
+
+    def embed_in_child():
+        model.embed(["photos/café 0/c.png"])
+        model.close()
+
+    thread = threading.Thread(target=model.embed, args=(held_back(),))
+    thread.start()
+    assert entered.wait(60)
+    child = multiprocessing.get_context("fork").Process(target=embed_in_child)
+    child.start()
+    leave.set()
+    thread.join()
+    child.join(60)
+    child.kill()
+    assert child.exitcode == 0

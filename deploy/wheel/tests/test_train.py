@@ -163,3 +163,14 @@ def test_each_step_is_read_once_however_the_log_is_cut_and_damaged(seed):
             os.replace("new", "steps.jsonl")
             steps += [r["step"] for r in log.read()]
     assert steps == list(range(1, 41))
+
+
+def test_a_run_whose_refit_is_pending_is_not_finished(run, tmp_path):
+    (tmp_path / "result.json").write_text(json.dumps({**run.result, "finished": False, "pending": "refit"}))
+    with pytest.raises(metrixml.MetrixError, match="refit is pending"):
+        metrixml.Run(tmp_path)
+
+
+def test_whole_labels_stay_whole_beside_a_missing_one():
+    table = metrixml._train.dataset(pandas.DataFrame({"path": ["a", "b", "c"], "label": [7, None, 7.5]}))
+    assert [line.split(",")[-1] for line in Path(table).read_text().splitlines()] == ["label", "7", "", "7.5"]
