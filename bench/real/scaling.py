@@ -1,4 +1,4 @@
-"""Measures accuracy against batch size for three learning rate scaling rules, and writes the tables and the plot of docs/scaling.md.
+"""Measures accuracy against batch size for three learning rate scaling rules, prints the tables and draws the plot of docs/scaling.md.
 
     python3 bench/real/scaling.py OMNIGLOT CARS [--out bench/out/scaling] [--jobs 2]
 

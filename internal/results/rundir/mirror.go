@@ -25,7 +25,7 @@ type Mirror struct {
 	local string
 }
 
-// telling are the files that tell how a run went; workers write all but the first, and only they those from the third on.
+// telling are the files that tell how a run went; the step log and those after it are written by workers alone.
 var telling = []string{recipeName, splitName, logName, neighboursName, EvaluatedQueries, TestedQueries, resultName}
 
 // OpenMirror makes a folder of this machine stand for the output folder if that is in an object store.

@@ -10,7 +10,7 @@ import (
 // Rates are the peak learning rates of a run, after scaling to its batch size.
 type Rates struct {
 	Head        float64 `json:"head"`
-	Trunk       float64 `json:"trunk"` // of its last block; 0 if it is frozen
+	Trunk       float64 `json:"trunk"` // before any layer-wise decay; 0 with cached features
 	Proxies     float64 `json:"proxies,omitempty"`
 	WarmupSteps int64   `json:"warmup_steps"`
 	Scaling     string  `json:"scaling,omitempty"` // for people
@@ -62,6 +62,6 @@ func (d *Plan) FewSteps(r *recipe.Recipe) []string {
 	if r.Schedule.Name == "step" {
 		remedy += " and a proportionally larger schedule.every_epochs"
 	}
-	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, large batches lose accuracy under every scaling rule "+
+	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, large batches can lose accuracy under any scaling rule "+
 		"(docs/scaling.md). Use a smaller batch, or --set %s", d.Batch.Rows, d.Steps, enoughSteps, remedy)}
 }
