@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/training/dryrun"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
@@ -45,7 +45,7 @@ func meantFlag(c *cobra.Command, name string) string {
 
 // oneRecipe are the arguments of train, for people who write the images behind the recipe, too.
 func oneRecipe(c *cobra.Command, args []string) error {
-	if len(args) == 2 && !pipeline.IsImages(args[0]) && pipeline.IsImages(args[1]) {
+	if len(args) == 2 && !job.IsImages(args[0]) && job.IsImages(args[1]) {
 		return fmt.Errorf("the images are a flag: %s %s --data %s", c.CommandPath(), quote(args[0]), quote(args[1]))
 	}
 	return cobra.ExactArgs(1)(c, args)
@@ -69,7 +69,7 @@ func networkFirst(c *cobra.Command, args []string) error {
 	}
 	switch extension := filepath.Ext(args[0]); {
 	case extension == ".npy" || extension == ".parquet":
-		network := pipeline.ExampleNetwork
+		network := job.ExampleNetwork
 		if index, err := vectors.ReadTable(args[0]); err == nil {
 			network = index.Checkpoint
 		}
@@ -77,9 +77,9 @@ func networkFirst(c *cobra.Command, args []string) error {
 			rest = append(rest, "--index", args[0])
 		}
 		return wrong(args[0]+" holds embeddings", append(append([]string{network}, args[1:]...), rest...)...)
-	case len(args) == 1 && c.Flag("index") == nil && pipeline.IsImages(args[0]) && !holdsNetwork(args[0]):
-		return wrong("which model should embed "+args[0]+"?", append([]string{pipeline.ExampleNetwork, args[0]}, rest...)...)
-	case len(args) == 2 && holdsNetwork(args[1]) && pipeline.IsImages(args[0]) && !holdsNetwork(args[0]):
+	case len(args) == 1 && c.Flag("index") == nil && job.IsImages(args[0]) && !holdsNetwork(args[0]):
+		return wrong("which model should embed "+args[0]+"?", append([]string{job.ExampleNetwork, args[0]}, rest...)...)
+	case len(args) == 2 && holdsNetwork(args[1]) && job.IsImages(args[0]) && !holdsNetwork(args[0]):
 		return wrong(args[1]+" holds a model and no images", append([]string{args[1], args[0]}, rest...)...)
 	}
 	return nil

@@ -20,8 +20,8 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/crash"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/selfcheck"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -170,7 +170,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if say := newPrinter(cmd, false); report.Step == 0 {
 		say.next("train", o.data)
 	} else {
-		say.next("embed", o.checkpoint, o.data, "--out", pipeline.RunName(o.data)+".npy")
+		say.next("embed", o.checkpoint, o.data, "--out", job.RunName(o.data)+".npy")
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/kube"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -142,7 +142,7 @@ func (o *jobOptions) plan(cmd *cobra.Command) ([]kube.Planned, error) {
 		}
 		defer stop()
 	}
-	return o.order.Plan(watching(cmd), pipeline.Request{Fetching: fetching(), Say: o.Say})
+	return o.order.Plan(watching(cmd), job.Request{Fetching: fetching(), Say: o.Say})
 }
 
 // answerInPod does the part of the command that needs the volumes.
@@ -156,7 +156,7 @@ func answerInPod(cmd *cobra.Command) (err error) {
 	if say := (&printer{out: &text}); q.Ended != nil {
 		err = say.summaries(cmd.Context(), q.Ended)
 	} else if err = q.Order.Unpack(os.TempDir() + "/recipes"); err == nil {
-		a.Runs, err = q.Order.Plan(cmd.Context(), pipeline.Request{Say: say.once()})
+		a.Runs, err = q.Order.Plan(cmd.Context(), job.Request{Say: say.once()})
 	}
 	if a.Text = text.String(); err != nil {
 		a.Error = usererror.Sentence(err)

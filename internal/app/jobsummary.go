@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cluster/kube"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -58,7 +58,7 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 		if err != nil {
 			return err
 		}
-		own := pipeline.Run{Steps: r.Outline.Steps}
+		own := job.Run{Steps: r.Outline.Steps}
 		own.Recipe, own.Out, folders = ran[len(ran)-1].Recipe, r.Out, nil
 		if own.Result, err = rundir.FetchResult(ctx, r.Out); err != nil {
 			return err

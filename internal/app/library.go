@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -25,12 +25,12 @@ func (l Library) Train(ctx context.Context) (*rundir.Result, error) {
 	switch {
 	case l.Out == "":
 		return nil, errors.New("the output folder Out is not set")
-	case l.Recipe == "" && !pipeline.IsImages(l.Data):
+	case l.Recipe == "" && !job.IsImages(l.Data):
 		return nil, fmt.Errorf("without a Recipe, Data must be a folder, a table or a pack of images, and %q is none", l.Data)
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	}
-	o := trainOptions{Request: pipeline.Request{File: l.Recipe, Data: l.Data, Set: l.Set, Workers: 1, From: l.From, Out: l.Out, Resume: l.Resume}}
+	o := trainOptions{Request: job.Request{File: l.Recipe, Data: l.Data, Set: l.Set, Workers: 1, From: l.From, Out: l.Out, Resume: l.Resume}}
 	o.InProcess, o.Timeout, o.CheckpointEvery = true, launch.Timeout, launch.CheckpointEvery
 	if l.Recipe == "" {
 		o.File, o.Data = l.Data, ""

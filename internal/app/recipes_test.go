@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/training/dryrun"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
 

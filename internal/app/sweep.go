@@ -11,9 +11,9 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/cluster/local"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
-	"github.com/metrixml/metrix/internal/cluster/sweep"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/local"
+	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
@@ -77,13 +77,13 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	o.Datasets, o.Fetching, o.Say, o.Board = new(workflow.Opener), fetching(), say.once(), new(watch.Board)
 	defer o.Datasets.Close()
 	if o.dryRun {
-		o.Purpose = pipeline.DryRun
+		o.Purpose = job.DryRun
 	}
 	rows, err := o.Rows(watching(cmd), paths, stored)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	var jobs []*pipeline.Job
+	var jobs []*job.Job
 	for _, row := range rows {
 		j, err := o.Check(watching(cmd), row)
 		if err != nil {
@@ -114,7 +114,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	defer openPage(o.Board, say)()
 	var screen sync.Mutex
 	o.Say = say.beside(&screen, "").line
-	err = o.Train(ctx, stop, rows, stored, o.Settings, func(j *pipeline.Job, name string, share launch.Settings) error {
+	err = o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
 		runner, say := o.Runner, say
 		if runner.Settings = share; share.Beside {
 			say = say.beside(&screen, "["+name+"] ")

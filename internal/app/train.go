@@ -9,18 +9,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/local"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/local"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/training/workflow"
 )
 
 // trainOptions are the flags of metrix train.
 type trainOptions struct {
-	pipeline.Request
+	job.Request
 	local.Runner
 	devices engines.Count
 	tasks   int
@@ -92,19 +92,19 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 		return cli.Usage(errors.New("--explain goes with --dry-run of a new run; a run that has begun takes every value from its recipe.yaml"))
 	}
 	if o.Datasets, o.Fetching, o.Say = new(workflow.Opener), fetching(), say.line; o.dryRun {
-		o.Purpose = pipeline.DryRun
+		o.Purpose = job.DryRun
 	}
 	defer o.Datasets.Close()
 	preparing, cancel := cli.Until((&counter{say: say}).watch(ctx), stop)
 	defer cancel()
-	j, err := pipeline.Prepare(preparing, o.Request)
+	j, err := job.Prepare(preparing, o.Request)
 	if err != nil && preparing.Err() != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, j.Close(ctx)) }()
-	advice := j.Advice(preparing, pipeline.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil})
+	advice := j.Advice(preparing, job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil})
 	if plan := *j.Needs; o.dryRun {
 		if plan.Advice = slices.Concat(plan.Advice, advice); o.json {
 			return errors.Join(printJSON(out, plan), cli.Usage(j.Fault))

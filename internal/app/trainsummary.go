@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -27,7 +27,7 @@ type trainReport struct {
 
 // conclude writes the report of the runs that Execute has returned with the error ended, and prints their tables, or JSON to object if
 // that is not nil.
-func (p *printer) conclude(ctx context.Context, j *pipeline.Job, trials []pipeline.Run, ended error, object io.Writer) error {
+func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, ended error, object io.Writer) error {
 	if len(trials) == 0 || ended != nil && !errors.Is(ended, cli.ErrInterrupted) {
 		return ended
 	}
@@ -72,7 +72,7 @@ func (p *printer) conclude(ctx context.Context, j *pipeline.Job, trials []pipeli
 }
 
 // summary prints the scores and the models of a run that has ended.
-func (p *printer) summary(own pipeline.Run, plan pipeline.Outline, runs []report.Ran) (err error) {
+func (p *printer) summary(own job.Run, plan job.Outline, runs []report.Ran) (err error) {
 	if own.Recipe.Searches() {
 		err = p.searched(own, plan, report.ResultTable(runs))
 	} else {
@@ -108,7 +108,7 @@ func (p *printer) tested(r *rundir.Result) {
 }
 
 // searched prints what model.search has validated and tested.
-func (p *printer) searched(own pipeline.Run, plan pipeline.Outline, table [][]string) error {
+func (p *printer) searched(own job.Run, plan job.Outline, table [][]string) error {
 	final := own.Result.Final
 	if final == nil || final.Chosen() == nil {
 		return fmt.Errorf("the step log in %s does not say which head was chosen", own.Out)
@@ -142,7 +142,7 @@ func (p *printer) searched(own pipeline.Run, plan pipeline.Outline, table [][]st
 }
 
 // trained prints the scores of the evaluations of a run and, if those were for validation, of the test.
-func (p *printer) trained(own pipeline.Run, table, test [][]string) error {
+func (p *printer) trained(own job.Run, table, test [][]string) error {
 	p.line("")
 	if err := report.Print(p.out, report.Telling(table)); err != nil {
 		return err
@@ -193,10 +193,10 @@ func mixingMayHelp(r *recipe.Recipe, fell float64) bool {
 }
 
 // advise names what one would do with the network now.
-func (p *printer) advise(own pipeline.Run, j *pipeline.Job) {
+func (p *printer) advise(own job.Run, j *job.Job) {
 	out, images := j.Stored.Address(own.Out), relative(j.Data)
 	p.line("")
-	p.next("embed", out, images, "--out", pipeline.RunName(images)+".npy")
+	p.next("embed", out, images, "--out", job.RunName(images)+".npy")
 	if own.Recipe.KeepsFeatures() && !bucket.Is(j.Data) {
 		p.line("or train all layers, in minutes: metrix train %s --from %s", quote(images), quote(out))
 	}

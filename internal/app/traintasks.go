@@ -11,42 +11,42 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )
 
 // launched trains alone, or as one task of the job that the environment or --tasks describes.
 func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
-	job, err := rendezvous.Detect(os.Getenv, o.tasks)
-	if job.Terminal && o.tasks == 0 && (o.Out == "" || rendezvous.InShell()) {
-		job, err = rendezvous.Detect(os.Getenv, 1)
+	tasks, err := rendezvous.Detect(os.Getenv, o.tasks)
+	if tasks.Terminal && o.tasks == 0 && (o.Out == "" || rendezvous.InShell()) {
+		tasks, err = rendezvous.Detect(os.Getenv, 1)
 	}
 	if err != nil {
 		return cli.Usage(err)
 	}
-	if o.InJob = job.Launcher != "" || job.Requeues; o.InJob && !o.dryRun {
-		o.GPUs, o.GPUsPerWorker = job.Found(engines.Visible()), o.devices.GPUs()
+	if o.InJob = tasks.Launcher != "" || tasks.Requeues; o.InJob && !o.dryRun {
+		o.GPUs, o.GPUsPerWorker = tasks.Found(engines.Visible()), o.devices.GPUs()
 	}
-	if o.Cores = job.Cores(runtime.GOMAXPROCS(0)); job.Confined() && job.LocalRank == 0 {
+	if o.Cores = tasks.Cores(runtime.GOMAXPROCS(0)); tasks.Confined() && tasks.LocalRank == 0 {
 		warn(cmd, fmt.Sprintf("Note: mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores))
 	}
-	o.File, o.Repeated = arg, job.Requeues && o.Out != ""
+	o.File, o.Repeated = arg, tasks.Requeues && o.Out != ""
 	if o.Volatile = o.Repeated; o.devices != 0 {
 		o.Devices = o.devices.String()
 	}
 	switch {
-	case job.Idle > 0:
-		warn(cmd, fmt.Sprintf("Note: the job has %d nodes, but only this one trains; start the command with srun to use all.", job.Idle+1))
-	case o.dryRun && job.Rank > 0:
+	case tasks.Idle > 0:
+		warn(cmd, fmt.Sprintf("Note: the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1))
+	case o.dryRun && tasks.Rank > 0:
 		return nil
-	case job.Size > 1, job.Launcher != "" && o.Out != "" && !bucket.Is(o.Out) && o.NATS == "" && o.workersOf(job) > max(1, o.Workers):
+	case tasks.Size > 1, tasks.Launcher != "" && o.Out != "" && !bucket.Is(o.Out) && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers):
 		if !o.dryRun {
-			return o.asTask(cmd, job)
+			return o.asTask(cmd, tasks)
 		}
-		o.Planned.Tasks, o.Planned.Workers = job.Size, o.workersOf(job)
+		o.Planned.Tasks, o.Planned.Workers = tasks.Size, o.workersOf(tasks)
 		o.Workers = 0 // as in asTask
 	}
 	if o.dryRun && o.devices != 0 {
@@ -56,30 +56,30 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 }
 
 // asTask takes part in a job of several tasks.
-func (o *trainOptions) asTask(cmd *cobra.Command, job rendezvous.Job) error {
+func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job) error {
 	switch {
 	case o.Out == "" || bucket.Is(o.Out):
-		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share, or train alone with --tasks 1", job.Size))
+		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share, or train alone with --tasks 1", tasks.Size))
 	case o.NATS != "":
 		return cli.Usage(errors.New("the tasks of a job start their own NATS server: leave out --nats, or use metrix worker with yours"))
 	}
-	task := &launch.Task{Settings: o.Settings, Job: job, Out: o.Out, Address: o.address, Workers: o.workersOf(job), Note: func(text string) { warn(cmd, text) }}
+	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: func(text string) { warn(cmd, text) }}
 	o.Workers = 0 // they are not the recipe's
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
 		own := *o
 		own.Cluster = c
 		return own.train(ctx, stop, cmd.OutOrStdout(), newPrinter(cmd, o.json))
 	}
-	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) { return pipeline.Agree(ctx, o.Request, r) }
+	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) { return job.Agree(ctx, o.Request, r) }
 	ctx, stop, release := cli.Interrupts(cmd.Context())
 	defer release()
 	return task.Do(ctx, stop)
 }
 
 // workersOf is the number of workers of a task: one for each of its GPUs, unless flags say otherwise.
-func (o *trainOptions) workersOf(job rendezvous.Job) int {
+func (o *trainOptions) workersOf(tasks rendezvous.Job) int {
 	if o.Workers > 0 || o.devices != 0 {
 		return max(1, o.Workers)
 	}
-	return job.Devices(engines.Visible())
+	return tasks.Devices(engines.Visible())
 }

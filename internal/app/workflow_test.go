@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/workflow"
@@ -181,8 +181,8 @@ func TestFromKeepsTheSplitOfARefittedRunHoweverItIsNamed(t *testing.T) {
 	t.Chdir("first")
 	for _, from := range []string{".", "../first/", "best", "refit", "refit/checkpoints", "../link"} {
 		var said strings.Builder
-		q := pipeline.Request{File: w.recipe, Data: w.data, From: from, Set: []string{"seed=9"}, Datasets: new(workflow.Opener), Say: (&printer{out: &said}).line}
-		j, err := pipeline.Prepare(t.Context(), q)
+		q := job.Request{File: w.recipe, Data: w.data, From: from, Set: []string{"seed=9"}, Datasets: new(workflow.Opener), Say: (&printer{out: &said}).line}
+		j, err := job.Prepare(t.Context(), q)
 		require.NoError(t, err)
 		require.True(t, j.Split.Inherited, from)
 		require.Equal(t, "new", j.Split.Protocol, from)

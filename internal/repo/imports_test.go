@@ -69,16 +69,25 @@ func TestAWorkerKnowsNothingOfWhatStartsIt(t *testing.T) {
 
 func TestFoldersOfInternalImportDownwards(t *testing.T) {
 	var above []string
-	for _, folder := range []string{"app", "cluster", "embeddings", "networks", "training", "results", "engines", "storage", "numeric"} {
+	for _, folder := range []string{"app", "cluster", "job", "embeddings", "networks", "training", "results", "engines", "storage", "numeric"} {
 		folder = "internal/" + folder
 		require.DirExists(t, root+"/"+folder)
 		for name, p := range packages(t) {
 			for _, dep := range p.deps {
-				assert.False(t, below(name, folder) && below(dep, above...), "%s links %s", name, dep)
+				assert.False(t, below(name, folder) && below(dep, above...) && !mayImportUpwards(name, dep), "%s links %s", name, dep)
 			}
 		}
 		above = append(above, folder)
 	}
+}
+
+// mayImportUpwards reports whether a package of internal/job may link one of internal/cluster: those that execute jobs start processes,
+// and a job that is resumed takes the recipe that its coordinators would agree on.
+func mayImportUpwards(name, dep string) bool {
+	if below(name, "internal/job/local", "internal/job/sweep") {
+		return below(dep, "internal/cluster")
+	}
+	return name == "internal/job" && dep == "internal/cluster/runspec"
 }
 
 func TestCoordinatorDoesNotLinkAnEngine(t *testing.T) {

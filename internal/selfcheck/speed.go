@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 )
 
 // Speed is that of training steps of a ResNet-50 on one device.

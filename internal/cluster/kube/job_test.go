@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
-	"github.com/metrixml/metrix/internal/training/dryrun"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 )
 
 func manifestOf(t *testing.T, p Pods, r Planned) string {
@@ -42,7 +42,7 @@ func TestScalingKeepsTheSettings(t *testing.T) {
 	var jobs []*Job
 	for _, workers := range []int{1, 4} {
 		o := Order{Paths: []string{"demo"}, Set: []string{"data.size=448", "data.resize=448"}, Out: "s3://b", Workers: workers}
-		runs, err := o.Plan(t.Context(), pipeline.Request{Say: t.Logf})
+		runs, err := o.Plan(t.Context(), job.Request{Say: t.Logf})
 		require.NoError(t, err)
 		j, err := Pods{Say: t.Logf}.Job(t.Context(), runs[0])
 		require.NoError(t, err)

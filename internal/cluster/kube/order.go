@@ -9,7 +9,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
 )
 
 // Order is what metrix job is asked to train. It can be sent to a pod as JSON.
@@ -31,7 +31,7 @@ func (o *Order) ReadFiles() (err error) {
 			if !filepath.IsAbs(path) {
 				path = filepath.Join(dir, path)
 			}
-			if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxFile || o.Files[path] != nil || pipeline.IsImages(path) {
+			if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxFile || o.Files[path] != nil || job.IsImages(path) {
 				break
 			}
 			var keys struct{ Extends string }

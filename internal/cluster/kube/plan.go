@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
-	"github.com/metrixml/metrix/internal/cluster/sweep"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -23,15 +23,15 @@ type Planned struct {
 	Unreadable            string // why the data could not be read, so that the recipe is not fitted to it
 	Needs                 dryrun.Pod
 	Pack                  int64 // bytes of the images, if they are in an object store
-	Outline               pipeline.Outline
+	Outline               job.Outline
 }
 
 // Plan prepares the runs of an order as metrix train and metrix sweep do. Of q, only Fetching and Say are used.
-func (o *Order) Plan(ctx context.Context, q pipeline.Request) (all []Planned, err error) {
-	q.Purpose, q.Datasets, q.Set, q.Workers, q.Data, q.From = pipeline.Submit, new(workflow.Opener), o.Set, o.Workers, o.Data, o.From
+func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err error) {
+	q.Purpose, q.Datasets, q.Set, q.Workers, q.Data, q.From = job.Submit, new(workflow.Opener), o.Set, o.Workers, o.Data, o.From
 	defer q.Datasets.Close()
 	q.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return o.GPUs > 0, true }
-	err = eachRun(ctx, sweep.Grid{Request: q, Seeds: o.Seeds, Values: o.Grid}, o.Paths, func(j *pipeline.Job, r pipeline.Run) error {
+	err = eachRun(ctx, sweep.Grid{Request: q, Seeds: o.Seeds, Values: o.Grid}, o.Paths, func(j *job.Job, r job.Run) error {
 		p, err := o.plan(ctx, j, r)
 		for _, text := range r.Recipe.GPUAdvice(max(1, o.GPUs*p.Workers)) {
 			if o.GPUs > 0 {
@@ -44,7 +44,7 @@ func (o *Order) Plan(ctx context.Context, q pipeline.Request) (all []Planned, er
 	return all, err
 }
 
-func (o *Order) plan(ctx context.Context, j *pipeline.Job, own pipeline.Run) (p Planned, err error) {
+func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run) (p Planned, err error) {
 	r := *own.Recipe
 	p = Planned{
 		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(),
@@ -85,7 +85,7 @@ func packBytes(ctx context.Context, data string) (int64, error) {
 }
 
 // eachRun prepares what is to be trained, with the folders that metrix train and metrix sweep would write.
-func eachRun(ctx context.Context, o sweep.Grid, paths []string, use func(*pipeline.Job, pipeline.Run) error) error {
+func eachRun(ctx context.Context, o sweep.Grid, paths []string, use func(*job.Job, job.Run) error) error {
 	if o.Seeds > 0 || len(o.Values) > 0 {
 		if o.From != "" {
 			return errors.New("--from does not go with --seeds or --grid; use --set model.pretrained=URL")
@@ -96,7 +96,7 @@ func eachRun(ctx context.Context, o sweep.Grid, paths []string, use func(*pipeli
 			for _, r := range row.Runs {
 				j, err := o.Prepare(ctx, row, r)
 				if err == nil {
-					err = use(j, pipeline.Run{Run: workflow.Run{ID: run.ID(r.Out), Recipe: r.Recipe, Out: r.Out}, Title: fmt.Sprintf("%s, seed %d", row.Name, r.Seed)})
+					err = use(j, job.Run{Run: workflow.Run{ID: run.ID(r.Out), Recipe: r.Recipe, Out: r.Out}, Title: fmt.Sprintf("%s, seed %d", row.Name, r.Seed)})
 				}
 				if err != nil {
 					return err
@@ -106,7 +106,7 @@ func eachRun(ctx context.Context, o sweep.Grid, paths []string, use func(*pipeli
 		return err
 	}
 	for _, o.File = range paths {
-		j, err := pipeline.Prepare(ctx, o.Request)
+		j, err := job.Prepare(ctx, o.Request)
 		if err != nil {
 			return err
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 )
 
 // gpuRuntimeGiB is an allowance for the host memory of CUDA and XLA's compiler, for each GPU. It is not measured.

@@ -8,15 +8,15 @@ import (
 	"runtime"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/worker"
 )
 
 // config opens the engine for a job.
-func (p *Process) config(j *pipeline.Job, client *api.Client) (*worker.Config, error) {
+func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error) {
 	r, set, plan := j.Recipe, j.Images, j.Split
 	p.log.Info(plan.Contents(set), "test", plan.String())
 	set.LimitCache(p.Cache << 30)

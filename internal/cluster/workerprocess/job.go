@@ -10,9 +10,9 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -20,8 +20,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-func (p *Process) request() pipeline.Request {
-	return pipeline.Request{Purpose: pipeline.Work, Data: p.Data, Datasets: p.datasets, Say: func(text string, args ...any) { p.log.Info(fmt.Sprintf(text, args...)) }}
+func (p *Process) request() job.Request {
+	return job.Request{Purpose: job.Work, Data: p.Data, Datasets: p.datasets, Say: func(text string, args ...any) { p.log.Info(fmt.Sprintf(text, args...)) }}
 }
 
 // resolve reads the recipe of --recipe, and names the run. A run whose checkpoints are in the output folder keeps the rules of its
@@ -29,7 +29,7 @@ func (p *Process) request() pipeline.Request {
 func (p *Process) resolve(ctx context.Context) (err error) {
 	if q := p.request(); p.File != "" {
 		q.File, q.Set, q.Fetching = p.File, p.Set, p.Fetching
-		if q, err = pipeline.Resolve(progress.With(ctx, progress.Log(p.log)), q); err != nil {
+		if q, err = job.Resolve(progress.With(ctx, progress.Log(p.log)), q); err != nil {
 			return err
 		}
 		p.Recipe, p.Data, p.Run = q.Recipe, q.Data, cmp.Or(p.Run, q.Recipe.Name)
@@ -44,7 +44,7 @@ func (p *Process) resolve(ctx context.Context) (err error) {
 
 // prepare agrees with the coordinators on the recipe, and reads the split of the output folder out. There is no job if nothing is
 // left to do.
-func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (j *pipeline.Job, err error) {
+func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (j *job.Job, err error) {
 	q := p.request()
 	q.Recipe, q.ID, err = p.findRecipe(ctx, client)
 	if p.late = errors.Is(err, api.ErrRunOver) && p.finished(ctx, client); p.late {
@@ -55,7 +55,7 @@ func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (
 	}
 	if err == nil {
 		q.Out = out
-		j, err = pipeline.Prepare(progress.With(ctx, progress.Log(p.log)), q)
+		j, err = job.Prepare(progress.With(ctx, progress.Log(p.log)), q)
 	}
 	if ctx.Err() != nil {
 		return nil, cli.ErrInterrupted
@@ -78,16 +78,16 @@ func (p *Process) findRecipe(ctx context.Context, client *api.Client) (*recipe.R
 
 // execute takes part in every unfinished stage of the run. A worker that only joined it leaves the refit to those that were given its
 // recipe, and a supervised one to metrix train.
-func (p *Process) execute(ctx, waiting context.Context, client *api.Client, takePart func(*Process, *pipeline.Job) error) error {
-	job, err := p.prepare(waiting, client, p.Out)
+func (p *Process) execute(ctx, waiting context.Context, client *api.Client, takePart func(*Process, *job.Job) error) error {
+	own, err := p.prepare(waiting, client, p.Out)
 	if err != nil {
 		return err
-	} else if job == nil {
+	} else if own == nil {
 		return takePart(p, nil)
 	}
-	_, err = pipeline.Execute(ctx, job, func(ctx context.Context, r pipeline.Run) (_ *rundir.Result, err error) {
-		stage, j := *p, job
-		if r.ID != job.ID {
+	_, err = job.Execute(ctx, own, func(ctx context.Context, r job.Run) (_ *rundir.Result, err error) {
+		stage, j := *p, own
+		if r.ID != own.ID {
 			stage.Run, stage.Recipe, stage.Out, stage.MinWorkers, stage.File, stage.Set = string(r.ID), r.Recipe, r.Out, 1, "", nil
 			p.log.Info("refitting on all images", "run", r.ID, "steps", r.Steps)
 			if j, err = stage.prepare(waiting, client, p.Out); err != nil {
@@ -98,7 +98,7 @@ func (p *Process) execute(ctx, waiting context.Context, client *api.Client, take
 			return nil, err
 		}
 		result, err := rundir.FetchResult(ctx, r.Out)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && j == job && result.Pending == "" { // it is on the host of rank 0, or complete
+		if errors.Is(err, fs.ErrNotExist) || err == nil && j == own && result.Pending == "" { // it is on the host of rank 0, or complete
 			return nil, nil
 		}
 		return result, err

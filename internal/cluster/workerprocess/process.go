@@ -21,11 +21,11 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/training/workflow"
@@ -140,7 +140,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	open, cancel := cli.WhileOpen(waiting, control, data)
 	defer cancel()
 	client := api.Dial(control, p.Group)
-	err = p.execute(ctx, open, client, func(p *Process, j *pipeline.Job) (err error) {
+	err = p.execute(ctx, open, client, func(p *Process, j *job.Job) (err error) {
 		if !p.late {
 			err = p.train(ctx, j, client, open.Done(), log, data, certs)
 		}
@@ -170,7 +170,7 @@ func connected(connections *[2]*nats.Conn) error {
 }
 
 // train takes part in the run until it is over.
-func (p *Process) train(ctx context.Context, j *pipeline.Job, client *api.Client, stop <-chan struct{}, log *slog.Logger, data *nats.Conn, certs *credentials.Credentials) (err error) {
+func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, stop <-chan struct{}, log *slog.Logger, data *nats.Conn, certs *credentials.Credentials) (err error) {
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
 	cfg, err := p.config(j, client)

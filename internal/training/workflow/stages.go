@@ -1,5 +1,5 @@
 // Package workflow has what the stages of a run share: their list, the split with its stored forms, and the conclusions of the test.
-// Package pipeline executes the stages.
+// Package job executes the stages.
 package workflow
 
 import (

@@ -1,4 +1,4 @@
-package pipeline
+package job
 
 import (
 	"cmp"
@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/internal/usererror"

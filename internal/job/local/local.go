@@ -10,9 +10,9 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/cluster/workerprocess"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -36,10 +36,10 @@ type Screen interface {
 	Progress() (_ launch.Screen, end func())
 }
 
-// Execute is pipeline.Execute with workers that this process supervises. Once stop is closed, they write a checkpoint, and the error is
+// Execute is job.Execute with workers that this process supervises. Once stop is closed, they write a checkpoint, and the error is
 // cli.ErrInterrupted.
-func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, job *pipeline.Job, show Screen) (_ []pipeline.Run, err error) {
-	j := *job
+func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job.Job, show Screen) (_ []job.Run, err error) {
+	j := *prepared
 	if err := engines.Check(j.Recipe); err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, job *pipeline
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, unfollow()) }()
-	runs, err := pipeline.Execute(ctx, &j, func(ctx context.Context, r pipeline.Run) (*rundir.Result, error) {
+	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (*rundir.Result, error) {
 		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
 		if err := heading(ctx, t, r.Title, workers, show); err != nil {
 			return nil, err

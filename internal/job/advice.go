@@ -1,4 +1,4 @@
-package pipeline
+package job
 
 import (
 	"cmp"
@@ -9,8 +9,8 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -23,7 +23,7 @@ import (
 
 // Check finds out which runs of a row are finished, and makes sure that its recipe and data go together. A folder with a run of another
 // recipe is an error.
-func (o Grid) Check(ctx context.Context, row *report.Row) (*pipeline.Job, error) {
+func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 	for _, r := range row.Runs {
 		if err := rundir.CheckRecipe(r.Out, r.Recipe, (*recipe.Recipe).Changes, ""); err != nil {
 			return nil, cli.Usage(err)
@@ -79,7 +79,7 @@ func (o Grid) slots(all launch.Settings, runs []pending) []launch.Settings {
 }
 
 // Execute trains one run of a sweep with its share of the machine. Several goroutines call it.
-type Execute func(j *pipeline.Job, name string, share launch.Settings) error
+type Execute func(j *job.Job, name string, share launch.Settings) error
 
 // Train trains the runs that are left, and saves the table after each. Its error is an interruption or a table that cannot be written.
 func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Row, stored *rundir.Mirror, machine launch.Settings, execute Execute) error {

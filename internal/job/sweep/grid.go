@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -20,7 +20,7 @@ import (
 
 // Grid multiplies recipes. Out is the folder of all runs.
 type Grid struct {
-	pipeline.Request
+	job.Request
 	Seeds    int
 	Parallel int      // runs at the same time
 	Values   []string // each "key=a,b,c"
@@ -81,7 +81,7 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 		// Rows are what a sweep compares, so the twin that a recipe with compare asks for is left out.
 		q := o.Request
 		q.File, q.Set = path, slices.Concat(q.Set, set, []string{"compare=none", fmt.Sprint("seed=", seed)})
-		q, err := pipeline.Resolve(ctx, q)
+		q, err := job.Resolve(ctx, q)
 		if err != nil {
 			return nil, err
 		}
@@ -95,9 +95,9 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 }
 
 // Prepare prepares one run of a row, which is resumed if it has begun.
-func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*pipeline.Job, error) {
-	o.Recipe, o.Data, o.Out, o.Repeated = r.Recipe, row.Data, r.Place, o.Purpose == pipeline.Train && r.Place != ""
-	return pipeline.Prepare(ctx, o.Request)
+func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job.Job, error) {
+	o.Recipe, o.Data, o.Out, o.Repeated = r.Recipe, row.Data, r.Place, o.Purpose == job.Train && r.Place != ""
+	return job.Prepare(ctx, o.Request)
 }
 
 // folderName is NAME[-SETTINGS]-sSEED, in characters that need no quoting anywhere.

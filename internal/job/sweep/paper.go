@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipes"
@@ -53,7 +53,7 @@ func expand(args []string) (paths []string, published map[string][]retrieval.Rec
 }
 
 // Verify decodes every image of a job, so that a damaged download is found before days of training.
-func Verify(ctx context.Context, j *pipeline.Job) error {
+func Verify(ctx context.Context, j *job.Job) error {
 	whole, _ := j.Split.Source()
 	found, err := dataset.Verify(ctx, whole, "")
 	if err != nil {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/cluster/pipeline"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 )
 
 // Needs is an estimate for a run or a sweep. Hours are 0 for cached features, and leave out a refit.
@@ -29,7 +29,7 @@ type Estimate struct {
 }
 
 // Estimate deals the runs that are left to the GPUs as Train does. jobs has what Check has returned for each row.
-func (o Grid) Estimate(rows []*report.Row, jobs []*pipeline.Job) (*Estimate, error) {
+func (o Grid) Estimate(rows []*report.Row, jobs []*job.Job) (*Estimate, error) {
 	runs := o.left(rows)
 	slots := max(1, min(o.Parallel, len(runs)))
 	e := &Estimate{Data: jobs[0].Needs.Data, Total: Needs{Name: fmt.Sprintf("all, %d at a time", slots), Runs: len(runs)}}

@@ -1,4 +1,4 @@
-// Package pipeline leads from a recipe and a dataset to a delivered model. This file has the whole course of a run: Prepare decides
+// Package job leads from a recipe and a dataset to a delivered model. This file has the whole course of a run: Prepare decides
 // what will be done, and Execute does it. metrix train, sweep and job, the tasks of a launcher, workers and app.Train all use these two.
 //
 // The stages are:
@@ -8,7 +8,7 @@
 //	head search  they choose a head on cached features, which first show them the near-duplicates that the split must keep together
 //	test         they score the best model (workflow.Conclude)
 //	refit        the model is fitted again with the held-out images: a head within its search, all layers in a second run
-package pipeline
+package job
 
 import (
 	"cmp"
@@ -18,9 +18,9 @@ import (
 	"os"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/dryrun"
 	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/training/workflow"
 )
