@@ -2,8 +2,6 @@ package dataset
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -57,29 +55,5 @@ func numberClasses(layout string, items []item, classes []string) {
 		default:
 			c.number, _ = strconv.ParseInt(c.name, 10, 64) // names sort by themselves
 		}
-	}
-}
-
-// noteDifferences warns of a copy of a benchmark that has other counts, or was resized.
-func (s *Set) noteDifferences() {
-	published, err := PublishedCounts(s.Layout)
-	if err != nil {
-		return
-	}
-	const warning = "scores are not comparable with published ones: %s"
-	if s.Layout != LayoutSOP {
-		s.note("this is read as %s: its splits are merged, and the first half of the classes trains", published.Name)
-	}
-	if found := published.Differences(s); len(found) > 0 {
-		s.note(warning, strings.Join(found, ", and "))
-	}
-	const samples = 32
-	sides := map[int]bool{}
-	for i := 0; i < len(s.Test.Images) && len(sides) < 2; i += len(s.Test.Images)/samples + 1 {
-		_, size := s.tree.header(s.Test, i)
-		sides[min(size.X, size.Y)] = true
-	}
-	if len(sides) == 1 {
-		s.note(warning, fmt.Sprintf("this copy of %s seems resized, as all sampled images have a shorter side of %d pixels", published.Name, slices.Collect(maps.Keys(sides))[0]))
 	}
 }

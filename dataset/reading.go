@@ -57,6 +57,7 @@ func (r Reading) within(open func(opener, string) (*Set, error), path string) (*
 			split.origin = t
 		}
 	}
+	set.noteDifferences()
 	if file, inside, _, _ := archive.Holder(set.anyFile()); inside != "" && archive.IsGzip(file) {
 		set.note("gzip has no random access, so every process decompresses %s to a temporary file; `metrix data pack` makes that unnecessary", filepath.Base(file))
 	}

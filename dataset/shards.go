@@ -231,6 +231,9 @@ func (s *Set) arrange(root string, items []item, all bool) error {
 		return fmt.Errorf("dataset: %s: %w", root, err)
 	}
 	s.Halved = s.Halved && !halves
-	s.noteDifferences()
+	if halves {
+		published, _ := PublishedCounts(s.Layout) // Both layouts are benchmarks.
+		s.note("this is read as %s: its splits are merged, and the first half of the classes trains", published.Name)
+	}
 	return nil
 }

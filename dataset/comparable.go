@@ -1,0 +1,60 @@
+package dataset
+
+import (
+	"cmp"
+	"encoding/json"
+	"path/filepath"
+	"strings"
+)
+
+// notComparable begins the notes on a copy of a benchmark that differs from the published one.
+const notComparable = "scores are not comparable with published ones: "
+
+// noteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored.
+func (s *Set) noteDifferences() {
+	layout := cmp.Or(s.packedAs, s.Layout)
+	published, err := PublishedCounts(layout)
+	if err != nil || s.onlyBorrows(layout) {
+		return
+	}
+	differences := published.Differences(s)
+	if len(differences) > 0 {
+		s.note("%s%s", notComparable, strings.Join(differences, ", and "))
+	}
+
+	// In-Shop and Market-1501 are published in one size, and a raw pack does not record the sizes of the original files.
+	packed, _ := s.Packed()
+	if layout == LayoutInShop || layout == LayoutMarket || packed.Store > 0 {
+		return
+	}
+	side := s.Test.commonShorterSide()
+	if side > 0 {
+		s.note("%sthis copy of %s seems resized, as all sampled images have a shorter side of %d pixels", notComparable, published.Name, side)
+	}
+}
+
+// onlyBorrows reports whether a dataset has the layout of a benchmark without being a copy of it or a stand-in for it. DukeMTMC-reID
+// and others have the folders of Market-1501, and the generated handwriting of the demo has the index of SOP.
+func (s *Set) onlyBorrows(layout string) bool {
+	if layout == LayoutMarket {
+		return !strings.Contains(strings.ToLower(s.Name), "market")
+	}
+	var generated manifest
+	text, err := s.tree.ReadFile(filepath.Join(s.Root, synthManifest), maxTableLine)
+	return err == nil && json.Unmarshal(text, &generated) == nil && generated.Config.Kind == SynthCharacters
+}
+
+// commonShorterSide returns the shorter side that all images of a sample have, or 0 if they differ or cannot be read.
+func (s *Split) commonShorterSide() int {
+	const samples = 32
+	common := 0
+	for i := 0; i < len(s.Images); i += len(s.Images)/samples + 1 {
+		_, size := s.source().header(s, i)
+		side := min(size.X, size.Y)
+		if i > 0 && side != common {
+			return 0
+		}
+		common = side
+	}
+	return common
+}
