@@ -9,7 +9,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
@@ -154,7 +154,7 @@ func (s *state) load(path string) error {
 	}
 	_ = json.Unmarshal([]byte(m.Extra[floorKey]), &s.best.Floor) // most runs have none
 	s.inherited = trained.ClassesOf(m)
-	if record := workflow.RecordOf(m, files[workflow.RecordFile]); record != nil {
+	if record := split.RecordOf(m, files[split.RecordFile]); record != nil {
 		s.seenBefore = record.Before
 	}
 	s.cfg.images.remember(m, files)
@@ -176,7 +176,7 @@ var ErrOtherRecipe = errors.New("belongs to another recipe or seed; choose anoth
 // loadPretrained starts the network from the weights that a recipe names. The embedding layer is left
 // at its random start where they have none of its shape.
 func (s *state) loadPretrained() error {
-	m, head := workflow.Start(s.cfg.Recipe, s.plan, s.cfg.Data.HeldOut)
+	m, head := split.Start(s.cfg.Recipe, s.plan, s.cfg.Data.HeldOut)
 	if m.Pretrained == "" {
 		return nil
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -28,7 +28,7 @@ type Config struct {
 	Recipe *recipe.Recipe
 	Data   *dataset.Set
 	// Plan is the split that Data was made from. Only the metrix command sets it; without it, the run has no test stage after its last step.
-	Plan *protocol.Plan
+	Plan *split.Plan
 	// Engine computes, with Threads cores (>= 1).
 	Engine  engine.Engine
 	Threads int

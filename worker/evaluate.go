@@ -12,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -62,7 +61,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 }
 
 // look scores the test images with all workers. Rank 0, which writes the result, adds what else their embeddings show.
-func (t *trainer) look(ctx context.Context, g *generation, f *workflow.Findings, test embedded) error {
+func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings, test embedded) error {
 	queries, gallery := evaluate.Queries(test.split, test.rows)
 	results, err := t.score(ctx, g, queries, gallery, test.split.HasCameras())
 	if err != nil {

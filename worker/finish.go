@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 // finish ends a run that has done its last step. Rank 0 writes the result and tells the coordinator;
@@ -47,7 +47,7 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 
 // test is the test stage, if the workflow has one.
 func (t *trainer) test(ctx context.Context, g *generation) error {
-	if !workflow.Has(workflow.Test, t.cfg.Recipe, t.plan) {
+	if !split.HasStage(split.TestStage, t.cfg.Recipe, t.plan) {
 		return nil
 	}
 	f, err := t.method.test(phase.With(ctx, t.showPhases()), g)

@@ -10,9 +10,9 @@ import (
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
@@ -31,7 +31,7 @@ type searching struct {
 func newSearching(t *trainer) *searching {
 	r := t.cfg.Recipe
 	s := &searching{trainer: t, search: headsearch.Search{
-		Plan: t.plan, Dim: t.network.Dim, Refits: workflow.Has(workflow.Refitting, r, t.plan), Strict: compat.Of(r).StrictSelection,
+		Plan: t.plan, Dim: t.network.Dim, Refits: split.HasStage(split.RefitStage, r, t.plan), Strict: compat.Of(r).StrictSelection,
 	}}
 	times := t.times
 	times.total = run.Step(t.schedule.Total(int(times.epoch)))
@@ -115,8 +115,8 @@ func (s *searching) calibrate(_ context.Context, e *Evaluation, _ embedded) erro
 	return nil
 }
 
-func (s *searching) test(ctx context.Context, g *generation) (*workflow.Findings, error) {
-	f := &workflow.Findings{Searches: s.found.Strangers}
+func (s *searching) test(ctx context.Context, g *generation) (*evaluate.Findings, error) {
+	f := &evaluate.Findings{Searches: s.found.Strangers}
 	test, err := s.embed(ctx, g)
 	if err == nil {
 		err = s.look(ctx, g, f, test)
@@ -133,10 +133,10 @@ func (s *searching) heads() (all []checkpoint.Tensor) {
 		return nil
 	}
 	if s.search.Refits {
-		add(workflow.HeadBeforeRefit, s.found.Tested)
+		add(split.HeadBeforeRefit, s.found.Tested)
 	}
 	if s.found.Validated != nil {
-		add(workflow.HeadBeforeValidation, s.found.Validated)
+		add(split.HeadBeforeValidation, s.found.Validated)
 	}
 	return all
 }

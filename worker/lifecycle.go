@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/step"
 )
 
@@ -176,7 +176,7 @@ func (t *trainer) result() *Result {
 			r.BestCheckpoint = best
 		}
 	}
-	workflow.Conclude(r, t.cfg.Recipe, t.plan, t.findings)
+	evaluate.Conclude(r, t.cfg.Recipe, t.plan, t.findings)
 	return r
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 )
@@ -20,7 +20,7 @@ type method interface {
 	// calibrate adds the threshold for "unknown" to their evaluation, and what else the method knows.
 	calibrate(ctx context.Context, e *Evaluation, of embedded) error
 	// test scores the best model on the test images.
-	test(ctx context.Context, g *generation) (*workflow.Findings, error)
+	test(ctx context.Context, g *generation) (*evaluate.Findings, error)
 	// heads are the tensors that a checkpoint has beside the network.
 	heads() []checkpoint.Tensor
 	// fitted returns the sums of the images that the model is fitted on after step 0, given those of all, as dataset.Files orders them.

@@ -9,8 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
@@ -24,10 +23,10 @@ type state struct {
 	network    *model.Network // that the steps train
 	trunk      *trunk         // with model.features keep, else nil
 	method     method
-	plan       *protocol.Plan  // nil if the run was given only its splits; it then has no test stage
+	plan       *split.Plan     // nil if the run was given only its splits; it then has no test stage
 	classes    *dataset.Split  // that are trained on
 	inherited  trained.Classes // that the weights were trained on when this process took them
-	seenBefore workflow.Seen   // by the initial model
+	seenBefore split.Seen      // by the initial model
 	form       metrix.Form
 	steps      *step.Trainer // weights, statistics, the optimizer's state
 

@@ -10,9 +10,9 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/loader"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -97,8 +97,8 @@ func (s *stepping) defendParent(e *Evaluation) error {
 }
 
 // test takes the scores of the best evaluation where that was of the test split, and has nothing to add for new classes.
-func (s *stepping) test(ctx context.Context, g *generation) (*workflow.Findings, error) {
-	f := &workflow.Findings{Validated: s.cfg.Data.HeldOut}
+func (s *stepping) test(ctx context.Context, g *generation) (*evaluate.Findings, error) {
+	f := &evaluate.Findings{Validated: s.cfg.Data.HeldOut}
 	if !f.Validated && s.plan.Test.Known == 0 {
 		return f, nil
 	}
@@ -169,8 +169,8 @@ func (s *stepping) withBest(ctx context.Context, g *generation, missing *error, 
 // loadBest loads the best model as it is tested: that of the earlier run, if it is kept, from before its refit.
 func (s *stepping) loadBest(n *model.Network, params, buffers []float32) error {
 	if s.inherits() && s.best.BestAt == 0 {
-		m, _ := workflow.Start(s.cfg.Recipe, s.plan, true)
-		_, err := trained.Begin(m, n, params, buffers, workflow.HeadBeforeRefit)
+		m, _ := split.Start(s.cfg.Recipe, s.plan, true)
+		_, err := trained.Begin(m, n, params, buffers, split.HeadBeforeRefit)
 		return err
 	}
 	path, err := s.cfg.folder.FindBest(int64(s.best.BestAt))
@@ -178,7 +178,7 @@ func (s *stepping) loadBest(n *model.Network, params, buffers []float32) error {
 		return err
 	}
 	if s.best.BestAt == 0 { // which may be the model of an earlier run, with its heads
-		_, err = trained.Begin(recipe.Model{Pretrained: path}, n, params, buffers, workflow.HeadBeforeRefit)
+		_, err = trained.Begin(recipe.Model{Pretrained: path}, n, params, buffers, split.HeadBeforeRefit)
 		return err
 	}
 	return trained.LoadNetwork(path, n, params, buffers)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 // A worker dies at a frame of training or of the test, for which the best model has taken the place of the last, and the other one finishes.
@@ -22,7 +22,7 @@ func TestTheTestStageSurvivesAWorker(t *testing.T) {
 		ctx, die := context.WithCancel(context.Background())
 		config := func(name string, frames int32) Config {
 			cfg := c.config("run", name, r, out)
-			set, plan, err := new(workflow.Opener).Open(t.Context(), workflow.Source{Data: dir}, r)
+			set, plan, err := new(split.Opener).Open(t.Context(), split.Source{Data: dir}, r)
 			require.NoError(t, err)
 			cfg.Data, cfg.Plan, cfg.Engine, cfg.Connect = set, plan, gorgonia.New(), dieAfter(frames, die, cfg.Connect)
 			return cfg

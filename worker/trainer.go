@@ -11,10 +11,9 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/loader"
-	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/trainset"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
@@ -32,7 +31,7 @@ type trainer struct {
 	sampler     *sampler.Sampler
 	source      *loader.Source
 	schedule    optim.Schedule
-	findings    *workflow.Findings // of the test stage, once it is done
+	findings    *evaluate.Findings // of the test stage, once it is done
 	finished    bool
 	instruments *instruments
 	progress    progress
@@ -48,11 +47,11 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 	t.figures = figures{phases: newPhases(t.instruments.phase), waits: map[string]float64{}}
 	plan := cfg.Plan
 	if plan == nil && r.Searches() {
-		if plan, err = protocol.New(cfg.Data, r); err != nil {
+		if plan, err = split.New(cfg.Data, r); err != nil {
 			return nil, err
 		}
 	}
-	train := trainset.Trained(cfg.Data, plan, r)
+	train := split.Trained(cfg.Data, plan, r)
 	if t.sampler, err = r.NewSampler(train); err != nil {
 		return nil, err
 	}
@@ -68,7 +67,7 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 		Transform: r.Data.Transform(), Threads: cfg.Threads, ByShard: c.GradientCache, Logger: cfg.Logger, Loaded: &t.progress.done,
 	}
 	t.state = state{cfg: cfg, log: cfg.Logger, network: c.Network, form: c.Loss, classes: train, plan: plan, best: rundir.Selection{Best: -1}}
-	if t.method = (&stepping{trainer: t}); workflow.Has(workflow.HeadSearch, r, plan) {
+	if t.method = (&stepping{trainer: t}); split.HasStage(split.SearchStage, r, plan) {
 		t.method, c.Average = newSearching(t), 0 // its candidates have averages of their own
 	}
 	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged, begin: t.beginPhase}

@@ -10,14 +10,14 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 // snapshot is a network to be saved.
 type snapshot struct {
 	manifest checkpoint.Manifest
 	tensors  []checkpoint.Tensor
-	record   *workflow.Record // nil for that of this run
+	record   *split.Record // nil for that of this run
 	copied   bool
 }
 
@@ -53,12 +53,12 @@ func (o *output) holdBest(e *Evaluation) error {
 }
 
 // recordAt says which images the model of a step has seen; nil if this worker is to stop before it knows them.
-func (o *output) recordAt(step int64) *workflow.Record {
+func (o *output) recordAt(step int64) *split.Record {
 	if step == 0 {
-		return workflow.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, nil)
+		return split.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, nil)
 	}
 	if sums := o.cfg.images.known(); sums != nil {
-		return workflow.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, o.method.fitted(sums))
+		return split.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, o.method.fitted(sums))
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (o *output) writeDue(g *generation) error {
 		return fmt.Errorf("step log: %w", err)
 	}
 	if o.plan != nil && !o.plan.Stored {
-		if err := workflow.Store(o.cfg.Out, o.plan); err != nil {
+		if err := split.Store(o.cfg.Out, o.plan); err != nil {
 			return err
 		}
 		o.plan.Stored = true

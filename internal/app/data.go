@@ -9,8 +9,8 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -205,7 +205,7 @@ func (i dataInfo) String() string { return i.Info.String() + "metrix train " + i
 
 // defaultSplit describes the split of metrix train DIR. Duplicates that a run finds in the files can move a few images.
 func defaultSplit(set *dataset.Set) string {
-	plan, err := protocol.New(set, recipe.Default())
+	plan, err := split.New(set, recipe.Default())
 	if err != nil {
 		return "refuses it: " + usertext.Line(err.Error())
 	}

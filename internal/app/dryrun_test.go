@@ -11,9 +11,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -75,7 +75,7 @@ func TestDryRunWithoutData(t *testing.T) {
 	require.Equal(t, dataset.Count{Images: 48, Classes: 12}, assumed.Data.Train)
 	r, err := recipe.Load(w.recipe, synth[1])
 	require.NoError(t, err)
-	dir, cfg, err := trainset.SynthFolder(r.Data.Synth)
+	dir, cfg, err := job.SynthFolder(r.Data.Synth)
 	require.NoError(t, err)
 	require.NoError(t, dataset.Synth(t.Context(), dir, cfg))
 	made := w.dryRun(t, synth...)

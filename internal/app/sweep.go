@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 // sweepOptions are the flags of metrix sweep.
@@ -74,7 +74,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		o.Seeds = 1
 	}
 	say := newPrinter(cmd, o.json)
-	o.Datasets, o.Fetching, o.Say, o.Board = new(workflow.Opener), fetching(), say.once(), new(watch.Board)
+	o.Datasets, o.Fetching, o.Say, o.Board = new(split.Opener), fetching(), say.once(), new(watch.Board)
 	defer o.Datasets.Close()
 	if o.dryRun {
 		o.Purpose = job.DryRun

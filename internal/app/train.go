@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/local"
 	"github.com/metrixml/metrix/internal/results/watch"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 // trainOptions are the flags of metrix train.
@@ -91,7 +91,7 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 	if o.Explain && (!o.dryRun || o.Resume) {
 		return cli.Usage(errors.New("--explain goes with --dry-run of a new run; a run that has begun takes every value from its recipe.yaml"))
 	}
-	if o.Datasets, o.Fetching, o.Say = new(workflow.Opener), fetching(), say.line; o.dryRun {
+	if o.Datasets, o.Fetching, o.Say = new(split.Opener), fetching(), say.line; o.dryRun {
 		o.Purpose = job.DryRun
 	}
 	defer o.Datasets.Close()

@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/weights"
 )
 
@@ -181,7 +181,7 @@ func TestFromKeepsTheSplitOfARefittedRunHoweverItIsNamed(t *testing.T) {
 	t.Chdir("first")
 	for _, from := range []string{".", "../first/", "best", "refit", "refit/checkpoints", "../link"} {
 		var said strings.Builder
-		q := job.Request{File: w.recipe, Data: w.data, From: from, Set: []string{"seed=9"}, Datasets: new(workflow.Opener), Say: (&printer{out: &said}).line}
+		q := job.Request{File: w.recipe, Data: w.data, From: from, Set: []string{"seed=9"}, Datasets: new(split.Opener), Say: (&printer{out: &said}).line}
 		j, err := job.Prepare(t.Context(), q)
 		require.NoError(t, err)
 		require.True(t, j.Split.Inherited, from)

@@ -10,9 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/trainset"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -25,7 +23,7 @@ func (p *preparation) announce(context.Context) error {
 	}
 	r, plan, repeated := p.Recipe, p.Split, ""
 	if p.Images != nil {
-		repeated = trainset.Repeated(r.Batch.Images, trainset.Trained(p.Images, plan, r))
+		repeated = repeatedImages(r.Batch.Images, split.Trained(p.Images, plan, r))
 	}
 	if p.Purpose == DryRun {
 		p.Needs.Advice = append(p.Needs.Advice, p.highTrunkRate()...)
@@ -53,7 +51,7 @@ func (p *preparation) announce(context.Context) error {
 		p.each("test       ", plan.String())
 	}
 	p.each("grouped    ", plan.Grouped...)
-	p.each("stages     ", strings.Join(workflow.Stages(r, plan), ", "))
+	p.each("stages     ", strings.Join(split.Stages(r, plan), ", "))
 	p.each("Note:", append(plan.Notes(), p.Images.Faint())...)
 	if !r.Searches() {
 		p.each("schedule   ", p.Needs.Schedule())
@@ -63,11 +61,11 @@ func (p *preparation) announce(context.Context) error {
 	if p.Resume || r.Model.Pretrained == "" {
 		return nil
 	}
-	start, head := workflow.Start(r, plan, p.Images.HeldOut)
+	start, head := split.Start(r, plan, p.Images.HeldOut)
 	begun, err := tryPretrained(r, start)
 	if err == nil {
 		kept := ""
-		if begun.Proxies(r, trainset.Trained(p.Images, plan, r), p.Needs.Proxies) != nil {
+		if begun.Proxies(r, split.Trained(p.Images, plan, r), p.Needs.Proxies) != nil {
 			kept = "; the proxies are kept"
 		}
 		p.Say("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
@@ -95,7 +93,7 @@ func tryPretrained(r *recipe.Recipe, m recipe.Model) (start trained.Start, err e
 }
 
 // seenByParent warns if a run begins from one that was trained on what it validates or tests with.
-func seenByParent(r *recipe.Recipe, plan *protocol.Plan, start recipe.Model, head string) []string {
+func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head string) []string {
 	_, m, _, err := rundir.Checkpoint(start.Pretrained)
 	if err != nil || r.Data.Protocol == recipe.ProtocolAll { // a published model is no checkpoint
 		return nil
@@ -103,8 +101,8 @@ func seenByParent(r *recipe.Recipe, plan *protocol.Plan, start recipe.Model, hea
 	if trained.HeldOut(m, plan.Split(plan.Test)) {
 		return []string{fmt.Sprintf("the head in %s was fitted on the validation images, so their scores are too high; repeat that run with this version of metrix", r.Model.Pretrained)}
 	}
-	record, _ := workflow.ReadRecord(start.Pretrained)
-	leaks := workflow.Leaks(record.SeenWith(head), plan)
+	record, _ := split.ReadRecord(start.Pretrained)
+	leaks := split.Leaks(record.SeenWith(head), plan)
 	if text := trainedClasses(r, m, plan); text != "" && !plan.Inherited {
 		leaks = append(leaks, text)
 	}
@@ -112,7 +110,7 @@ func seenByParent(r *recipe.Recipe, plan *protocol.Plan, start recipe.Model, hea
 }
 
 // trainedClasses says so if the model of a checkpoint was trained on classes that are tested.
-func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, plan *protocol.Plan) string {
+func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, plan *split.Plan) string {
 	queries := plan.Test.Queries
 	if plan.Given {
 		queries = queries[plan.Test.Known:]

@@ -17,10 +17,9 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/training/trainset"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
@@ -78,7 +77,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 		return nil
 	}
 	if r, err := recipe.LoadWith(p.asPacked, p.File, p.settings()...); err == nil { // useless images are refused before a model is fetched
-		if _, _, err := p.Datasets.Open(ctx, workflow.Source{Data: path}, r); err != nil && ctx.Err() == nil {
+		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path}, r); err != nil && ctx.Err() == nil {
 			return withoutTraining(err, path)
 		}
 	}
@@ -116,15 +115,15 @@ func (p *preparation) fitAspect(r *recipe.Recipe) (*recipe.Recipe, error) {
 		}
 		return r, nil
 	}
-	aspects := trainset.Aspects(set.Pool())
+	aspects := aspectRatios(set.Pool())
 	var settings []string
 	if decides {
 		var why string
-		settings, why = trainset.Squeezing(aspects, r.Data.Size)
+		settings, why = squeezing(aspects, r.Data.Size)
 		p.each("images     ", why)
 	}
 	if crops && (squeezed || settings != nil) {
-		settings = append(settings, trainset.SqueezedCrops(aspects, r)...)
+		settings = append(settings, squeezedCrops(aspects, r)...)
 	}
 	for _, s := range settings {
 		key, value, _ := strings.Cut(s, "=")

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 // What can stand for a recipe is told apart: images of this folder, a file, and a recipe of the program.
@@ -23,7 +23,7 @@ func TestWhatTrainTakes(t *testing.T) {
 	require.NoError(t, os.MkdirAll("done/checkpoints", 0o755))
 	require.NoError(t, os.WriteFile("demo", []byte("name: own"), 0o644))
 	take := func(arg, data string) (p *preparation, said string, err error) {
-		p = newPreparation(Request{File: arg, Data: data, Datasets: new(workflow.Opener), Say: func(f string, args ...any) { said = fmt.Sprintf(f, args...) }})
+		p = newPreparation(Request{File: arg, Data: data, Datasets: new(split.Opener), Say: func(f string, args ...any) { said = fmt.Sprintf(f, args...) }})
 		err = p.takeImages(t.Context())
 		return p, said, err
 	}

@@ -6,7 +6,7 @@
 //	baseline     the workers score the initial model
 //	training     they train, and keep the best checkpoint (rundir.Selection); or, in its place,
 //	head search  they choose a head on cached features, which first show them the near-duplicates that the split must keep together
-//	test         they score the best model (workflow.Conclude)
+//	test         they score the best model (evaluate.Conclude)
 //	refit        the model is fitted again with the held-out images: a head within its search, all layers in a second run
 package job
 
@@ -14,15 +14,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/job/dryrun"
-	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 // Job is a recipe whose data is there and fits. It does not change after Prepare.
@@ -33,7 +30,7 @@ type Job struct {
 
 	// Images has what is trained on and evaluated meanwhile. Both are nil if the job is only planned, and its dataset is not at hand.
 	Images *dataset.Set
-	Split  *protocol.Plan
+	Split  *split.Plan
 	Needs  *dryrun.Plan // what --dry-run prints; nil for Work, and for Submit if the number of images is unknown
 	Fault  error        // why the run of a dry run would not begin here
 }
@@ -52,27 +49,6 @@ func Prepare(ctx context.Context, q Request) (*Job, error) {
 
 // Close copies to the object store what is only in the local output folder.
 func (j *Job) Close(ctx context.Context) error { return j.Stored.Close(ctx) }
-
-// Run is one run of workers.
-type Run struct {
-	workflow.Run
-	Title  string
-	Steps  int64
-	Result *rundir.Result // once it has ended
-}
-
-// Runs returns the runs of the job without the refit: with compare first the twin without mixing, and last the recipe's own.
-func (j *Job) Runs() (runs []Run, err error) {
-	own := new(*j.Recipe)  // the coordinator fixes its engine.isa
-	if j.Purpose == Work { // the twin has its own workers
-		return []Run{{Run: workflow.Run{ID: j.ID, Recipe: own, Out: j.Out}}}, nil
-	}
-	all, err := workflow.Runs(own, j.Out)
-	for _, r := range all {
-		runs = append(runs, Run{Run: r, Title: report.Title(r.Recipe), Steps: cmp.Or(j.Needs, new(dryrun.Plan)).Steps})
-	}
-	return runs, err
-}
 
 // Trainer takes a run from its last checkpoint to its end: with worker processes, in this process, or as one of its workers.
 // The result is nil if others go on from there.
@@ -95,7 +71,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 // run stores the split for a run that has not begun, and trains it. Of standalone workers, only rank 0 may write, and does so later.
 func (j *Job) run(ctx context.Context, r Run, train Trainer) (*rundir.Result, error) {
 	if j.Purpose != Work && !begun(r.Out) {
-		if err := workflow.Store(r.Out, j.Split); err != nil {
+		if err := split.Store(r.Out, j.Split); err != nil {
 			return nil, err
 		}
 	}
@@ -104,7 +80,7 @@ func (j *Job) run(ctx context.Context, r Run, train Trainer) (*rundir.Result, er
 
 // refit trains the refit of a run, if it has one, and completes the run's result.
 func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
-	next, err := own.Refit(j.Split, own.Result)
+	next, err := own.refit(j.Split)
 	if err != nil {
 		return err
 	}
@@ -113,8 +89,7 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	}
 	var refit *rundir.Result
 	if next != nil {
-		title := fmt.Sprintf("refit on all %d images; the scores that it prints are not for reporting", len(j.Split.Final))
-		if refit, err = j.run(ctx, Run{Run: *next, Title: title, Steps: next.Recipe.Train.Steps}, train); err != nil || refit == nil {
+		if refit, err = j.run(ctx, *next, train); err != nil || refit == nil {
 			return err
 		}
 	} else if own.Result.Pending == "" && own.Result.Refit == nil {
@@ -127,7 +102,7 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 }
 
 // discardOtherRefit deletes the refit of a shorter run, which has been resumed. Standalone workers leave no recipe, only a result.
-func (j *Job) discardOtherRefit(ctx context.Context, next *workflow.Run) error {
+func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
 	out := rundir.Refit(j.Out)
 	old, _ := rundir.Begun(out)
 	ended, _ := rundir.FetchResult(ctx, out)

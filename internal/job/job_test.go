@@ -13,8 +13,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/workflow"
 )
 
 // A worker whose images are in a store that is away may try again; one with other unreadable images need not.
@@ -39,11 +39,11 @@ func request(t *testing.T, set ...string) Request {
 	t.Chdir(t.TempDir())
 	photos(t, "bcdefghijk")
 	require.NoError(t, os.WriteFile("r.yaml", []byte("model: {arch: conv4, norm: group}\nmix: {level: embed}\ndata: {size: 16}"), 0o644))
-	return Request{File: "r.yaml", Set: set, Data: "photos", Out: "run", Datasets: new(workflow.Opener)}
+	return Request{File: "r.yaml", Set: set, Data: "photos", Out: "run", Datasets: new(split.Opener)}
 }
 
 func prepared(t *testing.T, q Request) *Job {
-	q.Datasets = new(workflow.Opener)
+	q.Datasets = new(split.Opener)
 	j, err := Prepare(t.Context(), q)
 	require.NoError(t, err)
 	return j

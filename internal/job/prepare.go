@@ -10,9 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/trainset"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -47,7 +46,7 @@ type Request struct {
 	Planned Planned // of a DryRun
 
 	Target   func(*recipe.Recipe) (gpus, bf16 bool) // of the workers; nil for this machine
-	Datasets *workflow.Opener                       // has the images until the caller closes it
+	Datasets *split.Opener                          // has the images until the caller closes it
 	Fetching hub.Progress                           // may be nil
 	Say      func(format string, args ...any)       // takes lines for people; may be nil
 }
@@ -61,7 +60,7 @@ type Planned struct {
 // preparation is a job that is being prepared. Its steps mark the errors that the user must fix.
 type preparation struct {
 	Job
-	parent  func() (*workflow.Parent, error) // resolves --from or model.pretrained once; nil until the recipe is read
+	parent  func() (*split.Parent, error) // resolves --from or model.pretrained once; nil until the recipe is read
 	origins []recipe.Origin
 	given   map[string]bool // which keys of the preprocessing the recipe sets itself
 }
@@ -108,9 +107,9 @@ func (p *preparation) chooseOutput(context.Context) error {
 func (p *preparation) findData(ctx context.Context) (err error) {
 	r := p.Recipe
 	if p.Purpose == Train || p.Purpose == Work {
-		p.Data, err = trainset.Find(ctx, p.Data, r, p.Say)
+		p.Data, err = findImages(ctx, p.Data, r, p.Say)
 	} else if p.Data = cmp.Or(p.Data, r.Data.Path); p.Data == "" && p.Purpose == DryRun {
-		if dir, _, _ := trainset.SynthFolder(r.Data.Synth); !rundir.Vacant(dir) {
+		if dir, _, _ := SynthFolder(r.Data.Synth); !rundir.Vacant(dir) {
 			p.Data = dir
 		}
 	}
@@ -118,11 +117,11 @@ func (p *preparation) findData(ctx context.Context) (err error) {
 }
 
 // source says where the images of a recipe are, and from which run it starts.
-func (p *preparation) source(r *recipe.Recipe) workflow.Source {
+func (p *preparation) source(r *recipe.Recipe) split.Source {
 	if name := cmp.Or(r.Model.Pretrained, p.From); p.parent == nil {
-		p.parent = sync.OnceValues(func() (*workflow.Parent, error) { return workflow.FindParent(name) })
+		p.parent = sync.OnceValues(func() (*split.Parent, error) { return split.FindParent(name) })
 	}
-	return workflow.Source{Data: cmp.Or(p.Data, r.Data.Path), Parent: p.parent, Note: func(text string) { p.Say("Note: %s", text) }}
+	return split.Source{Data: cmp.Or(p.Data, r.Data.Path), Parent: p.parent, Note: func(text string) { p.Say("Note: %s", text) }}
 }
 
 // split decides the split of all runs of the job. Once one of them has begun, that is its stored split.
@@ -208,5 +207,5 @@ func (j *Job) Outline() Outline {
 	if j.Split == nil {
 		return Outline{Steps: j.Recipe.Train.Steps, All: "all", Given: j.Data == "", Refits: j.Recipe.Data.Refit != "no"}
 	}
-	return Outline{j.Needs.Steps, fmt.Sprint("all ", len(j.Split.Final)), j.Split.Given, workflow.Has(workflow.Refitting, j.Recipe, j.Split)}
+	return Outline{j.Needs.Steps, fmt.Sprint("all ", len(j.Split.Final)), j.Split.Given, split.HasStage(split.RefitStage, j.Recipe, j.Split)}
 }

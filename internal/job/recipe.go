@@ -13,8 +13,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/trainset"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
@@ -150,10 +150,10 @@ func (p *preparation) fitBatch(ctx context.Context, r *recipe.Recipe, given func
 	if err != nil {
 		return c, cmp.Or(ctx.Err(), p.later(err))
 	}
-	train := trainset.Trained(set, plan, r)
+	train := split.Trained(set, plan, r)
 	if c.From = "the data in " + from.Data; !given("batch.classes") {
-		c.Unset = trainset.Fitting(r, train)
-	} else if c.Always = trainset.Smaller(r, train); len(c.Always) > 0 {
+		c.Unset = fittingBatch(r, train)
+	} else if c.Always = smallerBatch(r, train); len(c.Always) > 0 {
 		p.Say("There are %d classes to train on, so batches are smaller than those of the recipe (%d classes).", len(train.Classes), r.Batch.Classes)
 	}
 	return c, nil
@@ -196,5 +196,5 @@ func Agree(ctx context.Context, q Request, leaders *recipe.Recipe) (data string,
 		return "", usererror.Mark(fmt.Errorf("the recipe of this task differs from the leader's: %s; give all tasks the same recipe and settings",
 			strings.Join(changes[:min(3, len(changes))], ", ")))
 	}
-	return trainset.Find(ctx, p.Data, p.Recipe, p.Say)
+	return findImages(ctx, p.Data, p.Recipe, p.Say)
 }

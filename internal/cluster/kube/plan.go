@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/job/sweep"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -28,7 +28,7 @@ type Planned struct {
 
 // Plan prepares the runs of an order as metrix train and metrix sweep do. Of q, only Fetching and Say are used.
 func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err error) {
-	q.Purpose, q.Datasets, q.Set, q.Workers, q.Data, q.From = job.Submit, new(workflow.Opener), o.Set, o.Workers, o.Data, o.From
+	q.Purpose, q.Datasets, q.Set, q.Workers, q.Data, q.From = job.Submit, new(split.Opener), o.Set, o.Workers, o.Data, o.From
 	defer q.Datasets.Close()
 	q.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return o.GPUs > 0, true }
 	err = eachRun(ctx, sweep.Grid{Request: q, Seeds: o.Seeds, Values: o.Grid}, o.Paths, func(j *job.Job, r job.Run) error {
@@ -96,7 +96,7 @@ func eachRun(ctx context.Context, o sweep.Grid, paths []string, use func(*job.Jo
 			for _, r := range row.Runs {
 				j, err := o.Prepare(ctx, row, r)
 				if err == nil {
-					err = use(j, job.Run{Run: workflow.Run{ID: run.ID(r.Out), Recipe: r.Recipe, Out: r.Out}, Title: fmt.Sprintf("%s, seed %d", row.Name, r.Seed)})
+					err = use(j, job.Run{ID: run.ID(r.Out), Recipe: r.Recipe, Out: r.Out, Title: fmt.Sprintf("%s, seed %d", row.Name, r.Seed)})
 				}
 				if err != nil {
 					return err

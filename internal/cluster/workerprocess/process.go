@@ -28,7 +28,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/claim"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/worker"
 )
@@ -57,7 +57,7 @@ type Process struct {
 	log      *slog.Logger
 	inside   bool // another program, whose signals and runtime settings stay its own
 	late     bool // the run had finished before this worker came
-	datasets *workflow.Opener
+	datasets *split.Opener
 }
 
 // Work takes part in the run until that is over, or a signal comes.
@@ -115,7 +115,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	log := p.log
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	p.datasets = new(workflow.Opener)
+	p.datasets = new(split.Opener)
 	defer p.datasets.Close()
 	if err := p.resolve(waiting); waiting.Err() != nil {
 		return cli.ErrInterrupted

@@ -13,8 +13,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
-	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -35,11 +34,11 @@ type Images struct {
 }
 
 // Choose opens a data set and chooses the images to evaluate. With geometry, its training split will be embedded, too.
-func Choose(n *trained.Network, data string, asked dataset.Reading, split string, geometry bool) (*dataset.Set, Images, error) {
-	if !slices.Contains([]string{"", splitTest, splitTrain, SplitAll}, split) {
-		return nil, Images{}, fmt.Errorf("--split is %q; it must be test, train or all", split)
+func Choose(n *trained.Network, data string, asked dataset.Reading, which string, geometry bool) (*dataset.Set, Images, error) {
+	if !slices.Contains([]string{"", splitTest, splitTrain, SplitAll}, which) {
+		return nil, Images{}, fmt.Errorf("--split is %q; it must be test, train or all", which)
 	}
-	if geometry && split == SplitAll {
+	if geometry && which == SplitAll {
 		return nil, Images{}, errors.New("--geometry compares the test split with the training split: leave out --split all")
 	}
 	reading, division := n.Reading(data, asked)
@@ -48,31 +47,31 @@ func Choose(n *trained.Network, data string, asked dataset.Reading, split string
 		all, other := reading.OpenImages(data)
 		queries := other == nil && all.Test.QueryImages > 0 && all.Test.QueryImages < len(all.Test.Images) && len(all.Train.Images) == 0
 		switch {
-		case other != nil || geometry || split == splitTrain || len(all.Train.Classes)+len(all.Test.Classes) < 2:
+		case other != nil || geometry || which == splitTrain || len(all.Train.Classes)+len(all.Test.Classes) < 2:
 			return nil, Images{}, err
-		case queries && split != SplitAll:
-			split = splitTest
-		case split == splitTest:
+		case queries && which != SplitAll:
+			which = splitTest
+		case which == splitTest:
 			return nil, Images{}, err
 		default:
-			split = SplitAll
+			which = SplitAll
 		}
 		set = all
 	}
 	if set, err = set.With(n.Recipe.Data.Delivery(n.Recipe.Seed)); err != nil {
 		return nil, Images{}, err
 	}
-	var record *workflow.Record
+	var record *split.Record
 	if !n.Published {
-		if record, err = workflow.ReadRecord(n.Path); err != nil {
+		if record, err = split.ReadRecord(n.Path); err != nil {
 			return nil, Images{}, err
 		}
 	}
-	c := Images{Name: split}
-	if split == "" {
+	c := Images{Name: which}
+	if which == "" {
 		c = unseen(set, n, division, geometry)
 	}
-	if (split == "" || split == splitTest) && !geometry {
+	if (which == "" || which == splitTest) && !geometry {
 		if held, ok := heldOut(set, n, record); ok {
 			c = held
 		}
@@ -96,15 +95,15 @@ func Choose(n *trained.Network, data string, asked dataset.Reading, split string
 }
 
 // heldOut returns the test images that the model's run drew from this set, unless the model was refitted on them.
-func heldOut(set *dataset.Set, n *trained.Network, record *workflow.Record) (Images, bool) {
+func heldOut(set *dataset.Set, n *trained.Network, record *split.Record) (Images, bool) {
 	if record == nil || !record.Splits() {
 		return Images{}, false
 	}
-	plan, err := protocol.New(set, n.Recipe)
+	plan, err := split.New(set, n.Recipe)
 	if err != nil || plan.Given {
 		return Images{}, false
 	}
-	sums, _ := workflow.Hash(context.Background(), set) // it fails only with its context
+	sums, _ := split.Hash(context.Background(), set) // it fails only with its context
 	if plan, err = record.Apply(plan.WithSums(sums), n.Recipe); err != nil || !plan.Inherited {
 		return Images{}, false
 	}
@@ -113,7 +112,7 @@ func heldOut(set *dataset.Set, n *trained.Network, record *workflow.Record) (Ima
 }
 
 // seenQueries counts the queries of a split that the model was fitted on.
-func seenQueries(record *workflow.Record, s *dataset.Split) int {
+func seenQueries(record *split.Record, s *dataset.Split) int {
 	if record == nil || len(record.Seen) == 0 {
 		return 0
 	}
@@ -121,7 +120,7 @@ func seenQueries(record *workflow.Record, s *dataset.Split) int {
 	for i := range queries {
 		queries[i] = i
 	}
-	sums, _ := workflow.Hash(context.Background(), &dataset.Set{Train: s.Select(queries), Test: s.Select(nil)})
+	sums, _ := split.Hash(context.Background(), &dataset.Set{Train: s.Select(queries), Test: s.Select(nil)})
 	return record.Seen.Among(sums)
 }
 
@@ -150,7 +149,7 @@ func unseen(set *dataset.Set, n *trained.Network, division compat.Options, geome
 			r.Data.Protocol = recipe.ProtocolHalves
 		}
 		if len(set.ClassesInBoth()) > 0 {
-			if plan, err := protocol.New(set, r); err == nil {
+			if plan, err := split.New(set, r); err == nil {
 				return Images{Split: plan.Split(plan.Test), Name: splitTest, Known: plan.Test.Known}
 			}
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -32,14 +32,14 @@ type Notes struct {
 }
 
 // Read reads queries and what they are searched in: the other file, if there is one, or each other.
-func Read(file, other, split string) (queries, gallery retrieval.Rows, notes Notes, err error) {
+func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Notes, err error) {
 	if file == other {
 		return queries, gallery, notes, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
 	}
 	classes := classNumbers{}
 	read := func(path string) (s savedRows, err error) {
 		scaled := false
-		if s, err = readStored(path, split, classes); err == nil {
+		if s, err = readStored(path, which, classes); err == nil {
 			scaled, err = normaliseRows(s.rows)
 		}
 		if scaled {
@@ -110,16 +110,16 @@ type savedRows struct {
 }
 
 // readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
-func readStored(path, split string, classes classNumbers) (savedRows, error) {
+func readStored(path, which string, classes classNumbers) (savedRows, error) {
 	switch strings.ToLower(filepath.Ext(path)) {
 	case ".npy", ".parquet":
 		set, err := vectors.Read(path)
 		if err != nil {
 			return savedRows{}, err
 		}
-		return chooseVectors(set, split, classes)
+		return chooseVectors(set, which, classes)
 	}
-	if split != "" {
+	if which != "" {
 		return savedRows{}, errors.New("--split has no effect: this file does not say which split an image belongs to")
 	}
 	rows, err := readTensors(path, classes)
@@ -128,16 +128,16 @@ func readStored(path, split string, classes classNumbers) (savedRows, error) {
 
 // chooseVectors returns the vectors of one split, as --split says. Without it they are those for testing, or all where no
 // image has a split. Images without a class cannot be scored and are left out.
-func chooseVectors(set *vectors.Set, split string, classes classNumbers) (s savedRows, err error) {
+func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s savedRows, err error) {
 	tests := func(part string) bool { return part == "test" || part == "query" || part == "gallery" }
 	wanted := func(part string) bool { return true }
 	switch {
-	case split == splitTrain:
+	case which == splitTrain:
 		wanted = func(part string) bool { return part == "train" || part == "val" }
-	case split == splitTest, split == "" && slices.ContainsFunc(set.Splits, tests):
+	case which == splitTest, which == "" && slices.ContainsFunc(set.Splits, tests):
 		wanted = tests
-	case split != "" && split != SplitAll:
-		return s, fmt.Errorf("--split is %q; it must be test, train or all", split)
+	case which != "" && which != SplitAll:
+		return s, fmt.Errorf("--split is %q; it must be test, train or all", which)
 	}
 	maker := set.Maker // a copy, which does not keep the set in memory
 	s.rows.Dim, s.maker, s.restricted = set.Dim, &maker, set.Restricted
@@ -189,7 +189,7 @@ func seenVectors(t *vectors.Table, rows []int) string {
 			sums = append(sums, contentSum(t, i))
 		}
 	}
-	if record, _ := workflow.ReadRecord(t.Checkpoint); record != nil && record.Seen.Among(sums) > 0 {
+	if record, _ := split.ReadRecord(t.Checkpoint); record != nil && record.Seen.Among(sums) > 0 {
 		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
 	}
 	if both := trained.ClassesOf(m).Among(slices.Collect(maps.Keys(labels))); len(both) > 0 {
@@ -269,7 +269,7 @@ func TrainedOn(t *vectors.Table) bool {
 	for i := range sums {
 		sums[i] = contentSum(t, i)
 	}
-	record, _ := workflow.ReadRecord(t.Checkpoint) // a published model has none
+	record, _ := split.ReadRecord(t.Checkpoint) // a published model has none
 	return record != nil && record.Seen.Among(sums) > 0
 }
 

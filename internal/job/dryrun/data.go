@@ -6,8 +6,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/training/protocol"
-	"github.com/metrixml/metrix/internal/training/trainset"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -27,11 +26,11 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 }
 
 // Describe counts the images of a divided set.
-func Describe(path string, set *dataset.Set, plan *protocol.Plan, r *recipe.Recipe) (Data, *dataset.Split) {
+func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe) (Data, *dataset.Split) {
 	count := func(s *dataset.Split) dataset.Count {
 		return dataset.Count{Images: len(s.Images), Classes: len(s.Classes)}
 	}
-	train, test := trainset.Trained(set, plan, r), set.Test
+	train, test := split.Trained(set, plan, r), set.Test
 	if r.Searches() {
 		test = plan.Pool.Select(plan.Test.Queries)
 	}
@@ -49,7 +48,7 @@ func Describe(path string, set *dataset.Set, plan *protocol.Plan, r *recipe.Reci
 }
 
 // heldOut returns the queries and gallery images of a fold that it does not train on, each once.
-func heldOut(plan *protocol.Plan, f protocol.Fold) *dataset.Split {
+func heldOut(plan *split.Plan, f split.Fold) *dataset.Split {
 	trained := make([]bool, len(plan.Pool.Images))
 	for _, i := range f.Train {
 		trained[i] = true

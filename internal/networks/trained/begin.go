@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/workflow"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
@@ -34,7 +34,7 @@ func LoadPretrained(m recipe.Model, n *model.Network, params, buffers []float32)
 type Start struct {
 	Report   weights.Report
 	Manifest checkpoint.Manifest
-	Record   *workflow.Record
+	Record   *split.Record
 	Heads    []checkpoint.Tensor // the earlier ones of a head search
 	proxies  []float32
 }
@@ -67,7 +67,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 	if err != nil {
 		return s, fmt.Errorf("%w: %w; docs/weights.md says what it can be", ErrPretrained, err)
 	}
-	s.Manifest, s.Record = manifest, workflow.RecordOf(manifest, files[workflow.RecordFile])
+	s.Manifest, s.Record = manifest, split.RecordOf(manifest, files[split.RecordFile])
 	stored := s.withHead(files[rundir.ModelFile], head)
 	if at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == ProxiesName }); at >= 0 {
 		s.proxies = stored[at].Data
@@ -91,9 +91,9 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 // withHead moves the earlier heads from some tensors to s, and puts the named one, or else the one before the refit, in place of the final one.
 func (s *Start) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
 	var head []float32
-	for _, earlier := range []string{workflow.HeadBeforeRefit, workflow.HeadBeforeValidation} {
+	for _, earlier := range []string{split.HeadBeforeRefit, split.HeadBeforeValidation} {
 		if at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == earlier }); at >= 0 {
-			if name == earlier || name == workflow.HeadBeforeValidation {
+			if name == earlier || name == split.HeadBeforeValidation {
 				head = stored[at].Data
 			}
 			s.Heads, stored = append(s.Heads, stored[at]), slices.Concat(stored[:at], stored[at+1:])

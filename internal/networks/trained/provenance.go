@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
-	"github.com/metrixml/metrix/internal/training/workflow"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -72,7 +72,7 @@ func (c Classes) Among(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c[classHash(name)] })
 }
 
-// HeldOut reports whether a checkpoint from before workflow.Record has a head that was fitted without this test split.
+// HeldOut reports whether a checkpoint from before split.Record has a head that was fitted without this test split.
 func HeldOut(m checkpoint.Manifest, test *dataset.Split) bool {
 	return m.Extra[heldOutKey] == digest(test)
 }
@@ -113,7 +113,7 @@ func ThresholdOf(m checkpoint.Manifest) *retrieval.OperatingPoint {
 
 // OwnData reports whether the images at a path are best read and divided as the model's run did: if so read, they have classes that it
 // was trained on, or, if those are unknown, can be read so at all.
-func OwnData(m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *workflow.Opener) bool {
+func OwnData(m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *split.Opener) bool {
 	if r.Data.Reading() == (dataset.Reading{Layout: dataset.LayoutAuto}) && r.Data.Protocol == recipe.ProtocolAuto {
 		return false // nothing to keep
 	}
@@ -129,7 +129,7 @@ func OwnData(m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *wor
 
 // Reading returns how to read the images at a path for this model, and how its run divided them. What the user has asked for counts.
 func (n *Network) Reading(path string, asked dataset.Reading) (dataset.Reading, compat.Options) {
-	var datasets workflow.Opener
+	var datasets split.Opener
 	defer datasets.Close()
 	if n.Published || !OwnData(n.Manifest, n.Recipe, path, &datasets) {
 		return asked, compat.Options{}

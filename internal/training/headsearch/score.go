@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -15,7 +15,7 @@ import (
 const sumWidth = 6
 
 // Embed returns the embeddings that a head gives the images of a fold, in the order of Plan.Split.
-func (s *Search) Embed(ctx context.Context, h Head, f protocol.Fold) (rows retrieval.Rows, err error) {
+func (s *Search) Embed(ctx context.Context, h Head, f split.Fold) (rows retrieval.Rows, err error) {
 	images, _ := f.Scored()
 	rows = evaluate.RowsOf(s.Plan.Split(f), s.Dim)
 	x, err := h.Apply(ctx, s.rows(images), s.Dim)
@@ -23,14 +23,14 @@ func (s *Search) Embed(ctx context.Context, h Head, f protocol.Fold) (rows retri
 	return rows, err
 }
 
-func (s *Search) embed(ctx context.Context, h Head, f protocol.Fold) (queries, gallery retrieval.Rows, err error) {
+func (s *Search) embed(ctx context.Context, h Head, f split.Fold) (queries, gallery retrieval.Rows, err error) {
 	rows, err := s.Embed(ctx, h, f)
 	queries, gallery = evaluate.Queries(s.Plan.Split(f), rows)
 	return queries, gallery, err
 }
 
 // score writes the sums of a head on a fold to dst.
-func (s *Search) score(ctx context.Context, dst []float32, h Head, f protocol.Fold) error {
+func (s *Search) score(ctx context.Context, dst []float32, h Head, f split.Fold) error {
 	queries, gallery, err := s.embed(ctx, h, f)
 	if err != nil {
 		return err

@@ -15,8 +15,8 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -25,7 +25,7 @@ var shrinkages = []float64{0.9, 0.7, 0.5, 0.3, 0.15, 0.05}
 
 // Search is one search for a head.
 type Search struct {
-	Plan     *protocol.Plan
+	Plan     *split.Plan
 	Features []float32 // Dim values for each image of the pool; zeros for a broken one
 	Dim      int
 	Refits   bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
@@ -78,7 +78,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 }
 
 // affordable returns as many folds as give enough queries, or as wide features allow, each with a limited number of queries.
-func (s *Search) affordable(all []protocol.Fold) (folds []protocol.Fold) {
+func (s *Search) affordable(all []split.Fold) (folds []split.Fold) {
 	const (
 		enough = 3000 // queries: Recall@1 then has a standard error below a point
 		usual  = 768  // features
@@ -101,7 +101,7 @@ func (s *Search) affordable(all []protocol.Fold) (folds []protocol.Fold) {
 }
 
 // whole leaves broken images out of the training images of a fold.
-func (s *Search) whole(f protocol.Fold) protocol.Fold {
+func (s *Search) whole(f split.Fold) split.Fold {
 	f.Train = slices.DeleteFunc(slices.Clone(f.Train), func(i int) bool { return evaluate.IsZero(s.Features[i*s.Dim:][:s.Dim]) })
 	return f
 }
@@ -124,7 +124,7 @@ func (s *Search) scatter(ctx context.Context, images []int) (*scatter, error) {
 }
 
 // validateWhitening scores the pretrained model, and then whitening with each shrinkage.
-func (s *Search) validateWhitening(ctx context.Context, folds []protocol.Fold) ([]rundir.Candidate, error) {
+func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]rundir.Candidate, error) {
 	all := []rundir.Candidate{{}}
 	for _, shrinkage := range shrinkages {
 		all = append(all, rundir.Candidate{Shrinkage: shrinkage})
@@ -145,7 +145,7 @@ func (s *Search) validateWhitening(ctx context.Context, folds []protocol.Fold) (
 }
 
 // validateTraining returns the best step of each way to train a head. Metrix is tried on whitened features.
-func (s *Search) validateTraining(ctx context.Context, folds []protocol.Fold, shrinkage float64, base rundir.Candidate) (found []rundir.Candidate, err error) {
+func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, shrinkage float64, base rundir.Candidate) (found []rundir.Candidate, err error) {
 	kinds := []rundir.Candidate{{Mixed: s.Mixing[0]}}
 	for _, mixed := range s.Mixing {
 		kinds = append(kinds, rundir.Candidate{Shrinkage: shrinkage, Mixed: mixed})
@@ -201,14 +201,14 @@ func (s *Search) fit(ctx context.Context, c rundir.Candidate, images []int, use 
 
 // refit fits the chosen candidate for the test, for the delivered model, and for the folds that calibrate the threshold: those of
 // validation and, if they have no new classes to stand for strangers, others that do.
-func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []protocol.Fold, r *Result) error {
-	folds := []protocol.Fold{s.whole(s.Plan.Test)}
+func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []split.Fold, r *Result) error {
+	folds := []split.Fold{s.whole(s.Plan.Test)}
 	if s.Refits {
-		folds = append(folds, s.whole(protocol.Fold{Train: s.Plan.Final}))
+		folds = append(folds, s.whole(split.Fold{Train: s.Plan.Final}))
 	}
-	var open []protocol.Fold
+	var open []split.Fold
 	if !slices.ContainsFunc(validation, hasNewClasses) {
-		open = s.affordable(slices.DeleteFunc(s.Plan.OpenSet(), func(f protocol.Fold) bool { return !hasNewClasses(f) }))
+		open = s.affordable(slices.DeleteFunc(s.Plan.OpenSet(), func(f split.Fold) bool { return !hasNewClasses(f) }))
 	}
 	heads, width := slices.Concat(folds, validation, open), s.Dim*s.Dim+s.Dim
 	all, err := s.Share(ctx, "refit", len(heads), width, func(ctx context.Context, i int, dst []float32) error {
@@ -271,15 +271,15 @@ func (s *Search) dropUseless(ctx context.Context, r *Result) error {
 	return nil
 }
 
-func hasNewClasses(f protocol.Fold) bool { return f.Known < len(f.Queries) }
+func hasNewClasses(f split.Fold) bool { return f.Known < len(f.Queries) }
 
 // addStrangers searches the training images of a fold for those of some images whose classes it has held out.
-func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head, f protocol.Fold, images []int) error {
+func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head, f split.Fold, images []int) error {
 	held := map[int]bool{}
 	for _, i := range f.Queries[f.Known:] {
 		held[s.Plan.Pool.Images[i].Class] = true
 	}
-	f = protocol.Fold{Gallery: f.Train, Queries: slices.DeleteFunc(slices.Clone(images), func(i int) bool { return !held[s.Plan.Pool.Images[i].Class] })}
+	f = split.Fold{Gallery: f.Train, Queries: slices.DeleteFunc(slices.Clone(images), func(i int) bool { return !held[s.Plan.Pool.Images[i].Class] })}
 	if len(f.Queries) == 0 {
 		return nil
 	}
@@ -302,7 +302,7 @@ func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head
 
 // Settle groups the near-duplicates that the features show, unless the plan has them, and returns what else relates images.
 func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Related, err error) {
-	var all protocol.Fold
+	var all split.Fold
 	for i := range s.Plan.Pool.Images {
 		all.Queries = append(all.Queries, i)
 	}

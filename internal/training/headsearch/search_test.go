@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -37,7 +37,7 @@ func noisy(t *testing.T, light float64) *Search {
 		}
 	}
 	var err error
-	s.Plan, err = protocol.New(&dataset.Set{Train: all, Test: &dataset.Split{}, Halved: true}, recipe.Default())
+	s.Plan, err = split.New(&dataset.Set{Train: all, Test: &dataset.Split{}, Halved: true}, recipe.Default())
 	require.NoError(t, err)
 	s.Share = func(ctx context.Context, _ string, n, width int, job func(context.Context, int, []float32) error) ([]float32, error) {
 		x := make([]float32, n*width)

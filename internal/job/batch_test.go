@@ -1,4 +1,4 @@
-package trainset
+package job
 
 import (
 	"testing"
@@ -25,6 +25,6 @@ func TestBatchesOfSmallData(t *testing.T) {
 	} {
 		r := recipe.Default()
 		r.Batch = c.batch
-		require.Equal(t, c.want, Smaller(r, &dataset.Split{Classes: make([]string, c.classes)}), c)
+		require.Equal(t, c.want, smallerBatch(r, &dataset.Split{Classes: make([]string, c.classes)}), c)
 	}
 }

@@ -1,4 +1,4 @@
-package workflow
+package split
 
 import (
 	"errors"
@@ -6,7 +6,6 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -34,7 +33,7 @@ func FindParent(name string) (p *Parent, err error) {
 
 // Start returns the model from which a run starts, and which of its earlier heads: with an inherited split, one that has seen neither the
 // validation nor the test images.
-func Start(r *recipe.Recipe, plan *protocol.Plan, holdsOut bool) (m recipe.Model, head string) {
+func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string) {
 	switch m = r.Model; {
 	case plan != nil && plan.Inherited:
 		if tested := rundir.BeforeRefit(m.Pretrained); tested != m.Pretrained {

@@ -1,4 +1,4 @@
-package trainset
+package job
 
 import (
 	"fmt"
@@ -12,8 +12,8 @@ import (
 // rows do, and no worker can have less.
 const mostShards = 4
 
-// Fitting are the settings that suit a training split.
-func Fitting(r *recipe.Recipe, train *dataset.Split) (settings []string) {
+// fittingBatch are the settings that suit a training split.
+func fittingBatch(r *recipe.Recipe, train *dataset.Split) (settings []string) {
 	classes := min(len(train.Classes), r.Batch.Classes)
 	if classes < 2 {
 		return nil
@@ -29,9 +29,9 @@ func Fitting(r *recipe.Recipe, train *dataset.Split) (settings []string) {
 	return settings
 }
 
-// Smaller are the settings with which batches have no more classes than there are, in shards about as large as before. What the
+// smallerBatch are the settings with which batches have no more classes than there are, in shards about as large as before. What the
 // recipe does not set is 0 here.
-func Smaller(r *recipe.Recipe, train *dataset.Split) []string {
+func smallerBatch(r *recipe.Recipe, train *dataset.Split) []string {
 	b := r.Batch
 	if len(train.Classes) >= b.Classes {
 		return nil
@@ -64,8 +64,8 @@ func Smaller(r *recipe.Recipe, train *dataset.Split) []string {
 	return nil
 }
 
-// Repeated says so where no class has as many images as a batch takes of one.
-func Repeated(images int, train *dataset.Split) string {
+// repeatedImages says so where no class has as many images as a batch takes of one.
+func repeatedImages(images int, train *dataset.Split) string {
 	largest := 0
 	for _, class := range train.ByClass() {
 		largest = max(largest, len(class))

@@ -1,12 +1,4 @@
-// Package protocol decides which images of a data set are trained on, which choose a model and which are reported.
-//
-// There are two kinds of queries. With known classes, the queries are new images of the classes that were trained on, and the training images
-// are the gallery. With new classes, the images of classes that were never trained on are compared with each other. Both at once
-// share one gallery, as in a deployed index: the training images and those of the new classes.
-//
-// Given splits are kept. Otherwise a fifth of the classes, of the images or of both is held out for the test, and the rest is
-// cross-validated. Related images are one group, which stays on one side. All of it follows from the index, the groups and the seed.
-package protocol
+package split
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package workflow
+package split
 
 import (
 	"bytes"
@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -50,7 +49,7 @@ func identify(s *dataset.Split, i int) identity {
 }
 
 func roleNames() []string {
-	return []string{protocol.Trains: "train", protocol.Validates: "val", protocol.Tests: "test"}
+	return []string{Trains: "train", Validates: "val", Tests: "test"}
 }
 
 func drawnBy(r *recipe.Recipe) string {
@@ -58,7 +57,7 @@ func drawnBy(r *recipe.Recipe) string {
 }
 
 // Store writes the split to the output folder of a run.
-func Store(out string, plan *protocol.Plan) error {
+func Store(out string, plan *Plan) error {
 	set, r := plan.Source()
 	s := storedSplit{
 		Format: rundir.SplitFormat, Digest: set.Digest(), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
@@ -80,7 +79,7 @@ func Store(out string, plan *protocol.Plan) error {
 }
 
 // apply returns the plan of the set as it was when the split was stored.
-func (s *storedSplit) apply(set *dataset.Set, from Source, r *recipe.Recipe) (*protocol.Plan, error) {
+func (s *storedSplit) apply(set *dataset.Set, from Source, r *recipe.Recipe) (*Plan, error) {
 	if set.Digest() != s.Digest {
 		own, why := s.restrict(set)
 		if own == nil {
@@ -102,14 +101,14 @@ func (s *storedSplit) apply(set *dataset.Set, from Source, r *recipe.Recipe) (*p
 	if plan.Stored = true; len(s.Images) == 0 {
 		return plan, nil
 	}
-	groups, roles, sums := make([]int32, len(s.Images)), make([]protocol.Role, len(s.Images)), make([]uint64, len(s.Images))
+	groups, roles, sums := make([]int32, len(s.Images)), make([]Role, len(s.Images)), make([]uint64, len(s.Images))
 	names := roleNames()
 	for i, im := range s.Images {
 		role := slices.Index(names, im.Role)
 		if role < 0 || im.Group < 0 || int(im.Group) > i || len(s.Images) != len(plan.Groups) {
 			return nil, fmt.Errorf("split.json in %s is damaged at image %d; delete it, and the split is drawn again", from.Stored, i+1)
 		}
-		groups[i], roles[i], sums[i] = im.Group, protocol.Role(role), im.Sum
+		groups[i], roles[i], sums[i] = im.Group, Role(role), im.Sum
 	}
 	if slices.Max(sums) > 0 {
 		plan.Sums = sums

@@ -1,4 +1,4 @@
-package workflow
+package split
 
 import (
 	"encoding/json"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -24,6 +23,9 @@ const (
 
 // Seen is a sorted set of files, known by their contents.
 type Seen []uint64
+
+// SeenIn returns the set of some images, given the sums of all.
+func SeenIn(sums []uint64, images []int) Seen { return Seen{}.With(pick(sums, images)) }
 
 // With returns the set with more files.
 func (s Seen) With(more []uint64) Seen {
@@ -57,15 +59,15 @@ type Record struct {
 
 type recorded struct {
 	sum, class, group uint64
-	role              protocol.Role
+	role              Role
 }
 
-func classTag(plan *protocol.Plan, i int) uint64 {
+func classTag(plan *Plan, i int) uint64 {
 	return uint64(crc32.ChecksumIEEE([]byte(identify(plan.Pool, i).Label)))
 }
 
 // NewRecord is the record of a model that has seen some files before its run, and more in it. plan may be nil.
-func NewRecord(r *recipe.Recipe, plan *protocol.Plan, before Seen, fitted []uint64) *Record {
+func NewRecord(r *recipe.Recipe, plan *Plan, before Seen, fitted []uint64) *Record {
 	c := &Record{Seen: before.With(fitted), Before: before, Heads: r.Searches() && len(fitted) > 0, Protocol: r.Data.Protocol, Validation: r.Data.Validation}
 	if plan != nil && plan.Folded && plan.Sums != nil {
 		for i, role := range plan.Roles() {
@@ -88,7 +90,7 @@ func (c *Record) SeenWith(head string) Seen {
 	}
 	var fitted []uint64
 	for _, im := range c.images {
-		if im.role == protocol.Trains || im.role == protocol.Validates && head == HeadBeforeRefit {
+		if im.role == Trains || im.role == Validates && head == HeadBeforeRefit {
 			fitted = append(fitted, im.sum)
 		}
 	}
@@ -133,7 +135,7 @@ func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
 	}
 	c.Seen, c.Before = numbers[0], numbers[1]
 	for n := numbers[2]; len(n) >= 4; n = n[4:] {
-		c.images = append(c.images, recorded{n[0], n[1], n[2], min(protocol.Role(n[3]), protocol.Tests)})
+		c.images = append(c.images, recorded{n[0], n[1], n[2], min(Role(n[3]), Tests)})
 	}
 	return c
 }
@@ -162,7 +164,7 @@ func readRecord(path string, m checkpoint.Manifest) (_ *Record, err error) {
 
 // Apply returns a plan with the recorded split, if the recipe asks for the same kind and the plan has most of the recorded images, and
 // otherwise the plan as it is. An image that was added goes with its group, or with its class if all of that was held out, or else trains.
-func (c *Record) Apply(plan *protocol.Plan, r *recipe.Recipe) (*protocol.Plan, error) {
+func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 	if c.Protocol != r.Data.Protocol || r.Data.Validation != 0 && r.Data.Validation != c.Validation {
 		return plan, nil
 	}
@@ -178,32 +180,32 @@ func (c *Record) Apply(plan *protocol.Plan, r *recipe.Recipe) (*protocol.Plan, e
 	if 2*found <= len(c.images) {
 		return plan, nil
 	}
-	own := *plan.WithRelated("as in the earlier run", protocol.Equal(len(was), func(i int) (uint64, bool) {
+	own := *plan.WithRelated("as in the earlier run", Equal(len(was), func(i int) (uint64, bool) {
 		if was[i] == nil {
 			return 0, false
 		}
 		return was[i].group, true
 	}))
-	ofGroup, ofClass := map[int32]protocol.Role{}, map[int]protocol.Role{} // the least that a recorded image has
+	ofGroup, ofClass := map[int32]Role{}, map[int]Role{} // the least that a recorded image has
 	for i, im := range was {
 		if im != nil {
 			lower(ofGroup, own.Groups[i], im.role)
 			lower(ofClass, own.Pool.Images[i].Class, im.role)
 		}
 	}
-	roles := make([]protocol.Role, len(was))
+	roles := make([]Role, len(was))
 	for i, im := range was {
 		if roles[i] = max(ofGroup[own.Groups[i]], ofClass[own.Pool.Images[i].Class]); im != nil {
 			roles[i] = im.role
 		}
 	}
-	if own.Settled, own.Inherited = true, true; !slices.Contains(roles, protocol.Validates) || !own.Given && !slices.Contains(roles, protocol.Tests) {
+	if own.Settled, own.Inherited = true, true; !slices.Contains(roles, Validates) || !own.Given && !slices.Contains(roles, Tests) {
 		return plan, nil
 	}
 	return own.WithRoles(own.Groups, roles)
 }
 
-func lower[K comparable](roles map[K]protocol.Role, key K, role protocol.Role) {
+func lower[K comparable](roles map[K]Role, key K, role Role) {
 	if old, ok := roles[key]; !ok || role < old {
 		roles[key] = role
 	}

@@ -1,4 +1,4 @@
-package workflow
+package split
 
 import (
 	"bytes"
@@ -13,7 +13,6 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -27,7 +26,7 @@ func photos(t testing.TB, dir string, images int, classes ...string) {
 	}
 }
 
-func open(t testing.TB, from Source, r *recipe.Recipe) (*dataset.Set, *protocol.Plan) {
+func open(t testing.TB, from Source, r *recipe.Recipe) (*dataset.Set, *Plan) {
 	set, plan, err := new(Opener).Open(t.Context(), from, r)
 	require.NoError(t, err)
 	return set, plan

@@ -1,4 +1,4 @@
-package workflow
+package evaluate
 
 import (
 	"cmp"
@@ -7,8 +7,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/internal/training/protocol"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -17,22 +16,22 @@ import (
 type Findings struct {
 	Scores    *rundir.Evaluation // nil if they are those of the best evaluation
 	Validated bool               // see rundir.Tested
-	Searches  evaluate.Searches
-	Related   evaluate.Related // among the images that were embedded
-	Twins     []int            // test queries with a near-identical training image, by their place in the pool
-	Sums      []uint64         // of the pool, if the plan has none
-	Before    Seen             // by the initial model
-	Untested  error            // why there are no scores
+	Searches  Searches
+	Related   Related    // among the images that were embedded
+	Twins     []int      // test queries with a near-identical training image, by their place in the pool
+	Sums      []uint64   // of the pool, if the plan has none
+	Before    split.Seen // by the initial model
+	Untested  error      // why there are no scores
 }
 
 // Look adds what the embeddings of the test fold show, which are in the order of plan.Split.
-func (f *Findings) Look(ctx context.Context, plan *protocol.Plan, rows retrieval.Rows, threads int) (err error) {
-	split := plan.Split(plan.Test)
-	queries, gallery := evaluate.Queries(split, rows)
+func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Rows, threads int) (err error) {
+	test := plan.Split(plan.Test)
+	queries, gallery := Queries(test, rows)
 	if err = f.Searches.Add(ctx, queries, gallery, plan.Test.Known, threads); err != nil {
 		return err
 	}
-	if f.Related, err = evaluate.FindRelated(ctx, split, rows, evaluate.NearInEmbeddings, threads); err != nil || plan.Settled && !plan.Inherited { // its groups have them
+	if f.Related, err = FindRelated(ctx, test, rows, NearInEmbeddings, threads); err != nil || plan.Settled && !plan.Inherited { // its groups have them
 		return err
 	}
 	images, _ := plan.Test.Scored()
@@ -46,12 +45,12 @@ func (f *Findings) Look(ctx context.Context, plan *protocol.Plan, rows retrieval
 }
 
 // Conclude completes the result of a run with its test, and with the stage that is pending after it. f is nil if there was no test.
-func Conclude(result *rundir.Result, r *recipe.Recipe, plan *protocol.Plan, f *Findings) {
+func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Findings) {
 	if f == nil {
 		return
 	}
-	if needsRefit(r, plan, result) {
-		result.Pending = string(Refitting)
+	if split.NeedsRefit(r, plan, result) {
+		result.Pending = split.RefitStage
 	}
 	best := cmp.Or(result.Best, result.Final, &rundir.Evaluation{})
 	t := &rundir.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Grouped: plan.Grouped}
@@ -79,12 +78,12 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *protocol.Plan, f *F
 }
 
 // related counts the test queries that have a related, near-identical or identical training image.
-func (f *Findings) related(plan *protocol.Plan) (n int) {
+func (f *Findings) related(plan *split.Plan) (n int) {
 	sums := plan.Sums
 	if sums == nil {
 		sums = f.Sums
 	}
-	trained, files, twins := map[int32]bool{}, Seen{}.With(pick(sums, plan.Test.Train)), slices.Sorted(slices.Values(f.Twins))
+	trained, files, twins := map[int32]bool{}, split.SeenIn(sums, plan.Test.Train), slices.Sorted(slices.Values(f.Twins))
 	for _, i := range plan.Test.Train {
 		trained[plan.Groups[i]] = true
 	}
@@ -96,15 +95,8 @@ func (f *Findings) related(plan *protocol.Plan) (n int) {
 	return n
 }
 
-func pick(sums []uint64, images []int) (picked []uint64) {
-	for k := 0; k < len(images) && sums != nil; k++ {
-		picked = append(picked, sums[images[k]])
-	}
-	return picked
-}
-
 // leaks are the reasons for which the scores may not hold on new images.
-func (f *Findings) leaks(plan *protocol.Plan, t *rundir.Tested) (all []string) {
+func (f *Findings) leaks(plan *split.Plan, t *rundir.Tested) (all []string) {
 	const remedy = "name the recording in a column `group`, or with --pattern '^(?P<label>[^/]+)/(?P<group>REGEXP)'"
 	if t.Related > 0 {
 		all = append(all, fmt.Sprintf("%d of the %d test queries have a near-identical or related training image, so new images will score lower", t.Related, len(plan.Test.Queries)))
@@ -116,27 +108,14 @@ func (f *Findings) leaks(plan *protocol.Plan, t *rundir.Tested) (all []string) {
 		all = append(all, fmt.Sprintf("files with consecutive names are alike, as frames of one recording are: %.0f %% of the images have their nearest match within two places, "+
 			"against %.0f %% by chance. The scores and the threshold will not hold on new recordings; %s", 100*r.Consecutive, 100*r.Chance, remedy))
 	}
-	return append(all, Leaks(f.Before, plan)...)
-}
-
-// Leaks says so if the initial model of a run has seen its validation or test images.
-func Leaks(seen Seen, plan *protocol.Plan) (all []string) {
-	if plan.Folded && len(plan.Validation) > 0 {
-		if queries := plan.Validation[0].Queries; seen.Among(pick(plan.Sums, queries)) > 0 {
-			all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d validation images, so their scores and the threshold are too high", seen.Among(pick(plan.Sums, queries)), len(queries)))
-		}
-	}
-	if n := seen.Among(pick(plan.Sums, plan.Test.Queries)); n > 0 {
-		all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d test images, so their scores are too high", n, len(plan.Test.Queries)))
-	}
-	return all
+	return append(all, split.Leaks(f.Before, plan)...)
 }
 
 // fewUnits is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.
 const fewUnits = 10
 
 // fewGroups says so if the queries are of few groups, or if a few large ones outweigh the others (Kish's effective number).
-func fewGroups(plan *protocol.Plan) []string {
+func fewGroups(plan *split.Plan) []string {
 	queries, sizes, squares := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))], map[int32]int{}, 0
 	for _, q := range queries {
 		squares += 2*sizes[plan.Groups[q]] + 1
@@ -154,7 +133,7 @@ func fewGroups(plan *protocol.Plan) []string {
 }
 
 // imbalance says so if the scores stand for few classes.
-func imbalance(plan *protocol.Plan, e *rundir.Evaluation) (all []string) {
+func imbalance(plan *split.Plan, e *rundir.Evaluation) (all []string) {
 	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
 	if e.Known == nil {
 		kinds[plan.Protocol] = &e.Metrics
@@ -173,10 +152,10 @@ func imbalance(plan *protocol.Plan, e *rundir.Evaluation) (all []string) {
 
 // doubts says so if a threshold does not do on the test images what it was calibrated for.
 func doubts(e *rundir.Effect) (all []string) {
-	if e != nil && e.Lost.Share()-2*e.Lost.StandardError > evaluate.MostLost {
+	if e != nil && e.Lost.Share()-2*e.Lost.StandardError > MostLost {
 		all = append(all, "the threshold rejects more than a tenth of the correctly recognised test images, which differ from the validation images; --threshold of search and serve sets a lower one")
 	}
-	if e != nil && e.Accepted.Share() > evaluate.MostAccepted {
+	if e != nil && e.Accepted.Share() > MostAccepted {
 		all = append(all, "the threshold accepts most strangers among the test images, so do not rely on the answer \"unknown\"")
 	} else if e != nil && e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
 		all = append(all, fmt.Sprintf("the strangers are of only %d classes, so the threshold's rates can differ by more than two standard errors; strangers that resemble a known class are accepted far more often", e.Accepted.Classes))

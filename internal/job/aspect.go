@@ -1,4 +1,4 @@
-package trainset
+package job
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 // and of video frames (16:9), and a centre crop keeps less than half of such an image.
 const elongated = 1.6
 
-// Aspects returns the sorted ratios of width to height of a few evenly spaced images. Those that cannot be read are left out.
-func Aspects(s *dataset.Split) []float64 {
+// aspectRatios returns the sorted ratios of width to height of a few evenly spaced images. Those that cannot be read are left out.
+func aspectRatios(s *dataset.Split) []float64 {
 	const sample = 31
 	all := make([]float64, min(sample, len(s.Images)))
 	_ = parallel.Each(context.Background(), runtime.GOMAXPROCS(0), len(all), func(k int) error {
@@ -29,8 +29,8 @@ func Aspects(s *dataset.Split) []float64 {
 	return slices.DeleteFunc(all, func(ratio float64) bool { return ratio == 0 })
 }
 
-// Squeezing returns the settings that suit elongated images for an input of size x size pixels, and says why. There are none for others.
-func Squeezing(aspects []float64, size int) (settings []string, why string) {
+// squeezing returns the settings that suit elongated images for an input of size x size pixels, and says why. There are none for others.
+func squeezing(aspects []float64, size int) (settings []string, why string) {
 	var ratios []float64
 	for _, a := range aspects {
 		ratios = append(ratios, max(a, 1/a))
@@ -46,8 +46,8 @@ func Squeezing(aspects []float64, size int) (settings []string, why string) {
 		fmt.Sprintf("squeezed to a square, as the median aspect ratio is %.2f; --set data.fit=crop crops the centre", median)
 }
 
-// SqueezedCrops returns the settings with which the random crops of training are as elongated as the images that evaluation squeezes.
-func SqueezedCrops(aspects []float64, r *recipe.Recipe) []string {
+// squeezedCrops returns the settings with which the random crops of training are as elongated as the images that evaluation squeezes.
+func squeezedCrops(aspects []float64, r *recipe.Recipe) []string {
 	if len(aspects) == 0 || r.Data.Width > 0 {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package protocol
+package split
 
 import (
 	"github.com/metrixml/metrix/dataset"
@@ -46,4 +46,12 @@ func (p *Plan) evenly() (*dataset.Set, error) {
 	}
 	p.Validation = []Fold{p.fold(without(p.Test.Train, held), held)}
 	return set, nil
+}
+
+// Trained returns the images that the batches of a run are drawn from, given the set that Plan.Divide returns.
+func Trained(set *dataset.Set, plan *Plan, r *recipe.Recipe) *dataset.Split {
+	if r.Searches() {
+		return plan.Pool.Select(plan.Final)
+	}
+	return set.Train
 }

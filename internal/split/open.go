@@ -1,4 +1,4 @@
-package workflow
+package split
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -69,7 +68,7 @@ func (o *Opener) Close() (err error) {
 }
 
 // Open returns the split of a run, and the set whose Train it trains on and whose Test it evaluates meanwhile.
-func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*dataset.Set, *protocol.Plan, error) {
+func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*dataset.Set, *Plan, error) {
 	plan, err := o.split(ctx, from, r)
 	if err != nil {
 		return nil, nil, err
@@ -79,7 +78,7 @@ func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*data
 }
 
 // split decides the split of a run: it is the stored one, that of the run from which this one starts, or a new one.
-func (o *Opener) split(ctx context.Context, from Source, r *recipe.Recipe) (*protocol.Plan, error) {
+func (o *Opener) split(ctx context.Context, from Source, r *recipe.Recipe) (*Plan, error) {
 	set, err := o.Whole(from.Data, r)
 	if err != nil {
 		return nil, err
@@ -117,16 +116,16 @@ func (o *Opener) split(ctx context.Context, from Source, r *recipe.Recipe) (*pro
 }
 
 // draw returns the plan that follows from the index of a set, with its images delivered as a recipe says.
-func draw(set *dataset.Set, r *recipe.Recipe) (_ *protocol.Plan, err error) {
+func draw(set *dataset.Set, r *recipe.Recipe) (_ *Plan, err error) {
 	if compat.Of(r).DisjointClasses {
-		if err := protocol.Separate(set); err != nil {
+		if err := Separate(set); err != nil {
 			return nil, err
 		}
 	}
 	if set, err = set.With(r.Data.Delivery(r.Seed)); err != nil {
 		return nil, err
 	}
-	return protocol.New(set, r)
+	return New(set, r)
 }
 
 func (o *Opener) hash(ctx context.Context, set *dataset.Set) (sums []uint64, err error) {

@@ -1,6 +1,4 @@
-// Package trainset brings a recipe and its images together: it finds or generates them, and
-// fits batches to their classes.
-package trainset
+package job
 
 import (
 	"cmp"
@@ -13,14 +11,13 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/training/protocol"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Find returns where the images of a recipe are: at path, if it is given, where the recipe says, or in the user's cache, in which they
+// findImages returns where the images of a recipe are: at path, if it is given, where the recipe says, or in the user's cache, in which they
 // are generated if they are not there yet.
-func Find(ctx context.Context, path string, r *recipe.Recipe, say func(string, ...any)) (string, error) {
+func findImages(ctx context.Context, path string, r *recipe.Recipe, say func(string, ...any)) (string, error) {
 	switch path = cmp.Or(path, r.Data.Path); {
 	case bucket.Is(path):
 		return path, nil
@@ -49,12 +46,4 @@ func SynthFolder(s recipe.Synth) (string, dataset.SynthConfig, error) {
 	}
 	sum := sha256.Sum256(key)
 	return filepath.Join(bucket.Cache(), "synth-"+hex.EncodeToString(sum[:6])), cfg, nil
-}
-
-// Trained returns the images that the batches of a run are drawn from, given what Plan.Divide returns.
-func Trained(set *dataset.Set, plan *protocol.Plan, r *recipe.Recipe) *dataset.Split {
-	if r.Searches() {
-		return plan.Pool.Select(plan.Final)
-	}
-	return set.Train
 }

@@ -1,0 +1,82 @@
+package job
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+)
+
+// Run is one run of workers.
+type Run struct {
+	ID     run.ID
+	Recipe *recipe.Recipe
+	Out    string
+	Title  string
+	Steps  int64          // that are planned; 0 if unknown
+	Result *rundir.Result // nil until the run has ended
+}
+
+// Runs returns the runs of the job without the refit. With compare, the first is the twin without mixing, which delivers no model.
+// The last is the recipe's own.
+func (j *Job) Runs() ([]Run, error) {
+	r := new(*j.Recipe)    // a copy, as the coordinator fixes its engine.isa
+	if j.Purpose == Work { // the twin has its own workers
+		return []Run{{ID: j.ID, Recipe: r, Out: j.Out}}, nil
+	}
+	own := Run{ID: run.ID(r.Name), Recipe: r, Out: j.Out, Title: report.Title(r)}
+	if j.Needs != nil {
+		own.Steps = j.Needs.Steps
+	}
+	if r.Compare == "none" || r.Mix.Level == "none" {
+		return []Run{own}, nil
+	}
+	plain, err := recipe.Parse(r.Name, r.Canonical(), []string{"mix.level=none", "compare=none"})
+	if err != nil {
+		return nil, fmt.Errorf("the recipe without mixing: %w", err)
+	}
+	if !plain.Searches() {
+		plain.Data.Refit = "no"
+	}
+	twin := Run{ID: own.ID + "-plain", Recipe: plain, Out: rundir.Twin(j.Out), Title: report.Title(plain), Steps: own.Steps}
+	return []Run{twin, own}, nil
+}
+
+// refit returns the run that trains the delivered model on all images but a given test split, for as many epochs as the best model of
+// a run had. It is nil if there is no such stage, or if training did not help.
+func (own Run) refit(plan *split.Plan) (*Run, error) {
+	r, best := own.Recipe, own.Result.Best
+	if !split.NeedsRefit(r, plan, own.Result) {
+		return nil, nil
+	}
+	trained, images := plan.Test.Train, recipe.ProtocolAll
+	if plan.Folded {
+		trained = plan.Validation[0].Train
+	}
+	if plan.Given {
+		images = recipe.ProtocolTrain
+	}
+	steps := int64(math.Ceil(float64(best.Step) * float64(len(plan.Final)) / float64(len(trained))))
+	set := []string{
+		"data.protocol=" + images, "data.validation=0", "compare=none", "eval.geometry=no",
+		fmt.Sprint("train.steps=", steps), "train.eval_every_epochs=0", "train.eval_every_steps=0", "train.patience=0",
+	}
+	if best.Threshold != nil && r.Eval.Threshold == 0 {
+		set = append(set, fmt.Sprint("eval.threshold=", max(-1, min(best.Threshold.Threshold, 1))))
+	}
+	all, err := recipe.Parse(r.Name, r.Canonical(), set)
+	if err != nil {
+		return nil, fmt.Errorf("the recipe of the refit: %w", err)
+	}
+	return &Run{
+		ID:     run.ID(fmt.Sprintf("%.48s-refit-%.8s", own.ID, all.Hash())),
+		Recipe: all,
+		Out:    rundir.Refit(own.Out),
+		Title:  fmt.Sprintf("refit on all %d images; the scores that it prints are not for reporting", len(plan.Final)),
+		Steps:  steps,
+	}, nil
+}

@@ -1,0 +1,18 @@
+// Package split owns the split of a dataset and the identity of its data: which images a run trains on, which choose its model, which
+// are reported, and whether two runs had the same ones.
+//
+// There are two kinds of queries. With known classes, the queries are new images of the classes that were trained on, and the training
+// images are the gallery. With new classes, the images of classes that were never trained on are compared with each other. Both at once
+// share one gallery, as in a deployed index: the training images and those of the new classes.
+//
+// A Plan is a split. Opener.Open decides the plan of a run, in one of three ways:
+//
+//   - It is stored, if the run has begun (stored.go). The file split.json lists every image with its label, role and contents.
+//   - It is inherited, if the run starts from another one (inherit.go). A checkpoint carries the split of its run in a Record.
+//   - Otherwise it is drawn (plan.go, fold.go). Given splits are kept. Without them, a fifth of the classes, of the images or of both
+//     is held out for the test, and the rest is cross-validated. Related images are one group, which stays on one side (groups.go).
+//     A drawn plan follows from the index, the groups and the seed.
+//
+// An Inventory is the identity of the data: the paths, labels and contents of its images, wherever the dataset lies and whether or not
+// it is packed. Whatever reuses or combines results compares inventories first, and tells the user the Changes (changes.go).
+package split

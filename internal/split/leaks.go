@@ -1,0 +1,24 @@
+package split
+
+import "fmt"
+
+// Leaks says so if the initial model of a run has seen its validation or test images.
+func Leaks(seen Seen, plan *Plan) (all []string) {
+	if plan.Folded && len(plan.Validation) > 0 {
+		if queries := plan.Validation[0].Queries; seen.Among(pick(plan.Sums, queries)) > 0 {
+			all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d validation images, so their scores and the threshold are too high", seen.Among(pick(plan.Sums, queries)), len(queries)))
+		}
+	}
+	if n := seen.Among(pick(plan.Sums, plan.Test.Queries)); n > 0 {
+		all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d test images, so their scores are too high", n, len(plan.Test.Queries)))
+	}
+	return all
+}
+
+// pick returns the sums of some images, or nil if none are known.
+func pick(sums []uint64, images []int) (picked []uint64) {
+	for k := 0; k < len(images) && sums != nil; k++ {
+		picked = append(picked, sums[images[k]])
+	}
+	return picked
+}

@@ -1,0 +1,46 @@
+package split
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Stage is a part of the course of a run. Which stages a run has follows from its split.
+type Stage = string
+
+// The stages.
+const (
+	BaselineStage Stage = "baseline" // scores the initial model
+	TrainingStage Stage = "training"
+	SearchStage   Stage = "head search"
+	TestStage     Stage = "test"  // scores the best model
+	RefitStage    Stage = "refit" // fits it again, with the images that were held out
+)
+
+// Stages returns what a recipe does with a dataset that is divided by a plan.
+func Stages(r *recipe.Recipe, plan *Plan) []Stage {
+	stages, refits := []Stage{BaselineStage, TrainingStage, TestStage}, r.Data.Refit != "no" && (!plan.Given || plan.Inherited)
+	switch {
+	case r.Searches():
+		stages[1], refits = SearchStage, !plan.Given && (r.Data.Refit != "no" || r.Data.Protocol == recipe.ProtocolAll || compat.Of(r).AlwaysRefitsHead)
+	case r.DeliversLast(): // nothing is held out
+		return stages[:2]
+	}
+	if refits {
+		stages = append(stages, RefitStage)
+	}
+	return stages
+}
+
+// HasStage reports whether Stages has a stage. Without a plan there are none.
+func HasStage(stage Stage, r *recipe.Recipe, plan *Plan) bool {
+	return plan != nil && slices.Contains(Stages(r, plan), stage)
+}
+
+// NeedsRefit reports whether a second run follows the one that had a result.
+func NeedsRefit(r *recipe.Recipe, plan *Plan, result *rundir.Result) bool {
+	return HasStage(RefitStage, r, plan) && HasStage(TrainingStage, r, plan) && result.Best != nil && result.Best.Step > 0
+}
