@@ -68,9 +68,10 @@ func operate(t testing.TB, d decoded, n decodedNode, in []array) array {
 		})
 	case "Relu":
 		return array{x.dims, apply(x.x, func(v float64) float64 { return max(v, 0) })}
-	case "Add", "Mul", "Max", "Pow":
+	case "Add", "Mul", "Div", "Max", "Pow":
 		return broadcast(x, in[1], map[string]func(a, b float64) float64{
 			"Add": func(a, b float64) float64 { return a + b }, "Mul": func(a, b float64) float64 { return a * b }, "Max": math.Max, "Pow": math.Pow,
+			"Div": func(a, b float64) float64 { return a / b },
 		}[n.op])
 	case "GlobalAveragePool", "GlobalMaxPool":
 		return global(n.op, x)
@@ -82,9 +83,9 @@ func operate(t testing.TB, d decoded, n decodedNode, in []array) array {
 	case "Gemm":
 		require.Equal(t, []int{1}, n.ints["transB"])
 		return gemm(in)
-	case "LpNormalization":
-		require.Equal(t, []int{1, 2}, append(slices.Clone(n.ints["axis"]), n.ints["p"]...))
-		return normalize(x)
+	case "ReduceL2":
+		require.Equal(t, []int{1, 1}, append(slices.Clone(n.ints["axes"]), n.ints["keepdims"]...))
+		return lengths(x)
 	}
 	return ofTokens(t, d, n, in)
 }
@@ -233,16 +234,14 @@ func gemm(in []array) array {
 	return y
 }
 
-func normalize(x array) array {
-	y, n := newArray(x.dims...), x.dims[1]
+func lengths(x array) array {
+	y, n := newArray(x.dims[0], 1), x.dims[1]
 	for r := range x.dims[0] {
 		var sum float64
 		for _, v := range x.x[r*n : (r+1)*n] {
 			sum += v * v
 		}
-		for i := range n {
-			y.x[r*n+i] = x.x[r*n+i] / math.Sqrt(sum)
-		}
+		y.x[r] = math.Sqrt(sum)
 	}
 	return y
 }

@@ -132,12 +132,19 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 		}
 		return value{g.poolTokens(l, v), out, true}, nil
 	case *model.L2Norm:
-		in := g.flatten(v).name
-		return value{g.node("LpNormalization", "l2norm", []string{in}, intOf("axis", 1), intOf("p", 2)), out, true}, nil
+		return value{g.l2Norm(g.flatten(v).name), out, true}, nil
 	case *model.External:
 		return v, fmt.Errorf("layer %s is external: its computation is not known here, so export to safetensors instead", l.Name)
 	}
 	return v, fmt.Errorf("a layer of kind %T cannot be written as ONNX", l)
+}
+
+// l2Norm divides each row by its length, with the lower bound of torch.nn.functional.normalize. ONNX has LpNormalization for that, which
+// ncnn lacks.
+func (g *graph) l2Norm(in string) string {
+	length := g.node("ReduceL2", "l2norm.length", []string{in}, intsOf("axes", 1), intOf("keepdims", 1))
+	bounded := g.node("Max", "l2norm.bounded", []string{length, g.floats("l2norm.eps", []float32{1e-12}, 1)})
+	return g.node("Div", "l2norm", []string{in, bounded})
 }
 
 // window are the attributes of a sliding window.
