@@ -51,13 +51,11 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 		return nil
 	}
 	f, err := t.method.test(phase.With(ctx, t.showPhases()), g)
-	if err == nil && g.Rank == 0 && t.plan.Sums == nil && t.plan.Given && !t.cfg.Data.HeldOut { // Train and Test may be the whole pool
-		if sums := t.cfg.images.known(); len(sums) == len(t.plan.Pool.Images) && t.plan.Test.Known == 0 {
-			f.Sums = sums
-		}
-	}
 	if err != nil {
 		return fmt.Errorf("test: %w", err)
+	}
+	if g.Rank == 0 {
+		t.noteSums()
 	}
 	f.Before, t.findings = t.seenBefore, f
 	return nil

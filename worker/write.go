@@ -63,6 +63,13 @@ func (o *output) recordAt(step int64) *split.Record {
 	return nil
 }
 
+// noteSums tells the split what is in the files, so that the stored split identifies the data. It waits until they are hashed.
+func (s *state) noteSums() {
+	if s.plan != nil {
+		s.plan.NoteSums(s.cfg.Data, s.cfg.images.known())
+	}
+}
+
 // writeBest writes a snapshot as the best model.
 func (o *output) writeBest(n *snapshot) error {
 	files := map[string][]checkpoint.Tensor{rundir.ModelFile: n.tensors}
@@ -76,6 +83,9 @@ func (o *output) writeBest(n *snapshot) error {
 func (o *output) writeDue(g *generation) error {
 	if err := g.journal.Write(o.step, o.evaluated, o.lines); err != nil {
 		return fmt.Errorf("step log: %w", err)
+	}
+	if o.checkpoint { // it waits for the sums anyway
+		o.noteSums()
 	}
 	if o.plan != nil && !o.plan.Stored {
 		if err := split.Store(o.cfg.Out, o.plan); err != nil {

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -26,6 +27,10 @@ func suggestFlags(cmd *cobra.Command) {
 		if errors.As(err, &unknown) {
 			hint = meantFlag(c, unknown.GetSpecifiedName())
 		}
+		var invalid *pflag.InvalidValueError
+		if errors.As(err, &invalid) && invalid.GetFlag().Name == "resume" {
+			return cli.Usage(resumeWithPath(invalid.GetValue()))
+		}
 		return cli.Usage(fmt.Errorf("%w%s; see '%s --help'", err, hint, c.CommandPath()))
 	})
 	for _, c := range cmd.Commands() {
@@ -45,10 +50,36 @@ func meantFlag(c *cobra.Command, name string) string {
 
 // oneRecipe are the arguments of train, for people who write the images behind the recipe, too.
 func oneRecipe(c *cobra.Command, args []string) error {
-	if len(args) == 2 && !job.IsImages(args[0]) && job.IsImages(args[1]) {
+	if len(args) == 2 && c.Flags().Changed("resume") && (runOf(args[1]) != "" || c.Flags().Changed("data")) {
+		return resumeWithPath(args[1])
+	}
+	if len(args) == 2 && !c.Flags().Changed("data") && !job.IsImages(args[0]) && job.IsImages(args[1]) {
 		return fmt.Errorf("the images are a flag: %s %s --data %s", c.CommandPath(), quote(args[0]), quote(args[1]))
 	}
 	return cobra.ExactArgs(1)(c, args)
+}
+
+// resumeWithPath is the error for those who write a run or a checkpoint behind --resume, as other trainers take it.
+func resumeWithPath(path string) error {
+	return fmt.Errorf("--resume takes no path: use --resume --out %s to continue a run from its last checkpoint, or --from %s to start a new run from a model",
+		quote(cmp.Or(runOf(path), path)), quote(path))
+}
+
+// runOf returns the output folder that a path is, or whose checkpoint it is. It is empty for any other path.
+func runOf(path string) string {
+	if bucket.Is(path) {
+		return ""
+	}
+	for range 4 { // RUN/checkpoints/STEP/FILE
+		if rundir.Holds(path) {
+			return path
+		}
+		path = filepath.Dir(filepath.Clean(path))
+		if path == "." {
+			break
+		}
+	}
+	return ""
 }
 
 // networkFirst checks the order of arguments: the network comes first, then images or pictures.

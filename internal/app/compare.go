@@ -1,13 +1,16 @@
 package app
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -23,8 +26,10 @@ func newCompare() *cobra.Command {
 		Long: `compare prints the recipe keys in which runs differ and their latest scores, and writes a page that adds their
 curves and sample neighbours. RUN is the output folder of a finished or unfinished run.
 
-Finished runs that differ only in their seed share a row, with the mean and standard deviation over the seeds. A single
-run shows the standard error over its queries, which does not include the variance between seeds.
+Finished runs on the same data that differ only in their seed share a row, with the mean and standard deviation over the
+seeds. A single run shows the standard error over its queries, which does not include the variance between seeds.
+If the data differs, a note says which images were added, removed or relabelled. If only some of the runs evaluate
+validation images, the table has the test scores of all.
 
 Rows that were scored on the same queries as the first one show their difference from it, with a paired standard error
 that is clustered by class.`,
@@ -35,19 +40,17 @@ that is clustered by class.`,
 			if err != nil {
 				return cli.Usage(err)
 			}
+			if err := identifyData(cmd.Context(), runs); err != nil {
+				return err
+			}
 			t := report.Tabulate(report.GroupSeeds(runs))
 			t.AddErrors()
 			if asJSON {
 				return printJSON(cmd.OutOrStdout(), t)
 			}
 			say := newPrinter(cmd, false)
-			var recipes []*recipe.Recipe
-			header := []string{"recipe"}
-			for _, r := range runs {
-				recipes, header = append(recipes, r.Recipe), append(header, r.Name)
-			}
-			if keys := recipe.Differences(recipes...); keys != nil {
-				if err := report.Print(say.out, append([][]string{header}, keys...)); err != nil {
+			if keys := report.Differences("recipe", runs); keys != nil {
+				if err := report.Print(say.out, keys); err != nil {
 					return err
 				}
 				say.line("")
@@ -61,7 +64,7 @@ that is clustered by class.`,
 				return err
 			}
 			notes := append([]string{errorsNote}, t.Notes()...)
-			if err := report.WritePage(page, "Comparison of runs", strings.Join(notes, " "), table, runs); err != nil {
+			if err := report.WritePage(page, "Comparison of runs", strings.Join(notes, " "), table, report.NameKinds(runs)); err != nil {
 				return fmt.Errorf("the page could not be written: %w; choose another file with --page", err)
 			}
 			say.line("\n%s", strings.Join(notes, "\n"))
@@ -72,4 +75,37 @@ that is clustered by class.`,
 	cmd.Flags().StringVar(&page, "page", "compare.html", "file of the page")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the scores as one JSON object and write no page")
 	return cmd
+}
+
+// identifyData numbers the datasets of runs, and notes how each differs from the first.
+func identifyData(ctx context.Context, runs []report.Ran) (err error) {
+	inventories := make([]*split.Inventory, len(runs))
+	for i, r := range runs {
+		if inventories[i], err = split.ReadInventory(ctx, r.Folder()); err != nil {
+			return err
+		}
+	}
+	numbers := map[int]int{} // of a dataset, by the first run that has it
+	reference := slices.IndexFunc(inventories, func(v *split.Inventory) bool { return v != nil })
+	for i, first := range split.Distinguish(inventories) {
+		r, inventory := &runs[i], inventories[i]
+		r.Validates = inventory.Validates() || r.Recipe.Data.Validation > 0 && r.Recipe.Data.Protocol != recipe.ProtocolTrain
+		r.Warnings = split.NotComparable(r.TestWarnings())
+		if gap := inventory.Unchecked(); gap != "" && len(runs) > 1 {
+			r.Warnings = append(r.Warnings, "a run "+gap)
+		}
+		if inventory == nil {
+			r.Data = "unknown"
+			continue
+		}
+		if first == i {
+			numbers[i] = len(numbers) + 1
+		}
+		r.Data = fmt.Sprint("#", numbers[first])
+		if first != reference {
+			changes := inventories[reference].Diff(inventories[first])
+			r.Warnings = append(r.Warnings, fmt.Sprintf("its dataset differs from that of %s: %v", runs[reference].Name, changes))
+		}
+	}
+	return nil
 }

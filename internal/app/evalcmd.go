@@ -126,7 +126,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		return err
 	}
 	r := n.Recipe
-	set, choice, err := evalset.Choose(n, o.data, o.reading, o.split, o.geometry)
+	set, choice, err := evalset.Choose(ctx, n, o.data, o.reading, o.split, o.geometry)
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -219,7 +219,9 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	if warn(cmd, notes.Seen); notes.Restricted {
+	warn(cmd, notes.Seen)
+	warn(cmd, notes.Copies)
+	if notes.Restricted {
 		warn(cmd, "The images have cameras or episodes, which a file of embeddings does not hold, so these are not the scores of their protocol; metrix eval CHECKPOINT DATA gives those.")
 	}
 	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}

@@ -53,7 +53,7 @@ func TestEvalScoresWhatTheNetworkDoesNotKnow(t *testing.T) {
 	require.NotContains(t, e.Note, "classes, such as")
 	require.Contains(t, e.Note, "was trained on 5 of these 14 queries", "a class has only another name")
 	require.Contains(t, score(other, "--split", "all").Note, `was trained on 2 of these 6 classes, such as "b"`)
-	require.Contains(t, score(classFolders(t, source, "0", "1", "2", "3", "b", "c")).Note, "was trained on 2 of these 3 classes", "new classes move the halves")
+	require.Contains(t, score(classFolders(t, source, "0", "1", "2", "3", "b", "c")).Note, `2 of the 3 classes, such as "b", are named like`, "new classes move the halves")
 	require.Equal(t, 4, score(classFolders(t, source, "p", "q", "r", "s")).Classes)
 
 	alone := filepath.Join(w.dir, "alone")

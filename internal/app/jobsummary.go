@@ -67,6 +67,9 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 		if err := p.summary(own, r.Outline, ran); err != nil {
 			return err
 		}
+		if r.Finished {
+			p.line("%s", job.Earlier{}.NothingTrained(r.Out))
+		}
 	}
 	return nil
 }

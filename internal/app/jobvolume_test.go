@@ -43,7 +43,8 @@ esac`,
 	job := []string{"job", "own.yaml", "--volume", "claim:" + volume, "--out", volume, "--wait", "--data"}
 	got, _, _, err := execute(NewMetrix(), append(job, volume+"/photos")...)
 	require.NoError(t, err)
-	summary := strings.SplitN(got, "\n\n", 3)[2]
+	summary, _, finished := strings.Cut(strings.SplitN(got, "\n\n", 3)[2], "Nothing was trained")
+	require.True(t, finished, "metrix train has finished the run before")
 	require.Contains(t, summary, "Test scores")
 	require.Contains(t, want, summary)
 	manifest, err := os.ReadFile("apply")

@@ -40,7 +40,8 @@ paper/sop, paper/cub, paper/cars and paper/inshop each stand for the 12 recipes 
 are verified first, and each score is printed beside the published one.
 
 Ctrl-C saves a checkpoint and stops. Repeat the command to resume, optionally with more seeds, recipes or grid values;
-finished runs are skipped. If a run fails, the table says why, the others continue, and the exit code is 1.`,
+finished runs are skipped, and other data is refused. If a run fails, the table says why, the others continue,
+and the exit code is 1.`,
 		Example: `  metrix sweep recipes/icons.yaml --data DIR --seeds 3 --grid mix.level=none,embed
   metrix sweep paper/sop --data SOP --parallel 8 --out runs/sop
   metrix sweep recipes/icons.yaml --data DIR --grid mix.weight=0.2,0.4 --grid mix.alpha=1,2`,
@@ -114,6 +115,12 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	defer openPage(o.Board, say)()
 	var screen sync.Mutex
 	o.Say = say.beside(&screen, "").line
+	switch all, left := len(rows)*o.Seeds, o.Left(rows); {
+	case left == 0:
+		say.line("\nNothing was trained: every run in %s had already finished, and these are the results.", stored.Address(o.Out))
+	case left < all:
+		say.line("\n%d of the %d runs had already finished, and are not trained again.", all-left, all)
+	}
 	err = o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
 		runner, say := o.Runner, say
 		if runner.Settings = share; share.Beside {

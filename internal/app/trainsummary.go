@@ -53,6 +53,11 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 	if err != nil {
 		return fmt.Errorf("the run is finished, but its results cannot be read: %w", err)
 	}
+	if earlier := j.Earlier.Result; earlier != nil && earlier.Steps == own.Result.Steps {
+		text := j.Earlier.NothingTrained(j.Stored.Address(own.Out))
+		p.line("\n%s", text)
+		cli.Announce("warning", text)
+	}
 	if object != nil {
 		out := trainReport{Result: own.Result, Recipe: own.Recipe.Hash(), Report: page}
 		if len(trials) > 1 {
@@ -177,7 +182,7 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		}
 	}
 	p.tested(own.Result)
-	p.line("\n%d steps, %.0f images/s, parameters %s", own.Result.Steps, own.Result.ImagesPerSecond, own.Result.ParameterHash[:16])
+	p.line("\n%d steps, %.0f images/s; the last checkpoint has the parameters %s", own.Result.Steps, own.Result.ImagesPerSecond, own.Result.ParameterHash[:16])
 	if n := own.Result.Replaced; n > 0 {
 		p.line("%d images in the batches replaced corrupt ones; the logs name the files", n)
 	}

@@ -36,6 +36,9 @@ func (p *preparation) announce(context.Context) error {
 		} else if repeated != "" {
 			p.Needs.Advice = append(p.Needs.Advice, repeated)
 		}
+		if plan != nil && !plan.SinceParent.None() {
+			p.Needs.Advice = append(p.Needs.Advice, plan.ChangesSinceParent())
+		}
 		return nil
 	}
 	switch {
@@ -52,9 +55,10 @@ func (p *preparation) announce(context.Context) error {
 	}
 	p.each("grouped    ", plan.Grouped...)
 	p.each("stages     ", strings.Join(split.Stages(r, plan), ", "))
-	p.each("Note:", append(plan.Notes(), p.Images.Faint())...)
+	p.each("Note:", append(plan.Notes(), p.Images.Faint(), plan.ChangesSinceParent())...)
 	if !r.Searches() {
 		p.each("schedule   ", p.Needs.Schedule())
+		p.each("Note:", p.Needs.LongTail(r, p.Images.Train)...)
 	}
 	p.each("Warning:", append(p.Needs.FewSteps(r), p.highTrunkRate()...)...)
 	p.each("Note:", append([]string{repeated}, r.Advice()...)...)
@@ -103,20 +107,24 @@ func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head s
 	}
 	record, _ := split.ReadRecord(start.Pretrained)
 	leaks := split.Leaks(record.SeenWith(head), plan)
-	if text := trainedClasses(r, m, plan); text != "" && !plan.Inherited {
+	if text := trainedClasses(r, m, record, plan); text != "" && !plan.Inherited {
 		leaks = append(leaks, text)
 	}
 	return leaks
 }
 
 // trainedClasses says so if the model of a checkpoint was trained on classes that are tested.
-func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, plan *split.Plan) string {
+func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, record *split.Record, plan *split.Plan) string {
 	queries := plan.Test.Queries
 	if plan.Given {
 		queries = queries[plan.Test.Known:]
 	}
 	classes, tested := trained.ClassesOf(m), plan.Pool.Select(queries).Classes
-	if both := classes.Among(tested); len(both) > 0 {
+	both := classes.Among(tested)
+	if len(both) > 0 && record != nil && plan.Sums != nil && record.Seen.Among(split.SeenIn(plan.Sums, queries)) == 0 {
+		return split.SameNames(len(both), len(tested), both[0])
+	}
+	if len(both) > 0 {
 		return fmt.Sprintf("the model in %s was trained on %d of the %d classes that are tested, such as %q, so the scores can be too high", r.Model.Pretrained, len(both), len(tested), both[0])
 	}
 	if classes == nil && m.Extra[checkpoint.TrainedOn] != plan.Pool.Select(plan.Test.Train).ClassDigest() {

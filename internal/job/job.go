@@ -33,13 +33,16 @@ type Job struct {
 	Split  *split.Plan
 	Needs  *dryrun.Plan // what --dry-run prints; nil for Work, and for Submit if the number of images is unknown
 	Fault  error        // why the run of a dry run would not begin here
+
+	// Earlier is about the run that is resumed, if that had already finished.
+	Earlier Earlier
 }
 
 // Prepare resolves --from, opens the dataset, completes the recipe and decides the split. It writes nothing to the output folder.
 // The job must be closed.
 func Prepare(ctx context.Context, q Request) (*Job, error) {
 	p := newPreparation(q)
-	for _, step := range []func(context.Context) error{p.openOutput, p.resolve, p.chooseOutput, p.findData, p.split, p.estimate, p.announce} {
+	for _, step := range []func(context.Context) error{p.openOutput, p.resolve, p.chooseOutput, p.findData, p.split, p.recall, p.estimate, p.announce} {
 		if err := cmp.Or(step(ctx), ctx.Err()); err != nil {
 			return nil, errors.Join(err, p.Close(ctx))
 		}
@@ -70,7 +73,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 
 // run stores the split for a run that has not begun, and trains it. Of standalone workers, only rank 0 may write, and does so later.
 func (j *Job) run(ctx context.Context, r Run, train Trainer) (*rundir.Result, error) {
-	if j.Purpose != Work && !begun(r.Out) {
+	if j.Purpose != Work && !HasBegun(r.Out) {
 		if err := split.Store(r.Out, j.Split); err != nil {
 			return nil, err
 		}
@@ -112,8 +115,8 @@ func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
 	return errors.Join(rundir.Discard(ctx, out), rundir.Discard(ctx, j.Stored.Address(out)))
 }
 
-// begun reports whether the workers of a run have met. Until then, its split may be made anew.
-func begun(out string) bool {
+// HasBegun reports whether the workers of a run have met. Until then, its split may be made anew.
+func HasBegun(out string) bool {
 	_, err := os.Stat(rundir.JournalFile(out))
 	return err == nil
 }

@@ -36,6 +36,7 @@ type Request struct {
 	Workers int            // overrides its workers, if not 0
 	From    string         // the model from which the run starts
 	Recipe  *recipe.Recipe // if not nil, what Resolve has made of these
+	Begun   *recipe.Recipe // if not nil, the recipe of a related run, which completes this one in place of the defaults
 	ID      run.ID         // of the run, for Work
 
 	Data, Out string
@@ -134,9 +135,9 @@ func (p *preparation) split(ctx context.Context) (err error) {
 		if _, p.Fault = p.Datasets.Whole(p.Data, p.Recipe); p.Fault != nil { // the workers say so if they cannot read it either
 			return nil
 		}
-	case p.Purpose == Work, p.Resume && begun(p.Out):
+	case p.Purpose == Work, p.Resume && HasBegun(p.Out):
 		from.Stored = p.Stored.Address(p.Out)
-	case p.Resume && begun(rundir.Twin(p.Out)):
+	case p.Resume && HasBegun(rundir.Twin(p.Out)):
 		from.Stored = p.Stored.Address(rundir.Twin(p.Out))
 	}
 	p.Images, p.Split, err = p.Datasets.Open(ctx, from, p.Recipe)

@@ -25,6 +25,11 @@ import (
 func Resolve(ctx context.Context, q Request) (Request, error) {
 	p := newPreparation(q)
 	err := p.resolve(ctx)
+	if err == nil && p.Begun != nil {
+		isa := p.Recipe.Engine.ISA // each run fixes its own
+		p.asBegun(p.Begun)
+		p.Recipe.Engine.ISA = isa
+	}
 	p.File = ""
 	return p.Request, err
 }

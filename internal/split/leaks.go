@@ -22,3 +22,10 @@ func pick(sums []uint64, images []int) (picked []uint64) {
 	}
 	return picked
 }
+
+// SameNames is the sentence for scored classes that have the names of classes that a model was trained on, although it has seen none of
+// their images. Unrelated datasets often number their classes alike.
+func SameNames(both, classes int, example string) string {
+	return fmt.Sprintf("%d of the %d classes, such as %q, are named like training classes of the model, which has seen none of these queries; "+
+		"if they are the same classes, new classes will score lower", both, classes, example)
+}

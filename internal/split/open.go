@@ -69,7 +69,7 @@ func (o *Opener) Close() (err error) {
 
 // Open returns the split of a run, and the set whose Train it trains on and whose Test it evaluates meanwhile.
 func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*dataset.Set, *Plan, error) {
-	plan, err := o.split(ctx, from, r)
+	plan, err := o.decide(ctx, from, r)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -77,17 +77,22 @@ func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*data
 	return set, plan, cmp.Or(err, ctx.Err())
 }
 
-// split decides the split of a run: it is the stored one, that of the run from which this one starts, or a new one.
-func (o *Opener) split(ctx context.Context, from Source, r *recipe.Recipe) (*Plan, error) {
+// decide returns the split of a run: it is the stored one, that of the run from which this one starts, or a new one.
+func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Plan, error) {
 	set, err := o.Whole(from.Data, r)
 	if err != nil {
 		return nil, err
 	}
 	if from.Stored != "" {
 		var stored storedSplit
-		if err := rundir.ReadSplit(ctx, from.Stored, &stored); err == nil {
-			return stored.apply(set, from, r)
-		} else if !errors.Is(err, fs.ErrNotExist) {
+		err := rundir.ReadSplit(ctx, from.Stored, &stored)
+		if err == nil {
+			if set, err = o.asBegun(ctx, &stored, set, from, r); err != nil {
+				return nil, err
+			}
+			return stored.apply(set, from.Stored, r)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 	}
@@ -109,7 +114,8 @@ func (o *Opener) split(ctx context.Context, from Source, r *recipe.Recipe) (*Pla
 	if err != nil {
 		return nil, err
 	}
-	if plan = plan.WithSums(sums); recorded && r.Data.Protocol != recipe.ProtocolAll && r.Data.Protocol != recipe.ProtocolTrain && !compat.Of(r).Halves {
+	plan = plan.WithSums(sums)
+	if recorded && r.Data.Protocol != recipe.ProtocolAll && r.Data.Protocol != recipe.ProtocolTrain && !compat.Of(r).Halves {
 		return parent.Record.Apply(plan, r)
 	}
 	return plan, nil

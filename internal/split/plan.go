@@ -40,10 +40,15 @@ type Plan struct {
 	Settled, Inherited bool
 	// Stored says that the run's folder has this plan. Folded says that the run validates on its folds, and not on whole classes or the test split.
 	Stored, Folded bool
+	// SinceParent says how the data differs from that of the run whose split has just been inherited, and ChangedTests how many of the
+	// changes are of test images.
+	SinceParent  Changes
+	ChangedTests int
 
 	set         *dataset.Set
 	recipe      *recipe.Recipe
-	indexGroups bool // the index shows related images
+	read        []uint64 // see NoteSums
+	indexGroups bool     // the index shows related images
 }
 
 // New divides a set as a recipe says. It knows the related images that the index shows, and reads no file.
@@ -159,6 +164,11 @@ func (p *Plan) Notes() []string {
 			"if each split numbers its own identities, give them different names", p.recipe.Data.Protocol))
 	}
 	return notes
+}
+
+// NotComparable returns those of some notes or warnings that say that a copy of a benchmark differs from the published one.
+func NotComparable(notes []string) []string {
+	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return !strings.Contains(note, "not comparable with published") })
 }
 
 // given returns the splits of the set, and those of its training images that are for validation.

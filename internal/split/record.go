@@ -77,9 +77,6 @@ func NewRecord(r *recipe.Recipe, plan *Plan, before Seen, fitted []uint64) *Reco
 	return c
 }
 
-// Splits reports whether the record has the split of the run.
-func (c *Record) Splits() bool { return len(c.images) > 0 }
-
 // SeenWith returns what the model has seen if one of its earlier heads, or none (""), takes the place of its own.
 func (c *Record) SeenWith(head string) Seen {
 	if c == nil {
@@ -160,53 +157,4 @@ func readRecord(path string, m checkpoint.Manifest) (_ *Record, err error) {
 		}
 	}
 	return RecordOf(m, tensors), nil
-}
-
-// Apply returns a plan with the recorded split, if the recipe asks for the same kind and the plan has most of the recorded images, and
-// otherwise the plan as it is. An image that was added goes with its group, or with its class if all of that was held out, or else trains.
-func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
-	if c.Protocol != r.Data.Protocol || r.Data.Validation != 0 && r.Data.Validation != c.Validation {
-		return plan, nil
-	}
-	byFile, was, found := map[[2]uint64]*recorded{}, make([]*recorded, len(plan.Sums)), 0
-	for i, im := range c.images {
-		byFile[[2]uint64{im.sum, im.class}] = &c.images[i]
-	}
-	for i, sum := range plan.Sums {
-		if was[i] = byFile[[2]uint64{sum, classTag(plan, i)}]; was[i] != nil {
-			found++
-		}
-	}
-	if 2*found <= len(c.images) {
-		return plan, nil
-	}
-	own := *plan.WithRelated("as in the earlier run", Equal(len(was), func(i int) (uint64, bool) {
-		if was[i] == nil {
-			return 0, false
-		}
-		return was[i].group, true
-	}))
-	ofGroup, ofClass := map[int32]Role{}, map[int]Role{} // the least that a recorded image has
-	for i, im := range was {
-		if im != nil {
-			lower(ofGroup, own.Groups[i], im.role)
-			lower(ofClass, own.Pool.Images[i].Class, im.role)
-		}
-	}
-	roles := make([]Role, len(was))
-	for i, im := range was {
-		if roles[i] = max(ofGroup[own.Groups[i]], ofClass[own.Pool.Images[i].Class]); im != nil {
-			roles[i] = im.role
-		}
-	}
-	if own.Settled, own.Inherited = true, true; !slices.Contains(roles, Validates) || !own.Given && !slices.Contains(roles, Tests) {
-		return plan, nil
-	}
-	return own.WithRoles(own.Groups, roles)
-}
-
-func lower[K comparable](roles map[K]Role, key K, role Role) {
-	if old, ok := roles[key]; !ok || role < old {
-		roles[key] = role
-	}
 }

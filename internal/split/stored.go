@@ -2,23 +2,22 @@ package split
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
-	"image"
 	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
 )
 
 // storedSplit is split.json.
 type storedSplit struct {
-	Format int    `json:"format"`
-	Digest string `json:"digest"` // of the dataset's index
+	Format      int    `json:"format"`
+	Digest      string `json:"digest"`                // of the dataset's index
+	Annotations string `json:"annotations,omitempty"` // digest of its groups and its validation split
 	// DrawnBy has the keys of the recipe that the roles follow from. A run with others, such as the refit, takes only the images and groups.
 	DrawnBy   string   `json:"drawn_by"`
 	FirstHalf int      `json:"first_half"` // images that are in dataset.Set.Train
@@ -26,7 +25,9 @@ type storedSplit struct {
 	Ungrouped []string `json:"ungrouped,omitempty"`
 	Settled   bool     `json:"settled,omitempty"`
 	Inherited bool     `json:"inherited,omitempty"`
-	// Images are in the order of the pool. There are none if the splits are given and nothing was drawn.
+	// ByIndex says that the split was decided without reading the files. The sums of the images were added during the run, if at all.
+	ByIndex bool `json:"by_index,omitempty"`
+	// Images are in the order of the pool. If the splits are given and nothing was drawn, earlier releases listed none.
 	Images []storedImage `json:"images,omitempty"`
 }
 
@@ -37,16 +38,8 @@ type storedImage struct {
 	Sum   uint64 `json:"sum,omitempty"`
 }
 
-type identity struct {
-	Path  string          `json:"path"`
-	Label string          `json:"label"`
-	Box   image.Rectangle `json:"box,omitzero"`
-}
-
-func identify(s *dataset.Split, i int) identity {
-	im := s.Images[i]
-	return identity{disk.Text(im.Path), disk.Text(s.Classes[im.Class]), im.Box}
-}
+// mostListed limits the images that are listed only for the sake of the inventory, as every worker reads the list.
+const mostListed = 1_000_000
 
 func roleNames() []string {
 	return []string{Trains: "train", Validates: "val", Tests: "test"}
@@ -60,16 +53,11 @@ func drawnBy(r *recipe.Recipe) string {
 func Store(out string, plan *Plan) error {
 	set, r := plan.Source()
 	s := storedSplit{
-		Format: rundir.SplitFormat, Digest: set.Digest(), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
-		Grouped: plan.Grouped, Ungrouped: plan.Ungrouped, Settled: plan.Settled, Inherited: plan.Inherited,
+		Format: rundir.SplitFormat, Digest: set.Digest(), Annotations: annotations(set, r), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
+		Grouped: plan.Grouped, Ungrouped: plan.Ungrouped, Settled: plan.Settled, Inherited: plan.Inherited, ByIndex: plan.Sums == nil,
 	}
-	if names := roleNames(); !plan.Given || plan.Sums != nil {
-		for i, role := range plan.Roles() {
-			s.Images = append(s.Images, storedImage{identity: identify(plan.Pool, i), Role: names[role], Group: plan.Groups[i]})
-			if plan.Sums != nil {
-				s.Images[i].Sum = plan.Sums[i]
-			}
-		}
+	if !plan.Given || !s.ByIndex || len(plan.Pool.Images) <= mostListed {
+		s.Images = plan.list()
 	}
 	text, err := json.Marshal(s)
 	if err != nil {
@@ -78,27 +66,116 @@ func Store(out string, plan *Plan) error {
 	return rundir.WriteSplit(out, append(bytes.ReplaceAll(text, []byte(`{"path":`), []byte("\n"+`{"path":`)), '\n'))
 }
 
-// apply returns the plan of the set as it was when the split was stored.
-func (s *storedSplit) apply(set *dataset.Set, from Source, r *recipe.Recipe) (*Plan, error) {
-	if set.Digest() != s.Digest {
-		own, why := s.restrict(set)
-		if own == nil {
-			if text := set.LeftOut(); text != "" { // which names the flag for another reading
-				why += " (" + text + ")"
-			}
-			return nil, fmt.Errorf("the dataset %s is not the one with which the run in %s began: %s; restore it, or start a new run in another folder, with --out and perhaps --from",
-				from.Data, from.Stored, why)
+func (p *Plan) list() []storedImage {
+	names, sums := roleNames(), p.KnownSums()
+	images := make([]storedImage, len(p.Pool.Images))
+	for i, role := range p.Roles() {
+		images[i] = storedImage{identity: identify(p.Pool, i), Role: names[role], Group: p.Groups[i]}
+		if sums != nil {
+			images[i].Sum = sums[i]
 		}
-		if added := len(set.Train.Images) + len(set.Test.Images) - len(s.Images); from.Note != nil && added > 0 {
+	}
+	return images
+}
+
+// KnownSums returns the sums of the files of the pool as the run has last read them, with 0 for unknown ones. It is nil if none are known.
+func (p *Plan) KnownSums() []uint64 {
+	if p.read != nil {
+		return p.read
+	}
+	return p.Sums
+}
+
+// NoteSums takes the sums that a worker has read from the set that Divide returned. They are news if the split was decided without
+// them, or if a broken image was mended since. The plan must then be stored again, so that it identifies the data that was trained on.
+func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
+	if len(sums) != len(divided.Train.Images)+len(divided.Test.Images) { // the worker was stopped before it had read them
+		return
+	}
+	read := make([]uint64, len(p.Pool.Images))
+	copy(read, p.KnownSums())
+	for _, part := range []*dataset.Split{divided.Train, divided.Test} {
+		for i, sum := range sums[:len(part.Images)] {
+			if sum != 0 {
+				read[divided.Place(part, i)] = sum
+			}
+		}
+		sums = sums[len(part.Images):]
+	}
+	if !slices.Equal(read, p.KnownSums()) {
+		p.read = read
+		p.Stored = false
+	}
+}
+
+func (s *storedSplit) inventory() *Inventory {
+	v := &Inventory{digest: s.Digest, annotations: s.Annotations, images: make([]item, len(s.Images))}
+	validates := roleNames()[Validates]
+	for i, im := range s.Images {
+		v.images[i] = item{im.identity, im.Sum}
+		v.validates = v.validates || im.Role == validates
+	}
+	return v
+}
+
+// asBegun returns the set as it was when the split was stored: without the images that were added since. Any other change is an error.
+func (o *Opener) asBegun(ctx context.Context, s *storedSplit, set *dataset.Set, from Source, r *recipe.Recipe) (*dataset.Set, error) {
+	if set.Digest() == s.Digest {
+		return set, nil
+	}
+	if own := s.restrict(set); own != nil {
+		added := len(set.Train.Images) + len(set.Test.Images) - len(s.Images)
+		if from.Note != nil && added > 0 {
 			from.Note(fmt.Sprintf("%d images were added since the run began, and are left out of it", added))
 		}
-		set = own
+		return own, nil
 	}
+	changes, err := o.Compare(ctx, s.inventory(), from.Data, r, Contents)
+	if err != nil {
+		return nil, err
+	}
+	remedy := RestoreOrRestart
+	if text := set.LeftOut(); text != "" { // it names the flag for another reading
+		remedy += " (" + text + ")"
+	}
+	return nil, changes.Refusal(from.Data, from.Stored, remedy)
+}
+
+// restrict returns a set without the images that were added to it, or nil if that is not the stored one.
+func (s *storedSplit) restrict(set *dataset.Set) *dataset.Set {
+	if _, packed := set.Packed(); packed || !set.Halved || s.FirstHalf < 0 || s.FirstHalf >= len(s.Images) {
+		return nil
+	}
+	pool, places := set.Pool(), map[identity]int{}
+	for i := range pool.Images {
+		places[identify(pool, i)] = i
+	}
+	order := make([]int, len(s.Images))
+	for k, im := range s.Images {
+		place, there := places[im.identity]
+		if !there {
+			return nil
+		}
+		order[k] = place
+	}
+	pool = (&dataset.Set{Train: pool.Select(order), Test: &dataset.Split{Root: pool.Root}}).Pool() // which forgets the places in the larger one
+	own := new(*set)
+	own.Train = pool.Select(span(0, s.FirstHalf))
+	own.Test = pool.Select(span(s.FirstHalf, len(order)))
+	if own.Digest() != s.Digest {
+		return nil
+	}
+	return own
+}
+
+// apply returns the stored plan of the set, which has the stored index. out is the folder of the run.
+func (s *storedSplit) apply(set *dataset.Set, out string, r *recipe.Recipe) (*Plan, error) {
 	plan, err := draw(set, r)
 	if err != nil {
 		return nil, err
 	}
-	if plan.Stored = true; len(s.Images) == 0 {
+	plan.Stored = true
+	if len(s.Images) == 0 {
 		return plan, nil
 	}
 	groups, roles, sums := make([]int32, len(s.Images)), make([]Role, len(s.Images)), make([]uint64, len(s.Images))
@@ -106,12 +183,19 @@ func (s *storedSplit) apply(set *dataset.Set, from Source, r *recipe.Recipe) (*P
 	for i, im := range s.Images {
 		role := slices.Index(names, im.Role)
 		if role < 0 || im.Group < 0 || int(im.Group) > i || len(s.Images) != len(plan.Groups) {
-			return nil, fmt.Errorf("split.json in %s is damaged at image %d; delete it, and the split is drawn again", from.Stored, i+1)
+			return nil, fmt.Errorf("split.json in %s is damaged at image %d; delete it, and the split is drawn again", out, i+1)
 		}
 		groups[i], roles[i], sums[i] = im.Group, Role(role), im.Sum
 	}
-	if slices.Max(sums) > 0 {
+	switch {
+	case slices.Max(sums) == 0:
+	case s.ByIndex:
+		plan.read = sums
+	default:
 		plan.Sums = sums
+	}
+	if s.ByIndex && plan.Given { // nothing was drawn
+		return plan, nil
 	}
 	plan.Grouped, plan.Ungrouped = s.Grouped, s.Ungrouped
 	if s.DrawnBy == drawnBy(r) {
@@ -120,30 +204,4 @@ func (s *storedSplit) apply(set *dataset.Set, from Source, r *recipe.Recipe) (*P
 		roles = nil
 	}
 	return plan.WithRoles(groups, roles)
-}
-
-// restrict returns a set without the images that were added to it, or else why it is another one.
-func (s *storedSplit) restrict(set *dataset.Set) (own *dataset.Set, why string) {
-	why = "its images, their order or their labels differ"
-	if _, packed := set.Packed(); packed || !set.Halved || s.FirstHalf < 0 || s.FirstHalf >= len(s.Images) {
-		return nil, why
-	}
-	pool, places := set.Pool(), map[identity]int{}
-	for i := range pool.Images {
-		places[identify(pool, i)] = i
-	}
-	order, inOrder := make([]int, len(s.Images)), make([]int, len(s.Images))
-	for k, im := range s.Images {
-		var there bool
-		if order[k], there = places[im.identity]; !there {
-			return nil, usertext.Line(fmt.Sprintf("it has no image %s of the class %q any more", im.Path, im.Label))
-		}
-		inOrder[k] = k
-	}
-	pool = (&dataset.Set{Train: pool.Select(order), Test: &dataset.Split{Root: pool.Root}}).Pool() // which forgets the places in the larger one
-	own = new(*set)
-	if own.Train, own.Test = pool.Select(inOrder[:s.FirstHalf]), pool.Select(inOrder[s.FirstHalf:]); own.Digest() != s.Digest {
-		return nil, why
-	}
-	return own, ""
 }

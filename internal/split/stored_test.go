@@ -46,7 +46,7 @@ func TestTheStoredSplitOutlastsAddedImages(t *testing.T) {
 
 	require.NoError(t, os.Rename(filepath.Join(dir, "b", "bx0x.jpg"), filepath.Join(dir, "c", "bx0x.jpg")))
 	_, _, err := new(Opener).Open(t.Context(), Source{Data: dir, Stored: out}, r)
-	require.ErrorContains(t, err, "has no image b/bx0x.jpg")
+	require.ErrorContains(t, err, "1 image was relabelled (c/bx0x.jpg)")
 }
 
 func TestARecordCarriesTheSplitToMoreImagesAndAnotherSeed(t *testing.T) {
@@ -70,6 +70,26 @@ func TestARecordCarriesTheSplitToMoreImagesAndAnotherSeed(t *testing.T) {
 	require.Len(t, inherited.Test.Queries, len(plan.Test.Queries)+4, "with the new images of the two held-out classes")
 }
 
+func TestRelabelledImagesKeepTheirSplit(t *testing.T) {
+	dir, r := t.TempDir(), recipe.Default()
+	photos(t, dir, 8, strings.Split("bcdefghijk", "")...)
+	_, plan := open(t, Source{Data: dir}, r)
+	record := NewRecord(r, plan, nil, nil)
+	for _, class := range strings.Split("bcdefgh", "") {
+		require.NoError(t, os.Rename(filepath.Join(dir, class), filepath.Join(dir, "z"+class)))
+	}
+	known := identify(plan.Pool, plan.Test.Queries[0]) // it moves to a new class, whose other images must still train
+	photos(t, dir, 4, "new")
+	files, err := filepath.Glob(filepath.Join(dir, "*", filepath.Base(known.Path)))
+	require.NoError(t, err)
+	require.NoError(t, os.Rename(files[0], filepath.Join(dir, "new", "moved.jpg")))
+
+	_, inherited := open(t, Source{Data: dir, Parent: func() (*Parent, error) { return &Parent{Record: record}, nil }}, r)
+	require.True(t, inherited.Inherited)
+	require.Equal(t, SeenIn(plan.Sums, plan.Test.Queries), SeenIn(inherited.Sums, inherited.Test.Queries))
+	require.Regexp(t, `4 images were added .* 5[67] images were relabelled .* of the test images`, inherited.ChangesSinceParent())
+}
+
 func FuzzStoredSplit(f *testing.F) {
 	dir, out, r := f.TempDir(), f.TempDir(), recipe.Default()
 	photos(f, dir, 3, "a", "b", "c", "d")
@@ -83,6 +103,9 @@ func FuzzStoredSplit(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		out := t.TempDir()
 		require.NoError(t, rundir.WriteSplit(out, text))
+		if stored, err := ReadInventory(t.Context(), out); err == nil {
+			require.True(t, stored.Diff(stored).None())
+		}
 		if _, plan, err := new(Opener).Open(t.Context(), Source{Data: dir, Stored: out}, r); err == nil {
 			for _, q := range plan.Test.Queries {
 				require.NotContains(t, plan.Test.Train, q)

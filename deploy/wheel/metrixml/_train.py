@@ -8,6 +8,7 @@ import io
 import json
 import os
 import tempfile
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
@@ -87,7 +88,7 @@ def train(
         source: A folder of images, a CSV table, a DataFrame with the columns `path` and `label`, or a recipe.
         data: The dataset, if source is a recipe.
         out: The output folder; by default runs/NAME.
-        resume: Continues the run from its last checkpoint.
+        resume: Continues the run from its last checkpoint. If it has already finished, a warning says so.
         from_: A run, checkpoint or pretrained model whose weights start a new run.
         workers: The number of worker processes, which changes only the speed.
         callback: Is called in this thread with each record of `Run.history`, in order, while training goes on.
@@ -116,7 +117,10 @@ def train(
             for record in log.read():
                 callback(record)
 
-    folder = call(command, progress, watch).get("out", out)  # of a job's tasks, only the leading one announces it
+    facts = call(command, progress, watch)
+    if "warning" in facts:
+        warnings.warn(facts["warning"], stacklevel=2)
+    folder = facts.get("out", out)  # of a job's tasks, only the leading one announces it
     if folder is None:
         raise ValueError(f"metrix train has made no run with the flags {list(args)}")
     return Run(here / folder)

@@ -2,6 +2,7 @@ import json
 import os
 import random
 import re
+import shutil
 import signal
 from pathlib import Path
 
@@ -85,6 +86,17 @@ def test_an_interrupt_saves_a_checkpoint_from_which_the_same_run_continues(scrip
     resumed = metrixml.train("recipe.yaml", out="run", resume=True, callback=records.append, **same)
     assert resumed.result["parameter_hash"] == metrixml.train("recipe.yaml", **same).result["parameter_hash"]
     assert [r["step"] for r in records if "loss" in r] == list(range(1, same["train__steps"] + 1))
+
+
+def test_resuming_a_finished_run_warns_and_checks_the_images():
+    options = {"data": "own", "out": "run", "train__steps": 2, "progress": False}
+    shutil.copytree("photos", "own")
+    metrixml.train("recipe.yaml", **options)
+    with pytest.warns(UserWarning, match="Nothing was trained"):
+        metrixml.train("recipe.yaml", resume=True, **options)
+    shutil.copy("own/café 0/a.jpg", "own/café 0/b.jpg")
+    with pytest.raises(metrixml.MetrixError, match="1 image was replaced"):
+        metrixml.train("recipe.yaml", resume=True, **options)
 
 
 def test_an_exception_of_the_callback_saves_a_checkpoint():

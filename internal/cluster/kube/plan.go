@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
+	"time"
 
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/job/sweep"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
@@ -24,6 +27,7 @@ type Planned struct {
 	Needs                 dryrun.Pod
 	Pack                  int64 // bytes of the images, if they are in an object store
 	Outline               job.Outline
+	Finished              bool // the run has finished before, on the same data
 }
 
 // Plan prepares the runs of an order as metrix train and metrix sweep do. Of q, only Fetching and Say are used.
@@ -65,11 +69,51 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run) (p Planned, e
 		p.Unreadable = j.Fault.Error()
 	}
 	if err == nil {
+		err = p.recall(ctx, j, &r)
+	}
+	if err == nil {
 		p.Needs, err = dryrun.ForPod(r, data, train, packed, o.GPUs)
 	}
 	r.Workers = 1 // their number can change during training, the text in the pods cannot
 	p.Recipe = string(r.Canonical())
 	return p, err
+}
+
+// recallTimeout limits the wait for an output folder, which perhaps only the workers can reach.
+const recallTimeout = 10 * time.Second
+
+// recall refuses other data than that of the run in the output folder, whose Job would train nothing or fail. An unfinished run goes on
+// without the images that were added. The workers check the same, so a folder that cannot be read from here is left to them.
+func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) error {
+	if j.Images == nil || bucket.Is(p.Out) && !bucket.Is(j.Data) { // nothing shows that this machine reaches the object store
+		return nil
+	}
+	reaching, cancel := context.WithTimeout(ctx, recallTimeout)
+	defer cancel()
+	if _, err := rundir.FetchResult(reaching, p.Out); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	q := j.Request
+	q.Recipe = r
+	earlier, err := q.Recall(ctx, p.Out)
+	switch {
+	case err != nil:
+		return err
+	case earlier.Changes.None():
+	case earlier.Result == nil && earlier.Changes.OnlyAdded():
+		j.Say("Note: since the run in %s began, %v; it cannot train on them.", p.Out, earlier.Changes)
+		p.Outline.All = "all"
+	default:
+		return earlier.Changes.Refusal(j.Data, p.Out, job.AnotherName)
+	}
+	p.Finished = earlier.Result != nil
+	if p.Finished {
+		j.Say("Note: the run in %s has already finished, so its Job will train nothing.", p.Out)
+	}
+	if earlier.Note != "" {
+		j.Say("Note: %s.", earlier.Note)
+	}
+	return nil
 }
 
 func packBytes(ctx context.Context, data string) (int64, error) {

@@ -47,20 +47,34 @@ func (p *Process) resolve(ctx context.Context) (err error) {
 func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (j *job.Job, err error) {
 	q := p.request()
 	q.Recipe, q.ID, err = p.findRecipe(ctx, client)
-	if p.late = errors.Is(err, api.ErrRunOver) && p.finished(ctx, client); p.late {
-		if result, failed := rundir.FetchResult(ctx, p.Out); errors.Is(failed, fs.ErrNotExist) || failed == nil && result.Pending == "" {
-			return nil, nil
-		}
+	p.late = errors.Is(err, api.ErrRunOver) && p.finished(ctx, client)
+	if p.late {
 		q.Recipe, q.ID, err = runspec.Describe(ctx, client, q.ID)
 	}
 	if err == nil {
 		q.Out = out
-		j, err = job.Prepare(progress.With(ctx, progress.Log(p.log)), q)
+		j, err = p.unfinished(progress.With(ctx, progress.Log(p.log)), q)
 	}
 	if ctx.Err() != nil {
 		return nil, cli.ErrInterrupted
 	}
 	return j, p.refused(ctx, client, err)
+}
+
+// unfinished prepares the job, unless the worker comes too late for it. A worker that finds the result of a finished run in its output folder
+// exits with 0 and so completes its Job, which it must not do if it was given other images than that run.
+func (p *Process) unfinished(ctx context.Context, q job.Request) (*job.Job, error) {
+	result, err := rundir.FetchResult(ctx, p.Out)
+	complete := err == nil && result.Pending == ""
+	if complete && p.Out == q.Out && !p.supervised() { // metrix train checks for its workers, and the refit has the images of its run
+		if err := job.CheckFinished(ctx, q, p.Out); err != nil {
+			return nil, err
+		}
+	}
+	if p.late && (complete || errors.Is(err, fs.ErrNotExist)) {
+		return nil, nil
+	}
+	return job.Prepare(ctx, q)
 }
 
 // findRecipe creates the run from --recipe, or asks the coordinator for the one of --run.

@@ -145,7 +145,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 			err = p.train(ctx, j, client, open.Done(), log, data, certs)
 		}
 		if p.late || errors.Is(err, api.ErrRunOver) && p.finished(ctx, client) {
-			log.Info("the run has already finished; use another --run to train again", "run", p.Run)
+			log.Info("the run has already finished, so nothing is trained; use another --run to train again", "run", p.Run)
 			return p.delivered(ctx, client, nil, log)
 		}
 		return err

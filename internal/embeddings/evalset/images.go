@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -34,7 +35,7 @@ type Images struct {
 }
 
 // Choose opens a data set and chooses the images to evaluate. With geometry, its training split will be embedded, too.
-func Choose(n *trained.Network, data string, asked dataset.Reading, which string, geometry bool) (*dataset.Set, Images, error) {
+func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.Reading, which string, geometry bool) (*dataset.Set, Images, error) {
 	if !slices.Contains([]string{"", splitTest, splitTrain, SplitAll}, which) {
 		return nil, Images{}, fmt.Errorf("--split is %q; it must be test, train or all", which)
 	}
@@ -72,8 +73,12 @@ func Choose(n *trained.Network, data string, asked dataset.Reading, which string
 		c = unseen(set, n, division, geometry)
 	}
 	if (which == "" || which == splitTest) && !geometry {
-		if held, ok := heldOut(set, n, record); ok {
-			c = held
+		plan, err := record.HeldOut(ctx, set, n.Recipe)
+		if err != nil {
+			return nil, Images{}, err
+		}
+		if plan != nil {
+			c = heldOut(plan)
 		}
 	}
 	switch {
@@ -85,43 +90,51 @@ func Choose(n *trained.Network, data string, asked dataset.Reading, which string
 	default:
 		c.Split = everything(set)
 	}
+	err = c.noteLeaks(ctx, n, record)
+	return set, c, err
+}
+
+// heldOut returns the test images of a plan that the model's run has drawn.
+func heldOut(plan *split.Plan) Images {
+	test := Images{Split: plan.Split(plan.Test), Name: splitTest, Known: plan.Test.Known}
+	test.note("These are the images that the model's run held out; --split all scores all.")
+	if !plan.SinceParent.None() {
+		test.note(fmt.Sprintf("Since that run, %v, so the scores can differ from the run's.", plan.SinceParent))
+	}
+	return test
+}
+
+// note adds a line to the note, unless it is empty.
+func (c *Images) note(line string) {
+	c.Note = strings.TrimSpace(c.Note + "\n" + line)
+}
+
+// noteLeaks notes why the scores may be too high: the model has seen queries or their classes, or queries have copies in the gallery.
+func (c *Images) noteLeaks(ctx context.Context, n *trained.Network, record *split.Record) error {
+	sums, err := split.Hash(ctx, &dataset.Set{Train: c.Split, Test: c.Select(nil)})
+	if err != nil {
+		return err
+	}
+	seen := 0
+	if record != nil {
+		seen = record.Seen.Among(sums[:c.Queries()])
+	}
 	if c.Name != splitTrain && (c.Known == 0 || n.FromExport) {
-		c.Note = seen(n, c.Split, c.Note)
+		c.note(c.seenClasses(n, record != nil && seen == 0))
 	}
-	if seen := seenQueries(record, c.Split); seen > 0 {
-		c.Note = strings.TrimSpace(c.Note + "\n" + fmt.Sprintf(seenImages, seen, c.Queries()))
+	if seen > 0 {
+		c.note(fmt.Sprintf(seenImages, seen, c.Queries()))
 	}
-	return set, c, nil
+	c.note(warning(evaluate.CopiesIn(c.Split, sums)))
+	return nil
 }
 
-// heldOut returns the test images that the model's run drew from this set, unless the model was refitted on them.
-func heldOut(set *dataset.Set, n *trained.Network, record *split.Record) (Images, bool) {
-	if record == nil || !record.Splits() {
-		return Images{}, false
+// warning makes a sentence of a clause, unless that is empty.
+func warning(clause string) string {
+	if clause == "" {
+		return ""
 	}
-	plan, err := split.New(set, n.Recipe)
-	if err != nil || plan.Given {
-		return Images{}, false
-	}
-	sums, _ := split.Hash(context.Background(), set) // it fails only with its context
-	if plan, err = record.Apply(plan.WithSums(sums), n.Recipe); err != nil || !plan.Inherited {
-		return Images{}, false
-	}
-	test := Images{Split: plan.Split(plan.Test), Name: splitTest, Known: plan.Test.Known, Note: "These are the images that the model's run held out; --split all scores all."}
-	return test, !slices.ContainsFunc(plan.Test.Queries, func(q int) bool { return record.Seen.Among(sums[q:q+1]) > 0 })
-}
-
-// seenQueries counts the queries of a split that the model was fitted on.
-func seenQueries(record *split.Record, s *dataset.Split) int {
-	if record == nil || len(record.Seen) == 0 {
-		return 0
-	}
-	queries := make([]int, s.Queries())
-	for i := range queries {
-		queries[i] = i
-	}
-	sums, _ := split.Hash(context.Background(), &dataset.Set{Train: s.Select(queries), Test: s.Select(nil)})
-	return record.Seen.Among(sums)
+	return "Warning: " + clause + "."
 }
 
 // everything returns all images of a set that have a class.
@@ -170,21 +183,19 @@ func unseen(set *dataset.Set, n *trained.Network, division compat.Options, geome
 	return Images{Name: SplitAll, Note: "All classes are scored; --split test takes the second half of them."}
 }
 
-// seen adds to a note how many of the scored classes the model was trained on.
-func seen(n *trained.Network, s *dataset.Split, note string) string {
-	more := ""
+// seenClasses says how many of the scored classes the model was trained on. unseen says that it is known to have seen none of the queries.
+func (c *Images) seenClasses(n *trained.Network, unseen bool) string {
 	classes := trained.ClassesOf(n.Manifest)
-	switch both := classes.Among(s.Classes); {
+	switch both := classes.Among(c.Classes); {
+	case len(both) > 0 && unseen:
+		return split.SameNames(len(both), len(c.Classes), both[0]) + "."
 	case len(both) > 0:
-		more = fmt.Sprintf("The model was trained on %d of these %d classes, such as %q: scores of its training images are too high. Its run reports those of held-out images.",
-			len(both), len(s.Classes), both[0])
+		return fmt.Sprintf("The model was trained on %d of these %d classes, such as %q: scores of its training images are too high. Its run reports those of held-out images.",
+			len(both), len(c.Classes), both[0])
 	case n.FromExport:
-		more = "An exported model does not record its training images; if some are among these, the scores are too high."
-	case classes == nil && !n.Published && note != "":
-		more = "The checkpoint does not list the classes that it was trained on; if some are among these, the scores are too high."
+		return "An exported model does not record its training images; if some are among these, the scores are too high."
+	case classes == nil && !n.Published && c.Note != "":
+		return "The checkpoint does not list the classes that it was trained on; if some are among these, the scores are too high."
 	}
-	if note == "" || more == "" {
-		return note + more
-	}
-	return note + "\n" + more
+	return ""
 }

@@ -29,6 +29,7 @@ type Notes struct {
 	Normalised []string // files whose rows had to be
 	Restricted bool     // see vectors.Table
 	Seen       string   // says so if the model was trained on queries
+	Copies     string   // says so if queries have identical files in the gallery
 }
 
 // Read reads queries and what they are searched in: the other file, if there is one, or each other.
@@ -55,8 +56,12 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 	if err != nil {
 		return queries, gallery, notes, err
 	}
-	if notes.Seen = s.seen; other == "" {
+	notes.Seen = s.seen
+	if other == "" {
 		queries, gallery = s.divide()
+		if s.sums != nil {
+			notes.Copies = warning(evaluate.Copies(queries, gallery, s.sums[:queries.Len()], s.sums[len(s.sums)-gallery.Len():]))
+		}
 		return queries, gallery, notes, nil
 	}
 	g, err := read(other)
@@ -69,6 +74,7 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 		err = fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model",
 			file, s.rows.Dim, other, g.rows.Dim)
 	}
+	notes.Copies = warning(evaluate.Copies(s.rows, g.rows, s.sums, g.sums))
 	return s.rows, g.rows, notes, err
 }
 
@@ -107,6 +113,7 @@ type savedRows struct {
 	rows       retrieval.Rows
 	parts      []string       // of each row, such as query or gallery; nil: the file says nothing
 	maker      *vectors.Maker // nil likewise
+	sums       []uint64       // of the contents of each row's image; nil likewise
 }
 
 // readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
@@ -152,6 +159,9 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 		}
 		s.rows.X = append(s.rows.X, set.X[i*set.Dim:(i+1)*set.Dim]...)
 		s.rows.Labels, s.parts = append(s.rows.Labels, classes.of(name)), append(s.parts, set.Splits[i])
+		if len(set.Contents) > 0 {
+			s.sums = append(s.sums, contentSum(&set.Table, i))
+		}
 	}
 	if len(s.parts) == 0 {
 		err = errors.New("it has no such image with a class, so nothing can be scored; embed a folder with one folder per class")
@@ -185,15 +195,18 @@ func seenVectors(t *vectors.Table, rows []int) string {
 	var sums []uint64
 	labels := map[string]bool{}
 	for _, i := range rows {
-		if labels[t.Labels[i]] = true; len(t.Contents) > 0 {
+		labels[t.Labels[i]] = true
+		if len(t.Contents) > 0 {
 			sums = append(sums, contentSum(t, i))
 		}
 	}
 	if record, _ := split.ReadRecord(t.Checkpoint); record != nil && record.Seen.Among(sums) > 0 {
 		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
 	}
+	// The rows of bounding boxes and of raw packs do not have the sums of their files, so the images may have been seen all the same.
 	if both := trained.ClassesOf(m).Among(slices.Collect(maps.Keys(labels))); len(both) > 0 {
-		return fmt.Sprintf("The model was trained on %d of these %d classes; if also on these images, the scores are too high.", len(both), len(labels))
+		return fmt.Sprintf("%d of these %d classes are named like training classes of the model; if it was trained on these images, the scores are too high.",
+			len(both), len(labels))
 	}
 	return ""
 }

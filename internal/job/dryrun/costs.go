@@ -42,8 +42,8 @@ func (s Search) String() string {
 	return fmt.Sprintf("%s; all searches take about %v of one core", text, time.Duration(s.CoreSeconds)*time.Second)
 }
 
-// longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
-func (d *Plan) longTail(r *recipe.Recipe, train *dataset.Split) (advice []string) {
+// LongTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
+func (d *Plan) LongTail(r *recipe.Recipe, train *dataset.Split) (advice []string) {
 	classes := train.ByClass()
 	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // of a class in an epoch
 	largest, unseen, single := 0, 0, 0

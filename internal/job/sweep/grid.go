@@ -5,17 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // Grid multiplies recipes. Out is the folder of all runs.
@@ -32,41 +29,72 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	if err != nil {
 		return nil, err
 	}
-	entries, _ := os.ReadDir(o.Out) // a new sweep has none
-	for _, e := range entries {     // a sweep that an earlier release began goes on with its splits, in all runs
-		if old, _ := rundir.Begun(filepath.Join(o.Out, e.Name())); old != nil && compat.Settings(old) != nil {
-			if o.Set = append(compat.Settings(old), o.Set...); compat.Of(old).FirstDefaults {
-				o.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return false, false }
-			}
-			break
-		}
+	if err := o.refuseIgnored(points[0]); err != nil {
+		return nil, err
 	}
 	paths, published, err := expand(paths)
 	if err != nil {
 		return nil, err
 	}
+	o, earlier := o.withBegunVersion()
 	var rows []*report.Row
-	owner := map[string]string{} // of a folder
 	for _, path := range paths {
 		o := o
 		if published[path] != nil { // the authors' pixels; recipes that set them would refuse most raw packs
 			o.Set = append([]string{"data.decoder=turbo", "data.filter=exact"}, o.Set...)
 		}
-		for _, point := range points {
-			row, err := o.row(ctx, path, point, stored)
-			if err != nil {
+		own := make([]*report.Row, len(points))
+		for i, point := range points {
+			if own[i], err = o.row(ctx, path, point, stored); err != nil {
 				return nil, err
 			}
-			rows, row.Published = append(rows, row), published[path]
-			for _, r := range row.Runs {
-				if other := owner[r.Out]; other != "" {
-					return nil, fmt.Errorf("%s and %s would share the folder %s; give the recipes different names and each value of the grid once", other, path, r.Out)
-				}
-				owner[r.Out] = path
+		}
+		if earlier {
+			if err := o.completeAsBegun(ctx, own, stored); err != nil {
+				return nil, err
 			}
 		}
+		rows = append(rows, own...)
 	}
+	if err := checkFolders(rows); err != nil {
+		return nil, err
+	}
+	addPublished(rows, published)
 	return rows, nil
+}
+
+// checkFolders refuses runs that share a folder.
+func checkFolders(rows []*report.Row) error {
+	owner := map[string]string{} // the recipe file of each folder
+	for _, row := range rows {
+		for _, r := range row.Runs {
+			if other := owner[r.Out]; other != "" {
+				return fmt.Errorf("%s and %s would share the folder %s; give the recipes different names and each value of the grid once", other, row.File, r.Out)
+			}
+			owner[r.Out] = row.File
+		}
+	}
+	return nil
+}
+
+// refuseIgnored refuses settings that something else would override, so that a row would not be what its name says.
+func (o Grid) refuseIgnored(point []report.Setting) error {
+	for _, setting := range o.Set {
+		key, value, _ := strings.Cut(setting, "=")
+		holds := o.Seeds == 1 && strings.TrimSpace(value) == "1"
+		if strings.TrimSpace(key) == "seed" && !holds {
+			return fmt.Errorf("--set %s: set the seeds of a sweep with --seeds N, which stands for 1 to N", setting)
+		}
+	}
+	for _, s := range point {
+		switch {
+		case s.Key == "workers" && o.Workers != 0:
+			return errors.New("--grid workers: --workers would override it in every row; leave out --workers")
+		case s.Key == "compare":
+			return errors.New("--grid compare: a sweep trains no twins; compare rows with --grid mix.level=none,embed")
+		}
+	}
+	return nil
 }
 
 // row loads a recipe at a point of the grid once for every seed.
@@ -86,6 +114,9 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 			return nil, err
 		}
 		r := q.Recipe
+		if q.Data != "" && slices.ContainsFunc(point, func(s report.Setting) bool { return s.Key == "data.path" }) {
+			return nil, fmt.Errorf("--grid data.path: every row would be trained on %s; give a recipe, and leave out --data", q.Data)
+		}
 		row.Data = q.Data
 		row.Name = strings.Join(append([]string{r.Name}, set...), " ")
 		out := filepath.Join(o.Out, folderName(r.Name, set, seed))
@@ -96,7 +127,8 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 
 // Prepare prepares one run of a row, which is resumed if it has begun.
 func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job.Job, error) {
-	o.Recipe, o.Data, o.Out, o.Repeated = r.Recipe, row.Data, r.Place, o.Purpose == job.Train && r.Place != ""
+	o.Recipe, o.Data, o.Out = r.Recipe, row.Data, r.Place
+	o.Repeated = o.Purpose == job.Train && r.Place != ""
 	return job.Prepare(ctx, o.Request)
 }
 

@@ -2,11 +2,17 @@ package sweep
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/recipe"
 )
 
 func TestGridPoints(t *testing.T) {
@@ -24,4 +30,76 @@ func TestSweepFolderNames(t *testing.T) {
 	require.Equal(t, "demo-mix.weight=0.4-data.augment.scale=_0.3,1_-s12",
 		folderName("demo", []string{"mix.weight=0.4", "data.augment.scale=[0.3,1]"}, 12))
 	require.Equal(t, "demo-data.path=.._x-s1", folderName("demo", []string{"data.path=../x"}, 1))
+}
+
+// grid is a sweep of one seed in a folder of its own, whose recipes need no pretrained model.
+func grid(t *testing.T, set ...string) Grid {
+	q := job.Request{Purpose: job.DryRun, Out: t.TempDir(), Datasets: new(split.Opener), Say: t.Logf}
+	q.Set = append([]string{"model.pretrained=", "engine.name=gorgonia"}, set...)
+	return Grid{Request: q, Seeds: 1}
+}
+
+func TestRowsOfThePaperHaveTheAuthorsPixelsAndTheirOwnBaseline(t *testing.T) {
+	o := grid(t)
+	o.Values = []string{"train.keep=1,2"}
+	rows, err := o.Rows(t.Context(), []string{"paper/sop"}, nil)
+	require.NoError(t, err)
+	require.Len(t, rows, 24)
+	for _, row := range rows {
+		r := row.Runs[0].Recipe
+		require.Equal(t, []string{"turbo", "exact"}, []string{r.Data.Decoder, r.Data.Filter}, row.Name)
+		if r.Mix.Level == "none" {
+			require.Nil(t, row.Baseline, row.Name)
+			continue
+		}
+		base := row.Baseline.Runs[0].Recipe
+		require.Equal(t, "none", base.Mix.Level, row.Name)
+		require.Equal(t, r.Loss.Form, base.Loss.Form, row.Name)
+		require.Equal(t, r.Train.Keep, base.Train.Keep, row.Name)
+	}
+}
+
+func TestSettingsThatWouldBeIgnoredAreRefused(t *testing.T) {
+	for want, change := range map[string]func(*Grid){
+		"--set seed=7":     func(o *Grid) { o.Set = []string{"seed=7"} },
+		"--grid data.path": func(o *Grid) { o.Data, o.Values = t.TempDir(), []string{"data.path=a,b"} },
+		"--grid workers":   func(o *Grid) { o.Workers, o.Values = 1, []string{"workers=1,2"} },
+		"--grid compare":   func(o *Grid) { o.Values = []string{"compare=none"} },
+	} {
+		o := grid(t)
+		change(&o)
+		_, err := o.Rows(t.Context(), []string{"demo"}, nil)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// An earlier release had another default. New seeds and new rows take it too, and a setting of the user still counts.
+func TestASweepOfAnEarlierReleaseGoesOnAsItBegan(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "r.yaml")
+	require.NoError(t, os.WriteFile(file, []byte("name: r\n"), 0o644))
+	for version := 1; version < recipe.Default().Version; version++ {
+		earlier := grid(t, fmt.Sprint("version=", version), "optimizer.proxy_lr_scale=77")
+		earlier.Values = []string{"optimizer.lr=1e-3,2e-3"}
+		begun, err := earlier.Rows(t.Context(), []string{file}, nil)
+		require.NoError(t, err)
+		for _, row := range begun {
+			require.NoError(t, rundir.Make(row.Runs[0].Out))
+			require.NoError(t, rundir.WriteRecipe(row.Runs[0].Out, row.Runs[0].Recipe))
+		}
+
+		o := grid(t)
+		o.Out, o.Seeds, o.Values = earlier.Out, 2, []string{"optimizer.lr=3e-3,1e-3,2e-3"}
+		rows, err := o.Rows(t.Context(), []string{file}, nil)
+		require.NoError(t, err)
+		require.Empty(t, rows[1].Runs[0].Recipe.Changes(begun[0].Runs[0].Recipe))
+		require.Equal(t, []string{"seed is 2 instead of 1"}, rows[2].Runs[1].Recipe.Changes(begun[1].Runs[0].Recipe))
+		require.Equal(t, version, rows[0].Runs[0].Recipe.Version)
+		require.EqualValues(t, 77, rows[0].Runs[0].Recipe.Optimizer.ProxyLRScale)
+
+		o.Set = append(o.Set, "optimizer.proxy_lr_scale=5")
+		rows, err = o.Rows(t.Context(), []string{file}, nil)
+		require.NoError(t, err)
+		_, err = o.Check(t.Context(), rows[1])
+		require.ErrorContains(t, err, "another recipe")
+	}
 }

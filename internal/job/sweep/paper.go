@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipes"
@@ -50,6 +52,23 @@ func expand(args []string) (paths []string, published map[string][]retrieval.Rec
 		}
 	}
 	return paths, published, nil
+}
+
+// addPublished gives the rows of the paper their published scores, and those with mixup their baseline: the row that has the same loss,
+// at the same point of the grid.
+func addPublished(rows []*report.Row, published map[string][]retrieval.RecallAt) {
+	for _, row := range rows {
+		row.Published = published[row.File]
+		loss, _, mixes := strings.Cut(row.File, "_metrix_")
+		if row.Published == nil || !mixes {
+			continue
+		}
+		for _, other := range rows {
+			if other.File == loss+"_baseline" && slices.Equal(other.Point, row.Point) {
+				row.Baseline = other
+			}
+		}
+	}
 }
 
 // Verify decodes every image of a job, so that a damaged download is found before days of training.

@@ -18,26 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/usererror"
-	"github.com/metrixml/metrix/recipe"
 )
-
-// Check finds out which runs of a row are finished, and makes sure that its recipe and data go together. A folder with a run of another
-// recipe is an error.
-func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
-	for _, r := range row.Runs {
-		if err := rundir.CheckRecipe(r.Out, r.Recipe, (*recipe.Recipe).Changes, ""); err != nil {
-			return nil, cli.Usage(err)
-		}
-		if result, err := rundir.ReadResult(r.Out); err == nil && result.Finished {
-			r.State, r.Result = report.Finished, result
-		}
-	}
-	j, err := o.Prepare(ctx, row, &report.Run{Recipe: row.Runs[0].Recipe}) // as a new run: what is wrong with a folder fails only its run
-	if err == nil {
-		row.Steps = j.Needs.Steps
-	}
-	return j, err
-}
 
 // pending is a run that is not finished.
 type pending struct {
@@ -56,16 +37,23 @@ func (o Grid) left(rows []*report.Row) (runs []pending) {
 	return runs
 }
 
+// gpusFor returns the number of this machine's GPUs, or 0 if none of the runs trains on one.
+func gpusFor(runs []pending) int {
+	if slices.ContainsFunc(runs, func(r pending) bool { return engines.OnGPU(r.Recipe) }) {
+		return engines.Visible()
+	}
+	return 0
+}
+
 // slots divides this machine among the runs that train at the same time: each gets its own GPUs, and a share of the cores.
-func (o Grid) slots(all launch.Settings, runs []pending) []launch.Settings {
-	workers, gpus, slots := 1, 0, slices.Repeat([]launch.Settings{all}, min(o.Parallel, len(runs)))
+func (o Grid) slots(all launch.Settings, runs []pending, gpus int) []launch.Settings {
+	slots := slices.Repeat([]launch.Settings{all}, min(o.Parallel, len(runs)))
 	if len(slots) < 2 {
 		return slots
 	}
+	workers := 1
 	for _, r := range runs {
-		if workers = max(workers, r.Recipe.Workers); gpus == 0 && engines.OnGPU(r.Recipe) {
-			gpus = engines.Visible()
-		}
+		workers = max(workers, r.Recipe.Workers)
 	}
 	if gpus > 0 && len(slots)*workers > gpus {
 		slots = slots[:max(1, gpus/workers)]
@@ -111,7 +99,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		return report.Tabulate(rows).Save(o.Out)
 	}
 	var slots errgroup.Group
-	for _, share := range o.slots(machine, runs) {
+	for _, share := range o.slots(machine, runs, gpusFor(runs)) {
 		slots.Go(func() error {
 			for r := range queue {
 				if waiting.Err() != nil {

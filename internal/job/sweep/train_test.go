@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -35,6 +36,16 @@ func TestConcurrentRunsShareNeitherRanksNorCores(t *testing.T) {
 	r.Engine.Name, r.Workers = "gorgonia", 2
 	runs := slices.Repeat([]pending{{Run: &report.Run{Recipe: r}}}, 3)
 	require.Equal(t, []launch.Settings{{Beside: true, Cores: 2}, {Beside: true, Cores: 3, FirstRank: 2}, {Beside: true, Cores: 3, FirstRank: 4}},
-		Grid{Parallel: 5}.slots(launch.Settings{}, runs))
-	require.Equal(t, []launch.Settings{{}}, Grid{Parallel: 5}.slots(launch.Settings{}, runs[:1]), "a single run has the machine")
+		Grid{Parallel: 5}.slots(launch.Settings{}, runs, 0))
+	require.Equal(t, []launch.Settings{{}}, Grid{Parallel: 5}.slots(launch.Settings{}, runs[:1], 0), "a single run has the machine")
+}
+
+func TestNoMoreRunsAtOnceThanTheGPUsTake(t *testing.T) {
+	r := recipe.Default()
+	r.Workers = 2
+	runs := slices.Repeat([]pending{{Run: &report.Run{Recipe: r}}}, 8)
+	o := Grid{Parallel: 6, Request: job.Request{Say: t.Logf}}
+	for gpus, want := range map[int]int{0: 6, 1: 1, 5: 2, 8: 4, 16: 6} {
+		require.Len(t, o.slots(launch.Settings{}, runs, gpus), want, "%d GPUs", gpus)
+	}
 }

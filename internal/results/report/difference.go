@@ -9,34 +9,39 @@ import (
 // differenceNote explains the columns of the differences.
 const differenceNote = "Δ is the difference from the first row on the same queries, seed by seed; its SE is paired and clustered by class."
 
-// difference compares a row with the first one by a file of per-query scores. Two single runs are a pair; otherwise, runs with the same seed are.
-func difference(first, row *Row, file string) *rundir.Difference {
-	var pairs [][2]*rundir.Queries
-	for _, a := range first.Runs {
+// pairs returns the finished runs of two rows that are compared. Two single runs are a pair; otherwise, runs with the same seed are.
+func pairs(base, row *Row) (all [][2]*Run) {
+	single := len(base.Runs) == 1 && len(row.Runs) == 1
+	for _, a := range base.Runs {
 		for _, b := range row.Runs {
-			if a.Seed != b.Seed && len(first.Runs)+len(row.Runs) > 2 || a.State != Finished || b.State != Finished {
-				continue
+			if a.State == Finished && b.State == Finished && (single || a.Seed == b.Seed) {
+				all = append(all, [2]*Run{a, b})
 			}
-			pair := [2]*rundir.Queries{a.queries(file), b.queries(file)}
-			if pair[0] == nil || pair[1] == nil {
-				return nil
-			}
-			pairs = append(pairs, pair)
 		}
 	}
-	return rundir.Paired(pairs)
+	return all
 }
 
-// queries is nil if the run lacks the file, as those of earlier releases do.
-func (r *Run) queries(file string) *rundir.Queries {
-	scores := r.Result.Final
-	if file == rundir.TestedQueries {
-		scores = r.Result.TestScores()
+// difference returns by how much a row leads a base row, by their per-query scores. It is nil if a run lacks them.
+func difference(base, row *Row, scores view) *rundir.Difference {
+	var queries [][2]*rundir.Queries
+	for _, pair := range pairs(base, row) {
+		a, b := pair[0].queries(scores), pair[1].queries(scores)
+		if a == nil || b == nil {
+			return nil
+		}
+		queries = append(queries, [2]*rundir.Queries{a, b})
 	}
-	if scores == nil {
+	return rundir.Paired(queries)
+}
+
+// queries returns the per-query scores of a run. They are nil if it lacks the file, as the runs of earlier releases do.
+func (r *Run) queries(scores view) *rundir.Queries {
+	s := scores(r)
+	if s.last == nil {
 		return nil
 	}
-	q, _ := rundir.ReadQueries(r.Out, file, scores.Step) // Notes says that there is no difference
+	q, _ := rundir.ReadQueries(r.Out, s.file, s.last.Step) // Notes says that there is no difference
 	return q
 }
 
@@ -45,5 +50,8 @@ func differenceCells(d *rundir.Difference) []string {
 	if d == nil {
 		return []string{"–", "–", "–", "–"}
 	}
-	return []string{fmt.Sprintf("%+.1f", 100*d.RecallAt1), Percent(d.RecallError), fmt.Sprintf("%+.1f", 100*d.MAPAtR), Percent(d.MAPAtRError)}
+	return []string{points(d.RecallAt1), Percent(d.RecallError), points(d.MAPAtR), Percent(d.MAPAtRError)}
 }
+
+// points writes a difference of two shares in percentage points.
+func points(x float64) string { return fmt.Sprintf("%+.1f", 100*x) }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,41 @@ type Ran struct {
 	out    string
 	Recipe *recipe.Recipe
 	result *rundir.Result // so far
+
+	// Whoever compares runs sets the following from their splits.
+	Data      string   // names the dataset, if the runs have different ones
+	Validates bool     // see Run
+	Warnings  []string // see Row
+}
+
+// Folder returns where the files of the run are on this machine.
+func (r Ran) Folder() string { return r.out }
+
+// TestWarnings returns what the test stage of the run has warned of.
+func (r Ran) TestWarnings() []string {
+	if r.result.Tested == nil {
+		return nil
+	}
+	return r.result.Tested.Warnings
+}
+
+// Differences is a table of the data and of the keys of the recipe in which runs differ, with corner in its header; nil if there are none.
+func Differences(corner string, runs []Ran) [][]string {
+	var recipes []*recipe.Recipe
+	header, data := []string{corner}, []string{"dataset"}
+	for _, r := range runs {
+		recipes = append(recipes, r.Recipe)
+		header = append(header, r.Name)
+		data = append(data, r.Data)
+	}
+	rows := recipe.Differences(recipes...)
+	if slices.ContainsFunc(runs, func(r Ran) bool { return r.Data != runs[0].Data }) {
+		rows = append([][]string{data}, rows...)
+	}
+	if rows == nil {
+		return nil
+	}
+	return append([][]string{header}, rows...)
 }
 
 // Read reads what an output folder tells of its run.
@@ -49,17 +85,13 @@ func Read(ctx context.Context, name, out string) (r Ran, err error) {
 // WritePage writes the page of runs with a table of their scores, which the note explains.
 func WritePage(path, title, note string, table [][]string, runs []Ran) error {
 	p := watch.Page{Title: title, Note: "Written " + time.Now().Format("2 January 2006, 15:04") + ". " + note, Table: Telling(table)}
-	var recipes []*recipe.Recipe
-	header := []string{"key"}
+	p.Keys = Differences("key", runs)
 	for _, r := range runs {
 		shown, err := r.show()
 		if err != nil {
 			return err
 		}
-		p.Runs, recipes, header = append(p.Runs, shown), append(recipes, r.Recipe), append(header, r.Name)
-	}
-	if p.Keys = recipe.Differences(recipes...); p.Keys != nil {
-		p.Keys = append([][]string{header}, p.Keys...)
+		p.Runs = append(p.Runs, shown)
 	}
 	var b bytes.Buffer
 	if err := p.Write(&b); err != nil {
@@ -98,7 +130,7 @@ func (r *Ran) show() (*watch.Run, error) {
 	}
 	out.Facts = append(out.Facts,
 		fmt.Sprintf("%d steps in %d epochs, %d workers at the end, %.0f images/s on %s", r.result.Steps, r.result.Epochs, r.result.World, r.result.ImagesPerSecond, r.result.Engine),
-		"Parameter hash "+r.result.ParameterHash, "Checkpoint "+r.result.Checkpoint,
+		"Last checkpoint "+r.result.Checkpoint, "Parameter hash "+r.result.ParameterHash+", of the last checkpoint",
 	)
 	return out, nil
 }

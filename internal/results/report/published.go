@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/retrieval"
 )
 
 // PublishedCaption explains PublishedCells.
-const PublishedCaption = "Test scores of the best checkpoints, in percent, beside those of the paper. They are comparable only for unchanged recipes on the published dataset."
+const PublishedCaption = "Test scores of the best checkpoints, in percent, beside those of the paper. They are comparable only for unchanged recipes on the published dataset. " +
+	"The gain is that of mixup in R@1 over the baseline with the same loss, seed by seed: of the best checkpoints, in the paper, and after the last step with its paired standard error."
 
 // publishedRecall is a Recall@K of the paper. Test is that of the best models of a row, absent until a run has finished.
 type publishedRecall struct {
@@ -29,6 +31,53 @@ func besidePublished(row *Row) (all []publishedRecall) {
 	return all
 }
 
+// gain is what mixup adds to the Recall@1 of the baseline with the same loss, which is the claim of the paper.
+type gain struct {
+	Baseline  string  `json:"baseline"`
+	Published float64 `json:"published"`
+	// Test is the gain of the best models on the test images, over the seeds that have finished in both rows.
+	Test *figure `json:"test,omitempty"`
+	// Last is the paired difference of the last evaluations, if these are of the test images.
+	Last *rundir.Difference `json:"last,omitempty"`
+}
+
+// gainOf returns the gain of a row of the paper, or nil if the row has no baseline.
+func gainOf(row *Row) *gain {
+	if row.Baseline == nil {
+		return nil
+	}
+	published := func(row *Row) float64 {
+		value, _ := retrieval.Metrics{Recall: row.Published}.RecallAt(1)
+		return value
+	}
+	var gains []float64
+	onTestImages := true
+	for _, pair := range pairs(row.Baseline, row) {
+		without, with := pair[0].Result.TestScores(), pair[1].Result.TestScores()
+		if without != nil && with != nil {
+			gains = append(gains, with.RecallAt1()-without.RecallAt1())
+		}
+		onTestImages = onTestImages && pair[0].kind() == onTest && pair[1].kind() == onTest
+	}
+	g := &gain{Baseline: row.Baseline.Name, Published: published(row) - published(row.Baseline), Test: figureOf(gains)}
+	if onTestImages {
+		g.Last = difference(row.Baseline, row, evaluations)
+	}
+	return g
+}
+
+// cells are the last columns of a row of the paper.
+func (g *gain) cells() []string {
+	if g == nil {
+		return []string{"–", "–", "–", "–"}
+	}
+	test := "–"
+	if g.Test != nil {
+		test = points(g.Test.Mean)
+	}
+	return append([]string{test, points(g.Published)}, differenceCells(g.Last)[:2]...)
+}
+
 // PublishedCells has each published score beside the measured one, with a header wherever the values of K change; nil if there are none.
 func (t *Table) PublishedCells() (cells [][]string) {
 	var last []string
@@ -37,11 +86,13 @@ func (t *Table) PublishedCells() (cells [][]string) {
 		for _, p := range r.Published {
 			difference := "–"
 			if p.Test != nil {
-				difference = fmt.Sprintf("%+.1f", 100*(p.Test.Mean-p.Value))
+				difference = points(p.Test.Mean - p.Value)
 			}
 			header = append(header, fmt.Sprint("R@", p.K), "paper", "Δ")
 			row = append(row, p.Test.text(100, 1), fmt.Sprintf("%.1f", 100*p.Value), difference)
 		}
+		header = append(header, "gain", "paper's gain", "last step's gain", "SE")
+		row = append(row, r.Gain.cells()...)
 		switch {
 		case len(r.Published) == 0:
 		case slices.Equal(header, last):

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -26,7 +27,10 @@ type Row struct {
 	Data  string
 	Steps int64 // of a run
 
+	Warnings []string // about its data, each a clause
+
 	Published []retrieval.RecallAt // if it is a row of the paper
+	Baseline  *Row                 // of the paper's rows with mixup: the row with the same loss and without mixup
 }
 
 // The states of a run of a sweep.
@@ -45,6 +49,8 @@ type Run struct {
 	State   string
 	Failure string // a sentence, of a failed run
 	Result  *rundir.Result
+	// Validates says that the run evaluates validation images. It counts only where Result does not say so, as in an unfinished run.
+	Validates bool
 }
 
 // ReadAll reads runs and names them after their folders.
@@ -71,37 +77,59 @@ func ReadAll(ctx context.Context, folders []string) (runs []Ran, err error) {
 	return runs, nil
 }
 
-// GroupSeeds puts finished runs that differ only in their seed into one row, every other run into its own.
+// GroupSeeds puts finished runs that have the same data, and whose recipes differ only in the seed, into one row. Every other run gets
+// a row of its own, and so does a repetition of a seed, which would understate the deviation.
 func GroupSeeds(runs []Ran) (rows []*Row) {
-	byRecipe := map[string]*Row{}
+	type experiment struct{ recipe, data string }
+	open := map[experiment][]*Row{}
 	for _, r := range runs {
 		plain := *r.Recipe
 		plain.Seed, plain.Name = 0, ""
-		hash := plain.Hash()
-		row := byRecipe[hash]
-		if row == nil || !r.result.Finished {
+		key := experiment{plain.Hash(), r.Data}
+		at := slices.IndexFunc(open[key], func(row *Row) bool { return !row.hasSeed(r.Recipe.Seed) })
+		var row *Row
+		if at >= 0 && r.result.Finished {
+			row = open[key][at]
+			row.Name += ", " + r.Name
+		} else {
 			row = &Row{Name: r.Name, File: r.Recipe.Name, Steps: int64(r.result.Steps)}
 			rows = append(rows, row)
 			if r.result.Finished {
-				byRecipe[hash] = row
+				open[key] = append(open[key], row)
 			}
-		} else {
-			row.Name += ", " + r.Name
 		}
-		row.Runs = append(row.Runs, &Run{Seed: r.Recipe.Seed, Recipe: r.Recipe, Out: r.out, State: Finished, Result: r.result})
+		row.Warn(r.Warnings...)
+		row.Runs = append(row.Runs, &Run{Seed: r.Recipe.Seed, Recipe: r.Recipe, Out: r.out, State: Finished, Result: r.result, Validates: r.Validates})
 	}
 	return rows
+}
+
+func (row *Row) hasSeed(seed uint64) bool {
+	return slices.ContainsFunc(row.Runs, func(r *Run) bool { return r.Seed == seed })
+}
+
+// Warn adds warnings, unless they are empty or the row has them.
+func (row *Row) Warn(texts ...string) {
+	for _, text := range texts {
+		if text != "" && !slices.Contains(row.Warnings, text) {
+			row.Warnings = append(row.Warnings, text)
+		}
+	}
 }
 
 // AddErrors gives the recalls of a single run their standard error over its queries, with as much dependence between them as Recall@1 has.
 func (t *Table) AddErrors() {
 	for _, row := range t.Rows {
-		if len(row.Runs) != 1 || row.Runs[0].Final == nil {
+		if len(row.Runs) != 1 {
 			continue
+		}
+		scores := row.Runs[0].Final
+		if t.ScoresOf == onTest && row.TestRecallAt1 != nil { // its last evaluation was for validation
+			scores = row.Runs[0].Test
 		}
 		for i := range row.Recall {
 			f := &row.Recall[i].figure
-			m := *row.Runs[0].Final
+			m := *scores
 			e := math.Sqrt(f.Mean * (1 - f.Mean) / float64(max(m.Queries, 1)))
 			if independent := (retrieval.Metrics{Recall: m.Recall, Queries: m.Queries}).StandardError(); independent > 0 {
 				e *= m.StandardError() / independent

@@ -19,12 +19,15 @@ import (
 
 // Table is what a sweep found out so far: the object that sweep --json prints.
 type Table struct {
-	Seeds int        `json:"seeds"`
-	Rows  []tableRow `json:"rows"`
+	Seeds int `json:"seeds"`
+	// ScoresOf says which images the figures of all rows are of: test, validation or training. It is empty until a run has finished.
+	ScoresOf string     `json:"scores_of,omitempty"`
+	Rows     []tableRow `json:"rows"`
 }
 
 // tableRow is a recipe at a point of the grid. Figures are over its finished runs, absent if there
-// are none; recalls and MAP@R are those of the last evaluation.
+// are none; recalls and MAP@R are those of the last evaluation. Where that was of validation images, and
+// other rows have test scores, they are the test scores of the best models.
 type tableRow struct {
 	Name            string            `json:"name"`
 	Recipe          string            `json:"recipe"`
@@ -41,6 +44,8 @@ type tableRow struct {
 	Difference     *rundir.Difference `json:"difference,omitempty"`
 	TestDifference *rundir.Difference `json:"test_difference,omitempty"`
 	Published      []publishedRecall  `json:"published,omitempty"`
+	Gain           *gain              `json:"gain,omitempty"`
+	Warnings       []string           `json:"warnings,omitempty"`
 	Runs           []tableRun         `json:"runs"`
 }
 
@@ -63,30 +68,46 @@ type tableRun struct {
 	State           string             `json:"state"`
 	Error           string             `json:"error,omitempty"`
 	RecipeHash      string             `json:"recipe_hash"`
-	ParameterHash   string             `json:"parameter_hash,omitempty"`
+	ParameterHash   string             `json:"parameter_hash,omitempty"` // of the last checkpoint
 	Final           *retrieval.Metrics `json:"final,omitempty"`
 	Test            *retrieval.Metrics `json:"test,omitempty"` // of the best model
 	BestRecallAt1   *float64           `json:"best_recall_at_1,omitempty"`
 	ImagesPerSecond float64            `json:"images_per_second,omitempty"`
 }
 
+// Tabulate computes the figures of rows, and their differences from the first.
 func Tabulate(rows []*Row) *Table {
-	t := &Table{}
+	t, scores := &Table{}, evaluations
+	evaluated := kinds(rows)
+	mixed := len(evaluated) > 1
+	if mixed {
+		t.ScoresOf = onTest
+		scores = onlyTest
+	} else if len(evaluated) == 1 {
+		t.ScoresOf = evaluated[0]
+	}
 	for i, row := range rows {
-		out := tabulateRow(row)
+		out := tabulateRow(row, scores)
 		if i > 0 {
-			out.Difference = difference(rows[0], row, rundir.EvaluatedQueries)
+			out.Difference = difference(rows[0], row, scores)
 		}
 		if i > 0 && out.TestRecallAt1 != nil {
-			out.TestDifference = difference(rows[0], row, rundir.TestedQueries)
+			out.TestDifference = difference(rows[0], row, bestOnTest)
 		}
-		t.Seeds, t.Rows = len(row.Runs), append(t.Rows, out)
+		if note := kindNote(row); mixed && note != "" {
+			out.Warnings = append(out.Warnings, note)
+		}
+		t.Seeds = len(row.Runs)
+		t.Rows = append(t.Rows, out)
 	}
 	return t
 }
 
-func tabulateRow(row *Row) tableRow {
-	out := tableRow{Name: row.Name, Recipe: row.File, Steps: row.Steps, Published: besidePublished(row)}
+func tabulateRow(row *Row, scores view) tableRow {
+	out := tableRow{
+		Name: row.Name, Recipe: row.File, Steps: row.Steps,
+		Published: besidePublished(row), Gain: gainOf(row), Warnings: slices.Clone(row.Warnings),
+	}
 	for _, s := range row.Point {
 		if out.Settings == nil {
 			out.Settings = map[string]string{}
@@ -104,18 +125,24 @@ func tabulateRow(row *Row) tableRow {
 			out.Finished++
 			run.ParameterHash, run.ImagesPerSecond = r.Result.ParameterHash, r.Result.ImagesPerSecond
 			speeds = append(speeds, run.ImagesPerSecond)
-			if run.Test = r.Result.Test; run.Test != nil && r.Result.Tested.Validated {
+			run.Test = r.Result.Test
+			if run.Test != nil && r.kind() == onValidation {
 				tests = append(tests, *run.Test)
 			}
 			if e := r.Result.Final; e != nil {
 				run.Final = &e.Metrics
-				finals = append(finals, e.Metrics)
 			}
 			if e := r.Result.Best; e != nil {
 				if x, ok := e.Metrics.RecallAt(1); ok {
 					run.BestRecallAt1 = &x
 				}
-				bests = append(bests, e.Metrics)
+			}
+			s := scores(r)
+			if s.last != nil {
+				finals = append(finals, s.last.Metrics)
+			}
+			if s.best != nil {
+				bests = append(bests, s.best.Metrics)
 			}
 		}
 		out.Runs = append(out.Runs, run)
@@ -196,7 +223,8 @@ func (t *Table) Cells() [][]string {
 		for _, k := range ks {
 			row = append(row, r.recall(k).text(100, 1))
 		}
-		if row = append(row, r.MAPAtR.text(100, 1), r.BestRecallAt1.text(100, 1), r.ImagesPerSecond.text(1, 0)); t.paired() {
+		row = append(row, r.MAPAtR.text(100, 1), r.BestRecallAt1.text(100, 1), r.ImagesPerSecond.text(1, 0))
+		if t.paired() {
 			row = append(row, differenceCells(r.Difference)...)
 		}
 		rows = append(rows, row)
@@ -218,34 +246,6 @@ func (f *figure) text(scale float64, digits int) string {
 		return fmt.Sprintf("%.*f", digits, scale*f.Mean)
 	}
 	return fmt.Sprintf("%.*f ± %.*f", digits, scale*f.Mean, digits, scale**f.Deviation)
-}
-
-// Notes are sentences about what is not in the figures.
-func (t *Table) Notes() []string {
-	var notes []string
-	if t.paired() {
-		notes = append(notes, differenceNote)
-	}
-	for i, row := range t.Rows {
-		if row.TestRecallAt1 != nil {
-			notes = append(notes, fmt.Sprintf("%s: these are validation scores; its best models have a test R@1 of %s", row.Name, row.TestRecallAt1.text(100, 1)))
-		}
-		if cells := differenceCells(row.TestDifference); row.TestDifference != nil {
-			notes[len(notes)-1] += fmt.Sprintf(" (Δ %s, SE %s)", cells[0], cells[1])
-		}
-		if i > 0 && row.Difference == nil && row.MAPAtR != nil && t.Rows[0].MAPAtR != nil {
-			notes = append(notes, row.Name+": no paired difference from the first row; that takes the same queries, a common seed, and "+rundir.EvaluatedQueries+" in both runs")
-		}
-		for _, r := range row.Runs {
-			switch r.State {
-			case Failed:
-				notes = append(notes, fmt.Sprintf("%s, seed %d, failed: %s", row.Name, r.Seed, r.Error))
-			case Waiting:
-				notes = append(notes, fmt.Sprintf("%s, seed %d, has not been trained yet", row.Name, r.Seed))
-			}
-		}
-	}
-	return notes
 }
 
 // Caption explains the columns.

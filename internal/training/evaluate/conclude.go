@@ -19,7 +19,6 @@ type Findings struct {
 	Searches  Searches
 	Related   Related    // among the images that were embedded
 	Twins     []int      // test queries with a near-identical training image, by their place in the pool
-	Sums      []uint64   // of the pool, if the plan has none
 	Before    split.Seen // by the initial model
 	Untested  error      // why there are no scores
 }
@@ -71,7 +70,7 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 		t.NoThreshold = cmp.Or(best.NoThreshold, "the run had no validation images; data.validation holds some out")
 	}
 	t.TradeOff = f.Searches.TradeOff()
-	t.Warnings = slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), doubts(t.Threshold))
+	t.Warnings = slices.Concat(split.NotComparable(plan.Notes()), copiesInTest(plan), f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), doubts(t.Threshold))
 	if !f.Validated && !r.Searches() && result.Final != nil && best.Step > 0 && best.Step != result.Final.Step {
 		t.Warnings = append(t.Warnings, "the best step was selected on the test split, so its scores are optimistic; --set data.validation=0.1 selects on a validation set")
 	}
@@ -79,10 +78,7 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 
 // related counts the test queries that have a related, near-identical or identical training image.
 func (f *Findings) related(plan *split.Plan) (n int) {
-	sums := plan.Sums
-	if sums == nil {
-		sums = f.Sums
-	}
+	sums := plan.KnownSums()
 	trained, files, twins := map[int32]bool{}, split.SeenIn(sums, plan.Test.Train), slices.Sorted(slices.Values(f.Twins))
 	for _, i := range plan.Test.Train {
 		trained[plan.Groups[i]] = true

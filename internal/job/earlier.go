@@ -1,0 +1,93 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+)
+
+// Earlier is what an output folder holds before a job begins, beside the job's data. Every command that continues a run, or takes its
+// result in place of training, looks at it first.
+type Earlier struct {
+	// Result is that of the run, or nil if there is none or it has not finished.
+	Result *rundir.Result
+	// Changes say how the job's data differs from the run's. Of an unfinished run, the workers compare the contents of the files, because
+	// only they know which images may still be mended.
+	Changes split.Changes
+	// Note says what cannot be compared for a finished run. It is empty if everything can.
+	Note string
+}
+
+// Recall compares the job's data with that of the run in an output folder, which may be in an object store.
+func (q Request) Recall(ctx context.Context, out string) (e Earlier, err error) {
+	result, err := rundir.FetchResult(ctx, out)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return e, err
+	}
+	inventory, err := split.ReadInventory(ctx, out)
+	if err != nil {
+		return e, err
+	}
+	depth := split.Names
+	if result != nil && result.Finished {
+		e.Result = result
+		depth = split.Contents
+		if gap := inventory.Unchecked(); gap != "" {
+			e.Note = "a run that finished earlier " + gap
+		}
+	}
+	e.Changes, err = q.Datasets.Compare(ctx, inventory, q.Data, q.Recipe, depth)
+	return e, err
+}
+
+// CheckFinished refuses other data than that of the finished run in an output folder, whose model would be taken for the job's. It is for
+// jobs that nobody watches, so even added images are refused. It finds the images as Prepare does.
+func CheckFinished(ctx context.Context, q Request, out string) (err error) {
+	p := newPreparation(q)
+	if err := p.findData(ctx); err != nil {
+		return err
+	}
+	earlier, err := p.Recall(ctx, out)
+	if err != nil {
+		return p.blame(err)
+	}
+	if !earlier.Changes.None() {
+		return p.blame(earlier.Changes.Refusal(p.Data, out, AnotherName))
+	}
+	p.each("Note:", earlier.Note)
+	return nil
+}
+
+// AnotherName is the remedy for other data where the name of a run decides its folder, as on a cluster.
+const AnotherName = "nothing is trained; to train on these images, give the run another name with --set name=NAME"
+
+// recall refuses to resume a finished run with other images. The split has already been checked against their names and labels, and
+// has left out those that were added.
+func (p *preparation) recall(ctx context.Context) error {
+	if !p.Resume || p.Purpose != Train || !rundir.Finished(p.Out) {
+		return nil
+	}
+	earlier, err := p.Recall(ctx, p.Out)
+	if err != nil {
+		return p.blame(err)
+	}
+	if earlier.Result != nil && !earlier.Changes.OnlyAdded() {
+		return p.blame(earlier.Changes.Refusal(p.Data, p.Stored.Address(p.Out), split.RestoreOrRestart))
+	}
+	p.Earlier = earlier
+	p.each("Note:", earlier.Note)
+	return nil
+}
+
+// NothingTrained is the sentence for a run in a folder that had finished before a command began.
+func (e Earlier) NothingTrained(out string) string {
+	text := fmt.Sprintf("Nothing was trained: the run in %s had already finished, and these are its results.", out)
+	if !e.Changes.None() {
+		text += fmt.Sprintf(" Since it began, %v; start a new run to train on the present dataset.", e.Changes)
+	}
+	return text
+}

@@ -1,0 +1,102 @@
+package sweep
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// A sweep that an earlier release began goes on as it began, although the defaults have changed since. All its runs get the version of
+// that release. A row that has begun takes what its recipe leaves open from its own runs, as train --resume does. A new row takes what
+// all begun rows of its recipe file took.
+//
+// A sweep of this release is not completed like that: there, a setting that is left out means another recipe, which is refused.
+
+// earlierRecipe returns the recipe of the run in a folder if it has an earlier version than new recipes, or else nil.
+func earlierRecipe(out string) *recipe.Recipe {
+	old, _ := rundir.Begun(out) // Check says what is wrong with the folder
+	if old == nil || old.Version >= recipe.Default().Version && !compat.Of(old).FirstDefaults {
+		return nil
+	}
+	return old
+}
+
+// withBegunVersion returns the grid with the version that the runs in its folder have, and reports whether that is an earlier one.
+func (o Grid) withBegunVersion() (_ Grid, earlier bool) {
+	entries, _ := os.ReadDir(o.Out) // a new sweep has none
+	for _, e := range entries {
+		old := earlierRecipe(filepath.Join(o.Out, e.Name()))
+		if old == nil {
+			continue
+		}
+		o.Set = slices.Concat(old.Settings("version"), compat.Settings(old), o.Set)
+		if compat.Of(old).FirstDefaults {
+			o.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return false, false }
+		}
+		return o, true
+	}
+	return o, false
+}
+
+// completeAsBegun replaces the rows of one recipe file, which have today's defaults, by rows with the defaults of the runs that have begun.
+func (o Grid) completeAsBegun(ctx context.Context, rows []*report.Row, stored *rundir.Mirror) (err error) {
+	var fresh []int     // the rows that have not begun
+	var common []string // the settings that all others took from their runs
+	for i, row := range rows {
+		old := begunRecipe(row)
+		if old == nil {
+			fresh = append(fresh, i)
+			continue
+		}
+		begun := o
+		begun.Begun = old
+		if rows[i], err = begun.row(ctx, row.File, row.Point, stored); err != nil {
+			return err
+		}
+		taken := changedSettings(row.Runs[0].Recipe, rows[i].Runs[0].Recipe)
+		if len(taken) > 0 {
+			o.Say("Note: the sweep goes on with the settings that it began with: %s.", strings.Join(taken, ", "))
+		}
+		if first := i == len(fresh); first {
+			common = taken
+		}
+		common = slices.DeleteFunc(common, func(setting string) bool { return !slices.Contains(taken, setting) })
+	}
+	if len(common) == 0 {
+		return nil
+	}
+	o.Set = slices.Concat(common, o.Set)
+	for _, i := range fresh {
+		if rows[i], err = o.row(ctx, rows[i].File, rows[i].Point, stored); err != nil {
+			return fmt.Errorf("with the settings that the sweep began with, %s: %w", strings.Join(common, ", "), err)
+		}
+	}
+	return nil
+}
+
+// begunRecipe returns the recipe of the first run of a row that an earlier release began, or nil.
+func begunRecipe(row *report.Row) *recipe.Recipe {
+	for _, r := range row.Runs {
+		if old := earlierRecipe(r.Out); old != nil {
+			return old
+		}
+	}
+	return nil
+}
+
+// changedSettings returns the overrides that turn one recipe into another.
+func changedSettings(from, to *recipe.Recipe) []string {
+	var keys []string
+	for _, difference := range recipe.Differences(from, to) {
+		keys = append(keys, difference[0])
+	}
+	return to.Settings(keys...)
+}

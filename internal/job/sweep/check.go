@@ -1,0 +1,64 @@
+package sweep
+
+import (
+	"context"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Check finds out which runs of a row are finished, and makes sure that its recipe and data go together. A folder with a run of another
+// recipe, or on other data, is an error.
+func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
+	for _, r := range row.Runs {
+		if err := rundir.CheckRecipe(r.Out, r.Recipe, (*recipe.Recipe).Changes, ""); err != nil {
+			return nil, cli.Usage(err)
+		}
+		if result, err := rundir.ReadResult(r.Out); err == nil && result.Finished {
+			r.State, r.Result = report.Finished, result
+		}
+	}
+	j, err := o.Prepare(ctx, row, &report.Run{Recipe: row.Runs[0].Recipe}) // as a new run: what is wrong with a folder fails only its run
+	if err != nil {
+		return nil, err
+	}
+	row.Steps = j.Needs.Steps
+	if j.Split == nil { // a dry run, whose dataset is not at hand
+		return j, nil
+	}
+	row.Warn(split.NotComparable(j.Split.Notes())...)
+	for _, r := range row.Runs {
+		if err := checkData(ctx, j, row, r); err != nil {
+			return nil, cli.Usage(err)
+		}
+	}
+	return j, nil
+}
+
+// checkData refuses a run that began on other data than the job of its row has. Even added images are refused, which a single run leaves
+// out, because new runs would train on them and share a row with the others.
+func checkData(ctx context.Context, j *job.Job, row *report.Row, r *report.Run) error {
+	finished := r.State == report.Finished
+	if !finished && !job.HasBegun(r.Out) {
+		return nil
+	}
+	earlier, err := j.Recall(ctx, r.Out)
+	if err != nil && !finished { // the run fails with it, and the others go on
+		return ctx.Err()
+	}
+	if err != nil {
+		return err
+	}
+	if !earlier.Changes.None() {
+		return earlier.Changes.Refusal(j.Data, r.Place, "one table cannot hold both; choose another folder with --out, or restore the dataset")
+	}
+	row.Warn(earlier.Note)
+	return nil
+}
+
+// Left returns how many runs are not finished.
+func (o Grid) Left(rows []*report.Row) int { return len(o.left(rows)) }

@@ -1,0 +1,99 @@
+package report
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// The kinds of images that a run evaluates while it trains. Scores of different kinds never share a column.
+const (
+	onTest       = "test"
+	onValidation = "validation"
+	onTraining   = "training"
+)
+
+// kindOf says which images the evaluations of a run are of. validates counts only if the result does not say.
+func kindOf(r *recipe.Recipe, result *rundir.Result, validates bool) string {
+	if result.Tested != nil {
+		validates = result.Tested.Validated
+	}
+	switch {
+	case r.Data.Protocol == recipe.ProtocolAll:
+		return onTraining
+	case validates && !r.Searches(): // the evaluations of a head search are of the test images
+		return onValidation
+	}
+	return onTest
+}
+
+func (r *Run) kind() string { return kindOf(r.Recipe, r.Result, r.Validates) }
+func (r Ran) kind() string  { return kindOf(r.Recipe, r.result, r.Validates) }
+
+// kinds returns those that the finished runs of a table have.
+func kinds(rows []*Row) (all []string) {
+	for _, row := range rows {
+		for _, r := range row.Runs {
+			if r.State == Finished && !slices.Contains(all, r.kind()) {
+				all = append(all, r.kind())
+			}
+		}
+	}
+	return all
+}
+
+// shown are the scores of a run that the columns of a table have. They are nil where the run has none of the table's kind.
+type shown struct {
+	last, best *rundir.Evaluation
+	file       string // with the per-query scores of last
+}
+
+// view chooses the scores of a finished run.
+type view func(*Run) shown
+
+// evaluations is the view of a table whose runs all evaluate the same kind of images.
+func evaluations(r *Run) shown {
+	return shown{r.Result.Final, r.Result.Best, rundir.EvaluatedQueries}
+}
+
+// bestOnTest is the view of the test stage, which scores the best model.
+func bestOnTest(r *Run) shown {
+	test := r.Result.TestScores()
+	return shown{test, test, rundir.TestedQueries}
+}
+
+// onlyTest is the view of a table whose runs evaluate different kinds of images.
+func onlyTest(r *Run) shown {
+	switch r.kind() {
+	case onTest:
+		return evaluations(r)
+	case onValidation:
+		return bestOnTest(r)
+	}
+	return shown{}
+}
+
+// kindNote says what the columns show of a row that is not evaluated on the test images, in a table where the runs differ in that.
+func kindNote(row *Row) string {
+	at := slices.IndexFunc(row.Runs, func(r *Run) bool { return r.State == Finished && r.kind() != onTest })
+	switch {
+	case at < 0:
+		return ""
+	case onlyTest(row.Runs[at]).last == nil:
+		return "it has no test scores, and those of its " + row.Runs[at].kind() + " images cannot be compared with the other rows"
+	}
+	return "these are the test scores of its best models, as its validation scores cannot be compared with the other rows"
+}
+
+// NameKinds returns runs whose names say which images they evaluate, if they differ in that. It is for a page, whose curves share a chart.
+func NameKinds(runs []Ran) []Ran {
+	if !slices.ContainsFunc(runs, func(r Ran) bool { return r.kind() != runs[0].kind() }) {
+		return runs
+	}
+	named := slices.Clone(runs)
+	for i, r := range named {
+		named[i].Name += " (" + r.kind() + " images)"
+	}
+	return named
+}

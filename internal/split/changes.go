@@ -1,0 +1,192 @@
+package split
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// Changes say how a dataset differs from an earlier one. The zero value says that it is the same.
+type Changes struct {
+	Added, Removed Tally
+	Relabelled     Tally // the same file with another label
+	Replaced       Tally // the same path and label with other contents
+	Renamed        Tally // the same contents and label at another path, perhaps in another given split
+
+	// Other says that the indexes differ, although none of the tallies shows how.
+	Other bool
+	// unlisted says that one of the two runs did not list its images, so the tallies are empty.
+	unlisted bool
+}
+
+// Tally counts the images with one kind of change.
+type Tally struct {
+	Images int
+	First  string // the path of the first, if it is known
+}
+
+func (t *Tally) add(path string) {
+	if t.Images == 0 {
+		t.First = path
+	}
+	t.Images++
+}
+
+// None reports whether the data is the same.
+func (c Changes) None() bool { return c == Changes{} }
+
+// OnlyAdded reports whether every earlier image is still there as it was.
+func (c Changes) OnlyAdded() bool { return c == Changes{Added: c.Added} }
+
+// String says what has changed, as a clause.
+func (c Changes) String() string {
+	var clauses []string
+	for _, kind := range []struct {
+		verb string
+		Tally
+	}{
+		{"added", c.Added}, {"removed", c.Removed}, {"relabelled", c.Relabelled},
+		{"replaced by other contents", c.Replaced}, {"renamed or moved", c.Renamed},
+	} {
+		if kind.Images > 0 {
+			clauses = append(clauses, kind.clause(kind.verb))
+		}
+	}
+	switch {
+	case len(clauses) > 0:
+		return usertext.Line(strings.Join(clauses, ", "))
+	case c.unlisted:
+		return "its images, their order or their labels differ"
+	case c.Other:
+		return "the images and labels are the same, but their order, splits, groups or cameras differ"
+	}
+	return "nothing has changed"
+}
+
+func (t Tally) clause(verb string) string {
+	text, example := fmt.Sprintf("%d images were %s", t.Images, verb), "such as "
+	if t.Images == 1 {
+		text, example = "1 image was "+verb, ""
+	}
+	if t.First == "" {
+		return text
+	}
+	return fmt.Sprintf("%s (%s%s)", text, example, t.First)
+}
+
+// RestoreOrRestart is the remedy for a run that cannot be resumed with a dataset.
+const RestoreOrRestart = "restore it, or start a new run in another folder, with --out and perhaps --from"
+
+// Refusal is the error of a command that cannot use the run in a folder with a dataset. It ends with a remedy.
+func (c Changes) Refusal(data, out, remedy string) error {
+	return fmt.Errorf("the dataset %s is not the one with which the run in %s began: %v; %s", data, out, c, remedy)
+}
+
+// Diff returns how a later inventory differs from this one. Contents count only where both know them.
+func (v *Inventory) Diff(later *Inventory) (c Changes) {
+	sameIndex := v.digest == later.digest
+	switch {
+	case len(v.images) == 0 || len(later.images) == 0:
+		c.unlisted = !sameIndex
+	case sameIndex && len(v.images) == len(later.images): // so the places agree, whereas the paths of a pack have another prefix
+		for i, im := range later.images {
+			c.note(v.images[i], im)
+		}
+	default:
+		c = match(v.images, later.images)
+	}
+	sameAnnotations := v.annotations == later.annotations || v.annotations == "" || later.annotations == ""
+	c.Other = c.None() && !(sameIndex && sameAnnotations)
+	return c
+}
+
+// note counts what has become of an image, apart from its path.
+func (c *Changes) note(was, now item) {
+	switch {
+	case was.sum != now.sum && was.sum != 0 && now.sum != 0:
+		c.Replaced.add(now.Path)
+	case was.Label != now.Label:
+		c.Relabelled.add(now.Path)
+	}
+}
+
+// match pairs earlier images with later ones, and counts the changes. Each pass pairs the images that are left by fewer of their
+// properties, so that an image is taken for the most similar one. Contents come before paths, as renumbered files have each other's paths.
+func match(earlier, later []item) (c Changes) {
+	for _, by := range []properties{
+		{path: true, label: true, contents: true},
+		{label: true, contents: true},
+		{contents: true},
+		{path: true, label: true},
+		{path: true},
+	} {
+		earlier, later = pair(earlier, later, by, func(was, now item) {
+			c.note(was, now)
+			if was.Label == now.Label && !samePath(was.Path, now.Path) {
+				c.Renamed.add(now.Path)
+			}
+		})
+	}
+	for _, im := range earlier {
+		c.Removed.add(im.Path)
+	}
+	for _, im := range later {
+		c.Added.add(im.Path)
+	}
+	return c
+}
+
+// samePath reports whether two paths are the same, apart from the folder that the pool of a pack puts before each.
+func samePath(a, b string) bool {
+	if len(a) > len(b) {
+		a, b = b, a
+	}
+	return b == a || b == "train/"+a || b == "test/"+a
+}
+
+// properties are those by which a pass pairs images. The bounding box always counts.
+type properties struct{ path, label, contents bool }
+
+// key returns an image without its other properties. It is of no use if the pass needs contents that are unknown.
+func (p properties) key(im item) (key item, usable bool) {
+	key.Box = im.Box
+	if p.path {
+		key.Path = im.Path
+	}
+	if p.label {
+		key.Label = im.Label
+	}
+	if p.contents {
+		key.sum = im.sum
+	}
+	return key, !p.contents || im.sum != 0
+}
+
+// pair calls found for images that have the same key, each of them once, and returns those that are left.
+func pair(earlier, later []item, by properties, found func(was, now item)) (earlierLeft, laterLeft []item) {
+	waiting := map[item][]int{}
+	for i, im := range earlier {
+		if key, usable := by.key(im); usable {
+			waiting[key] = append(waiting[key], i)
+		}
+	}
+	paired := make([]bool, len(earlier))
+	for _, im := range later {
+		key, _ := by.key(im) // no image waits under an unusable key
+		places := waiting[key]
+		if len(places) == 0 {
+			laterLeft = append(laterLeft, im)
+			continue
+		}
+		waiting[key] = places[1:]
+		paired[places[0]] = true
+		found(earlier[places[0]], im)
+	}
+	for i, im := range earlier {
+		if !paired[i] {
+			earlierLeft = append(earlierLeft, im)
+		}
+	}
+	return earlierLeft, laterLeft
+}

@@ -1,0 +1,207 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Parent is the run from which another one starts, as it was tested: before its refit.
+type Parent struct {
+	Manifest checkpoint.Manifest
+	Recipe   *recipe.Recipe
+	Record   *Record // nil in checkpoints of the first releases
+}
+
+// FindParent returns the run that --from or model.pretrained names, or nil if that is no run.
+func FindParent(name string) (p *Parent, err error) {
+	if name == "" {
+		return nil, nil
+	}
+	path, m, r, err := rundir.Checkpoint(rundir.BeforeRefit(name))
+	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
+		return nil, err
+	} else if err != nil { // a published model, or loading it says what is wrong
+		return nil, nil
+	}
+	record, err := readRecord(path, m)
+	return &Parent{m, r, record}, err
+}
+
+// Start returns the model from which a run starts, and which of its earlier heads: with an inherited split, one that has seen neither the
+// validation nor the test images.
+func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string) {
+	switch m = r.Model; {
+	case plan != nil && plan.Inherited:
+		if tested := rundir.BeforeRefit(m.Pretrained); tested != m.Pretrained {
+			m.Pretrained, m.Parent = tested, ""
+		}
+		return m, HeadBeforeValidation
+	case holdsOut:
+		return m, HeadBeforeRefit
+	}
+	return m, ""
+}
+
+// Apply returns a plan with the recorded split, if the recipe asks for the same kind and the plan has most of the recorded images, and
+// otherwise the plan as it is. A recorded image keeps its role, also under another label. An image that was added goes with its group,
+// or with its class if all of that was held out, or else trains.
+func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
+	if c.Protocol != r.Data.Protocol || r.Data.Validation != 0 && r.Data.Validation != c.Validation {
+		return plan, nil
+	}
+	was := c.find(plan)
+	found := 0
+	for _, im := range was {
+		if im != nil {
+			found++
+		}
+	}
+	if 2*found <= len(c.images) {
+		return plan, nil
+	}
+	own := *plan.WithRelated("as in the earlier run", Equal(len(was), func(i int) (uint64, bool) {
+		if was[i] == nil {
+			return 0, false
+		}
+		return was[i].group, true
+	}))
+	roles := c.roles(&own, was)
+	if !slices.Contains(roles, Validates) || !own.Given && !slices.Contains(roles, Tests) {
+		return plan, nil
+	}
+	own.Settled = true
+	own.Inherited = true
+	own.SinceParent, own.ChangedTests = c.changes(&own, was, roles)
+	return own.WithRoles(own.Groups, roles)
+}
+
+// fileOfClass is a file with a label.
+type fileOfClass struct{ sum, class uint64 }
+
+// find returns the record of each image of a plan, or nil for a new one. An image is found by its contents and its label, or else by its
+// contents alone, among the files that are no longer there with their recorded label.
+func (c *Record) find(plan *Plan) []*recorded {
+	byFile := map[fileOfClass]*recorded{}
+	for i, im := range c.images {
+		byFile[fileOfClass{im.sum, im.class}] = &c.images[i]
+	}
+	was, present := make([]*recorded, len(plan.Sums)), map[fileOfClass]bool{}
+	for i, sum := range plan.Sums {
+		file := fileOfClass{sum, classTag(plan, i)}
+		was[i] = byFile[file]
+		present[file] = true
+	}
+	missing := map[uint64]*recorded{}
+	for i, im := range c.images {
+		if im.sum != 0 && !present[fileOfClass{im.sum, im.class}] {
+			missing[im.sum] = &c.images[i]
+		}
+	}
+	for i, sum := range plan.Sums {
+		if was[i] == nil {
+			was[i] = missing[sum]
+		}
+	}
+	return was
+}
+
+// roles returns the role of each image of a plan, given what find returns.
+func (c *Record) roles(plan *Plan, was []*recorded) []Role {
+	ofRecordedClass := map[uint64]Role{}
+	for _, im := range c.images {
+		lower(ofRecordedClass, im.class, im.role)
+	}
+	ofGroup, ofClass := map[int32]Role{}, map[int]Role{} // the least role of their recorded images
+	for i, im := range was {
+		if im == nil {
+			continue
+		}
+		lower(ofGroup, plan.Groups[i], im.role)
+		lower(ofClass, plan.Pool.Images[i].Class, im.role)
+		if im.class != classTag(plan, i) { // its new class counts as held out only if its old one was
+			lower(ofClass, plan.Pool.Images[i].Class, ofRecordedClass[im.class])
+		}
+	}
+	roles := make([]Role, len(was))
+	for i, im := range was {
+		if im != nil {
+			roles[i] = im.role
+		} else {
+			roles[i] = max(ofGroup[plan.Groups[i]], ofClass[plan.Pool.Images[i].Class])
+		}
+	}
+	return roles
+}
+
+func lower[K comparable](roles map[K]Role, key K, role Role) {
+	if old, ok := roles[key]; !ok || role < old {
+		roles[key] = role
+	}
+}
+
+// changes returns how the images of a plan differ from the recorded ones, and how many of the changes are of test images. A record has no
+// paths, so a replaced file counts as removed and added.
+func (c *Record) changes(plan *Plan, was []*recorded, roles []Role) (changes Changes, tests int) {
+	count := func(t *Tally, path string, role Role) {
+		t.add(path)
+		if role == Tests {
+			tests++
+		}
+	}
+	for i, im := range was {
+		switch path := identify(plan.Pool, i).Path; {
+		case im == nil:
+			count(&changes.Added, path, roles[i])
+		case im.class != classTag(plan, i):
+			count(&changes.Relabelled, path, roles[i])
+		}
+	}
+	present := Seen{}.With(plan.Sums)
+	for _, im := range c.images {
+		if im.sum != 0 && present.Among([]uint64{im.sum}) == 0 {
+			count(&changes.Removed, "", im.role)
+		}
+	}
+	return changes, tests
+}
+
+// ChangesSinceParent says in a sentence how the data has changed since the run whose split the plan inherits. It is empty if it has not.
+func (p *Plan) ChangesSinceParent() string {
+	if p.SinceParent.None() {
+		return ""
+	}
+	text := fmt.Sprintf("since the earlier run, %v; its images keep their split", p.SinceParent)
+	if p.ChangedTests > 0 {
+		text += fmt.Sprintf("; the changes include %d of the test images, so the test scores of the two runs may not be comparable", p.ChangedTests)
+	}
+	return text
+}
+
+// HeldOut returns the plan whose test images the run of a model drew from a set. It is nil if the set is another one, or has a given
+// test split, or if the model was refitted on those images.
+func (c *Record) HeldOut(ctx context.Context, set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
+	if c == nil || len(c.images) == 0 {
+		return nil, nil
+	}
+	plan, err := New(set, r)
+	if err != nil || plan.Given { // images that cannot be split can still be scored
+		return nil, nil
+	}
+	sums, err := Hash(ctx, set)
+	if err != nil {
+		return nil, err
+	}
+	plan, err = c.Apply(plan.WithSums(sums), r)
+	if err != nil || !plan.Inherited || c.Seen.Among(pick(sums, plan.Test.Queries)) > 0 {
+		return nil, nil
+	}
+	return plan, nil
+}
