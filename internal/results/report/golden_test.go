@@ -81,18 +81,18 @@ func TestTheTableOfThePaper(t *testing.T) {
 	}
 	rows[1].Baseline = rows[0]
 	rows[3].Baseline = rows[2]
-	requireGolden(t, "paper.md", rows...)
+	requireGolden(t, "paper.golden", rows...)
 }
 
 func TestATableOfValidationScores(t *testing.T) {
-	requireGolden(t, "validation.md", scoredRow(t, "a", onValidation, scores{5, 4, 7}), scoredRow(t, "b", onValidation, scores{8, 6, 4}))
+	requireGolden(t, "validation.golden", scoredRow(t, "a", onValidation, scores{5, 4, 7}), scoredRow(t, "b", onValidation, scores{8, 6, 4}))
 }
 
 func TestValidationScoresDoNotStandBesideTestScores(t *testing.T) {
 	unfinished := scoredRow(t, "unfinished", onValidation, scores{9, 9, 0})
 	r := unfinished.Runs[0]
 	r.Result.Test, r.Result.Tested, r.Validates = nil, nil, true
-	requireGolden(t, "mixed.md", scoredRow(t, "tests", onTest, scores{5, 4, 5}), scoredRow(t, "validates", onValidation, scores{9, 8, 3}), unfinished)
+	requireGolden(t, "mixed.golden", scoredRow(t, "tests", onTest, scores{5, 4, 5}), scoredRow(t, "validates", onValidation, scores{9, 8, 3}), unfinished)
 }
 
 func TestOnlyOtherSeedsOnTheSameDataShareARow(t *testing.T) {
