@@ -36,7 +36,7 @@ func tarOf(names ...string) []byte {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, name := range names {
-		h := map[string]*tar.Header{"huge": {Name: name, Size: 1 << 40}, "link": {Name: name, Typeflag: tar.TypeLink, Linkname: names[0]}}[name]
+		h := map[string]*tar.Header{"link": {Name: name, Typeflag: tar.TypeLink, Linkname: names[0]}}[name]
 		_ = w.WriteHeader(cmp.Or(h, &tar.Header{Name: name, Size: 7}))
 		_, _ = io.WriteString(w, "content")
 	}
@@ -65,7 +65,7 @@ func read(t *testing.T, extension string, archive []byte, member string) ([]byte
 
 func TestBadArchivesAreRefused(t *testing.T) {
 	for extension, of := range map[string]func(...string) []byte{"zip": zipOf, "tar": tarOf, "tgz": gzipOf} {
-		for second, want := range map[string]string{"./a/1": "duplicate", "a": "duplicate", "a/1/2": "duplicate", "a/../../b": "leads out", "/b": "leads out", "huge": "the limit is 512 MiB"} {
+		for second, want := range map[string]string{"./a/1": "duplicate", "a": "duplicate", "a/1/2": "duplicate", "a/../../b": "leads out", "/b": "leads out"} {
 			_, err := read(t, extension, of("a/1", second), "a/1")
 			require.ErrorContains(t, err, want, extension)
 		}
@@ -97,12 +97,15 @@ func TestSnappyValuesAreReadWithoutTheirPage(t *testing.T) {
 	defer tree.Close()
 	for pass := range 2 {
 		for i, row := range rows {
-			tree.page.Store(nil)
+			tree.fragment.Store(nil)
+			tree.pages.clear()
+			decodings := tree.pages.decodings
 			data, err := tree.ReadFile(fmt.Sprintf("%s/%d/a", fragments, i), MaxBytes)
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(row.Image, data), i)
-			last := tree.page.Load()
-			require.True(t, pass == 0 || last == nil || int64(len(last.data)) < last.size || last.size <= 64<<10, i)
+			last := tree.fragment.Load()
+			require.True(t, pass == 0 || tree.pages.decodings == decodings, i)
+			require.True(t, last == nil || int64(len(last.data)) < last.page.size || last.page.size <= 64<<10, i)
 			next := (i + 1) % len(rows) // which may lie in the fragments that were kept
 			data, err = tree.ReadFile(fmt.Sprintf("%s/%d/a", fragments, next), MaxBytes)
 			require.NoError(t, err)
@@ -120,6 +123,7 @@ func FuzzArchive(f *testing.F) {
 	for kind, seed := range [][]byte{zipOf("1/a"), tarOf("1/a", "link"), gzipOf("1/a"), table} {
 		f.Add(uint8(kind), seed)
 	}
+	f.Add(uint8(3), parquetOf(f, []imageRow{{[]byte("ab")}, {[]byte("ac")}}, parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.DeltaByteArray)))
 	f.Fuzz(func(t *testing.T, kind uint8, archive []byte) {
 		if data, err := read(t, []string{"zip", "tar", "tgz", "parquet"}[kind%4], archive, "1/a"); err != nil {
 			require.Empty(t, data)

@@ -8,13 +8,18 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
+
+// opener opens a member and returns its size.
+type opener func() (io.ReadCloser, int64, error)
 
 // member is a file or a folder in an archive, and its fs.FileInfo.
 type member struct {
 	path     string
 	size     int64
-	open     func() (io.ReadCloser, int64, error) // nil for a folder
+	open     opener // nil for a folder
 	children []*member
 }
 
@@ -31,38 +36,46 @@ func (m *member) Mode() fs.FileMode {
 	return 0
 }
 
-// members are the contents of an archive that lists its files by name.
+// members are the contents of an archive that lists its files by name. A path that is not UTF-8 is also found as disk.Text
+// writes it, which is how tables and embedding files name it.
 type members map[string]*member
+
+func newMembers() members { return members{".": {path: "."}} }
 
 func (all members) find(name string) *member { return all[name] }
 
 const maxName = 4096 // bytes
 
-// add adds a file, and the folders above it.
-func (all members) add(name string, size int64, open func() (io.ReadCloser, int64, error)) error {
-	name = strings.ReplaceAll(name, `\`, "/") // as some archivers on Windows write it
+// add adds a file with a slash-separated name, and the folders above it.
+func (all members) add(name string, size int64, open opener) error {
 	switch {
 	case len(name) > maxName:
 		return fmt.Errorf("the name %.60q is longer than the limit of %d bytes; make the archive again", name, maxName)
 	case path.IsAbs(name) || slices.Contains(strings.Split(name, "/"), ".."):
 		return fmt.Errorf("the member %q leads out of the archive; make it again with relative names without \"..\"", name)
-	case size < 0 || size > MaxBytes:
-		return fmt.Errorf("the member %q expands to %d MiB, and the limit is %d MiB; remove it, or unpack the archive", name, uint64(size)>>20, MaxBytes>>20)
+	case size < 0 || size > MaxBytes: // Only a reader of this member is refused, since it may be unrelated to the images.
+		open = failing(fmt.Errorf("it expands to %d MiB, and the limit is %d MiB; unpack the archive", uint64(size)>>20, MaxBytes>>20))
 	}
-	for m := (&member{path: path.Clean(name), size: size, open: open}); all[m.path] == nil; {
+	m := &member{path: path.Clean(name), size: size, open: open}
+	for all[m.path] == nil && all[disk.Text(m.path)] == nil {
 		all[m.path] = m
-		if parent := all[path.Dir(m.path)]; parent != nil && parent.IsDir() {
+		all[disk.Text(m.path)] = m
+		folder := path.Dir(m.path)
+		parent := all[folder]
+		if parent != nil && parent.IsDir() && parent.path == folder {
 			parent.children = append(parent.children, m)
 			return nil
 		}
-		m = &member{path: path.Dir(m.path), children: []*member{m}}
+		m = &member{path: folder, children: []*member{m}}
 	}
 	return fmt.Errorf("the member %q is a duplicate; make the archive again with each name once, or unpack it", name)
 }
 
 // unreadable opens a member of a kind that is not supported.
-func unreadable(kind string) func() (io.ReadCloser, int64, error) {
-	return func() (io.ReadCloser, int64, error) {
-		return nil, 0, damage{fmt.Errorf("it is %s, which cannot be read in place; unpack the archive", kind)}
-	}
+func unreadable(kind string) opener {
+	return failing(fmt.Errorf("it is %s, which cannot be read in place; unpack the archive", kind))
+}
+
+func failing(why error) opener {
+	return func() (io.ReadCloser, int64, error) { return nil, 0, damage{why} }
 }

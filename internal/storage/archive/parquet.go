@@ -8,9 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"path/filepath"
-	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -26,10 +24,15 @@ const maxRows = 100_000_000 // of a Parquet file
 // Table is a Parquet file. If it stores images, that of row n, from 0, is the member "n/NAME", whatever the name.
 type Table struct {
 	Columns []string            // without Image
-	Image   string              // the column that stores images; "" if there is none
 	Classes map[string][]string // the names of each ClassLabel column of Hugging Face
 	Rows    int
 
+	Image       string   // It is the column that stores the images, or "" if there is none.
+	Inferred    bool     // Neither the name nor the type of Image says that it has the images.
+	OtherImages []string // These columns store images too, and are not read.
+
+	tree   *Tree
+	mount  *mount
 	file   *parquet.File
 	leaves map[string]*parquet.Column // that have the text of a column
 	chunks []*chunk                   // of Image
@@ -37,6 +40,9 @@ type Table struct {
 
 // Table opens a Parquet file.
 func (t *Tree) Table(name string) (*Table, error) {
+	if t != nil && t.merged != nil {
+		return t.merged.base.Table(t.Origins(name)[0])
+	}
 	file, inside, info, err := Holder(name)
 	if err != nil || inside != "." || !IsParquet(name) {
 		return nil, cmp.Or(err, fmt.Errorf("%s is not a Parquet file on disk; unpack the archive that holds it", name))
@@ -60,78 +66,73 @@ func openParquet(tree *Tree, f *mount) (_ contents, err error) {
 	if _, err := f.ReadAt(footer[:], max(0, f.info.Size()-8)); err != nil || int64(binary.LittleEndian.Uint32(footer[:])) > f.info.Size() {
 		return nil, cmp.Or(err, errors.New("no Parquet footer"))
 	}
-	t := &Table{leaves: map[string]*parquet.Column{}, Classes: map[string][]string{}}
+	t := &Table{tree: tree, mount: f, leaves: map[string]*parquet.Column{}, Classes: map[string][]string{}}
 	if t.file, err = parquet.OpenFile(f, f.info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true)); err != nil {
 		return nil, err
 	}
+	for _, group := range t.file.Metadata().RowGroups {
+		if group.NumRows < 0 || group.NumRows > int64(maxRows-t.Rows) {
+			return nil, damage{fmt.Errorf("it has more than the limit of %d rows; split it", maxRows)}
+		}
+		t.Rows += int(group.NumRows)
+	}
+	err = t.chooseImages()
+	if err != nil {
+		return nil, err
+	}
+	t.listColumns()
+	return t, nil
+}
+
+// listColumns finds the columns that can be read as text, and the names of their classes.
+func (t *Table) listColumns() {
 	var about struct {
 		Info struct {
 			Features map[string]struct{ Names []string }
 		}
 	}
-	text, _ := t.file.Lookup("huggingface")
-	_ = json.Unmarshal([]byte(text), &about) // it skips features of other forms
-	var images *parquet.Column
+	metadata, _ := t.file.Lookup("huggingface")
+	_ = json.Unmarshal([]byte(metadata), &about) // it skips features of other forms
 	for _, c := range t.file.Root().Columns() {
 		name := c.Name()
-		if stored := t.imageBytes(c); stored != nil && (images == nil || name == "image") {
-			t.Image, images = name, stored
-		}
 		if names := about.Info.Features[name].Names; names != nil {
-			t.Classes[name] = names
+			t.Classes[name] = distinctNames(names)
+		}
+		if name == t.Image {
+			t.leaves[name] = c.Column("path")
+			continue
 		}
 		for len(c.Columns()) == 1 { // a list
 			c = c.Columns()[0]
 		}
-		if c = cmp.Or(c.Column("path"), c); c.Leaf() && c != images {
-			t.leaves[name], t.Columns = c, append(t.Columns, name)
+		c = cmp.Or(c.Column("path"), c)
+		if c.Leaf() {
+			t.leaves[name] = c
+			t.Columns = append(t.Columns, name)
 		}
 	}
-	t.Columns = slices.DeleteFunc(t.Columns, func(name string) bool { return name == t.Image })
-	for _, group := range t.file.Metadata().RowGroups {
-		if group.NumRows < 0 || group.NumRows > int64(maxRows-t.Rows) {
-			return nil, damage{fmt.Errorf("it has more than the limit of %d rows; split it", maxRows)}
-		}
-		if images != nil {
-			c := &chunk{tree: tree, file: f, first: t.Rows, defined: images.MaxDefinitionLevel()}
-			if err := c.index(&group.Columns[images.Index()].MetaData, int(group.NumRows)); err != nil {
-				return nil, err
-			}
-			t.chunks = append(t.chunks, c)
-		}
-		t.Rows += int(group.NumRows)
-	}
-	return t, nil
-}
-
-// imageBytes returns the leaf of a column that stores images: Hugging Face's struct of bytes and path, or binary values under a
-// usual name. It is nil for other columns, and for one that has only paths.
-func (t *Table) imageBytes(c *parquet.Column) *parquet.Column {
-	if !c.Leaf() || !slices.Contains([]string{"image", "img", "image_bytes", "bytes", "jpg", "png", "webp"}, c.Name()) {
-		c = c.Column("bytes")
-	}
-	if c == nil || !c.Leaf() || c.Type().Kind() != parquet.ByteArray || c.Type().LogicalType() != nil || c.MaxRepetitionLevel() > 0 {
-		return nil
-	}
-	for _, group := range t.file.Metadata().RowGroups {
-		if group.Columns[c.Index()].MetaData.Statistics.NullCount < group.NumRows {
-			return c
-		}
-	}
-	return nil
 }
 
 func (t *Table) find(name string) *member {
 	number, _, named := strings.Cut(name, "/")
-	row, err := strconv.Atoi(number)
-	if err != nil || !named || row < 0 || row >= t.Rows || t.Image == "" {
+	row, ok := t.row(number)
+	if !ok || !named {
 		return nil
 	}
-	c := t.chunks[sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].first > row })-1]
 	return &member{path: name, size: -1, open: func() (io.ReadCloser, int64, error) {
-		data, err := c.value(row - c.first)
+		data, err := t.chunkOf(row).value(row)
 		return io.NopCloser(bytes.NewReader(data)), int64(len(data)), err
 	}}
+}
+
+// row parses the number of a row, and reports whether the table has an image there.
+func (t *Table) row(number string) (int, bool) {
+	row, err := strconv.Atoi(number)
+	return row, err == nil && row >= 0 && row < t.Rows && t.Image != ""
+}
+
+func (t *Table) chunkOf(row int) *chunk {
+	return t.chunks[sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].first > row })-1]
 }
 
 // Column returns a column as text: nothing for null, the name of a ClassLabel, the path of an image, and a list with commas.
@@ -140,6 +141,7 @@ func (t *Table) Column(name string) (cells []string, err error) {
 	if t.leaves[name] == nil {
 		return make([]string, t.Rows), nil
 	}
+	logical := t.leaves[name].Type().LogicalType()
 	values, size := make([]parquet.Value, 256), 0
 	for _, group := range t.file.RowGroups() {
 		in := parquet.NewColumnChunkValueReader(group.ColumnChunks()[t.leaves[name].Index()])
@@ -147,9 +149,9 @@ func (t *Table) Column(name string) (cells []string, err error) {
 			n, err = in.ReadValues(values)
 			for _, v := range values[:n] {
 				if v.RepetitionLevel() == 0 {
-					cells = append(cells, text(v, t.Classes[name]))
+					cells = append(cells, text(v, logical, t.Classes[name]))
 				} else {
-					cells[len(cells)-1] += ", " + text(v, t.Classes[name])
+					cells[len(cells)-1] += ", " + text(v, logical, t.Classes[name])
 				}
 				if size += 1 + len(cells[len(cells)-1]); size > MaxBytes {
 					return nil, damage{fmt.Errorf("the column %s expands beyond the limit of %d MiB; split the file", name, MaxBytes>>20)}
@@ -165,17 +167,4 @@ func (t *Table) Column(name string) (cells []string, err error) {
 		return nil, fmt.Errorf("the column %s has %d of %d rows", name, len(cells), t.Rows)
 	}
 	return cells, nil
-}
-
-func text(v parquet.Value, classes []string) string {
-	switch kind := v.Kind(); {
-	case v.IsNull() || kind == parquet.Double && math.IsNaN(v.Double()):
-	case kind == parquet.Double: // as pandas stores whole numbers with a gap
-		return strconv.FormatFloat(v.Double(), 'f', -1, 64)
-	case classes == nil || kind != parquet.Int64 && kind != parquet.Int32 || v.Int64() >= int64(len(classes)):
-		return v.String()
-	case v.Int64() >= 0: // -1 hides the labels of a test split
-		return classes[v.Int64()]
-	}
-	return ""
 }

@@ -1,191 +1,204 @@
 package archive
 
 import (
-	"bufio"
-	"cmp"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"math/bits"
 	"slices"
-	"sort"
 	"sync"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding/rle"
-	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// Parquet readers decode whole pages, which hold up to a thousand images, and training wants one image of each. So a page is decoded
-// once, to learn where its values lie. After that, an image is read alone if the page is uncompressed or uses Snappy, as those of
-// pyarrow and Hugging Face do. With other codecs, each read decodes the page, unless it is the one that was decoded last.
-
-// chunk is the image column of a row group.
-type chunk struct {
-	tree       *Tree
-	file       *mount
-	first      int // row
-	defined    int // the definition level of a value that is not null
-	dictionary *page
-	pages      []*page
-}
-
+// page is a page of a chunk. A damaged one can make its methods panic; see explain.
 type page struct {
+	chunk            *chunk
 	kind             format.PageType
 	codec            format.CompressionCodec
-	plain            bool // otherwise its values are in the dictionary
+	encoding         format.Encoding
 	first, rows      int
-	at, stored, size int64 // of the compressed part: its offset, and its bytes before and after decompression
-	levels           int64 // bytes before that part
+	nulls            int   // Only the header of a version 2 page counts them.
+	at, stored, size int64 // They are the offset of the compressed part, and its bytes before and after decompression.
+	levels           int64 // It is the number of bytes before that part.
 	crc              uint32
 
-	mu       sync.Mutex // guards the first decoding, which sets the following
-	values   []span     // of each row
+	mu       sync.Mutex // It guards the first decoding, which sets the following fields.
+	spans    []span     // There is one for each row.
+	verbatim bool       // The spans are also places in the decompressed page.
 	restarts []restart
 }
 
 // span is where a value lies in its decoded page, or, in lo, its number in the dictionary. lo is -1 for null.
 type span struct{ lo, hi int32 }
 
-// decodedPage is a page after decompression, or some of its fragments.
-type decodedPage struct {
-	*page
-	from int32
-	data []byte
+func (s span) isNull() bool { return s.lo < 0 }
+
+// decoded is a page in memory. Its buffers can be reused for another page.
+type decoded struct {
+	stored, buffer []byte
+	spans          []span
+	values         []byte // The spans are places in it.
+	verbatim       bool
 }
 
-// index reads the headers of the pages.
-func (c *chunk) index(about *format.ColumnMetaData, rows int) error {
-	at := min(cmp.Or(about.DictionaryPageOffset, about.DataPageOffset), about.DataPageOffset)
-	for row := 0; row < rows; {
-		var h format.PageHeader
-		rest := io.NewSectionReader(c.file, at, c.file.info.Size()-at)
-		in := bufio.NewReaderSize(rest, 512)
-		if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(in)).Decode(&h); err != nil {
-			return err
-		}
-		read, _ := rest.Seek(0, io.SeekCurrent) // a valid position
-		v1, v2 := h.DataPageHeader.V, h.DataPageHeaderV2.V
-		encoding := max(v1.Encoding, v2.Encoding)
-		p := &page{kind: h.Type, codec: about.Codec, plain: encoding == format.Plain, first: row, levels: int64(v2.DefinitionLevelsByteLength), crc: uint32(h.CRC)}
-		p.rows = int(max(v1.NumValues, v2.NumValues, h.DictionaryPageHeader.V.NumValues))
-		p.at, p.stored, p.size = at+read-int64(in.Buffered())+p.levels, int64(h.CompressedPageSize)-p.levels, int64(h.UncompressedPageSize)-p.levels
-		if v2.IsCompressed.Valid && !v2.IsCompressed.V {
-			p.codec = format.Uncompressed
-		}
-		switch at = p.at + p.stored; {
-		case min(p.levels, p.stored, p.size) < 0 || at > c.file.info.Size() || p.rows > rows-row:
-			return errors.New("a page does not fit its row group")
-		case p.size > MaxBytes:
-			return damage{fmt.Errorf("a page expands to %d MiB, and the limit is %d MiB; write the file with smaller row groups", p.size>>20, MaxBytes>>20)}
-		//lint:ignore SA1019 files of format version 1 have this encoding
-		case !p.plain && encoding != format.RLEDictionary && encoding != format.PlainDictionary:
-			return damage{fmt.Errorf("its images have the encoding %v, which is not supported; read and write the file with pyarrow", encoding)}
-		case p.kind == format.DictionaryPage:
-			c.dictionary = p
-		default:
-			c.pages, row = append(c.pages, p), row+p.rows
-		}
+// isIndexed reports whether the values of a page are numbers in the dictionary.
+func (p *page) isIndexed() bool {
+	//lint:ignore SA1019 files of format version 1 have this encoding
+	return p.encoding == format.RLEDictionary || p.encoding == format.PlainDictionary
+}
+
+// limit returns the bytes to which a page may expand. Images hardly compress, so a large page is as large on disk.
+func (p *page) limit() int64 { return max(MaxBytes, 2*p.stored) }
+
+// memory returns the bytes that decoding a page needs.
+func (p *page) memory() int64 {
+	if p.codec == format.Uncompressed {
+		return p.stored
 	}
+	return p.stored + p.size
+}
+
+// locate returns where value n of a page lies.
+func (p *page) locate(n int) (span, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.spans != nil {
+		return p.spans[n], nil
+	}
+	if p.isIndexed() { // Such a page is small, and must not push its dictionary out of the cache.
+		var d decoded
+		err := p.decode(&d)
+		if err != nil {
+			return span{}, err
+		}
+		p.spans = d.spans
+		return p.spans[n], nil
+	}
+	err := p.chunk.tree.pages.use(p, func(d *decoded) {
+		p.spans = d.spans
+		p.verbatim = d.verbatim
+		if p.codec == format.Snappy {
+			p.restarts = snappyRestarts(d.stored[p.levels:])
+		}
+	})
+	if err != nil {
+		return span{}, err
+	}
+	return p.spans[n], nil
+}
+
+// decode reads a page into d, and finds its values.
+func (p *page) decode(d *decoded) error {
+	data, err := p.decompress(d)
+	if err != nil {
+		return err
+	}
+	levels := d.stored[:p.levels]
+	start := 0
+	if p.kind == format.DataPage && p.chunk.defined > 0 {
+		at := lengthPrefixed(data, 0)
+		levels = data[at.lo:at.hi]
+		start = int(at.hi)
+	}
+	levels, err = (&rle.Encoding{BitWidth: bits.Len(uint(p.chunk.defined))}).DecodeLevels(nil, levels)
+	if err != nil {
+		return err
+	}
+	present, err := p.findValues(d, data, start)
+	if err != nil {
+		return err
+	}
+	spans := make([]span, p.rows)
+	for i := range spans {
+		if len(levels) > 0 && int(levels[i]) < p.chunk.defined {
+			spans[i].lo = -1
+			continue
+		}
+		spans[i] = present[0]
+		present = present[1:]
+	}
+	d.spans = spans
 	return nil
 }
 
-// value returns the image of a row of the group, which must not be written to.
-func (c *chunk) value(row int) (data []byte, err error) {
-	defer explain(&err)
-	p := c.pages[sort.Search(len(c.pages), func(i int) bool { return c.pages[i].first > row })-1]
-	v, err := c.locate(p, row-p.first)
-	if err == nil && v.lo >= 0 && !p.plain {
-		p = c.dictionary
-		v, err = c.locate(p, int(v.lo))
-	}
-	switch last := c.tree.page.Load(); {
-	case err != nil || v.lo < 0:
-		return nil, err
-	case last != nil && last.page == p && last.from <= v.lo && int(v.hi-last.from) <= len(last.data):
-		return last.data[v.lo-last.from : v.hi-last.from], nil
-	case p.codec == format.Uncompressed:
-		return c.read(p.at+int64(v.lo), int64(v.hi-v.lo))
-	case p.codec == format.Snappy:
-		if data, err := c.snappyValue(p, v); err == nil {
-			return data, nil
-		}
-	}
-	if _, data, err = c.decode(p); err != nil {
+// decompress reads a page into the buffers of d, and returns its compressed part after decompression.
+func (p *page) decompress(d *decoded) ([]byte, error) {
+	d.stored = resized(d.stored, p.levels+p.stored)
+	_, err := p.chunk.file.ReadAt(d.stored, p.at-p.levels)
+	if err != nil {
 		return nil, err
 	}
-	return data[v.lo:v.hi], nil
-}
-
-func (c *chunk) read(at, n int64) ([]byte, error) {
-	data := make([]byte, n)
-	_, err := c.file.ReadAt(data, at)
-	return data, err
-}
-
-// decode returns a page as it is stored, and its compressed part after decompression.
-func (c *chunk) decode(p *page) (stored, data []byte, err error) {
-	if stored, err = c.read(p.at-p.levels, p.levels+p.stored); err != nil {
-		return nil, nil, err
-	}
-	data = stored[p.levels:]
-	if size, _ := binary.Uvarint(data); p.codec == format.Snappy && size != uint64(p.size) || p.crc != 0 && p.crc != crc32.ChecksumIEEE(stored) {
-		return nil, nil, errors.New("a page has the wrong size or checksum")
+	data := d.stored[p.levels:]
+	snappySize, _ := binary.Uvarint(data)
+	if p.codec == format.Snappy && snappySize != uint64(p.size) || p.crc != 0 && p.crc != crc32.ChecksumIEEE(d.stored) {
+		return nil, errors.New("a page has the wrong size or checksum")
 	}
 	if p.codec != format.Uncompressed {
-		data, err = parquet.LookupCompressionCodec(p.codec).Decode(make([]byte, 0, p.size+1), data)
+		d.buffer = resized(d.buffer, p.size+1)
+		data, err = parquet.LookupCompressionCodec(p.codec).Decode(d.buffer[:0], data)
 	}
-	if data = slices.Clip(data); err == nil {
-		c.tree.page.Store(&decodedPage{p, 0, data})
-	}
-	return stored, data, err
+	return slices.Clip(data), err
 }
 
-// locate returns where value n of a page lies. A damaged page can make it panic; see explain.
-func (c *chunk) locate(p *page, n int) (span, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.values != nil {
-		return p.values[n], nil
+// resized returns a buffer of n bytes. A new one has room to spare, since the pages of a dataset differ a little in size.
+func resized(buffer []byte, n int64) []byte {
+	if int64(cap(buffer)) < n {
+		return make([]byte, n, n+n/4)
 	}
-	stored, data, err := c.decode(p)
-	if err != nil {
-		return span{}, err
-	}
-	var at int32
-	next := func() span { // a value with its length before it
-		lo := at + 4
-		at = lo + int32(len(data[lo:][:binary.LittleEndian.Uint32(data[at:])]))
-		return span{lo, at}
-	}
-	levels := stored[:p.levels]
-	if p.kind == format.DataPage && c.defined > 0 {
-		levels = data[4:next().hi]
-	}
-	levels, err = (&rle.Encoding{BitWidth: bits.Len(uint(c.defined))}).DecodeLevels(nil, levels)
-	var numbers []int32
-	if err == nil && !p.plain {
-		numbers, err = new(rle.DictionaryEncoding).DecodeInt32(nil, data[at:])
-	}
-	if err != nil {
-		return span{}, err
-	}
-	values := make([]span, p.rows)
-	for i := range values {
-		switch {
-		case len(levels) > 0 && int(levels[i]) < c.defined:
-			values[i].lo = -1
-		case p.plain:
-			values[i] = next()
-		default:
-			values[i].lo, numbers = numbers[0], numbers[1:]
+	return buffer[:n]
+}
+
+// findValues returns the values that are not null, which begin at data[start], and sets d.values and d.verbatim.
+func (p *page) findValues(d *decoded, data []byte, start int) (present []span, err error) {
+	d.values = data
+	d.verbatim = true
+	switch {
+	case start == len(data):
+		return nil, nil
+	case p.isIndexed():
+		numbers, err := new(rle.DictionaryEncoding).DecodeInt32(nil, data[start:])
+		for _, n := range numbers {
+			present = append(present, span{lo: n})
 		}
+		return present, err
+	case p.encoding == format.Plain:
+		for at := start; at+4 <= len(data) && len(present) < p.rows; {
+			v := lengthPrefixed(data, at)
+			present = append(present, v)
+			at = int(v.hi)
+		}
+		return present, nil
 	}
-	if p.values = values; p.codec == format.Snappy {
-		p.restarts = snappyRestarts(stored[p.levels:])
+
+	// The library decodes all other encodings. If it finds the values as they are at the end of the page, as with
+	// DELTA_LENGTH_BYTE_ARRAY, they can later be read from there.
+	encoding := parquet.LookupEncoding(p.encoding)
+	if int64(encoding.EstimateDecodeByteArraySize(data[start:])) > p.limit() {
+		return nil, damage{fmt.Errorf("a page expands beyond the limit of %d MiB; write the file with smaller row groups", p.limit()>>20)}
 	}
-	return values[n], nil
+	values, offsets, err := encoding.DecodeByteArray(nil, data[start:], nil)
+	if err != nil {
+		return nil, err
+	}
+	shift := int32(len(data) - len(values))
+	if !bytes.HasSuffix(data, values) {
+		d.values = slices.Clip(values)
+		d.verbatim = false
+		shift = 0
+	}
+	for i := 1; i < len(offsets); i++ {
+		present = append(present, span{shift + int32(offsets[i-1]), shift + int32(offsets[i])})
+	}
+	return present, nil
+}
+
+// lengthPrefixed returns the place of the value whose length is stored at data[at].
+func lengthPrefixed(data []byte, at int) span {
+	value := data[at+4:][:binary.LittleEndian.Uint32(data[at:])]
+	return span{int32(at + 4), int32(at + 4 + len(value))}
 }

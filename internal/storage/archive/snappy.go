@@ -37,17 +37,28 @@ func snappyRestarts(block []byte) (all []restart) {
 	return append(all, restart{int32(in), int32(out)})
 }
 
-// snappyValue decodes only the fragments that hold a value.
-func (c *chunk) snappyValue(p *page, v span) ([]byte, error) {
+// fragment is a part of a page after decompression.
+type fragment struct {
+	page *page
+	from int32
+	data []byte
+}
+
+// snappyValue decodes only the fragments that hold a value. The tree keeps them, since they may hold many small images.
+func (p *page) snappyValue(v span) ([]byte, error) {
+	last := p.chunk.tree.fragment.Load()
+	if last != nil && last.page == p && last.from <= v.lo && int(v.hi-last.from) <= len(last.data) {
+		return last.data[v.lo-last.from : v.hi-last.from], nil
+	}
 	from := p.restarts[sort.Search(len(p.restarts), func(i int) bool { return p.restarts[i].out > v.lo })-1]
 	to := p.restarts[sort.Search(len(p.restarts), func(i int) bool { return p.restarts[i].out >= v.hi })]
-	data, err := c.read(p.at+int64(from.in), int64(to.in-from.in))
+	data, err := p.chunk.read(p.at+int64(from.in), int64(to.in-from.in))
 	if err == nil {
 		data, err = parquet.Snappy.Decode(nil, append(binary.AppendUvarint(nil, uint64(to.out-from.out)), data...))
 	}
 	if err != nil {
 		return nil, err
 	}
-	c.tree.page.Store(&decodedPage{p, from.out, data}) // a fragment holds many small images
+	p.chunk.tree.fragment.Store(&fragment{p, from.out, data})
 	return data[v.lo-from.out : v.hi-from.out], nil
 }

@@ -12,6 +12,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -26,29 +27,34 @@ func IsGzip(name string) bool {
 }
 
 func openTar(_ *Tree, f *mount) (contents, error) {
-	if bytes.HasPrefix(disk.Head(f.Name()), []byte("\x1f\x8b\x08")) {
+	if bytes.HasPrefix(disk.Head(f.path), []byte("\x1f\x8b\x08")) {
 		return nil, errors.New("it is compressed with gzip; rename it to end in .tar.gz")
 	}
-	return indexTar(f.File, f.File)
+	return indexTar(f.file, f)
 }
 
 // maxExpansion is how many times its size a gzip file may expand to, beyond MaxBytes.
 const maxExpansion = 100
 
 func openGzip(_ *Tree, f *mount) (contents, error) {
-	defer f.File.Close()
-	z, err := gzip.NewReader(progress.Reading(f.File, f.info.Name(), f.info.Size()))
+	defer f.file.Close()
+	z, err := gzip.NewReader(progress.Reading(f.file, f.info.Name(), f.info.Size()))
 	if err != nil {
 		return nil, damaged(err)
 	}
-	if f.File, err = os.CreateTemp(bucket.Cache(), "tar-"); err != nil {
-		if f.File, err = os.CreateTemp("", "metrix-tar-"); err != nil {
-			return nil, err
-		}
+	f.file, err = os.CreateTemp(bucket.Cache(), "tar-")
+	if err != nil {
+		f.file, err = os.CreateTemp("", "metrix-tar-")
 	}
-	_ = os.Remove(f.Name()) // its space is freed however the process ends
+	if errors.Is(err, syscall.EMFILE) {
+		return nil, fmt.Errorf("%w; each gzip archive keeps a file open, so raise `ulimit -n` or decompress the shards with gunzip", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	_ = os.Remove(f.file.Name()) // its space is freed however the process ends
 	in := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*f.info.Size()}
-	all, err := indexTar(io.TeeReader(in, f.File), f.File)
+	all, err := indexTar(io.TeeReader(in, f.file), f)
 	if err == nil {
 		_, err = io.Copy(io.Discard, in) // up to the checksum
 		err = damaged(err)
@@ -59,13 +65,13 @@ func openGzip(_ *Tree, f *mount) (contents, error) {
 	return all, err
 }
 
-// indexTar reads the headers of an archive from in, which advances the position of f, where the members are read later.
-func indexTar(in io.Reader, f *os.File) (contents, error) {
+// indexTar reads the headers of an archive from in, which advances the position of f.file, where the members are read later.
+func indexTar(in io.Reader, f *mount) (contents, error) {
 	const block = 512
-	all, headers := members{".": {}}, tar.NewReader(in)
+	all, headers := newMembers(), tar.NewReader(in)
 	for end := int64(0); ; {
 		h, err := headers.Next()
-		at, failed := f.Seek(0, io.SeekCurrent)
+		at, failed := f.file.Seek(0, io.SeekCurrent)
 		if err == io.EOF && at >= end+block { // otherwise it was cut between two members
 			return all, nil
 		}
@@ -84,7 +90,7 @@ func indexTar(in io.Reader, f *os.File) (contents, error) {
 				size, open = target.size, target.open
 			}
 		}
-		if err := all.add(h.Name, size, open); err != nil {
+		if err := all.add(withSlashes(h.Name), size, open); err != nil {
 			return nil, err
 		}
 	}

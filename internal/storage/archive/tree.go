@@ -20,7 +20,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// MaxBytes limits a member of an archive, and a page of a Parquet file, after decompression.
+// MaxBytes limits a member of an archive after decompression, and a page of a Parquet file that is much smaller on disk.
 const MaxBytes = 512 << 20
 
 // ErrDamaged is in the error of a member that reading again would not fix.
@@ -53,17 +53,11 @@ func Is(name string) bool { return formatOf(name) != nil }
 // Tree is the file system of this machine, with archives as folders. It indexes an archive when it is first used, and again when it has
 // changed. It is safe for concurrent use. A nil Tree keeps no index.
 type Tree struct {
-	mounts sync.Map                    // by path
-	page   atomic.Pointer[decodedPage] // the last one
-}
-
-// mount is an open archive.
-type mount struct {
-	*os.File
-	info fs.FileInfo
-	once sync.Once
-	contents
-	err error
+	mounts    sync.Map // by path
+	openFiles atomic.Int64
+	pages     pageCache
+	fragment  atomic.Pointer[fragment] // It is the part of a Snappy page that was decoded last.
+	merged    *merged                  // It is nil unless the tree is a view; see Merged.
 }
 
 // Holder returns the file on disk that a path leads to or into, and the path inside it, which is empty if that is no archive.
@@ -79,34 +73,11 @@ func Holder(name string) (file, inside string, info fs.FileInfo, err error) {
 	return name, "", info, err
 }
 
-func (t *Tree) mount(file string, info fs.FileInfo) (contents, error) {
-	if t == nil {
-		t = new(Tree)
-	}
-	fresh := &mount{info: info}
-	known, _ := t.mounts.LoadOrStore(file, fresh)
-	m := known.(*mount)
-	if !os.SameFile(m.info, info) || m.info.Size() != info.Size() || !m.info.ModTime().Equal(info.ModTime()) {
-		t.mounts.Store(file, fresh) // the collector closes the old one after its last reader
-		m = fresh
-	}
-	m.once.Do(func() {
-		if disk.IsLFSPointer(disk.Head(file)) {
-			m.err = disk.CheckPlain(file)
-		} else if m.File, m.err = os.Open(file); m.err == nil {
-			if m.contents, m.err = formatOf(file)(t, m); m.err != nil && !errors.As(m.err, new(*fs.PathError)) {
-				m.err = fmt.Errorf("%s: %v", file, m.err) // not ErrDamaged: no member is at fault
-			}
-		}
-	})
-	if errors.As(m.err, new(*fs.PathError)) { // the disk may recover
-		t.mounts.CompareAndDelete(file, m)
-	}
-	return m.contents, m.err
-}
-
 // stat returns a *member for a path in an archive. With enter, it does so for the archive itself, too.
 func (t *Tree) stat(name string, enter bool) (fs.FileInfo, error) {
+	if t != nil && t.merged != nil {
+		return t.merged.stat(name, enter)
+	}
 	file, inside, info, err := Holder(name)
 	if inside == "" || inside == "." && !enter {
 		return info, err
@@ -178,9 +149,11 @@ func (t *Tree) ReadFile(name string, limit int64) ([]byte, error) {
 func (t *Tree) Close() error {
 	if t != nil {
 		for _, m := range t.mounts.Range {
-			_ = m.(*mount).Close() // it was only read
+			_ = m.(*mount).file.Close() // it was only read
 		}
 		t.mounts.Clear()
+		t.openFiles.Store(0)
+		t.pages.clear()
 	}
 	return nil
 }
@@ -191,7 +164,7 @@ func (damage) Is(err error) bool { return err == ErrDamaged }
 
 // damaged explains the error of a parser, unless the disk caused it.
 func damaged(err error) error {
-	if err == nil || errors.Is(err, ErrDamaged) || errors.As(err, new(*fs.PathError)) {
+	if err == nil || errors.Is(err, ErrDamaged) || isDiskError(err) {
 		return err
 	}
 	return damage{fmt.Errorf("it is truncated or damaged (%w); download or copy it again", err)}

@@ -1,0 +1,102 @@
+package archive
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/parquet-go/parquet-go/format"
+)
+
+// FileOrder plans a pass over the files name(0) to name(n-1), and returns their numbers in batches. A pass that reads one batch
+// after the other decodes each Parquet page once, however many readers share a batch. Other files keep their order, in the
+// first batch.
+func (t *Tree) FileOrder(n int, name func(i int) string) [][]int {
+	type stored struct {
+		number, row int
+		table       *Table
+	}
+	var others []int
+	var rows []stored
+	tables := map[string]*Table{}
+	for i := range n {
+		table, row := t.rowOf(name(i), tables)
+		if table == nil {
+			others = append(others, i)
+		} else {
+			rows = append(rows, stored{i, row, table})
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b stored) int {
+		return cmp.Or(strings.Compare(a.table.mount.path, b.table.mount.path), a.row-b.row)
+	})
+
+	// A batch has one large page, or as many small ones as stay in the cache.
+	batches := [][]int{others}
+	var last *page
+	var bytes int64
+	for _, r := range rows {
+		p := r.table.chunkOf(r.row).holder(r.row)
+		if p != last {
+			if last == nil || bytes+p.memory() > keptBytes/2 {
+				batches = append(batches, nil)
+				bytes = 0
+			}
+			bytes += p.memory()
+			last = p
+		}
+		batches[len(batches)-1] = append(batches[len(batches)-1], r.number)
+	}
+	return batches
+}
+
+// rowOf returns the Parquet file and the row that a path leads to. The table is nil for any other path, and if the file cannot
+// be opened, which its reader will report. tables remembers the files.
+func (t *Tree) rowOf(name string, tables map[string]*Table) (*Table, int) {
+	file := filepath.Dir(filepath.Dir(name))
+	if t == nil || !IsParquet(file) {
+		return nil, 0
+	}
+	table, known := tables[file]
+	if !known {
+		table, _ = t.Table(file)
+		tables[file] = table
+	}
+	if table == nil {
+		return nil, 0
+	}
+	row, ok := table.row(filepath.Base(filepath.Dir(name)))
+	if !ok {
+		return nil, 0
+	}
+	return table, row
+}
+
+// SlowCodec returns the codec of a Parquet file that the tree has opened, if reading one of its images out of order decodes a
+// large page. It returns "" if there is no such file. It must not run beside the first use of an archive.
+func (t *Tree) SlowCodec() string {
+	const large = 4 << 20
+	if t == nil {
+		return ""
+	}
+	var codecs []string
+	for _, m := range t.mounts.Range {
+		table, ok := m.(*mount).contents.(*Table)
+		if !ok {
+			continue
+		}
+		for _, c := range table.chunks {
+			for _, p := range c.pages {
+				p = c.holder(p.first)
+				if p.codec != format.Uncompressed && p.codec != format.Snappy && p.size > large && p.rows > 1 {
+					codecs = append(codecs, strings.ToLower(p.codec.String()))
+				}
+			}
+		}
+	}
+	if len(codecs) == 0 {
+		return ""
+	}
+	return slices.Min(codecs)
+}

@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// mount is an archive with its index.
+type mount struct {
+	path string
+	info fs.FileInfo
+
+	once     sync.Once // It guards the indexing, which sets the following fields.
+	file     *os.File  // It is nil if the archive is opened for each read.
+	contents contents
+	err      error
+}
+
+// mount returns the contents of an archive, which it indexes if the archive is new to the tree or has changed.
+func (t *Tree) mount(file string, info fs.FileInfo) (contents, error) {
+	if t == nil {
+		t = new(Tree)
+	}
+	fresh := &mount{path: file, info: info}
+	known, _ := t.mounts.LoadOrStore(file, fresh)
+	m := known.(*mount)
+	if !m.unchanged(info) {
+		t.mounts.Store(file, fresh) // The garbage collector closes the old file after its last reader.
+		m = fresh
+	}
+	m.once.Do(func() { m.err = m.index(t) })
+	if isDiskError(m.err) { // The disk may recover.
+		t.mounts.CompareAndDelete(file, m)
+	}
+	return m.contents, m.err
+}
+
+func (m *mount) unchanged(now fs.FileInfo) bool {
+	return os.SameFile(m.info, now) && m.info.Size() == now.Size() && m.info.ModTime().Equal(now.ModTime())
+}
+
+// index reads the contents of the archive, and leaves it open unless the tree has too many open files.
+func (m *mount) index(t *Tree) (err error) {
+	if disk.IsLFSPointer(disk.Head(m.path)) {
+		return disk.CheckPlain(m.path)
+	}
+	m.file, err = os.Open(m.path)
+	if err != nil {
+		return err
+	}
+	m.contents, err = formatOf(m.path)(t, m)
+
+	// The temporary file of a gzip archive has no name by which it could be opened again.
+	if err != nil || t.openFiles.Add(1) > maxOpenFiles() && !IsGzip(m.path) {
+		_ = m.file.Close() // The file was only read.
+		m.file = nil
+	}
+	if err != nil && !isDiskError(err) {
+		return fmt.Errorf("%s: %v", m.path, err) // The result is not ErrDamaged, because no member is at fault.
+	}
+	return err
+}
+
+// ReadAt reads from the archive as it was indexed.
+func (m *mount) ReadAt(dst []byte, offset int64) (int, error) {
+	if m.file != nil {
+		return m.file.ReadAt(dst, offset)
+	}
+	file, err := os.Open(m.path)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return 0, err
+	}
+	if !m.unchanged(info) {
+		return 0, &fs.PathError{Op: "read", Path: m.path, Err: errors.New("it changed while it was read")}
+	}
+	return file.ReadAt(dst, offset)
+}
+
+func isDiskError(err error) bool { return errors.As(err, new(*fs.PathError)) }

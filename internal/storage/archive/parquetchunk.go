@@ -1,0 +1,161 @@
+package archive
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"sort"
+
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+	"github.com/parquet-go/parquet-go/format"
+)
+
+// Parquet readers decode whole pages, which hold up to a thousand images, and training wants one image of each. So a page is decoded
+// once, to learn where its values lie. After that, an image is read alone if the page is uncompressed or uses Snappy, as those of
+// pyarrow and Hugging Face do. With other codecs, each read decodes the page, unless the pageCache still has it.
+
+// chunk is the image column of a row group. Its methods number the rows of the whole file.
+type chunk struct {
+	tree       *Tree
+	file       *mount
+	first      int  // It is the first row.
+	defined    int  // It is the definition level of a value that is not null.
+	hasNulls   bool // The statistics count nulls.
+	dictionary *page
+	pages      []*page
+}
+
+// index reads the headers of the pages.
+func (c *chunk) index(about *format.ColumnMetaData, rows int) error {
+	c.hasNulls = about.Statistics.NullCount > 0
+	at := min(cmp.Or(about.DictionaryPageOffset, about.DataPageOffset), about.DataPageOffset)
+	end := c.first + rows
+	for row := c.first; row < end; {
+		p, err := c.readHeader(at, about.Codec)
+		if err != nil {
+			return err
+		}
+		at = p.at + p.stored
+		switch {
+		case p.kind == format.DictionaryPage: // It may have values that no row of this group uses.
+			c.dictionary = p
+		case p.rows > end-row:
+			return errors.New("a page does not fit its row group")
+		case p.isIndexed() && c.dictionary == nil:
+			return errors.New("a dictionary page is missing")
+		default:
+			p.first = row
+			c.pages = append(c.pages, p)
+			row += p.rows
+		}
+	}
+	return nil
+}
+
+// readHeader returns the page that begins at an offset of the file.
+func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, error) {
+	var h format.PageHeader
+	rest := io.NewSectionReader(c.file, at, c.file.info.Size()-at)
+	in := bufio.NewReaderSize(rest, 512)
+	err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(in)).Decode(&h)
+	if err != nil {
+		return nil, err
+	}
+	read, _ := rest.Seek(0, io.SeekCurrent) // The position is valid.
+	v1, v2 := h.DataPageHeader.V, h.DataPageHeaderV2.V
+	levels := int64(v2.DefinitionLevelsByteLength)
+	p := &page{
+		chunk:    c,
+		kind:     h.Type,
+		codec:    codec,
+		encoding: max(v1.Encoding, v2.Encoding),
+		rows:     int(max(v1.NumValues, v2.NumValues, h.DictionaryPageHeader.V.NumValues)),
+		nulls:    int(v2.NumNulls),
+		at:       at + read - int64(in.Buffered()) + levels,
+		stored:   int64(h.CompressedPageSize) - levels,
+		size:     int64(h.UncompressedPageSize) - levels,
+		levels:   levels,
+		crc:      uint32(h.CRC),
+	}
+	if v2.IsCompressed.Valid && !v2.IsCompressed.V {
+		p.codec = format.Uncompressed
+	}
+	switch {
+	case min(p.levels, p.stored, p.size) < 0 || p.at+p.stored > c.file.info.Size():
+		return nil, errors.New("a page does not fit its file")
+	case p.kind == format.DictionaryPage && int64(p.rows) > p.size/4:
+		return nil, errors.New("a dictionary has more values than fit its page")
+	case p.size > p.limit():
+		return nil, damage{fmt.Errorf("a page expands to %d MiB, and the limit is %d MiB; write the file with smaller row groups", p.size>>20, p.limit()>>20)}
+	}
+	return p, nil
+}
+
+func (c *chunk) pageOf(row int) *page {
+	return c.pages[sort.Search(len(c.pages), func(i int) bool { return c.pages[i].first > row })-1]
+}
+
+// holder returns the page that has the bytes of a row's image: its own, or the dictionary.
+func (c *chunk) holder(row int) *page {
+	p := c.pageOf(row)
+	if p.isIndexed() {
+		return c.dictionary
+	}
+	return p
+}
+
+// value returns the image of a row, which must not be written to. It is empty for null.
+func (c *chunk) value(row int) (data []byte, err error) {
+	defer explain(&err)
+	p := c.pageOf(row)
+	v, err := p.locate(row - p.first)
+	if err == nil && !v.isNull() && p.isIndexed() {
+		p = c.dictionary
+		v, err = p.locate(int(v.lo))
+	}
+	if err != nil || v.isNull() || v.lo == v.hi {
+		return nil, err
+	}
+	if p.verbatim && !c.tree.pages.holds(p) {
+		switch p.codec {
+		case format.Uncompressed:
+			return c.read(p.at+int64(v.lo), int64(v.hi-v.lo))
+		case format.Snappy:
+			data, err = p.snappyValue(v)
+			if err == nil {
+				return data, nil
+			}
+		}
+	}
+	err = c.tree.pages.use(p, func(d *decoded) {
+		data = bytes.Clone(d.values[v.lo:v.hi])
+	})
+	return data, err
+}
+
+func (c *chunk) read(at, n int64) ([]byte, error) {
+	data := make([]byte, n)
+	_, err := c.file.ReadAt(data, at)
+	return data, err
+}
+
+// nullRows returns the rows without an image. It decodes a page of images only if the file says that it may have such rows.
+func (c *chunk) nullRows() (rows []int, err error) {
+	defer explain(&err)
+	for _, p := range c.pages {
+		mayHaveNulls := p.nulls > 0 || p.kind == format.DataPage && (c.hasNulls || p.isIndexed())
+		for n := 0; mayHaveNulls && n < p.rows; n++ {
+			v, err := p.locate(n)
+			if err != nil {
+				return nil, err
+			}
+			if v.isNull() {
+				rows = append(rows, p.first+n)
+			}
+		}
+	}
+	return rows, nil
+}

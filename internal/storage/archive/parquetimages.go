@@ -1,0 +1,122 @@
+package archive
+
+import (
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/parquet-go/parquet-go"
+)
+
+var auxiliaryName = regexp.MustCompile(`(?i)(^|[^a-z])(mask|seg|segmentation|depth|normal|label|annotation|gt|thumb|thumbnail|audio)s?([^a-z]|$)`)
+
+// IsAuxiliary reports whether a column or a field of a sample is named like something that accompanies an image, such as a mask.
+func IsAuxiliary(name string) bool { return auxiliaryName.MatchString(name) }
+
+// chooseImages finds the column of the images and indexes it. That is the first of these: the column "image", one that is
+// declared as images, a binary one that begins with an image file, and one that is declared but seems auxiliary.
+func (t *Table) chooseImages() error {
+	var declared, binary []string
+	leaves := map[string]*parquet.Column{}
+	for _, c := range t.file.Root().Columns() {
+		leaf := c
+		if !c.Leaf() {
+			leaf = c.Column("bytes") // Hugging Face stores a struct of bytes and path.
+		}
+		if !t.storesBytes(leaf) {
+			continue
+		}
+		leaves[c.Name()] = leaf
+		if leaf != c || slices.Contains([]string{"image", "img", "image_bytes", "bytes", "jpg", "png", "webp"}, c.Name()) {
+			declared = append(declared, c.Name())
+		} else {
+			binary = append(binary, c.Name())
+		}
+	}
+	likely := slices.DeleteFunc(slices.Clone(declared), IsAuxiliary)
+	all := declared
+	if len(likely) == 0 {
+		t.Inferred = true
+		likely = slices.DeleteFunc(binary, func(name string) bool { return IsAuxiliary(name) || !t.beginsWithImage(leaves[name]) })
+		all = slices.Concat(likely, declared)
+	}
+	switch {
+	case len(all) == 0:
+		return nil
+	case slices.Contains(likely, "image"):
+		t.Image = "image"
+	case len(likely) > 0:
+		t.Image = likely[0]
+	default:
+		t.Image = all[0]
+	}
+	t.OtherImages = slices.DeleteFunc(all, func(name string) bool { return name == t.Image })
+	var err error
+	t.chunks, err = t.indexColumn(leaves[t.Image])
+	return err
+}
+
+// storesBytes reports whether a column has one binary value in each row, and not only nulls.
+func (t *Table) storesBytes(c *parquet.Column) bool {
+	if c == nil || !c.Leaf() || c.Type().Kind() != parquet.ByteArray || c.Type().LogicalType() != nil || c.MaxRepetitionLevel() > 0 {
+		return false
+	}
+	for _, group := range t.file.Metadata().RowGroups {
+		if group.Columns[c.Index()].MetaData.Statistics.NullCount < group.NumRows {
+			return true
+		}
+	}
+	return false
+}
+
+// indexColumn returns the chunks of a binary column.
+func (t *Table) indexColumn(leaf *parquet.Column) (chunks []*chunk, err error) {
+	row := 0
+	for _, group := range t.file.Metadata().RowGroups {
+		if group.NumRows == 0 {
+			continue
+		}
+		c := &chunk{tree: t.tree, file: t.mount, first: row, defined: leaf.MaxDefinitionLevel()}
+		err := c.index(&group.Columns[leaf.Index()].MetaData, int(group.NumRows))
+		if err != nil {
+			return nil, err
+		}
+		chunks = append(chunks, c)
+		row += int(group.NumRows)
+	}
+	return chunks, nil
+}
+
+// otherMagic matches the first bytes of the formats that net/http does not know: TIFF, PGM and PPM.
+var otherMagic = regexp.MustCompile(`^(II\*\x00|MM\x00\*|P[2356]\s)`)
+
+// beginsWithImage reports whether one of the first values of a binary column is an image file.
+func (t *Table) beginsWithImage(leaf *parquet.Column) bool {
+	const probes, smallest = 16, 12 // They are rows, and the bytes of an image.
+	chunks, err := t.indexColumn(leaf)
+	if err != nil || len(chunks) == 0 {
+		return false
+	}
+	last := chunks[0].pages[len(chunks[0].pages)-1]
+	for row := range min(probes, last.first+last.rows) {
+		data, err := chunks[0].value(row)
+		if err == nil && len(data) >= smallest && (strings.HasPrefix(http.DetectContentType(data), "image/") || otherMagic.Match(data)) {
+			return true
+		}
+	}
+	return false
+}
+
+// NullImages returns the rows in which the image is null, in ascending order.
+func (t *Table) NullImages() ([]int, error) {
+	var all []int
+	for _, c := range t.chunks {
+		rows, err := c.nullRows()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, rows...)
+	}
+	return all, nil
+}

@@ -1,0 +1,93 @@
+package archive
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
+)
+
+// text returns a value of a column as a cell of a table, so that different values have different texts. classes are the names
+// of a ClassLabel column, or nil.
+func text(v parquet.Value, logical *format.LogicalType, classes []string) string {
+	if v.IsNull() {
+		return ""
+	}
+	if logical != nil {
+		if decimal, ok := logical.Value.(*format.DecimalType); ok {
+			return decimalText(v, int(decimal.Scale))
+		}
+	}
+	switch v.Kind() {
+	case parquet.Float:
+		if math.IsNaN(float64(v.Float())) {
+			return ""
+		}
+	case parquet.Double: // pandas stores whole numbers like this if some are missing.
+		if math.IsNaN(v.Double()) {
+			return ""
+		}
+		return strconv.FormatFloat(v.Double(), 'f', -1, 64)
+	case parquet.Int32, parquet.Int64:
+		if classes != nil && v.Int64() < 0 { // -1 hides the labels of a test split.
+			return ""
+		}
+		if classes != nil && v.Int64() < int64(len(classes)) {
+			return classes[v.Int64()]
+		}
+	case parquet.ByteArray:
+		if logical == nil && bytes.ContainsFunc(v.ByteArray(), unicode.IsControl) {
+			return fmt.Sprintf("%#x", v.ByteArray())
+		}
+	case parquet.FixedLenByteArray: // UUIDs and hashes have this type.
+		if logical != nil || !utf8.Valid(v.ByteArray()) || bytes.ContainsFunc(v.ByteArray(), unicode.IsControl) {
+			return fmt.Sprintf("%#x", v.ByteArray())
+		}
+	}
+	return v.String()
+}
+
+// decimalText writes a DECIMAL without trailing zeros. It is stored as an integer, or as the big-endian two's complement of one.
+func decimalText(v parquet.Value, scale int) string {
+	const maxScale = 76 // That is the precision of the widest type, Arrow's decimal256.
+	unscaled := new(big.Int)
+	if v.Kind() == parquet.Int32 || v.Kind() == parquet.Int64 {
+		unscaled.SetInt64(v.Int64())
+	} else {
+		data := v.ByteArray()
+		unscaled.SetBytes(data)
+		if len(data) > 0 && data[0] >= 0x80 {
+			unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(data))))
+		}
+	}
+	if scale <= 0 || scale > maxScale {
+		return unscaled.String()
+	}
+	divisor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
+	digits := new(big.Rat).SetFrac(unscaled, divisor).FloatString(scale)
+	return strings.TrimSuffix(strings.TrimRight(digits, "0"), ".")
+}
+
+// distinctNames returns the names of numbered classes, with the number added to those that several classes share. ImageNet, for
+// example, has two classes called crane.
+func distinctNames(names []string) []string {
+	uses := map[string]int{}
+	for _, name := range names {
+		uses[name]++
+	}
+	distinct := make([]string, len(names))
+	for number, name := range names {
+		distinct[number] = name
+		if uses[name] > 1 {
+			distinct[number] = fmt.Sprintf("%s (%d)", name, number)
+		}
+	}
+	return distinct
+}
