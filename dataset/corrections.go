@@ -16,21 +16,20 @@ func (s *Set) Corrections() []string {
 		return s.corrected // none in those of version 0, whose pixels are as they were
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(s.corrected)))
-	if s.Train.holdsWebP() || s.Test.holdsWebP() {
+	if s.holdsWebP() {
 		names = append(names, "WebP")
 	}
 	return names
 }
 
 // holdsWebP tells by the names of all files and by the contents of some, as many files from the web have another name.
-func (s *Split) holdsWebP() bool {
-	if slices.ContainsFunc(s.Images, func(im Image) bool { return codec.IsWebP(im.Path) }) {
+func (s *Set) holdsWebP() bool {
+	named := func(im Image) bool { return codec.IsWebP(im.Path) }
+	if slices.ContainsFunc(s.Train.Images, named) || slices.ContainsFunc(s.Test.Images, named) {
 		return true
 	}
-	for i := 0; i < len(s.Images); i += len(s.Images)/maxSampled + 1 {
-		if format, _ := s.source().header(s, i); format == "WebP" {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(sampleOf(maxSampled, s.Train, s.Test).inOrder(), func(im imageRef) bool {
+		format, _ := im.split.source().header(im.split, im.index)
+		return format == "WebP"
+	})
 }

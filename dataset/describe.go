@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -130,15 +129,12 @@ func Describe(ctx context.Context, set *Set) (*Info, error) {
 	if text := set.Faint(); text != "" {
 		info.Notes = append(info.Notes, text)
 	}
-	for _, s := range []struct {
-		split *Split
-		dst   *SplitInfo
-	}{{set.Train, &info.Train}, {set.Test, &info.Test}} {
-		var err error
-		if *s.dst, err = describeSplit(ctx, s.split); err != nil {
-			return nil, fmt.Errorf("dataset: describe %s: %w", set.Root, err)
-		}
+	files, err := measure(ctx, everyImage(set.Train, set.Test))
+	if err != nil {
+		return nil, fmt.Errorf("dataset: describe %s: %w", set.Root, err)
 	}
+	info.Train = describeSplit(set.Train, files[:len(set.Train.Images)])
+	info.Test = describeSplit(set.Test, files[len(set.Train.Images):])
 	info.supers = countSupers(set.Train, set.Test)
 	return info, nil
 }
@@ -155,23 +151,26 @@ func countSupers(splits ...*Split) int {
 
 const maxSampled = 512
 
-func describeSplit(ctx context.Context, s *Split) (SplitInfo, error) {
-	info := SplitInfo{Contents: s.contents(), Names: s.Classes, Validation: s.validation, Histogram: histogram(s.perClass())}
-	info.Supers = countSupers(s)
-	every := max(1, (len(s.Images)+maxSampled-1)/maxSampled)
-	files := make([]check, len(s.Images))
+// measure returns the bytes of each image, and the width and height of at most maxSampled of each split.
+func measure(ctx context.Context, images pass) ([]check, error) {
+	files := make([]check, len(images))
 	measured := progress.Begin(ctx, "files measured", len(files))
-	err := parallel.Each(ctx, runtime.GOMAXPROCS(0), len(files), func(i int) error {
+	err := images.each(ctx, runtime.GOMAXPROCS(0), func(k int) error {
 		defer measured(1)
-		f := &files[i]
-		if f.bytes = s.source().size(s, i); i%every == 0 {
-			_, f.size = s.source().header(s, i)
+		s, i := images[k].split, images[k].index
+		files[k].bytes = s.source().size(s, i)
+		every := (len(s.Images) + maxSampled - 1) / maxSampled
+		if i%every == 0 {
+			_, files[k].size = s.source().header(s, i)
 		}
 		return nil
 	})
-	if err != nil {
-		return info, err
-	}
+	return files, err
+}
+
+func describeSplit(s *Split, files []check) SplitInfo {
+	info := SplitInfo{Contents: s.contents(), Names: inText(s.Classes), Validation: s.validation, Histogram: histogram(s.perClass())}
+	info.Supers = countSupers(s)
 	var widths, heights []int
 	for _, f := range files {
 		if f.bytes < 0 {
@@ -184,7 +183,7 @@ func describeSplit(ctx context.Context, s *Split) (SplitInfo, error) {
 		}
 	}
 	info.Sampled, info.Width, info.Height = len(widths), spread(widths), spread(heights)
-	return info, nil
+	return info
 }
 
 func histogram(counts []int) []Bin {

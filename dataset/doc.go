@@ -30,6 +30,8 @@
 //
 // A split reads its images from a source (source.go): a pack, or the file tree, in which a path may lead into a zip, tar or
 // Parquet file. So every layout works inside an archive, and a new storage format is a file of internal/storage/archive.
+// Several archives are opened as one merged folder (merged.go), unless they are WebDataset shards (webdataset.go). Whatever reads
+// all images does so through a pass (pass.go), which follows the order of Parquet files.
 //
 // # Delivery
 //

@@ -57,19 +57,21 @@ func (s *Split) Faint(i int, img *image.RGBA) string {
 // the first; "" if it finds none. Verify looks at all.
 func (s *Set) Faint() string {
 	const samples, budget = 16, 16 << 20 // images and bytes of each split: commands start with this
-	for _, split := range []*Split{s.Train, s.Test} {
-		for i, spent := 0, 0; i < len(split.Images) && spent < budget; i += len(split.Images)/samples + 1 {
-			if format, _ := split.source().header(split, i); format == "" || format == "JPEG" { // 8 bits and opaque
-				continue
-			}
-			img, data, err := split.decodeFile(i, nil)
-			if err != nil {
-				continue // whoever uses it says so
-			}
-			spent += len(data)
-			if why := faint(img, func() ([]byte, error) { return data, nil }); why != "" {
-				return fmt.Sprintf("images such as %q are read as %s (`metrix data verify` counts them)", split.Images[i].Path, why)
-			}
+	spent := map[*Split]int{}
+	for _, im := range sampleOf(samples, s.Train, s.Test).inOrder() {
+		if spent[im.split] >= budget {
+			continue
+		}
+		if format, _ := im.split.source().header(im.split, im.index); format == "" || format == "JPEG" { // 8 bits and opaque
+			continue
+		}
+		img, data, err := im.split.decodeFile(im.index, nil)
+		if err != nil {
+			continue // whoever uses it says so
+		}
+		spent[im.split] += len(data)
+		if why := faint(img, func() ([]byte, error) { return data, nil }); why != "" {
+			return fmt.Sprintf("images such as %q are read as %s (`metrix data verify` counts them)", im.split.Images[im.index].Path, why)
 		}
 	}
 	return ""

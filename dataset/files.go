@@ -101,22 +101,23 @@ func (c *Files) Identity() uint64 {
 // Sums returns a number of 48 bits for each image, first those for training: the beginning of its file's SHA-256, or 0 if it cannot be
 // read, or was written to before it was hashed. Only those that are not known yet are read. read is called after each file.
 func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
+	err := everyImage(c.parts[0].split, c.parts[1].split).each(ctx, lookers, func(place int) error {
+		defer read()
+		p, i := c.at(place)
+		if p.sums[i].Load() == 0 {
+			_ = Persistently(ctx, func() error { // 0 says that it cannot be read
+				sum, err := p.sum(i)
+				p.sums[i].CompareAndSwap(0, sum)
+				return err
+			})
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, err
+	}
 	var all []uint64
 	for _, p := range c.parts {
-		err := parallel.Each(ctx, lookers, len(p.sums), func(i int) error {
-			defer read()
-			if p.sums[i].Load() == 0 {
-				_ = Persistently(ctx, func() error { // 0 says that it cannot be read
-					sum, err := p.sum(i)
-					p.sums[i].CompareAndSwap(0, sum)
-					return err
-				})
-			}
-			return ctx.Err()
-		})
-		if err != nil {
-			return nil, err
-		}
 		for i := range p.sums {
 			all = append(all, p.sums[i].Load())
 		}

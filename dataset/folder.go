@@ -20,8 +20,7 @@ func (r opener) openFolder(root string, lenient bool) (*Set, error) {
 	set := &Set{tree: r.tree, Name: baseName(root), Root: root, lenient: lenient}
 	err := set.openClasses(r.Reading)
 	passed := set.passed
-	detects := r.Reading == Reading{Layout: r.Layout} && cmp.Or(r.Layout, LayoutAuto) == LayoutAuto
-	if detects || r.Label != "" {
+	if r.detects() || r.Label != "" {
 		if set, err = set.orTable(r, root, err); set != nil && set.Layout != LayoutTable {
 			set, err = set.orLabelFiles(r, err)
 		}
@@ -38,6 +37,9 @@ func (r opener) openFolder(root string, lenient bool) (*Set, error) {
 	}
 	return nil, r.tree.withArchives(err, root)
 }
+
+// splitFolders is what Set.Corrections calls the reading of splits from folders with other names than train, val and test.
+const splitFolders = "split folders"
 
 func (s *Set) openClasses(r Reading) error {
 	if !r.Legacy {
@@ -61,7 +63,7 @@ func (s *Set) openClasses(r Reading) error {
 		return fmt.Errorf("dataset: %s is missing; %s needs both train and test, each with one folder per class", filepath.Join(s.Root, missing), s.Root)
 	}
 	if train != partTrain || test != partTest || val != "" && val != partVal {
-		s.corrected = append(s.corrected, "split folders")
+		s.corrected = append(s.corrected, splitFolders)
 	}
 	s.noteUnused(train, test, folders[partGallery], val)
 

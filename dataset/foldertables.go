@@ -8,10 +8,17 @@ import (
 	"slices"
 )
 
-// tableIn returns the table that labels the images of a folder, as Hugging Face, Kaggle and Roboflow name it; "" if there is none.
+// tableNames returns what Hugging Face, Kaggle and Roboflow call the table that labels the images of a folder.
+func tableNames() []string {
+	return []string{"metadata.csv", "labels.csv", "train.csv", oneHotTable, "metadata.jsonl", "metadata.parquet"}
+}
+
+func isTableName(file string) bool { return slices.Contains(tableNames(), filepath.Base(file)) }
+
+// tableIn returns the first such table of some folders; "" if there is none.
 func (t fileTree) tableIn(dirs ...string) string {
 	for _, dir := range dirs {
-		for _, name := range []string{"metadata.csv", "labels.csv", "train.csv", oneHotTable, "metadata.jsonl", "metadata.parquet"} {
+		for _, name := range tableNames() {
 			if file := filepath.Join(dir, name); t.isFile(file) {
 				return file
 			}

@@ -1,20 +1,28 @@
 package dataset
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // canonical returns a label as one reads it: letters and their accents as one character, one blank between words, and nothing
 // that cannot be seen. Texts copied from pages or written on a Mac differ in these, and look the same.
+// A label that is not UTF-8 cannot be read, and neither can one that is invisible. Such labels stay as they are, and so stay apart.
 func canonical(label string) string {
-	label = strings.Map(func(r rune) rune {
+	if !utf8.ValidString(label) {
+		return label
+	}
+	visible := strings.Map(func(r rune) rune {
 		switch r {
 		case '\u00ad', '\u200b', '\u200e', '\u200f', '\u2060', '\ufeff': // soft hyphen, width 0, directions, byte order mark
 			return -1
@@ -24,28 +32,81 @@ func canonical(label string) string {
 		}
 		return r
 	}, norm.NFC.String(label))
-	return strings.Join(strings.Fields(label), " ")
+	return cmp.Or(strings.Join(strings.Fields(visible), " "), label)
 }
 
 // alike is what Set.Corrections calls the work of unify.
 const alike = "equal labels"
 
-// unify makes one class of labels that look alike, and reports whether there are any. Others keep their spelling, and so their order.
-func unify(items []item) (changed bool) {
-	read := map[string]string{}   // each label as one reads it
-	spellings := map[string]int{} // of what one reads
+// unify makes one class of labels that look alike, and says so. Others keep their spelling, and so their order.
+func (s *Set) unify(items []item) {
+	read := map[string]string{}        // each label as one reads it
+	spellings := map[string][]string{} // of what one reads
 	for _, it := range items {
-		if name := it.class.name; read[name] == "" && name != "" {
+		name := it.class.name
+		if read[name] == "" && name != "" {
 			read[name] = canonical(name)
-			spellings[read[name]]++
+			spellings[read[name]] = append(spellings[read[name]], name)
 		}
 	}
-	for i := range items {
-		if p := read[items[i].class.name]; spellings[p] > 1 {
-			items[i].class.name, changed = p, true
+	for i, it := range items {
+		if label := read[it.class.name]; len(spellings[label]) > 1 {
+			items[i].class.name = label
 		}
 	}
-	return changed
+	if s.noteAlike(spellings) {
+		s.corrected = append(s.corrected, alike)
+	}
+}
+
+// noteAlike names the labels that have several spellings, and reports whether there are any.
+func (s *Set) noteAlike(spellings map[string][]string) bool {
+	var groups []string
+	for _, labels := range spellings {
+		if len(labels) > 1 {
+			groups = append(groups, fmt.Sprintf("%+q", labels))
+		}
+	}
+	slices.Sort(groups)
+	if len(groups) > 0 {
+		s.note("labels that differ only by blanks, invisible characters or the encoding of accents are one class: %s", firstOf(groups))
+	}
+	return len(groups) > 0
+}
+
+// checkLabels notes the labels that are not UTF-8, and those that Pool takes for one class although the splits spell them
+// differently. It refuses two labels that every file would write alike.
+func (s *Set) checkLabels() error {
+	labels := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Train.Classes, s.Test.Classes))))
+	spellings := map[string][]string{}
+	var undecoded []string
+	for _, label := range labels {
+		read := canonical(label)
+		spellings[read] = append(spellings[read], label)
+		text := disk.Text(label)
+		if text == label {
+			continue
+		}
+		if _, taken := slices.BinarySearch(labels, text); taken {
+			return fmt.Errorf("dataset: %s has a label that is not UTF-8 and is written as %s, and another label with this very text; rename one", s.Root, text)
+		}
+		undecoded = append(undecoded, text)
+	}
+	s.noteAlike(spellings)
+	if len(undecoded) > 0 {
+		s.note("%s not UTF-8, and written with %%XX for such bytes, as in %s; for readable names, unpack or rename the folders with their code page",
+			count(len(undecoded), "label is", "labels are"), undecoded[0])
+	}
+	return nil
+}
+
+// inText returns names as disk.Text writes them. JSON would replace every byte that is not UTF-8 by the same character.
+func inText(names []string) []string {
+	texts := slices.Clone(names)
+	for i, name := range names {
+		texts[i] = disk.Text(name)
+	}
+	return texts
 }
 
 // loose returns a label without what people type in several ways: case, punctuation, blanks and the width of letters. A
@@ -88,7 +149,7 @@ func (s *Set) placeholderLabels() []string {
 func (s *Set) similarLabels() []string {
 	spellings := map[string][]string{}
 	for _, label := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Train.Classes, s.Test.Classes)))) {
-		if key := loose(label); key != "" {
+		if key := loose(label); key != "" && utf8.ValidString(label) {
 			spellings[key] = append(spellings[key], label)
 		}
 	}

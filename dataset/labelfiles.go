@@ -8,67 +8,164 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// A label file lies beside its image and has the same name, as in WebDataset: 17.cls holds the class of 17.jpg, or 17.json has it
-// under a key that a table's label column could have. Reading.Label names another extension or key.
+// A label file lies beside its image and has the same name or WebDataset key: 17.cls holds the class of 17.jpg or 17.rgb.jpg, or
+// 17.json has it under a key that a table's label column could have. Reading.Label names another extension or key. As in a table,
+// other keys give the split, the camera and the group.
 
-// readLabelFiles returns the images with these paths below root, and the extension of their label files, which is "" if none has a label.
-func (r opener) readLabelFiles(root string, paths []string) (items []item, extension string, err error) {
-	const probes = 100 // files without a label, after which the others are taken to have none either
-	items = make([]item, len(paths))
-	for i, p := range paths {
-		items[i] = item{path: p, part: partIn(path.Dir(p))}
-	}
-	for _, extension := range []string{"." + cmp.Or(r.Label, "cls"), ".json"} {
-		labelled, empty := false, 0
-		for i := 0; i < len(paths) && (labelled || empty < probes); i++ {
-			file := filepath.Join(root, strings.TrimSuffix(paths[i], path.Ext(paths[i]))+extension)
-			text, err := r.tree.ReadFile(file, maxTableLine)
-			if errors.Is(err, fs.ErrNotExist) {
-				continue
-			}
-			if err == nil {
-				items[i].class.name, err = r.parseLabel(text, extension)
-			}
-			if err != nil {
-				return items, "", fmt.Errorf("dataset: the label file %s: %w; correct or remove it", file, err)
-			}
-			labelled, empty = labelled || items[i].class.name != "", empty+1
-		}
-		if labelled {
-			return items, extension, nil
-		}
-	}
-	if r.Label != "" {
-		err = fmt.Errorf("dataset: the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, root)
-	}
-	return items, "", err
+// annotation is what a label file says about its image.
+type annotation struct {
+	file                        string // It is "" if the image has no label file.
+	label, split, camera, group string
+	unused                      []string // These keys look like labels, splits, cameras or boxes.
 }
 
-func (r Reading) parseLabel(text []byte, extension string) (string, error) {
-	label := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
-	if extension == ".json" {
-		object, err := parseObject([]byte(label))
-		c := r.namedColumns(slices.Sorted(maps.Keys(object)))
-		if !c.has(columnLabel) {
-			return "", err
-		}
-		label = object[c.header[c.at[columnLabel]]]
+// readLabelFiles returns the images with these paths below root, or nil if none has a label. It notes in set how they were read.
+func (r opener) readLabelFiles(set *Set, root string, paths []string) ([]item, error) {
+	hasLabel := func(a annotation) bool { return a.label != "" }
+	extension := "." + cmp.Or(r.Label, "cls")
+	labels, err := r.readAnnotations(root, paths, extension, hasLabel)
+	if labels == nil && err == nil {
+		extension = ".json"
+		labels, err = r.readAnnotations(root, paths, extension, hasLabel)
 	}
-	if len(label) > maxTableCell || !utf8.ValidString(label) {
-		return "", fmt.Errorf("a label must be UTF-8 text of at most %d bytes", maxTableCell)
+	if labels == nil {
+		return nil, err
 	}
-	return label, nil
+	set.labelFiles = extension
+	set.ambiguity = fmt.Sprintf("the classes are those of the *%s files beside the images", extension)
+
+	details := labels
+	if !strings.HasSuffix(extension, ".json") {
+		details, err = r.readAnnotations(root, paths, ".json", func(a annotation) bool { return a.split+a.camera+a.group != "" })
+	}
+	if err != nil {
+		set.note("the splits, cameras and groups of the *.json files are not used: %v", err)
+	}
+	items := make([]item, len(paths))
+	files := make([]string, len(paths))
+	for i, a := range labels {
+		items[i] = item{path: paths[i], class: class{name: a.label}}
+		files[i] = a.file
+	}
+	set.addDetails(items, details)
+	return set.dropMasks(items, files), nil
 }
 
-const fromLabelFiles = "the classes are those of the *%s files beside the images"
+// readAnnotations reads the label file with an extension of each image. It returns nil if none says something useful.
+func (r opener) readAnnotations(root string, paths []string, extension string, useful func(annotation) bool) ([]annotation, error) {
+	const probes = 100 // If so many files are of no use, the others are taken to be alike.
+	all := make([]annotation, len(paths))
+	anyUseful := false
+	read := 0
+	for i := 0; i < len(paths) && (anyUseful || read < probes); i++ {
+		file, text, err := r.tree.readLabelFile(root, paths[i], extension)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			all[i], err = r.parseAnnotation(text, extension)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("dataset: the label file %s: %w; correct or remove it", file, err)
+		}
+		all[i].file = file
+		anyUseful = anyUseful || useful(all[i])
+		read++
+	}
+	if !anyUseful {
+		return nil, nil
+	}
+	return all, nil
+}
+
+// readLabelFile reads the file with an extension that has the name of an image, or else its key.
+func (t fileTree) readLabelFile(root, image, extension string) (file string, text []byte, err error) {
+	key, _ := cutKey(image)
+	for _, stem := range slices.Compact([]string{strings.TrimSuffix(image, path.Ext(image)), key}) {
+		file = filepath.Join(root, stem+extension)
+		text, err = t.ReadFile(file, maxTableLine)
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return file, text, err
+}
+
+func (r Reading) parseAnnotation(text []byte, extension string) (annotation, error) {
+	a := annotation{label: strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))}
+	if strings.HasSuffix(extension, ".json") {
+		object, err := parseObject([]byte(a.label))
+		if err != nil {
+			return annotation{}, err
+		}
+		a = r.annotationOf(object)
+	}
+	if len(a.label) > maxTableCell || !utf8.ValidString(a.label) {
+		return annotation{}, fmt.Errorf("a label must be UTF-8 text of at most %d bytes", maxTableCell)
+	}
+	return a, nil
+}
+
+func (r Reading) annotationOf(object map[string]string) annotation {
+	c := r.namedColumns(slices.Sorted(maps.Keys(object)))
+	value := func(column string) string {
+		if !c.has(column) {
+			return ""
+		}
+		return object[c.header[c.at[column]]]
+	}
+	a := annotation{label: value(columnLabel), split: value(columnSplit), camera: value(columnCamera), group: value(columnGroup), unused: c.unused}
+	for _, at := range c.box {
+		a.unused = append(a.unused, c.header[at])
+	}
+	for _, column := range []string{columnSuper, columnQuery, columnGallery} {
+		if c.has(column) {
+			a.unused = append(a.unused, c.header[c.at[column]])
+		}
+	}
+	return a
+}
+
+// addDetails gives images the splits, cameras and groups of their annotations, which may be nil.
+func (s *Set) addDetails(items []item, details []annotation) {
+	unknown := slices.IndexFunc(details, func(a annotation) bool { return a.split != "" && partOf(a.split) == "" })
+	if unknown >= 0 {
+		s.note("the key split is not used, because %s has %q, which is none of train, val, test, query and gallery", details[unknown].file, clip(details[unknown].split))
+	}
+	var numbers tableNumbers
+	unused := map[string]bool{}
+	for i, a := range details {
+		if unknown < 0 {
+			items[i].part = partOf(a.split)
+		}
+		items[i].camera = numbers.cameras.of(a.camera)
+		items[i].group = numbers.groups.of(a.group)
+		for _, key := range a.unused {
+			unused[key] = true
+		}
+	}
+	var given []string
+	if slices.ContainsFunc(items, func(it item) bool { return it.part != "" }) {
+		given = append(given, "splits")
+	}
+	if len(numbers.cameras) > 0 {
+		given = append(given, "cameras")
+	}
+	if len(numbers.groups) > 0 {
+		given = append(given, "groups")
+	}
+	if len(given) > 0 {
+		s.note("the *.json files give the %s", strings.Join(given, ", "))
+	}
+	if len(unused) > 0 {
+		s.note("in the *.json files, %s %s not used", firstOf(slices.Sorted(maps.Keys(unused))), word(len(unused), "is", "are"))
+	}
+}
 
 // orLabelFiles returns the set that the label files in a folder describe, unless its paths, which gave s or failed, are as good.
 func (s *Set) orLabelFiles(r opener, failed error) (*Set, error) {
@@ -80,20 +177,25 @@ func (s *Set) orLabelFiles(r opener, failed error) (*Set, error) {
 	if err != nil {
 		return s, failed
 	}
-	items, extension, err := r.readLabelFiles(s.Root, paths)
-	if extension != "" {
-		set.ambiguity = fmt.Sprintf(fromLabelFiles, extension)
+	items, err := r.readLabelFiles(set, s.Root, paths)
+	if items != nil {
+		splitByFolders(items, func(image string) string { return image })
 		err = set.arrange(s.Root, items, false)
+	} else if err == nil && r.Label != "" {
+		err = fmt.Errorf("dataset: the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, s.Root)
+	}
+	if err == nil {
+		set.nameClasses(s.Root)
 	}
 	switch {
 	case err != nil && (failed != nil || r.Label != ""):
 		return nil, err
 	case err != nil:
 		s.note("the classes are those of the paths, because the label files cannot be used: %v", err)
-	case extension == "":
+	case items == nil:
 	case failed != nil || r.Label != "":
 		return set, nil
-	case set.relabels(s, extension == ".cls"):
+	case set.relabels(s, set.labelFiles == ".cls"):
 		set.ambiguity += fmt.Sprintf("; --layout %s reads %s from the paths instead", s.Layout, count(len(s.Pool().Classes), "class", "classes"))
 		return set, nil
 	}
@@ -108,42 +210,4 @@ func (s *Set) relabels(other *Set, otherwise bool) bool {
 	}
 	classes := len(s.Pool().Classes)
 	return 2*len(own) > len(theirs) && (classes > len(divided) || otherwise && len(pairs) > classes)
-}
-
-var (
-	mayHoldLabels = regexp.MustCompile(`(?i)\.(csv|tsv|jsonl?|ndjson|parquet|arrow|cls|txt|xml|xlsx?|mat)$`)
-	documentation = regexp.MustCompile(`(?i)^(readme|licen[cs]e|copying|notice|dataset_info)`)
-)
-
-// pass records a file that is no image, if it may hold labels.
-func (s *Set) pass(file string) {
-	if name := filepath.Base(file); mayHoldLabels.MatchString(filepath.Ext(name)) && !documentation.MatchString(name) && !hidden(name) {
-		s.passed = append(s.passed, file)
-	}
-}
-
-// notePassed names the files that may hold labels, among the images and in the folders above them up to root, of which no note speaks.
-// used are others, relative to root.
-func (s *Set) notePassed(root string, used ...string) {
-	for _, dir := range []string{root, s.Root} {
-		entries, _ := s.tree.ReadDir(dir) // who lists the images meets the error, too
-		for _, e := range entries {
-			s.pass(filepath.Join(dir, e.Name()))
-		}
-	}
-	said, names := strings.Join(s.remarks(), " "), []string{}
-	root, _ = filepath.Abs(root)
-	for _, file := range s.passed {
-		if !strings.Contains(said, "*"+filepath.Ext(file)) && !strings.Contains(said, string(filepath.Separator)+filepath.Base(file)) {
-			file, _ = filepath.Abs(file)
-			names = append(names, strings.TrimPrefix(file, root+string(filepath.Separator)))
-		}
-	}
-	names = slices.DeleteFunc(names, func(name string) bool { return archive.IsParquet(name) && slices.Contains(used, name) })
-	slices.SortFunc(names, func(a, b string) int {
-		return cmp.Or(strings.Count(a, "/")-strings.Count(b, "/"), strings.Compare(a, b))
-	})
-	if s.passed = nil; len(names) > 0 {
-		s.note("any labels in %s are not used; give a table in place of the folder, or name the extension or JSON key of label files with --label", firstOf(slices.Compact(names)))
-	}
 }

@@ -60,6 +60,11 @@ func Layouts() []string {
 	return append(names, LayoutFolder, LayoutPack, LayoutNested, LayoutNames)
 }
 
+// labelsInPaths reports whether a layout has the classes in the names of folders or files.
+func labelsInPaths(layout string) bool {
+	return layout == LayoutFolder || layout == LayoutNested || layout == LayoutNames
+}
+
 // find returns the published layout of the set at path, and its root: path itself, else its only subfolder
 // that is such a set, or the one with the usual name. With LayoutAuto there may be none.
 func (t fileTree) find(path, name string) (found *Layout, root string, err error) {
@@ -105,11 +110,15 @@ func checkFolder(path string) error {
 	}
 	info, err := os.Stat(path)
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && errNoShard(path) != nil:
+		return errNoShard(path)
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("dataset: %s does not exist; give the folder that holds %s, another public benchmark or "+
 			"one folder per class, or generate a dataset with `metrix data synth`", path, sopTrain)
 	case err != nil:
 		return fmt.Errorf("dataset: open %s: %w", path, err)
+	case !info.IsDir() && isArrow(path):
+		return errArrow(path)
 	case !info.IsDir():
 		if err := disk.CheckPlain(path); err != nil {
 			return fmt.Errorf("dataset: %w", err)

@@ -48,9 +48,7 @@ func (s *Set) listLabelled(r Reading, labels *labeller, root, below string) (ite
 	case n > 0:
 		s.note("%s left out, which %s in no folder of a class: %s", count(n, "image is", "images are"), word(n, "lies", "lie"), firstOf(left))
 	}
-	if unify(items) {
-		s.corrected = append(s.corrected, alike)
-	}
+	s.unify(items)
 	return items, labels, nil
 }
 
@@ -145,7 +143,11 @@ func (t fileTree) walk(dir string, visit func(file string) bool) bool {
 
 // remarks are the notes, after that on the layout.
 func (s *Set) remarks() []string {
-	return slices.DeleteFunc(slices.Concat([]string{s.ambiguity}, s.notes, s.placeholderLabels()), func(note string) bool { return note == "" })
+	notes := slices.Concat([]string{s.ambiguity}, s.notes, s.placeholderLabels())
+	if s.withoutImage > 0 {
+		notes = append(notes, count(s.withoutImage, "row is", "rows are")+" left out, in which the image is null")
+	}
+	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
 // LeftOut says what one should know of a set that was opened, such as images that are left out of it; it is empty if there is

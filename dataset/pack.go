@@ -126,7 +126,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 			if pixels.offset < 0 || pixels.bytes() > size-pixels.offset {
 				return nil, fmt.Errorf("%s has %d bytes, too few for its images", packPixels, size)
 			}
-			if err := checkPath(im.Path); err != nil {
+			if err := checkPath(strings.ReplaceAll(im.Path, `\`, "_")); err != nil { // A backslash is part of a name here.
 				return nil, err
 			}
 			next = max(next, pixels.offset+pixels.bytes())

@@ -75,7 +75,7 @@ func (s *Split) Ahead(list func() []int) {
 }
 
 // packToStore writes a pack to a folder of an object store, which must be empty. A store must know the size of an object
-// first, so the images are read again for the upload, and only the index is written to this machine.
+// first, so the images are read again for the upload, and only the index and any spool are written to this machine.
 func packToStore(ctx context.Context, address string, w *packWriter) (err error) {
 	to, err := bucket.Open(ctx, address)
 	if err != nil {
@@ -96,7 +96,8 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(temp) //nolint:errcheck // it is in nobody's way
+	defer os.RemoveAll(temp)                //nolint:errcheck // it is in nobody's way
+	defer func() { _ = w.spool.remove() }() // Its folder is removed in any case.
 	if err := w.write(ctx, io.Discard, temp); err != nil {
 		return err
 	}
@@ -139,9 +140,12 @@ func (w *packWriter) reload(image int) (data []byte, err error) {
 		}
 	}
 	s, i := w.at(image)
-	if w.Encoded {
+	switch {
+	case w.spool != nil:
+		data, err = w.fetch(image)
+	case w.Encoded:
 		data, err = s.source().read(s, i)
-	} else {
+	default:
 		data, _, err = w.load(image)
 	}
 	if err != nil || !w.images[image].matches(data) {

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
@@ -67,7 +68,7 @@ func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
 	}
 	err = writeFolder(dir, func(temp string) error {
 		err := writeSynced(filepath.Join(temp, packPixels), func(out io.Writer) error { return w.write(ctx, out, temp) })
-		return cmp.Or(err, disk.Sync(temp))
+		return cmp.Or(err, w.spool.remove(), disk.Sync(temp))
 	})
 	if err != nil {
 		return fmt.Errorf("dataset: pack %s: %w", set.Root, err)
@@ -82,6 +83,10 @@ type packWriter struct {
 	images []stored
 	order  []int // in which they are stored; boxes of one file share its bytes
 	size   int64
+	spool  *spool // It is nil if the images are read from the set as they are needed.
+
+	progress sync.Mutex // It guards loaded and the calls of Progress.
+	loaded   int
 
 	recent  [16]atomic.Pointer[reloaded]
 	reloads atomic.Uint32
@@ -109,7 +114,31 @@ func (w *packWriter) load(image int) ([]byte, stored, error) {
 	return data, im, nil
 }
 
-// write writes packPixels to out, and the index to the folder dir.
+func (w *packWriter) threads() int { return cmp.Or(max(0, w.Threads), runtime.GOMAXPROCS(0)) }
+
+// countLoaded reports that another image has been loaded.
+func (w *packWriter) countLoaded() {
+	w.progress.Lock()
+	defer w.progress.Unlock()
+	w.loaded++
+	if w.Progress != nil {
+		w.Progress(w.loaded, len(w.images))
+	}
+}
+
+// fetch returns the bytes that are stored for an image, from the spool or else by loading it.
+func (w *packWriter) fetch(image int) (data []byte, err error) {
+	if w.spool != nil {
+		return w.spool.read(image, w.images[image].bytes())
+	}
+	data, w.images[image], err = w.load(image)
+	if err == nil {
+		w.countLoaded()
+	}
+	return data, err
+}
+
+// write writes packPixels to out, and the index to the folder dir. It may leave a spool there, which the caller removes.
 func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error {
 	order := slices.Concat(slices.Concat(w.set.Train.ByClass(), w.set.Test.ByClass())...)
 	for k := range order {
@@ -120,12 +149,16 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 		}
 	}
 	w.images = make([]stored, len(order))
-	threads, done := cmp.Or(max(0, w.Threads), runtime.GOMAXPROCS(0)), 0
+	err := w.fillSpool(ctx, dir)
+	if err != nil {
+		return err
+	}
+	threads := w.threads()
 	data := make([][]byte, 8*threads)      // few enough for the memory, and enough to keep all threads busy
 	boxed := map[[sha256.Size]byte]int64{} // offsets
 	for part := range slices.Chunk(order, len(data)) {
 		err := parallel.Each(ctx, threads, len(part), func(k int) (err error) {
-			data[k], w.images[part[k]], err = w.load(part[k])
+			data[k], err = w.fetch(part[k])
 			return err
 		})
 		for k := 0; k < len(part) && err == nil; k++ {
@@ -136,9 +169,6 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 			}
 			if s, i := w.at(part[k]); w.Encoded && !s.Images[i].Box.Empty() {
 				boxed[im.sha256] = im.offset
-			}
-			if done++; w.Progress != nil {
-				w.Progress(done, len(order))
 			}
 		}
 		if err != nil {
@@ -213,12 +243,10 @@ func writeSynced(file string, write func(io.Writer) error) error {
 // inText returns the split with names that JSON can hold.
 func (s *Split) inText() *Split {
 	out := *s
-	out.Images, out.Classes = slices.Clone(s.Images), slices.Clone(s.Classes)
+	out.Images = slices.Clone(s.Images)
+	out.Classes = inText(s.Classes)
 	for i := range out.Images {
 		out.Images[i].Path = disk.Text(out.Images[i].Path)
-	}
-	for i := range out.Classes {
-		out.Classes[i] = disk.Text(out.Classes[i])
 	}
 	return &out
 }

@@ -42,13 +42,20 @@ func (r Reading) Open(path string) (*Set, error) { return r.within(opener.openSe
 // opener opens one set.
 type opener struct {
 	Reading
-	tree fileTree
+	tree       fileTree
+	merged     bool              // The tree is a merged view of archives, in which further archives are not opened.
+	partitions map[string]string // These are the Hive partitions of the Parquet file that is being read.
+}
+
+// detects reports whether nothing is said about where the labels are.
+func (r Reading) detects() bool {
+	return r == Reading{Layout: r.Layout} && cmp.Or(r.Layout, LayoutAuto) == LayoutAuto
 }
 
 // within calls open with a new tree, which the set then owns.
 func (r Reading) within(open func(opener, string) (*Set, error), path string) (*Set, error) {
 	t := fileTree{new(archive.Tree)}
-	set, err := open(opener{r, t}, path)
+	set, err := open(opener{Reading: r, tree: t}, path)
 	if err != nil {
 		return nil, cmp.Or(err, t.Close())
 	}
@@ -57,11 +64,24 @@ func (r Reading) within(open func(opener, string) (*Set, error), path string) (*
 			split.origin = t
 		}
 	}
-	set.noteDifferences()
-	if file, inside, _, _ := archive.Holder(set.anyFile()); inside != "" && archive.IsGzip(file) {
-		set.note("gzip has no random access, so every process decompresses %s to a temporary file; `metrix data pack` makes that unnecessary", filepath.Base(file))
+	err = set.checkLabels()
+	if err != nil {
+		return nil, cmp.Or(err, set.Close())
 	}
+	set.noteDifferences()
+	set.noteSlowReads(t)
 	return set, nil
+}
+
+// noteSlowReads says if the images are stored in a way that makes reading them out of order slow.
+func (s *Set) noteSlowReads(t fileTree) {
+	codec := t.SlowCodec()
+	if codec != "" {
+		s.note("the Parquet files use %s with large pages, and training decompresses a page for each image; `metrix data pack` makes that unnecessary", codec)
+	}
+	if file, inside, _, _ := archive.Holder(s.anyFile()); inside != "" && archive.IsGzip(file) {
+		s.note("gzip has no random access, so every process decompresses %s to a temporary file; `metrix data pack` makes that unnecessary", filepath.Base(file))
+	}
 }
 
 func (s *Set) anyFile() string {
@@ -69,6 +89,14 @@ func (s *Set) anyFile() string {
 		return ""
 	}
 	return s.Test.File(0)
+}
+
+// openAny is openImages if all is set, and otherwise openSet.
+func (r opener) openAny(path string, all bool) (*Set, error) {
+	if all {
+		return r.openImages(path)
+	}
+	return r.openSet(path)
 }
 
 func (r opener) openSet(path string) (*Set, error) {
@@ -106,27 +134,18 @@ func (r opener) open(path string, all bool) (*Set, error) {
 		return nil, fmt.Errorf("dataset: unknown layout %q; use %s", layout, strings.Join(Layouts(), ", "))
 	case layout == LayoutPack, isPack(path):
 		return OpenPack(path) // a recipe names the layout of the files, and a pack delivers them alike
-	case r.Label != "" && r.tree.tableIn(path) != "":
-		return r.openTable(r.tree.tableIn(path), all)
 	case r.Pattern != "" && layout != LayoutAuto && layout != LayoutNames:
 		return nil, fmt.Errorf("dataset: a pattern reads classes from file names, which the layout %s does not; leave out one of them", layout)
 	}
-	switch shards := r.tree.shardsIn(path); {
-	case len(shards) == 1 && !archive.IsParquet(shards[0]):
-		open := r.openSet
-		if all {
-			open = r.openImages
-		}
-		set, err := open(shards[0])
-		if err == nil {
-			around := &Set{Root: path}
-			around.notePassed(path)
-			set.notes = append(set.notes, around.notes...)
-		}
-		return set, err
+	table := r.tree.tableIn(path)
+	switch shards := r.shardsIn(path); {
+	case len(shards) == 1 && !archive.IsParquet(shards[0]) && table == "":
+		return r.openOnlyArchive(path, shards[0], all)
 	case len(shards) > 0:
 		return r.openShards(path, shards, all)
-	case r.Label != "", r.Pattern != "", layout == LayoutFolder, layout == LayoutNested, layout == LayoutNames:
+	case r.Label != "" && table != "":
+		return r.openTable(table, all)
+	case r.Label != "", r.Pattern != "", labelsInPaths(layout):
 		return nil, nil
 	}
 	l, root, err := r.tree.find(path, layout)

@@ -15,28 +15,34 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// Shards are archives or Parquet files that make one set together. Their names say the split: data/train-00000-of-00004.parquet.
+// Shards are archives or Parquet files that make one set together. They are read in one of three ways: as the rows of Parquet
+// files, as the samples of WebDataset, or as the folder into which they would be unpacked.
 
-var (
-	numberedShard = regexp.MustCompile(`(?i)(\d{3}|-of-.*)\.(tar|tar\.gz|tgz|parquet)$`)
-	letters       = regexp.MustCompile(`\pL+`)
-)
+// shard is one of these files.
+type shard struct {
+	path  string // It is relative to the root of the set, with forward slashes.
+	split string // It is what the README or the path calls the split, or "" if neither does.
+	part  string // It is the part of the set that the split is, or "" if it is none.
+}
 
-// shardsIn returns the shards below a folder that is no set in another way: it has no table or index, and no images, except for the
-// figures of a README beside numbered shards.
-func (t fileTree) shardsIn(dir string) (shards []string) {
+var numberedShard = regexp.MustCompile(`(?i)(\d{3}|-of-.*)\.(tar|tar\.gz|tgz|parquet)$`)
+
+// shardsIn returns the shards below a folder that is no set in another way: it has no index, no table whose images are there, and
+// no images, except for the figures of a README beside numbered shards.
+func (r opener) shardsIn(dir string) []string {
 	const figures = 10
-	if _, inside, _, _ := archive.Holder(dir); inside != "" || t.tableIn(dir) != "" {
+	t := r.tree
+	if _, inside, _, _ := archive.Holder(dir); inside != "" || r.merged {
 		return nil
 	}
-	var tables []string
+	var archives, tables []string
 	images := 0
 	t.walk(dir, func(file string) bool {
 		switch {
 		case archive.IsParquet(file):
 			tables = append(tables, file)
 		case archive.Is(file):
-			shards = append(shards, file)
+			archives = append(archives, file)
 		case codec.IsImageName(file) || codec.Sniff(t.head(file)) != nil:
 			images++
 		case t.isFolder(file): // a link
@@ -44,109 +50,98 @@ func (t fileTree) shardsIn(dir string) (shards []string) {
 		}
 		return images <= figures
 	})
-	if images > figures || images > 0 && !slices.ContainsFunc(slices.Concat(shards, tables), numberedShard.MatchString) {
+	if images > figures || images > 0 && !slices.ContainsFunc(slices.Concat(archives, tables), numberedShard.MatchString) {
 		return nil
 	}
 	if l, _, err := t.find(dir, LayoutAuto); l != nil || err != nil {
 		return nil
 	}
-	if images+len(shards) == 0 || slices.ContainsFunc(tables, t.storesImages) {
-		return tables
+	table := t.tableIn(dir)
+	shards := archives
+	if slices.ContainsFunc(tables, t.storesImages) || images+len(archives) == 0 && table == "" {
+		shards = tables
+	}
+	if len(shards) > 0 && table != "" && r.findsImages(table) {
+		return nil
 	}
 	return shards
 }
 
-// partIn returns the part that a word of a path names; "" if none does. The outermost folder decides, by its last such word.
-func partIn(name string) (part string) {
-	for folder := range strings.SplitSeq(name, "/") {
-		for _, word := range letters.FindAllString(folder, -1) {
-			part = cmp.Or(partOf(word), part)
-		}
-		if part != "" {
-			break
-		}
+// findsImages reports whether the first image of a table is where the table says.
+func (r opener) findsImages(table string) bool {
+	set, err := r.openTable(table, true)
+	if err != nil {
+		return false
 	}
-	return part
+	images := everyImage(set.Train, set.Test)
+	return len(images) > 0 && r.tree.isFile(images[0].split.File(0))
 }
 
-// openShards opens the shards at or below root. all is that of openTable.
-func (r opener) openShards(root string, shards []string, all bool) (*Set, error) {
+// openShards opens the files at or below root as one set. all is that of openTable.
+func (r opener) openShards(root string, files []string, all bool) (*Set, error) {
 	set := &Set{tree: r.tree, Name: baseName(root), Root: root, Layout: LayoutTable}
-	if root == shards[0] {
+	isFolder := root != files[0]
+	if !isFolder {
 		set.Root = filepath.Dir(root)
 	}
-	read := r.readArchives
-	if archive.IsParquet(shards[0]) {
-		read = r.readParquetShards
+	shards := make([]shard, len(files))
+	for i, file := range files {
+		rel, _ := filepath.Rel(set.Root, file) // it lies below
+		shards[i].path = filepath.ToSlash(rel)
 	}
-	for i := range shards {
-		rel, _ := filepath.Rel(set.Root, shards[i]) // it lies below
-		shards[i] = filepath.ToSlash(rel)
+	var err error
+	if isFolder {
+		shards, err = set.applyHubConfigs(shards)
+	}
+	if err != nil {
+		return nil, err
 	}
 	set.noteMissing(shards)
-	items, err := read(set, shards, all)
-	if root == set.Root {
-		set.notePassed(root, shards...)
+	before := slices.Clone(set.notes)
+
+	var items []item
+	if archive.IsParquet(files[0]) {
+		items, err = r.readParquetShards(set, shards, all)
+	} else {
+		items, err = r.readWebDataset(set, shards)
 	}
-	if err == nil {
-		err = set.arrange(set.Root, items, all)
+	if err != nil {
+		return nil, err
 	}
-	return set, err
+	if items == nil {
+		return r.openMerged(set.Root, shards, before, all)
+	}
+	err = set.arrange(set.Root, items, all)
+	if err != nil {
+		return nil, err
+	}
+	if isFolder {
+		set.nameClasses(root)
+		set.notePassed(root, files...)
+	}
+	return set, nil
 }
 
-// readParquetShards returns the rows of Parquet files, and sets the layout if they are a benchmark.
-func (r opener) readParquetShards(set *Set, shards []string, all bool) (items []item, err error) {
-	var numbers tableNumbers
-	var unlabelled error
-	var others, classes []string
-	first := map[string]string{} // by name
-	for _, shard := range shards {
-		file := filepath.Join(set.Root, shard)
-		table, err := r.tree.Table(file)
-		if err != nil {
-			return nil, fmt.Errorf("dataset: %w", err)
-		}
-		if table.Image == "" {
-			others = append(others, shard)
-			continue
-		}
-		if other := first[path.Base(shard)]; other != "" && partIn(path.Base(shard)) != "" {
-			return nil, fmt.Errorf("dataset: %s holds more than one dataset (%s and %s); give the folder of one", set.Root, other, shard)
-		}
-		if first[path.Base(shard)] = shard; len(first) == 1 {
-			r.Reading, classes = r.asBenchmark(table)
-			set.Layout = r.Layout
-		}
-		some, err := r.readTable(set, file, &numbers, all)
-		if isUnlabelled(err) {
-			unlabelled = err
-			set.noteUnlabelled(shard)
-		} else if err != nil {
-			return nil, err
-		}
-		part := partIn(shard)
-		for _, it := range some {
-			it.path, it.part = path.Join(path.Dir(shard), it.path), cmp.Or(it.part, part)
-			items = append(items, it)
-		}
+// openOnlyArchive opens the one archive of a folder. all is that of openTable.
+func (r opener) openOnlyArchive(dir, file string, all bool) (*Set, error) {
+	set, err := r.openAny(file, all)
+	if err != nil {
+		return nil, err
 	}
-	if len(items) == 0 {
-		return nil, cmp.Or(unlabelled, fmt.Errorf("dataset: the Parquet files in %s (%s) store no images; if one lists their paths, give it in place of the folder", set.Root, firstOf(others)))
-	}
-	if len(others) > 0 {
-		set.note("Parquet files without images are not used: %s", firstOf(others))
-	}
-	numberClasses(set.Layout, items, classes)
-	return items, nil
+	set.nameClasses(dir)
+	around := &Set{Root: dir, notes: set.notes}
+	around.notePassed(dir)
+	set.notes = around.notes
+	return set, nil
 }
 
 var series = regexp.MustCompile(`^(.*-)\d{5}(-of-(\d{5}))`)
 
 // noteMissing says which series of files, named as on the Hugging Face Hub, are incomplete.
-func (s *Set) noteMissing(shards []string) {
+func (s *Set) noteMissing(shards []shard) {
 	missing := map[string]int{}
 	for _, shard := range shards {
-		if found := series.FindStringSubmatch(shard); found != nil {
+		if found := series.FindStringSubmatch(shard.path); found != nil {
 			name := found[1] + "*" + found[2]
 			if _, known := missing[name]; !known {
 				missing[name], _ = strconv.Atoi(found[3]) // digits
@@ -161,60 +156,15 @@ func (s *Set) noteMissing(shards []string) {
 	}
 }
 
-// readArchives returns the images of archives, with the classes of their label files, or else of their paths inside.
-func (r opener) readArchives(set *Set, shards []string, _ bool) ([]item, error) {
-	var paths, inside, parts []string
-	for _, shard := range shards {
-		if l, _, _ := r.tree.find(filepath.Join(set.Root, shard), LayoutAuto); l != nil {
-			return nil, fmt.Errorf("dataset: %s holds several archives, and %s has the layout %s; give that one, or unpack all that belong together", set.Root, shard, l.Name)
-		}
-		some, err := set.listImages(set.Root, shard)
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range some {
-			name, part := p[len(shard)+1:], partIn(shard)
-			if folder, rest, _ := strings.Cut(name, "/"); strings.Contains(rest, "/") && (partOfFolder(folder) != "" || strings.HasPrefix(path.Base(shard), folder+".")) {
-				name, part = rest, cmp.Or(partOfFolder(folder), part)
-			}
-			paths, inside, parts = append(paths, p), append(inside, name), append(parts, part)
-		}
-	}
-	if r.Pattern == "" && !slices.Contains([]string{LayoutFolder, LayoutNested, LayoutNames}, r.Layout) {
-		if items, extension, err := r.readLabelFiles(set.Root, paths); extension != "" || err != nil {
-			set.ambiguity = fmt.Sprintf(fromLabelFiles, extension)
-			return items, err
-		}
-	}
-	labels, err := set.chooseLabeller(r.Reading, slices.Sorted(slices.Values(inside)))
-	if err != nil {
-		return nil, err
-	}
-	items := make([]item, len(paths))
-	for i := range items {
-		found, _ := labels.label(".", inside[i:i+1])
-		copy(items[i:], found)
-		items[i].path, items[i].part = paths[i], parts[i]
-	}
-	set.notes = append(set.notes, repeatedClasses(items))
-	return items, nil
-}
-
 // arrange makes the splits of images whose paths begin at root. It sorts them as if each class were a folder, so that a run does not
 // depend on how they were sharded. all keeps images without a label or a split.
 func (s *Set) arrange(root string, items []item, all bool) error {
-	leaveOut := func(why string, unwanted func(item) bool) {
-		if i, n := slices.IndexFunc(items, unwanted), len(items); i >= 0 && !all {
-			first := items[i].path
-			items = slices.DeleteFunc(items, unwanted)
-			s.note("%s left out %s, such as %s", count(n-len(items), "image is", "images are"), why, first)
+	if !all {
+		var err error
+		items, err = s.keepUsable(root, items)
+		if err != nil {
+			return err
 		}
-	}
-	if leaveOut("without a label", func(it item) bool { return it.class.name == "" }); len(items) == 0 {
-		return fmt.Errorf("dataset: %s holds no image with a label; put a .cls file beside each image, or each class into a folder; %s", root, s.LeftOut())
-	}
-	if slices.ContainsFunc(items, func(it item) bool { return it.part != "" }) {
-		leaveOut("without a split (train, val or test) in the path", func(it item) bool { return it.part == "" })
 	}
 	dropOnlyPart(items)
 	numberRows(items, all)
@@ -230,10 +180,38 @@ func (s *Set) arrange(root string, items []item, all bool) error {
 	if err := s.place(root, items); err != nil && (!all || s.Train == nil) {
 		return fmt.Errorf("dataset: %s: %w", root, err)
 	}
-	s.Halved = s.Halved && !halves
 	if halves {
+		s.Halved = false
 		published, _ := PublishedCounts(s.Layout) // Both layouts are benchmarks.
 		s.note("this is read as %s: its splits are merged, and the first half of the classes trains", published.Name)
 	}
 	return nil
+}
+
+// keepUsable leaves out the images without a label, and those without a split if others have one.
+func (s *Set) keepUsable(root string, items []item) ([]item, error) {
+	leaveOut := func(why string, unwanted func(item) bool) {
+		first := slices.IndexFunc(items, unwanted)
+		if first < 0 {
+			return
+		}
+		example := items[first].path
+		before := len(items)
+		items = slices.DeleteFunc(items, unwanted)
+		s.note("%s left out %s, such as %s", count(before-len(items), "image is", "images are"), why, example)
+	}
+	leaveOut("without a label", func(it item) bool { return it.class.name == "" })
+	if len(items) == 0 {
+		return nil, fmt.Errorf("dataset: %s holds no image with a label; put a .cls file beside each image, or each class into a folder; %s", root, s.LeftOut())
+	}
+	noSplit := func(it item) bool { return it.part == "" }
+	first := slices.IndexFunc(items, noSplit)
+	switch {
+	case first < 0 || !slices.ContainsFunc(items, func(it item) bool { return it.part != "" }):
+	case !slices.ContainsFunc(items, func(it item) bool { return it.part == partTrain }):
+		return nil, errNoTrainingSplit(root, items[first].path)
+	default:
+		leaveOut("without a split (train, val or test) in the path", noSplit)
+	}
+	return items, nil
 }

@@ -198,8 +198,8 @@ func FuzzJSONLabels(f *testing.F) {
 	f.Add(`{"file_name": "a.jpg"}` + "\n\n" + `{"file_name": "b.jpg", "label": 7.0, "bbox": [0, 0, 5, 5]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		items, _, _ := Reading{}.parseJSONLines(strings.NewReader(text), "t", &tableNumbers{})
-		label, _ := Reading{}.parseLabel([]byte(text), ".json")
-		for _, it := range append(items, item{class: class{name: label}}) {
+		a, _ := Reading{}.parseAnnotation([]byte(text), ".json")
+		for _, it := range append(items, item{class: class{name: a.label}}) {
 			require.True(t, utf8.ValidString(it.class.name) && len(it.class.name) <= maxTableCell)
 		}
 	})

@@ -80,6 +80,7 @@ func (r opener) readTable(set *Set, file string, numbers *tableNumbers, all bool
 	if taken := found.taken(); taken != "" && !slices.ContainsFunc(set.notes, func(note string) bool { return strings.HasSuffix(note, taken) }) {
 		set.note("in %s, %s", filepath.Base(file), taken)
 	}
+	set.withoutImage += found.withoutImage
 	if all && len(found.repeated) > 0 {
 		set.note("these lines of %s repeat earlier ones and get no row, so join by path and not by position: %s", filepath.Base(file), firstOf(found.repeated))
 	}
@@ -106,9 +107,7 @@ func (s *Set) place(dir string, items []item) error {
 	}
 	s.tree.completePaths(items, dir, s.Name)
 	s.Root = s.tree.commonFolder(items, dir)
-	if unify(items) {
-		s.corrected = append(s.corrected, alike)
-	}
+	s.unify(items)
 	if len(items) > 0 && items[0].camera > 0 && !slices.ContainsFunc(items, func(it item) bool { return it.camera != items[0].camera }) {
 		s.note("the cameras are not used, because all images have the same one")
 		for i := range items {

@@ -46,6 +46,9 @@ type columns struct {
 	guessed  bool           // the label is the only other column
 	repeated []string       // numbers of the lines that repeat an earlier one
 	unused   []string       // look like labels, splits, cameras or boxes
+
+	images       string // It says which column of a Parquet file has the images, if that needs saying.
+	withoutImage int    // It counts the rows whose image is null.
 }
 
 // columnKey is the name of a column without case and with _ between its words.
@@ -109,11 +112,24 @@ func (c columns) has(column string) bool {
 }
 
 // names lists the columns as the table calls them.
-func (c columns) names() string { return clip(strings.Join(c.header, ", ")) }
+func (c columns) names() string {
+	const most = 50
+	var names []string
+	for _, name := range c.header[:min(most, len(c.header))] {
+		names = append(names, clip(name))
+	}
+	if len(c.header) > most {
+		names = append(names, fmt.Sprintf("and %d more", len(c.header)-most))
+	}
+	return strings.Join(names, ", ")
+}
 
 // taken says which columns count, unless all have the names that the documents give them.
 func (c columns) taken() string {
 	var all []string
+	if c.images != "" {
+		all = append(all, c.images)
+	}
 	for _, column := range []string{columnPath, columnLabel, columnCamera, columnSuper, columnGroup} {
 		if at, ok := c.at[column]; ok && columnKey(c.header[at]) != column {
 			all = append(all, fmt.Sprintf("%s is the %s", clip(c.header[at]), strings.ReplaceAll(column, "_", " ")))

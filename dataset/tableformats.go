@@ -3,21 +3,18 @@ package dataset
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/archive"
-	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // parseFile reads a table in the format that its name says.
@@ -44,23 +41,6 @@ func (r Reading) namedColumns(header []string) columns {
 		delete(c.at, columnLabel)
 	}
 	return c
-}
-
-// parseObject returns the values of a JSON object as the cells of a table.
-func parseObject(text []byte) (map[string]string, error) {
-	var values map[string]json.RawMessage
-	if err := json.Unmarshal(text, &values); err != nil || !utf8.Valid(text) {
-		return nil, fmt.Errorf("%q is not a JSON object in UTF-8", clip(string(text)))
-	}
-	cells := map[string]string{}
-	for key, value := range values {
-		var cell string
-		if json.Unmarshal(value, &cell) != nil {
-			cell = strings.TrimSuffix(string(value), ".0") // as pandas writes whole numbers with a gap
-		}
-		cells[key] = strings.Clone(cell[:min(len(cell), maxTableCell+1)])
-	}
-	return cells, nil
 }
 
 // parseJSONLines reads a table with an object on each line. Its columns are the keys of all objects.
@@ -100,57 +80,4 @@ func (c columns) parseColumns(cells map[string][]string, rows int, name string, 
 		return fields, row, nil
 	}, name, numbers)
 	return items, c, err
-}
-
-// storesImages reports whether a Parquet file has images, and not only their paths.
-func (t fileTree) storesImages(file string) bool {
-	table, err := t.Table(file)
-	return err == nil && table.Image != ""
-}
-
-// parseParquet reads the columns that count. Images that the file stores get paths that lead into it.
-func (r opener) parseParquet(file string, numbers *tableNumbers) ([]item, columns, error) {
-	table, err := r.tree.Table(file)
-	if err != nil {
-		return nil, columns{}, fmt.Errorf("dataset: %w", err)
-	}
-	header, cells := table.Columns, map[string][]string{}
-	if table.Image != "" {
-		header = append([]string{columnPath}, header...)
-		cells[columnPath], err = imageNames(table)
-		for row, name := range cells[columnPath] {
-			cells[columnPath][row] = fmt.Sprintf("%s/%d/%s", filepath.Base(file), row, name)
-		}
-	}
-	c := r.namedColumns(header)
-	if !c.has(columnLabel) && r.Label == "" && len(table.Classes) == 1 {
-		r.Label = slices.Collect(maps.Keys(table.Classes))[0]
-		c = r.namedColumns(header)
-	}
-	if table.Image != "" && IsBenchmark(r.Layout) { // whose published results are without their boxes
-		c.box = nil
-	}
-	for _, at := range slices.AppendSeq(slices.Clone(c.box), maps.Values(c.at)) {
-		if err == nil && cells[header[at]] == nil {
-			cells[header[at]], err = table.Column(header[at])
-		}
-	}
-	if err != nil {
-		return nil, c, fmt.Errorf("dataset: %s: %w", file, err)
-	}
-	return c.parseColumns(cells, table.Rows, file, numbers)
-}
-
-// imageNames returns the names of the files that a table's images came from, or "image" where it has none.
-func imageNames(table *archive.Table) ([]string, error) {
-	names, err := table.Column(table.Image)
-	if c := (Reading{}).findColumns(table.Columns); err == nil && names[0] == "" && c.has(columnPath) {
-		names, err = table.Column(table.Columns[c.at[columnPath]])
-	}
-	for i, name := range names {
-		if names[i] = disk.Text(name[strings.LastIndexAny(name, `/\`)+1:]); strings.Trim(names[i], ". ") == "" {
-			names[i] = "image"
-		}
-	}
-	return names, err
 }

@@ -11,10 +11,11 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
-	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // Report is what Verify found. Its zero lists mean that nothing was.
@@ -75,7 +76,7 @@ type FileRef struct {
 func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	r := &Report{
 		Name: set.Name, Root: set.Root, Layout: set.Layout, Unread: append([]string{}, set.Unread...), Notes: append(set.remarks(), set.similarLabels()...),
-		ClassesInBoth: set.ClassesInBoth(), Differences: []string{}, halved: set.Halved,
+		ClassesInBoth: inText(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved,
 	}
 	if as != "" {
 		published, err := PublishedCounts(as)
@@ -83,25 +84,23 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			return nil, err
 		}
 		r.Published, r.Differences = published.Name, published.Differences(set)
+		counts := notComparable + strings.Join(r.Differences, ", and ")
+		r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == counts }) // Differences says the same.
 	}
 	var sums []string // of contents, in the order of the first file
 	bySum := map[string][]FileRef{}
-	checked := progress.Begin(ctx, "images checked", len(set.Train.Images)+len(set.Test.Images))
+	all, err := checkImages(ctx, everyImage(set.Train, set.Test))
+	if err != nil {
+		return nil, fmt.Errorf("dataset: verify %s: %w", set.Root, err)
+	}
 	for _, part := range []struct {
 		name   string
 		split  *Split
 		report *SplitReport
 	}{{"train", set.Train, &r.Train}, {"test", set.Test, &r.Test}} {
 		s := part.split
-		checks := make([]check, len(s.Images))
-		err := parallel.Each(ctx, runtime.GOMAXPROCS(0), len(checks), func(i int) error {
-			defer checked(1)
-			checks[i] = s.check(i)
-			return nil
-		})
-		if err != nil {
-			return nil, fmt.Errorf("dataset: verify %s: %w", set.Root, err)
-		}
+		checks := all[:len(s.Images)]
+		all = all[len(s.Images):]
 		*part.report = reportSplit(s, checks)
 		where := part.name
 		if set.Halved {
@@ -116,7 +115,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			if bySum[sum] == nil {
 				sums = append(sums, sum)
 			}
-			bySum[sum] = append(bySum[sum], FileRef{part.name, s.Classes[im.Class], im.Path})
+			bySum[sum] = append(bySum[sum], FileRef{part.name, disk.Text(s.Classes[im.Class]), disk.Text(im.Path)})
 		}
 	}
 	r.Notes = append([]string{}, r.Notes...) // never null in JSON
@@ -138,6 +137,18 @@ type check struct {
 	reason  string      // why it cannot be used; "" if it can
 	faint   string      // why next to nothing is left of it; "" for most
 	size    image.Point // of a file's image
+}
+
+// checkImages returns the outcome for each image.
+func checkImages(ctx context.Context, images pass) ([]check, error) {
+	checks := make([]check, len(images))
+	checked := progress.Begin(ctx, "images checked", len(images))
+	err := images.each(ctx, runtime.GOMAXPROCS(0), func(k int) error {
+		defer checked(1)
+		checks[k] = images[k].split.check(images[k].index)
+		return nil
+	})
+	return checks, err
 }
 
 func (s *Split) check(i int) check {
@@ -177,7 +188,7 @@ func reportSplit(s *Split, checks []check) SplitReport {
 	}
 	for c, n := range s.perClass() {
 		if n == 1 {
-			r.Single = append(r.Single, s.Classes[c])
+			r.Single = append(r.Single, disk.Text(s.Classes[c]))
 		}
 	}
 	return r

@@ -1,0 +1,58 @@
+package dataset
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync/atomic"
+)
+
+// spool is a temporary file with the stored bytes of all images of a pack, in no particular order. A pack is sorted by class,
+// and a spool lets Parquet files with a slow codec be read in their own order all the same.
+type spool struct {
+	file    *os.File
+	offsets []int64 // There is one for each image.
+}
+
+// fillSpool loads all images into a spool in dir, if reading them by class would be slow.
+func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
+	images := everyImage(w.set.Train, w.set.Test)
+	tree, _ := w.set.Train.source().(fileTree)
+	images.batches() // This opens the Parquet files, also those that a table only points into.
+	if tree.SlowCodec() == "" {
+		return nil
+	}
+	file, err := os.CreateTemp(dir, "spool-")
+	if err != nil {
+		return err
+	}
+	w.spool = &spool{file: file, offsets: make([]int64, len(images))}
+	var end atomic.Int64
+	return images.each(ctx, w.threads(), func(image int) error {
+		data, entry, err := w.load(image)
+		if err != nil {
+			return err
+		}
+		offset := end.Add(entry.bytes()) - entry.bytes()
+		w.images[image] = entry
+		w.spool.offsets[image] = offset
+		w.countLoaded()
+		_, err = file.WriteAt(data, offset)
+		return err
+	})
+}
+
+// read returns the n stored bytes of an image.
+func (s *spool) read(image int, n int64) ([]byte, error) {
+	data := make([]byte, n)
+	_, err := s.file.ReadAt(data, s.offsets[image])
+	return data, err
+}
+
+// remove deletes the spool, which may be nil.
+func (s *spool) remove() error {
+	if s == nil {
+		return nil
+	}
+	return errors.Join(s.file.Close(), os.Remove(s.file.Name()))
+}
