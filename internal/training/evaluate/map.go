@@ -6,6 +6,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -21,7 +22,7 @@ func mapOf(split *dataset.Split, rows retrieval.Rows) (m history.Map) {
 	var x []float64
 	for i := range min(mapClasses, len(byClass)) {
 		class := i * len(byClass) / min(mapClasses, len(byClass))
-		m.Classes = append(m.Classes, split.Classes[class])
+		m.Classes = append(m.Classes, disk.Text(split.Classes[class]))
 		for _, image := range byClass[class][:min(mapImages, len(byClass[class]))] {
 			m.Dots = append(m.Dots, history.Dot{Class: i})
 			for _, v := range rows.X[int(image)*rows.Dim : (int(image)+1)*rows.Dim] {

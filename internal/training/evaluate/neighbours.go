@@ -16,6 +16,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -50,12 +51,12 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 		if err != nil {
 			return nil, errors.Join(err, g.Wait())
 		}
-		found := history.Query{Class: split.Classes[rows.Labels[q]], Worst: row >= len(chosen)-worstQueries}
+		found := history.Query{Class: disk.Text(split.Classes[rows.Labels[q]]), Worst: row >= len(chosen)-worstQueries}
 		g.Go(func() error { return tile(sheet, side, row, 0, split, q, color.Black) })
 		for i, nb := range near[0] {
 			at := split.Gallery() + int(nb.Index)
 			same := rows.Labels[at] == rows.Labels[q]
-			found.Near = append(found.Near, history.Match{Class: split.Classes[rows.Labels[at]], Same: same, Similarity: nb.Score})
+			found.Near = append(found.Near, history.Match{Class: disk.Text(split.Classes[rows.Labels[at]]), Same: same, Similarity: nb.Score})
 			border := color.RGBA{224, 49, 49, 255}
 			if same {
 				border = color.RGBA{43, 138, 62, 255}
