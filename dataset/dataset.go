@@ -101,8 +101,8 @@ type Set struct {
 	ambiguity string   // a note on a second way to read the classes
 	notes     []string // what else one should know of it, each a sentence without its full stop
 
-	labelFiles   string // It is the extension of the label files that gave the classes, if any did.
-	withoutImage int    // It counts the rows of Parquet files whose image is null.
+	labelFiles   string // labelFiles is the extension of the label files that gave the classes, if any did.
+	withoutImage int    // withoutImage counts the rows of Parquet files whose image is null.
 
 	from   *Set // whose files it shares, see HoldOut and Divide
 	pooled bool // its paths are those of the pool of from

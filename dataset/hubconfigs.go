@@ -26,7 +26,7 @@ type hubConfig struct {
 	Files   hubSplits `yaml:"data_files"`
 }
 
-// hubSplits are the splits of a configuration. Patterns without a split are those of train.
+// hubSplits are the splits of a configuration. If it lists only patterns, the paths of the files name the splits.
 type hubSplits []hubSplit
 
 type hubSplit struct {
@@ -46,17 +46,17 @@ func (p *patterns) UnmarshalYAML(node *yaml.Node) error {
 }
 
 func (s *hubSplits) UnmarshalYAML(node *yaml.Node) error {
-	var train patterns
-	if node.Decode(&train) == nil {
-		*s = hubSplits{{partTrain, train}}
+	var unnamed patterns
+	if node.Decode(&unnamed) == nil {
+		*s = hubSplits{{Patterns: unnamed}}
 		return nil
 	}
 	return node.Decode((*[]hubSplit)(s))
 }
 
 var (
-	yamlHeader = regexp.MustCompile(`(?s)^\x{feff}?\s*---[ \t]*\r?\n(.*?)\n---`)
-	configsKey = regexp.MustCompile(`(?m)^configs:`)
+	yamlHeader = regexp.MustCompile(`(?s)^\x{feff}?\s*---[ \t]*[\r\n](.*?)[\r\n]---`)
+	configsKey = regexp.MustCompile(`(^|[\r\n])configs:`)
 )
 
 // parseHubConfigs returns the configurations that a README declares, if any.

@@ -19,9 +19,9 @@ import (
 
 // annotation is what a label file says about its image.
 type annotation struct {
-	file                        string // It is "" if the image has no label file.
+	file                        string // file is "" if the image has no label file.
 	label, split, camera, group string
-	unused                      []string // These keys look like labels, splits, cameras or boxes.
+	unused                      []string // unused are the keys that look like labels, splits, cameras or boxes.
 }
 
 // readLabelFiles returns the images with these paths below root, or nil if none has a label. It notes in set how they were read.

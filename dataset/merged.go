@@ -72,7 +72,7 @@ func (t fileTree) merge(dir string, archives []unpacking) (fileTree, error) {
 	view := fileTree{t.Merged(dir)}
 	var err error
 	t.walk(dir, func(file string) bool {
-		rel, _ := filepath.Rel(dir, file) // It lies below.
+		rel, _ := filepath.Rel(dir, file) // The file lies below dir.
 		if isTableName(file) || filepath.Dir(rel) == "." && mayHoldLabels.MatchString(file) && !archive.Is(file) {
 			err = view.Place(file, filepath.ToSlash(rel))
 		}

@@ -11,14 +11,14 @@ import (
 // and a spool lets Parquet files with a slow codec be read in their own order all the same.
 type spool struct {
 	file    *os.File
-	offsets []int64 // There is one for each image.
+	offsets []int64 // offsets has the place of each image in the file.
 }
 
 // fillSpool loads all images into a spool in dir, if reading them by class would be slow.
 func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
 	images := everyImage(w.set.Train, w.set.Test)
 	tree, _ := w.set.Train.source().(fileTree)
-	images.batches() // This opens the Parquet files, also those that a table only points into.
+	images.batches() // Planning the pass opens the Parquet files, also those that a table only points into.
 	if tree.SlowCodec() == "" {
 		return nil
 	}

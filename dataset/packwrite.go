@@ -83,9 +83,9 @@ type packWriter struct {
 	images []stored
 	order  []int // in which they are stored; boxes of one file share its bytes
 	size   int64
-	spool  *spool // It is nil if the images are read from the set as they are needed.
+	spool  *spool // spool is nil if the images are read from the set as they are needed.
 
-	progress sync.Mutex // It guards loaded and the calls of Progress.
+	progress sync.Mutex // progress guards loaded and the calls of Progress.
 	loaded   int
 
 	recent  [16]atomic.Pointer[reloaded]

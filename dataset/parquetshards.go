@@ -33,7 +33,7 @@ func (r opener) readParquetShards(set *Set, shards []shard, all bool) ([]item, e
 		return nil, err
 	}
 
-	first, _ := r.tree.Table(filepath.Join(set.Root, stored[0].path)) // It was opened above.
+	first, _ := r.tree.Table(filepath.Join(set.Root, stored[0].path)) // The file was opened above.
 	var classes []string
 	r.Reading, classes = r.asBenchmark(first)
 	set.Layout = r.Layout

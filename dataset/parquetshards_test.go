@@ -50,7 +50,11 @@ func TestConfigurationsAndSplitsOfTheHub(t *testing.T) {
 		"declared splits": {
 			readme: "---\r\nconfigs:\r\n- data_files:\r\n  - {split: all, path: '[ab].parquet'}\r\n  - {split: train, path: [b.parquet]}\r\n  - {split: test, path: a.parquet}\r\n---\r\n",
 			files:  []string{"b.parquet", "a.parquet", "test.parquet"}, want: both, note: "1 file is left out"},
-		"a folder":        {readme: "---\nconfigs:\n- data_dir: x\n---\n", files: []string{"x/train.parquet", "x/test.parquet", "y/test.parquet"}, want: both},
+		"only a pattern": {readme: "---\nconfigs:\n- data_files: '*.parquet'\n---\n", files: []string{"train.parquet", "test.parquet"}, want: both},
+		"other splits": {
+			readme: "---\nconfigs:\n- data_files: [{split: day, path: a*}, {split: night, path: b*}]\n---\n",
+			files:  []string{"a.parquet", "b.parquet"}, want: "-:a:0 -:a:1 -:b:0 -:b:1", note: "day, night are read as one"},
+		"a folder":        {readme: "---\rconfigs:\r- data_dir: x\r---\r", files: []string{"x/train.parquet", "x/test.parquet", "y/test.parquet"}, want: both},
 		"only names":      {readme: "---\nconfigs:\n- x\n---\n", files: []string{"train.parquet", "test.parquet"}, want: both},
 		"a broken header": {readme: "---\nconfigs: [\n---\n", files: []string{"train.parquet"}, fail: "README.md cannot be read"},
 		"a further split": {files: []string{"train.parquet", "test.parquet", "test_blurred.parquet"}, want: both, note: "nor tested: test_blurred"},

@@ -44,7 +44,7 @@ type opener struct {
 	Reading
 	tree       fileTree
 	merged     bool              // The tree is a merged view of archives, in which further archives are not opened.
-	partitions map[string]string // These are the Hive partitions of the Parquet file that is being read.
+	partitions map[string]string // partitions are the Hive partitions of the Parquet file that is being read.
 }
 
 // detects reports whether nothing is said about where the labels are.

@@ -20,9 +20,9 @@ import (
 
 // shard is one of these files.
 type shard struct {
-	path  string // It is relative to the root of the set, with forward slashes.
-	split string // It is what the README or the path calls the split, or "" if neither does.
-	part  string // It is the part of the set that the split is, or "" if it is none.
+	path  string // path is relative to the root of the set, with forward slashes.
+	split string // split is what the README or the path calls the split, or "" if neither does.
+	part  string // part is the part of the set that the split is, or "" if it is none.
 }
 
 var numberedShard = regexp.MustCompile(`(?i)(\d{3}|-of-.*)\.(tar|tar\.gz|tgz|parquet)$`)

@@ -88,6 +88,9 @@ func (r Reading) assignParts(set *Set, shards []shard) error {
 			set.note("the splits %s are read as one, %s; move away the files that do not belong to it", firstOf(used), part)
 		}
 	}
+	if len(splits) == 1 && len(splits[""]) > 1 {
+		set.note("the splits %s are read as one, since none is called train or test", firstOf(splits[""]))
+	}
 	for i, s := range shards {
 		if slices.Contains(unused, s.split) {
 			shards[i].part = ""

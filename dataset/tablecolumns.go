@@ -47,8 +47,8 @@ type columns struct {
 	repeated []string       // numbers of the lines that repeat an earlier one
 	unused   []string       // look like labels, splits, cameras or boxes
 
-	images       string // It says which column of a Parquet file has the images, if that needs saying.
-	withoutImage int    // It counts the rows whose image is null.
+	images       string // images says which column of a Parquet file has the images, if that needs saying.
+	withoutImage int    // withoutImage counts the rows whose image is null.
 }
 
 // columnKey is the name of a column without case and with _ between its words.

@@ -14,9 +14,9 @@ import (
 // its name says what its contents do not: the class, as boots.zip does, or the split, as train.zip does.
 type unpacking struct {
 	shard
-	files   []string // They are its members, with forward slashes.
-	wrapper string   // It is a folder of the archive's own name, with its slash, that is left out of the paths.
-	into    string   // It is the folder into which the files go, or "".
+	files   []string // files are the members, with forward slashes.
+	wrapper string   // wrapper is a folder of the archive's own name, with its slash, that is left out of the paths.
+	into    string   // into is the folder into which the files go, or "".
 }
 
 // target returns where a member lies in the merged folder.
@@ -86,7 +86,7 @@ func (r opener) planUnpacking(set *Set, archives []unpacking, all bool) ([]unpac
 
 // findWrappers marks the folders that only repeat the name of their archive, as in part1.zip/part1/boots/1.jpg.
 func findWrappers(archives []unpacking) {
-	holders := map[string]int{} // It counts the archives that have a top folder.
+	holders := map[string]int{} // holders counts the archives that have a top folder.
 	folders := make([][]string, len(archives))
 	for i, a := range archives {
 		folders[i] = a.imageFolders()

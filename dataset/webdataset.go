@@ -121,7 +121,7 @@ func fieldRank(image string) int {
 
 // dropMasks keeps only the photographs of samples that have several images. labelFiles has the label file of each item, or "".
 func (s *Set) dropMasks(items []item, labelFiles []string) []item {
-	best := map[string]int{} // It is the rank of the photograph, by label file.
+	best := map[string]int{} // best is the rank of the photograph, by label file.
 	for i, file := range labelFiles {
 		rank := fieldRank(items[i].path)
 		if other, known := best[file]; !known || rank < other {
@@ -130,7 +130,7 @@ func (s *Set) dropMasks(items []item, labelFiles []string) []item {
 	}
 	var kept []item
 	var dropped []string
-	photographs := map[string]string{} // It has the first of each label file.
+	photographs := map[string]string{} // photographs has the first of each label file.
 	twin := ""
 	for i, file := range labelFiles {
 		switch {

@@ -16,7 +16,7 @@ type merged struct {
 	base    *Tree
 	dir     string
 	members members
-	origins map[string][]string // It has the paths in base of each file of members.
+	origins map[string][]string // origins has the paths in base of each file of members.
 }
 
 // Merged returns a view of t in which the folder dir, an absolute path, holds only the files that Place adds. Several archives

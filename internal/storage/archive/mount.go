@@ -15,8 +15,8 @@ type mount struct {
 	path string
 	info fs.FileInfo
 
-	once     sync.Once // It guards the indexing, which sets the following fields.
-	file     *os.File  // It is nil if the archive is opened for each read.
+	once     sync.Once // once guards the indexing, which sets the following fields.
+	file     *os.File  // file is nil if the archive is opened for each read.
 	contents contents
 	err      error
 }

@@ -8,7 +8,7 @@ import (
 // The limits of a pageCache. A single page may exceed those in bytes.
 const (
 	keptBytes  = 32 << 20  // Pages that nobody reads are dropped beyond this size.
-	keptPages  = 64        // They are also dropped beyond this number.
+	keptPages  = 64        // Such pages are also dropped beyond this number.
 	inUseBytes = 256 << 20 // A reader of another page waits if the pages in use would exceed this size.
 )
 

@@ -27,9 +27,9 @@ type Table struct {
 	Classes map[string][]string // the names of each ClassLabel column of Hugging Face
 	Rows    int
 
-	Image       string   // It is the column that stores the images, or "" if there is none.
+	Image       string   // Image is the column that stores the images, or "" if there is none.
 	Inferred    bool     // Neither the name nor the type of Image says that it has the images.
-	OtherImages []string // These columns store images too, and are not read.
+	OtherImages []string // OtherImages are further columns with images, which are not read.
 
 	tree   *Tree
 	mount  *mount

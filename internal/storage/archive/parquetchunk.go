@@ -21,8 +21,8 @@ import (
 type chunk struct {
 	tree       *Tree
 	file       *mount
-	first      int  // It is the first row.
-	defined    int  // It is the definition level of a value that is not null.
+	first      int  // first is the first row.
+	defined    int  // defined is the definition level of a value that is not null.
 	hasNulls   bool // The statistics count nulls.
 	dictionary *page
 	pages      []*page
@@ -40,7 +40,7 @@ func (c *chunk) index(about *format.ColumnMetaData, rows int) error {
 		}
 		at = p.at + p.stored
 		switch {
-		case p.kind == format.DictionaryPage: // It may have values that no row of this group uses.
+		case p.kind == format.DictionaryPage: // A dictionary may have values that no row of this group uses.
 			c.dictionary = p
 		case p.rows > end-row:
 			return errors.New("a page does not fit its row group")

@@ -93,15 +93,16 @@ var otherMagic = regexp.MustCompile(`^(II\*\x00|MM\x00\*|P[2356]\s)`)
 
 // beginsWithImage reports whether one of the first values of a binary column is an image file.
 func (t *Table) beginsWithImage(leaf *parquet.Column) bool {
-	const probes, smallest = 16, 12 // They are rows, and the bytes of an image.
+	const probedRows = 16
+	const smallestImage = 12 // bytes
 	chunks, err := t.indexColumn(leaf)
 	if err != nil || len(chunks) == 0 {
 		return false
 	}
 	last := chunks[0].pages[len(chunks[0].pages)-1]
-	for row := range min(probes, last.first+last.rows) {
+	for row := range min(probedRows, last.first+last.rows) {
 		data, err := chunks[0].value(row)
-		if err == nil && len(data) >= smallest && (strings.HasPrefix(http.DetectContentType(data), "image/") || otherMagic.Match(data)) {
+		if err == nil && len(data) >= smallestImage && (strings.HasPrefix(http.DetectContentType(data), "image/") || otherMagic.Match(data)) {
 			return true
 		}
 	}

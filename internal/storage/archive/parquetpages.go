@@ -23,12 +23,12 @@ type page struct {
 	encoding         format.Encoding
 	first, rows      int
 	nulls            int   // Only the header of a version 2 page counts them.
-	at, stored, size int64 // They are the offset of the compressed part, and its bytes before and after decompression.
-	levels           int64 // It is the number of bytes before that part.
+	at, stored, size int64 // The compressed part begins at at, has stored bytes, and expands to size.
+	levels           int64 // levels is the number of bytes before that part.
 	crc              uint32
 
-	mu       sync.Mutex // It guards the first decoding, which sets the following fields.
-	spans    []span     // There is one for each row.
+	mu       sync.Mutex // mu guards the first decoding, which sets the following fields.
+	spans    []span     // spans has the value of each row.
 	verbatim bool       // The spans are also places in the decompressed page.
 	restarts []restart
 }

@@ -56,7 +56,7 @@ func text(v parquet.Value, logical *format.LogicalType, classes []string) string
 
 // decimalText writes a DECIMAL without trailing zeros. It is stored as an integer, or as the big-endian two's complement of one.
 func decimalText(v parquet.Value, scale int) string {
-	const maxScale = 76 // That is the precision of the widest type, Arrow's decimal256.
+	const maxScale = 76 // The widest type, Arrow's decimal256, has this many digits.
 	unscaled := new(big.Int)
 	if v.Kind() == parquet.Int32 || v.Kind() == parquet.Int64 {
 		unscaled.SetInt64(v.Int64())

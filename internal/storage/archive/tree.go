@@ -56,8 +56,8 @@ type Tree struct {
 	mounts    sync.Map // by path
 	openFiles atomic.Int64
 	pages     pageCache
-	fragment  atomic.Pointer[fragment] // It is the part of a Snappy page that was decoded last.
-	merged    *merged                  // It is nil unless the tree is a view; see Merged.
+	fragment  atomic.Pointer[fragment] // fragment is the part of a Snappy page that was decoded last.
+	merged    *merged                  // merged is nil unless the tree is a view; see Merged.
 }
 
 // Holder returns the file on disk that a path leads to or into, and the path inside it, which is empty if that is no archive.
