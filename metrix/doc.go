@@ -58,7 +58,7 @@
 // proxy of the anchor's class with each other proxy where proxies are candidates. The latter is
 // the formula read literally: whatever stands in P(a) and N(a) is mixed. A [Mix] is what one step
 // mixes; [DrawMix] draws it from (seed, step), lambda once per step or once per ordered pair of
-// the batch. Hardest keeps the k most similar negatives of each anchor in M(a).
+// the batch, and [DrawBatchMix] also once per class. Hardest keeps the k most similar negatives of each anchor in M(a).
 //
 // # Levels
 //

@@ -24,6 +24,7 @@ type evaluation struct {
 	first, second, lambda matrix
 	mixed                 int // columns of candidates that may be mixed
 	differentiate         bool
+	classMixes            []classMix // by class number
 
 	share                 float64 // 1 / anchors of the global batch
 	cleanBy, mixedBy      factors
@@ -51,6 +52,7 @@ type scratch struct {
 	y                  []float32 // labels of clean pairs; drawn lambdas
 	positive, negative terms     // of the two parts
 	negatives          []span
+	partners, mixable  []span // the columns that a class is mixed with, and the negatives among them
 	seenP              []span // of the view: P(a) and N(a)
 	seenN              []span
 	hardest            []hit
@@ -68,11 +70,12 @@ type view struct {
 	self                 int
 	class                int32
 	positives, negatives []span
+	group                group
 }
 
 // look returns the view of anchors[i], which belongs to g. It lies in scratch until the next call.
 func (e *worker) look(g group, i int) view {
-	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index]}
+	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index], group: g}
 	if e.sampled != nil {
 		v.class = e.sampled[v.class]
 	}

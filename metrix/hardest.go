@@ -17,10 +17,11 @@ func easier(a, b hit) bool {
 	return a.index > b.index
 }
 
-// mixedNegatives returns the negatives that are mixed: N(a), or the hardest k of it as runs of
-// positions in ascending order. The choice is not differentiated.
+// mixedNegatives returns the negatives that are mixed: those of N(a) among the anchor's partners, or
+// the hardest k of them, as runs of positions. The choice is not differentiated.
 func (e *worker) mixedNegatives(v view) []span {
-	negatives := before(v.negatives, e.mixed)
+	e.mixable = common(e.mixable[:0], e.partnersOf(&e.scratch, v.group), v.negatives)
+	negatives := e.mixable
 	k := e.mix.Hardest
 	if k <= 0 || k >= total(negatives) {
 		return negatives

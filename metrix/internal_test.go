@@ -37,7 +37,7 @@ func TestLayout(t *testing.T) {
 
 // Kept negatives are the k greatest; among equals the one earlier in the batch.
 func TestHardestBreaksTiesByIndex(t *testing.T) {
-	e := worker{evaluation: &evaluation{mix: Mix{Hardest: 3}}}
+	e := worker{evaluation: &evaluation{mix: Mix{Hardest: 3}, classMixes: []classMix{{}}}}
 	e.order = []int{9, 4, 7, 1, 0, 2}
 	e.mixed = len(e.order)
 	v := view{h: []float32{0.5, 0.5, 0.5, 0.9, 0.1, 0.5}, negatives: []span{{0, 4}, {5, 6}}}

@@ -12,6 +12,7 @@ type anchor struct {
 // group is a class: its candidates are the positions [lo, hi), its anchors anchors[a0:a1], its
 // memory rows runs[m0:m1], and the mixed rows its anchors may use network.order[r0:r1].
 type group struct {
+	class  int // its class number
 	lo, hi int
 	a0, a1 int
 	m0, m1 int
@@ -109,7 +110,7 @@ func (l *layout) sortCandidates(candidates []int32, touchedGroups int) {
 	}
 	lo := 0
 	for n := range touchedGroups {
-		l.groups = append(l.groups, group{lo: lo, hi: l.counts[n]})
+		l.groups = append(l.groups, group{class: n, lo: lo, hi: l.counts[n]})
 		lo = l.counts[n]
 	}
 	l.touched = lo

@@ -88,6 +88,9 @@ func (l *Loss) checkRows(b Batch, mix Mix) error {
 	if err := checkUnit("embedding", b.Embeddings, b.Dim); err != nil {
 		return err
 	}
+	if err := mix.checkClasses(b.Labels); err != nil {
+		return err
+	}
 	if mix.Weight > 0 && mix.Rows != nil {
 		if err := checkUnit("mixed", mix.Rows.Embeddings, b.Dim); err != nil {
 			return err
@@ -168,7 +171,7 @@ func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
 func (e *evaluation) claimMixes() {
 	e.first = claim(&e.firstStore, e.touched, e.mixed)
 	e.second = claim(&e.secondStore, e.touched, e.mixed)
-	if e.mix.PerPair != nil {
+	if e.mix.PerPair != nil || e.mix.Draws != nil {
 		e.lambda = claim(&e.lambdaStore, e.touched, e.mixed)
 		return
 	}

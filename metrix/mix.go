@@ -68,11 +68,19 @@ type Mix struct {
 	Memory bool
 	// Rows, if not nil, are the mixed examples; V(a) is taken from them and nothing is mixed here.
 	Rows *MixedRows
+	// Draws, if not nil, replaces Lambda and Pairs: it has those of every row of the batch, equal
+	// among the rows of a class. An anchor is mixed as the rows of its class say.
+	Draws []Draw
+	// Blocks, if above 1, divides the batch into as many equal parts of whole classes, in order, and
+	// mixes an anchor's pairs with the negatives of its own part only, and with the memory as Memory
+	// says. It applies at LevelEmbed unless proxies are mixed; PairChoice has it for the other levels.
+	Blocks int
 }
 
 // DrawMix returns the mix of one step: a function of (cfg, seed, step) alone, so that every worker
 // draws the same. Lambda per pair is drawn for the ordered pair (row, n) of the global batch from
-// the n-th value of the row's own generator: all anchors that use a pair see the same mix.
+// the n-th value of the row's own generator: all anchors that use a pair see the same mix. Draws
+// per class take the labels: see DrawBatchMix.
 func DrawMix(cfg MixConfig, seed uint64, step run.Step) Mix {
 	level := cfg.Level
 	if level == LevelRandom {
@@ -121,7 +129,7 @@ func (m Mix) Lambdas(size int, first, second []int32) []float32 {
 	row := int32(-1)
 	for i := range out {
 		if m.PerPair == nil {
-			out[i] = float32(m.Lambda)
+			out[i] = m.drawOf(int(first[i])).Lambda
 			continue
 		}
 		if drawn == nil || first[i] != row {

@@ -7,7 +7,7 @@ type LevelConfig struct {
 	Weight  float64 // w, >= 0
 	Alpha   float64 // lambda ~ Beta(Alpha, Alpha), > 0; 1 is uniform
 	Pairs   string  // "positive_negative", "anchor_negative", "both" (one of the two per step) or "same_class"
-	Per     string  // "step" or "pair": how often lambda is drawn
+	Per     string  // "step", "class" or "pair": how often lambda is drawn
 	Hardest int     // negatives per row that are mixed; 0 = all, but not at the input level
 }
 

@@ -33,7 +33,6 @@ func (m *MixedRows) Operator() Operator {
 // network is the evaluation of mixed rows that went through the network.
 type network struct {
 	rows   *MixedRows
-	own    bool // AnchorNegative
 	index  bool // anchors are examples: First may be the anchor itself
 	dim    int
 	order  []int32 // mixed rows sorted by the class of First, for the groups of the layout
@@ -56,7 +55,6 @@ func (w *network) arrange(l *Loss, grad Gradient, b Batch) {
 	}
 	w.rows, w.dim, w.byMixed = e.mix.Rows, b.Dim, grad.Mixed
 	w.index = l.form.Anchors == Example
-	w.own = e.own && e.mix.Pairs == AnchorNegative
 	source := b.Embeddings
 	if !w.index {
 		source = l.rows.proxies
@@ -81,7 +79,7 @@ func (w *network) sort(e *evaluation, labels []int32) {
 			return -1
 		}
 		uses := e.classes[n] // anchors that use the row
-		if w.own {
+		if e.mixesAnchor(n) {
 			uses = 1
 		} else if w.index {
 			uses--
@@ -123,7 +121,7 @@ func (w *network) row(e *worker, g group, i int) (used []int32, s []float64, y [
 	a := w.anchors.row(int(index))
 	used = e.used[:0]
 	for _, v := range w.order[g.r0:g.r1] {
-		if w.index && (w.rows.First[v] == index) != w.own {
+		if w.index && (w.rows.First[v] == index) != e.mixesAnchor(g.class) {
 			continue
 		}
 		n := len(used)

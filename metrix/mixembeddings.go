@@ -17,32 +17,47 @@ const short = 1e-2
 // The denominator does not depend on the anchor, so it is computed once per pair of the batch.
 func (l *Loss) prepareMixes(sc *scratch, g group) {
 	e := &l.e
+	partners := e.partnersOf(sc, g)
 	for p := g.lo; p < g.hi; p++ {
-		lambda := e.lambda.row(0)
-		if e.mix.PerPair != nil {
-			lambda = e.lambda.row(p)
+		lambda := e.lambda.row(min(p, e.lambda.rows-1))
+		switch {
+		case e.mix.PerPair != nil:
 			drawn := sc.y[:len(lambda)]
 			e.mix.PerPair(drawn, e.order[p])
 			for j, i := range e.order {
 				lambda[j] = drawn[i]
 			}
 			copy(lambda[len(e.order):], drawn[len(e.order):])
-		}
-		first, second := e.first.row(p), e.second.row(p)
-		for j, x := range e.g.row(p)[:len(first)] {
-			lam := float64(lambda[j])
-			rest := 1 - lam
-			squared := lam*lam + rest*rest + 2*lam*rest*float64(x)
-			if squared < short {
-				squared = l.rows.mixLength(p, j, lam)
+		case e.mix.Draws != nil:
+			for _, n := range partners {
+				for j := n.lo; j < n.hi; j++ {
+					lambda[j] = e.classMixes[g.class].Lambda
+				}
 			}
-			if squared < shortest {
-				first[j], second[j] = 0, 0
-				continue
-			}
-			inverse := 1 / math.Sqrt(squared)
-			first[j], second[j] = float32(lam*inverse), float32(rest*inverse)
 		}
+		for _, n := range partners {
+			l.prepareRun(p, n, lambda)
+		}
+	}
+}
+
+// prepareRun fills first and second for the mixes of row p with the run n of columns.
+func (l *Loss) prepareRun(p int, n span, lambda []float32) {
+	e := &l.e
+	g, first, second := e.g.row(p), e.first.row(p), e.second.row(p)
+	for j := n.lo; j < n.hi; j++ {
+		lam := float64(lambda[j])
+		rest := 1 - lam
+		squared := lam*lam + rest*rest + 2*lam*rest*float64(g[j])
+		if squared < short {
+			squared = l.rows.mixLength(p, j, lam)
+		}
+		if squared < shortest {
+			first[j], second[j] = 0, 0
+			continue
+		}
+		inverse := 1 / math.Sqrt(squared)
+		first[j], second[j] = float32(lam*inverse), float32(rest*inverse)
 	}
 }
 
@@ -68,10 +83,10 @@ type mixes struct {
 	anchor bool // the first row is the anchor itself: s(a, a) = 1 and is no variable
 }
 
-// pairsOf returns M(a) for the step's pair type: P(a) x N(a) or {a} x N(a).
+// pairsOf returns M(a) for the pair type of the anchor's class: P(a) x N(a) or {a} x N(a).
 func (e *worker) pairsOf(v view) mixes {
 	m := mixes{view: v, first: before(v.positives, len(e.order)), second: e.mixedNegatives(v)}
-	if e.own && e.mix.Pairs == AnchorNegative {
+	if e.mixesAnchor(v.group.class) {
 		m.anchor = true
 		m.first = []span{{v.self, v.self + 1}}
 	}

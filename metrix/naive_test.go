@@ -143,7 +143,17 @@ func (p problem) loss(f paperRow, mix metrix.Mix, lo, hi int) (clean, mixed floa
 		if mix.Weight == 0 {
 			pos, neg = nil, nil
 		}
-		mixes = append(mixes, mixedPairs(anchors[a], rows, a, pos, neg, mix, own))
+		ofClass := mix
+		if row := slices.Index(p.labels[:len(p.labels)-p.memory], anchorLabels[a]); row >= 0 {
+			if mix.Draws != nil {
+				ofClass.Lambda, ofClass.Pairs = float64(mix.Draws[row].Lambda), mix.Draws[row].Pairs
+			}
+			if mix.Blocks > 1 && f.candidates == metrix.Example {
+				size := batch / mix.Blocks
+				neg = slices.DeleteFunc(neg, func(n int) bool { return n < batch && n/size != row/size })
+			}
+		}
+		mixes = append(mixes, mixedPairs(anchors[a], rows, a, pos, neg, ofClass, own))
 	}
 	return f.mean(anchors, pairs, lo, hi), f.mean(anchors, mixes, lo, hi)
 }

@@ -65,8 +65,11 @@ func (e *evaluation) mixing() (n int) {
 // of the batch is the first of some mix, if it has a negative (ChoosePairs).
 func (e *evaluation) pairCount(class int) int {
 	firsts, negatives := e.size(class), len(e.order)-e.size(class)
+	if block := e.classMixes[class].block; block.lo < block.hi {
+		negatives = block.hi - block.lo - e.size(class)
+	}
 	switch {
-	case e.own && e.mix.Pairs == AnchorNegative:
+	case e.mixesAnchor(class):
 		firsts = 1
 	case e.own:
 		firsts--

@@ -46,6 +46,7 @@ func (l *Loss) sort(b Batch) {
 		lo, hi = 0, len(anchors)
 	}
 	e.build(anchors, candidates, b.MemoryLabels, lo, hi, e.own)
+	e.arrangeMixes(b.Labels)
 	e.share = 1 / float64(len(anchors))
 }
 

@@ -36,6 +36,7 @@ const (
 	HoldOut                        // order of the classes, or of the images of one, that are held out; counters: 0 for the test or 1 for validation[, class]
 	ClassSample                    // classes whose proxies take part in a step; counters: step
 	QuerySample                    // queries of the evaluations before the last
+	ClassMix                       // lambda and pair type of each class of a batch; counters: step
 )
 
 // Rand is a small deterministic generator (xoshiro256**). The zero value is not usable: call Of.

@@ -1,0 +1,168 @@
+package metrix
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/run"
+)
+
+// Draw is the lambda and the pair type with which the anchors of one class are mixed.
+type Draw struct {
+	Lambda float32
+	Pairs  PairType
+}
+
+// DrawBatchMix is DrawMix for a batch with the given labels. If the level draws per "class", it fills Mix.Draws.
+//
+// Every anchor then still sees one lambda and one pair type, with the distribution of the paper, so its expected loss is
+// unchanged. But a batch of P classes averages over P draws, and the noise of the draw no longer outlasts a larger batch.
+// Classes draw in the order of their first rows, so their numbers do not matter. Rows with a negative label draw nothing.
+func DrawBatchMix(cfg MixConfig, seed uint64, step run.Step, labels []int32) Mix {
+	m := DrawMix(cfg, seed, step)
+	c := cfg.At(m.Level)
+	if m.Level == LevelNone || c.Per != "class" || m.Pairs == SameClass {
+		return m
+	}
+	number := map[int32]int{}
+	for _, label := range labels {
+		if _, seen := number[label]; !seen && label >= 0 {
+			number[label] = len(number)
+		}
+	}
+	if len(number) == 0 {
+		return m
+	}
+	draws := stratifiedDraws(random.Of(seed, random.ClassMix, uint64(step)), c, m.Pairs, len(number))
+	m.Lambda, m.Draws = 0, make([]Draw, len(labels))
+	for row, label := range labels {
+		if label >= 0 {
+			m.Draws[row] = draws[number[label]]
+		}
+	}
+	return m
+}
+
+// stratifiedSamples is the least size of the sample whose quantiles stratifiedDraws takes.
+const stratifiedSamples = 1024
+
+// stratifiedDraws returns n draws in random order. Their lambdas are evenly spaced quantiles of a larger sample of the Beta
+// distribution, with a random offset, so each by itself has exactly that distribution. If both pair types are mixed, they
+// alternate along the quantiles, beginning with first.
+func stratifiedDraws(r *random.Rand, c LevelConfig, first PairType, n int) []Draw {
+	stride := (stratifiedSamples + n - 1) / n
+	sample := make([]float64, n*stride)
+	for i := range sample {
+		sample[i] = r.Beta(c.Alpha, c.Alpha)
+	}
+	slices.Sort(sample)
+	offset := r.IntN(stride)
+	draws := make([]Draw, n)
+	for i, stratum := range r.Perm(n) {
+		draws[i] = Draw{Lambda: float32(sample[stratum*stride+offset]), Pairs: first}
+		if c.Pairs == "both" {
+			draws[i].Pairs = (first + PairType(stratum)) % 2
+		}
+	}
+	return draws
+}
+
+// drawOf returns the draw of a row of the batch.
+func (m Mix) drawOf(row int) Draw {
+	if m.Draws == nil {
+		return Draw{Lambda: float32(m.Lambda), Pairs: m.Pairs}
+	}
+	return m.Draws[row]
+}
+
+// checkClasses refuses Draws and Blocks that differ between the rows of a class.
+func (m Mix) checkClasses(labels []int32) error {
+	if m.Draws == nil && m.Blocks <= 1 {
+		return nil
+	}
+	if m.Draws != nil && len(m.Draws) != len(labels) {
+		return fmt.Errorf("metrix: the mix has %d draws for a batch of %d rows; make it with DrawBatchMix", len(m.Draws), len(labels))
+	}
+	blocks := max(m.Blocks, 1)
+	if len(labels)%blocks != 0 {
+		return fmt.Errorf("metrix: the mix has %d blocks, which does not divide a batch of %d rows", blocks, len(labels))
+	}
+	blockRows, firstRow := len(labels)/blocks, map[int32]int{}
+	for row, label := range labels {
+		first, seen := firstRow[label]
+		if !seen {
+			firstRow[label] = row
+		} else if m.drawOf(row) != m.drawOf(first) || row/blockRows != first/blockRows {
+			return fmt.Errorf("metrix: rows %d and %d are of one class, but differ in their draw or their block", first, row)
+		}
+	}
+	return nil
+}
+
+// classMix is how the anchors of one class are mixed.
+type classMix struct {
+	Draw
+	block span // the rows of the batch that are its partners; empty if all are
+}
+
+// arrangeMixes finds the classMix of every class of the layout. A class without rows in the batch mixes nothing, and keeps the step's.
+func (e *evaluation) arrangeMixes(labels []int32) {
+	e.classMixes = resize(e.classMixes, len(e.counts))
+	for class := range e.classMixes {
+		e.classMixes[class] = classMix{Draw: Draw{Lambda: float32(e.mix.Lambda), Pairs: e.mix.Pairs}}
+	}
+	inBlocks := e.mix.Blocks > 1 && e.form.Candidates == Example
+	if e.mix.Weight == 0 || e.mix.Draws == nil && !inBlocks {
+		return
+	}
+	for row, label := range labels {
+		class, known := e.number[label]
+		if !known {
+			continue
+		}
+		e.classMixes[class].Draw = e.mix.drawOf(row)
+		if inBlocks {
+			size := len(labels) / e.mix.Blocks
+			e.classMixes[class].block = span{row / size * size, (row/size + 1) * size}
+		}
+	}
+}
+
+// mixesAnchor reports whether the anchors of a class are themselves mixed with their negatives, in place of their positives.
+func (e *evaluation) mixesAnchor(class int) bool {
+	return e.own && e.classMixes[class].Pairs == AnchorNegative
+}
+
+// partnersOf returns the columns with which the rows of a group can be mixed: all mixable ones, or the negatives in the group's block
+// and the mixable rows of the memory. The result lies in sc until the next call.
+func (e *evaluation) partnersOf(sc *scratch, g group) []span {
+	block := e.classMixes[g.class].block
+	sc.partners = sc.partners[:0]
+	if block.lo == block.hi {
+		sc.partners = append(sc.partners, span{0, e.mixed})
+		return sc.partners
+	}
+	for _, at := range e.place[block.lo:block.hi] {
+		last := len(sc.partners) - 1
+		switch {
+		case at >= g.lo && at < g.hi:
+		case last >= 0 && sc.partners[last].hi == at:
+			sc.partners[last].hi++
+		default:
+			sc.partners = append(sc.partners, span{at, at + 1})
+		}
+	}
+	sc.partners = addSpan(sc.partners, len(e.order), e.mixed)
+	return sc.partners
+}
+
+// common appends to dst the columns that are in both lists of runs.
+func common(dst, a, b []span) []span {
+	for _, x := range a {
+		for _, y := range b {
+			dst = addSpan(dst, max(x.lo, y.lo), min(x.hi, y.hi))
+		}
+	}
+	return dst
+}
