@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -53,6 +54,7 @@ func lossMixes(b metrix.Batch) map[string]metrix.Mix {
 		}
 	}
 	rows := mixedRows(b)
+	draws := metrix.DrawBatchMix(metrix.MixConfig{Level: metrix.LevelEmbed, Alpha: 2, Pairs: "both", Per: "class"}, 1, 0, b.Labels).Draws
 	return map[string]metrix.Mix{
 		"clean":                     {},
 		"positive-negative":         {Weight: 0.4, Lambda: 0.3},
@@ -60,15 +62,19 @@ func lossMixes(b metrix.Batch) map[string]metrix.Mix {
 		"hardest":                   {Weight: 0.7, Lambda: 0.55, Hardest: 3, Memory: true},
 		"per pair":                  {Weight: 0.4, PerPair: drawn, Memory: true},
 		"per pair, anchor-negative": {Weight: 0.4, PerPair: drawn, Pairs: metrix.AnchorNegative},
+		"per class":                 {Weight: 0.4, Draws: draws},
+		"per class, blocks":         {Weight: 0.7, Draws: draws, Blocks: 2, Memory: true},
+		"blocks, hardest":           {Weight: 0.7, Lambda: 0.4, Blocks: 2, Hardest: 2},
+		"rows, per class":           {Level: metrix.LevelFeature, Weight: 0.4, Hardest: 2, Rows: rows, Draws: draws},
 		"rows":                      {Level: metrix.LevelFeature, Weight: 0.4, Hardest: 2, Rows: rows},
 		"rows, anchor-negative":     {Level: metrix.LevelInput, Weight: 0.4, Hardest: 2, Rows: rows, Pairs: metrix.AnchorNegative},
 	}
 }
 
 // lossBatch is rows that lean to their classes' directions: classes of several sizes, one of a single row,
-// and two of no row, which only proxies have.
+// and two of no row, which only proxies have. Each half of the batch has whole classes.
 func lossBatch(proxies []float32, dim int) metrix.Batch {
-	labels := []int32{3, 0, 1, 0, 2, 3, 1, 0, 5, 3, 0, 1}
+	labels := []int32{2, 0, 0, 5, 0, 0, 1, 3, 3, 1, 3, 1}
 	rows := noise(22, len(labels)*dim)
 	for i := range rows {
 		rows[i] += 0.7 * proxies[int(labels[i/dim])*dim+i%dim]
@@ -123,7 +129,10 @@ func testLosses(t *testing.T, e engine.Engine, m *model.Network, all bool) {
 		require.NoError(t, b.Update(1e-2, true)) // moves the proxies, of which the batch may now have old ones
 		names := slices.Sorted(maps.Keys(mixes))
 		for j, name := range names {
-			if !all && j != i%len(names) && (f.Listwise == nil || name != "clean") {
+			chosen := j == i%len(names) || f.Listwise != nil && name == "clean"
+			// Draws per class take their own path for each kind of anchor and candidate.
+			perClass := strings.Contains(name, "per class") && slices.Contains([]string{"multi_similarity", "proxy_anchor", "proxy_nca"}, f.Name) && i < len(metrix.Forms())
+			if !all && !chosen && !perClass {
 				continue
 			}
 			mix := mixes[name]

@@ -71,6 +71,9 @@ func (f *fusion) mixAndCompare(c *comparison, shard int, maps, embeddings, partn
 		lambda := l.spread(s.numbered(0), pairs)
 		if f.Mix.PerPair != nil {
 			lambda = l.reshape(send(v, f.lambdas(shard, m)), f.n, m)
+		} else if f.Mix.Draws != nil {
+			byRow, _ := s.draws(first, f.n)
+			lambda = l.spread(byRow, pairs, 0)
 		}
 		if !f.crossesShards() {
 			labels = own

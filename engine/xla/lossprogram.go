@@ -22,6 +22,7 @@ type share struct {
 
 	numbers          tensor // lambda, the weight of the mixed part, and the factors of metrix.Loss.Factors
 	anchors, columns side
+	first            tensor // the place of the first anchor
 	places           tensor // of the anchors in the batch
 	h, negative      tensor // similarities, and which of them are of negatives
 
@@ -71,6 +72,7 @@ func (s *share) write() []tensor {
 		s.numbers = s.join(0, s.part(s.numbers, engine.Part{Hi: 2}), s.as("f32", factors))
 	}
 	first := s.reshape(s.constant(s.lo))
+	s.first = first
 	rows, toRows := s.rows()
 	examples := side{rows, s.labels()}
 	anchors, candidates := examples, examples
@@ -283,6 +285,11 @@ func (s *share) comparePairs() {
 	if !x.withAnchor() {
 		toFirst = s.spread(s.sum(s.do("select", here, toSecond, zero), 2), g, 0, 1)
 	}
+	var itself tensor // pairs that begin with the anchor, whose similarity to it is the constant 1
+	if x.pairTypesDiffer() {
+		itself = s.compare("EQ", at, s.spread(s.places, g, 0))
+		toFirst = s.do("select", itself, s.number(g, 1), toFirst)
+	}
 	similar := s.do("add", s.do("multiply", first, toFirst), s.do("multiply", second, toSecond))
 	member := s.as("f32", s.do("and", s.spread(s.mixable(m), g, 0, 2), s.compare("GE", at, s.fill(at, "0"))))
 	var c tensor
@@ -291,7 +298,11 @@ func (s *share) comparePairs() {
 	byFirst, bySecond := s.do("multiply", c, first), s.do("multiply", c, second)
 	dh := s.sum(bySecond, 1)
 	if !x.withAnchor() {
-		dh = s.do("add", dh, s.sum(s.do("select", here, s.spread(s.sum(byFirst, 2), g, 0, 1), zero), 1))
+		variable := here
+		if x.pairTypesDiffer() {
+			variable = s.do("and", here, s.do("not", itself))
+		}
+		dh = s.do("add", dh, s.sum(s.do("select", variable, s.spread(s.sum(byFirst, 2), g, 0, 1), zero), 1))
 	}
 	s.dh = s.do("add", s.dh, s.pad(dh, s.number(tensor{kind: "f32"}, 0), []int{0, 0}, []int{0, s.h.dims[1] - m}, []int{0, 0}))
 	dg := s.reshape(s.do("negate", s.do("multiply", s.do("multiply", byFirst, second), similar)), s.n*x.firsts, m)
@@ -304,10 +315,13 @@ func (s *share) comparePairs() {
 
 // lambdas are those of pairs.
 func (s *share) lambdas(pairs []int32, g tensor) tensor {
-	if s.of.Mix.PerPair == nil {
-		return s.spread(s.numbered(0), g)
+	switch mix := s.of.Mix; {
+	case mix.PerPair != nil:
+		return s.reshape(send(s.invocation, s.of.lambdas(pairs, g.dims[2])), g.dims...)
+	case mix.Draws != nil:
+		return s.spread(perAnchor(s, func(row int) float32 { return mix.Draws[row].Lambda }), g, 0)
 	}
-	return s.reshape(send(s.invocation, s.of.lambdas(pairs, g.dims[2])), g.dims...)
+	return s.spread(s.numbered(0), g)
 }
 
 // squared is the squared length of mixes, from the similarities g of partners. These tell that of nearly opposite rows only
@@ -342,7 +356,7 @@ func (s *share) sides(lambda, squared tensor) (first, second tensor) {
 // mixable says which of the first m columns are mixed for an anchor: its negatives, or the most similar of them, with
 // ties to the first.
 func (s *share) mixable(m int) tensor {
-	negative := s.leading(m, s.negative, 1)
+	negative := s.amongPartners(s.leading(m, s.negative, 1))
 	if s.of.Mix.Hardest == 0 {
 		return negative
 	}
@@ -381,11 +395,7 @@ func (s *share) compareMixed(m mixedRows) {
 	class, other := s.spread(m.class, similar, 1), s.spread(m.other, similar, 1)
 	used := s.do("and", s.compare("EQ", s.spread(s.anchors.labels, similar, 0), class), s.compare("NE", class, other))
 	if s.of.loss.Anchors == metrix.Example {
-		relation := "NE"
-		if s.of.withAnchor() {
-			relation = "EQ"
-		}
-		used = s.do("and", used, s.compare(relation, s.spread(s.places, similar, 0), s.spread(m.first, similar, 1)))
+		used = s.do("and", used, s.suitsPairType(m.first, similar))
 	}
 	member, lambda := s.as("f32", used), s.spread(m.lambda, similar, 1)
 	var c tensor

@@ -138,13 +138,16 @@ func (x *comparison) setFactors(factors [4]float64) {
 	for _, f := range factors {
 		x.numbers = append(x.numbers, float32(f))
 	}
+	x.numbers = appendDraws(x.numbers, x.Mix.Draws)
 }
 
 // own reports whether anchors are candidates themselves.
 func (x *comparison) own() bool { return !x.loss.UsesProxies() }
 
-// withAnchor reports whether an anchor itself is mixed with negatives, and not its positives.
-func (x *comparison) withAnchor() bool { return x.own() && x.Mix.Pairs == metrix.AnchorNegative }
+// withAnchor reports whether every anchor is itself mixed with negatives, and not its positives.
+func (x *comparison) withAnchor() bool {
+	return x.own() && x.Mix.Draws == nil && x.Mix.Pairs == metrix.AnchorNegative
+}
 
 func (x *comparison) candidates() int {
 	if x.loss.Candidates == metrix.Proxy {
@@ -171,6 +174,8 @@ func (x *comparison) group() {
 	case x.loss.lists:
 	case x.withAnchor(), x.loss.Candidates == metrix.Proxy:
 		x.firsts = 1
+	case x.pairTypesDiffer():
+		x.firsts = max(1, x.firsts-1)
 	case x.own():
 		x.firsts--
 	}
@@ -185,7 +190,7 @@ func (x *comparison) pairs(lo, hi int) []int32 {
 			class = x.Batch.Labels[a]
 		}
 		switch {
-		case x.withAnchor():
+		case x.mixesItself(a):
 			table = append(table, int32(a))
 		case x.loss.Candidates == metrix.Proxy:
 			table = append(table, class)
