@@ -14,6 +14,20 @@ type Schedule struct {
 	MinLR          float64 // where cosine ends, in [0, Base]
 	Epochs         int     // length of the run, >= 1 unless Steps > 0
 	Steps          int64   // wins over Epochs when > 0
+
+	WarmupSteps       int64   // the least length of the warm-up, >= 0
+	WarmupLimitEpochs float64 // if > 0, WarmupSteps is cut to so many epochs
+	// WarmupAgain repeats the warm-up after the head-only epochs, so that the trunk's first updates are small.
+	WarmupAgain bool
+}
+
+// Warmup is the number of steps of the warm-up.
+func (s Schedule) Warmup(stepsPerEpoch int) int64 {
+	floor := s.WarmupSteps
+	if s.WarmupLimitEpochs > 0 {
+		floor = min(floor, stepsOf(s.WarmupLimitEpochs, stepsPerEpoch))
+	}
+	return max(floor, stepsOf(s.WarmupEpochs, stepsPerEpoch))
 }
 
 // Total is the number of steps of the run.
@@ -28,7 +42,7 @@ func (s Schedule) Total(stepsPerEpoch int) int64 {
 // 1/w of the rate, the w-th all of it.
 func (s Schedule) LR(step int64, stepsPerEpoch int) float64 {
 	stepsPerEpoch = max(1, stepsPerEpoch)
-	warmup := stepsOf(s.WarmupEpochs, stepsPerEpoch)
+	warmup := s.Warmup(stepsPerEpoch)
 	lr := s.Base
 	switch s.Name {
 	case "step":
@@ -39,8 +53,12 @@ func (s Schedule) LR(step int64, stepsPerEpoch int) float64 {
 			lr = s.MinLR + (s.Base-s.MinLR)*0.5*(1+math.Cos(math.Pi*part))
 		}
 	}
-	if step < warmup {
-		lr *= float64(step+1) / float64(warmup)
+	warmedUp := step
+	if s.WarmupAgain && !s.HeadOnly(step, stepsPerEpoch) {
+		warmedUp -= stepsOf(s.HeadOnlyEpochs, stepsPerEpoch)
+	}
+	if warmedUp < warmup {
+		lr *= float64(warmedUp+1) / float64(warmup)
 	}
 	return lr
 }

@@ -50,3 +50,23 @@ func TestHeadOnly(t *testing.T) {
 func TestEmptyEpochsDoNotDivideByZero(t *testing.T) {
 	require.InDelta(t, 1, Schedule{Name: "step", Base: 1, Factor: 1}.LR(5, 0), 0)
 }
+
+func TestWarmupHasAFloorInSteps(t *testing.T) {
+	s := Schedule{Name: "constant", Base: 1, Epochs: 10, WarmupEpochs: 1, WarmupSteps: 20}
+	require.Equal(t, 0.05, s.LR(0, 4))
+	require.Equal(t, 1.0, s.LR(19, 4))
+	require.EqualValues(t, 30, s.Warmup(30))
+	s.WarmupLimitEpochs = 2
+	require.Equal(t, 0.125, s.LR(0, 4))
+}
+
+func TestWarmupBeginsAgainWithTheTrunk(t *testing.T) {
+	s := Schedule{Name: "constant", Base: 1, Epochs: 10, WarmupEpochs: 1, HeadOnlyEpochs: 2, WarmupAgain: true}
+	var rates []float64
+	for step := range int64(7) {
+		rates = append(rates, s.LR(step, 2))
+	}
+	require.Equal(t, []float64{0.5, 1, 1, 1, 0.5, 1, 1}, rates)
+	s.WarmupAgain = false
+	require.Equal(t, 1.0, s.LR(4, 2))
+}
