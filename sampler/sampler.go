@@ -28,6 +28,9 @@ type Config struct {
 	Supers any
 	// EpochByImages makes an epoch as many batches as fit into the labelled images, at least one. Its last pass is cut short.
 	EpochByImages bool
+	// FullEpochs lengthens an epoch that would have fewer rows than nine tenths of the labelled images, to as many batches as hold
+	// them all. Rounding to whole batches or passes then never drops much of the training.
+	FullEpochs bool
 }
 
 // NoClass is the Item.Class of an image whose label is not known.
@@ -90,11 +93,18 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 	}
 	s.passes = max(1, int(math.Round(float64(images)/float64(visits*cfg.Images))))
 	if cfg.EpochByImages {
-		steps := max(1, images/s.labelled())
-		s.passes = ceilDiv(steps, s.steps)
-		s.cut = s.steps*s.passes - steps
+		s.setEpoch(max(1, images/s.labelled()))
+	}
+	if cfg.FullEpochs && 10*s.StepsPerEpoch()*s.labelled() < 9*images {
+		s.setEpoch(ceilDiv(images, s.labelled()))
 	}
 	return s, nil
+}
+
+// setEpoch gives an epoch so many steps, by cutting its last pass short.
+func (s *Sampler) setEpoch(steps int) {
+	s.passes = ceilDiv(steps, s.steps)
+	s.cut = s.steps*s.passes - steps
 }
 
 // StepsPerEpoch returns the number of steps in every epoch, >= 1.

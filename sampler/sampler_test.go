@@ -312,3 +312,28 @@ func TestEpochByImages(t *testing.T) {
 	require.Equal(t, 0, s.Batch(257)[99].Epoch)
 	require.Equal(t, passes.Batch(200), s.Batch(258))
 }
+
+func TestFullEpochsDropAtMostATenth(t *testing.T) {
+	classes := make([][]int, 512) // of 5.5 images on average
+	images := 0
+	for c := range classes {
+		for range 5 + c%2 {
+			classes[c] = append(classes[c], images)
+			images++
+		}
+	}
+	for _, c := range []struct {
+		classes       int
+		byImages      bool
+		plain, filled int
+	}{{256, true, 2, 3}, {16, true, 44, 44}, {128, true, 5, 5}, {128, false, 4, 6}} {
+		cfg := Config{Shards: 2, Classes: c.classes, Images: 4, EpochByImages: c.byImages}
+		plain, err := New(cfg, classes, nil)
+		require.NoError(t, err)
+		cfg.FullEpochs = true
+		filled, err := New(cfg, classes, nil)
+		require.NoError(t, err)
+		require.Equal(t, []int{c.plain, c.filled}, []int{plain.StepsPerEpoch(), filled.StepsPerEpoch()})
+		require.Len(t, filled.Batch(run.Step(c.filled-1)), filled.Rows())
+	}
+}
