@@ -114,6 +114,7 @@ func TestAllNegativesEqualMaterialisedMixesOnEveryEngine(t *testing.T) {
 		{"both tokens, stochastic depth", small, []func(*Config){network(model.Spec{Arch: "vit4", Pool: "both", Registers: 1, Head: "norm_linear", DropPath: 0.5})}},
 		// xla compiles for seconds, so it takes only the cases above.
 		{"within shards", small, []func(*Config){wideMaps, func(c *Config) { c.Mix.WithinShards = true }}},
+		{"a draw for each class", small, []func(*Config){wideMaps, drawPerClass}},
 		{"several chunks", layoutOf{26, 2, 2}, []func(*Config){network(model.Spec{Arch: "conv4"})}},
 		{"class token, no parameters in the head", small, []func(*Config){network(model.Spec{Arch: "vit4", Head: "none"})}},
 		{"mean of the patches", small, []func(*Config){network(model.Spec{Arch: "vit4", Pool: "mean", Head: "residual"})}},
@@ -151,11 +152,17 @@ func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
 	for name, edit := range map[string]func(*Config){
 		"pairs": func(c *Config) {
 			c.Schedule.HeadOnlyEpochs, c.Average, c.GradientCache, c.Scratch = 0.2, 0.9, true, t.TempDir()
+			c.AverageWarmup = true
 		},
 		"mean over non-zero terms": func(c *Config) { c.Loss, _ = metrix.NewForm("contrastive_euclidean", nil) },
 		"mean over non-zero terms of proxies": func(c *Config) {
 			c.Loss, _ = metrix.NewForm("contrastive", map[string]float64{"margin": 0.1})
 			c.Loss.Anchors, c.Loss.Reduction, c.Shards = metrix.Proxy, metrix.MeanOverNonZero, 2
+		},
+		"a draw for each class": func(c *Config) { c.Mix.Per, c.Mix.Pairs = "class", "both" },
+		"a draw for each class, non-zero terms, within shards": func(c *Config) {
+			c.Loss, _ = metrix.NewForm("contrastive_euclidean", nil)
+			c.Mix.WithinShards, c.Mix.Per, c.Mix.Pairs, c.Shards = true, "class", "both", 2
 		},
 		"proxies as anchors, within shards": func(c *Config) {
 			c.Loss, _ = metrix.NewForm("proxy_anchor", nil)
@@ -163,9 +170,9 @@ func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := testConfig(t, metrix.LevelFeature, wideMaps, edit, func(c *Config) {
+			c := testConfig(t, metrix.LevelFeature, wideMaps, func(c *Config) {
 				c.Mix.Hardest, c.Mix.Pairs, c.Optimizer.Name, c.Schedule.Base = 0, "positive_negative", "sgd", 0.1
-			})
+			}, edit)
 			n := c.Shards
 			want, done := cluster{one, 99, []int{n}}.train(t, c)
 			require.EqualValues(t, testSteps, done.fused.Load())
@@ -217,4 +224,17 @@ func TestAllNegativesRefuseWhatCannotBeMixed(t *testing.T) {
 		_, err := open(t, testConfig(t, metrix.LevelFeature, edit, func(c *Config) { c.Mix.Hardest = 0 })).Step(t.Context(), place, batch(place, 0))
 		require.ErrorContains(t, err, words)
 	}
+}
+
+func TestEmbeddingsAreMixedWithinShardsWhoeverOwnsThem(t *testing.T) {
+	l := layoutOf{4, 3, 2}
+	c := testConfig(t, metrix.LevelEmbed, drawPerClass)
+	acrossShards, _ := l.gradientOf(t, c, 2)
+	c.Mix.EmbeddingsWithinShards = true
+	loss, gradient := l.gradientOf(t, c, 2)
+	require.Equal(t, acrossShards.Clean, loss.Clean)
+	require.Less(t, loss.Mixed, acrossShards.Mixed, "its sums have fewer terms")
+	lossOfTwo, gradientOfTwo := l.gradientOf(t, c, 1, 1)
+	require.Equal(t, loss, lossOfTwo)
+	require.Equal(t, gradient, gradientOfTwo)
 }

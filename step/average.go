@@ -38,8 +38,17 @@ func (t *Trainer) clearAverages() {
 	t.blocks.Version++
 }
 
+// averageDecay is the decay of the EMA in a step. With its warm-up, that of TensorFlow's ExponentialMovingAverage, the EMA covers about
+// the last tenth of the steps so far, until the configured decay covers less.
+func (t *Trainer) averageDecay(step run.Step) float64 {
+	if !t.cfg.AverageWarmup {
+		return t.cfg.Average
+	}
+	return min(t.cfg.Average, float64(1+step)/float64(10+step))
+}
+
 // takeAverages takes what a step has made into the averages.
-func (t *Trainer) takeAverages() error {
+func (t *Trainer) takeAverages(decay float64) error {
 	a, b := &t.average, t.blocks
 	if a.decay == 0 {
 		return nil
@@ -48,9 +57,9 @@ func (t *Trainer) takeAverages() error {
 		if err := t.replica.Fetch(); err != nil {
 			return err
 		}
-		follow(a.values[:len(b.Weights)], b.Weights, a.decay, t.cfg.Threads)
+		follow(a.values[:len(b.Weights)], b.Weights, decay, t.cfg.Threads)
 	}
-	follow(a.values[len(b.Weights):], b.Buffers, a.decay, t.cfg.Threads)
+	follow(a.values[len(b.Weights):], b.Buffers, decay, t.cfg.Threads)
 	return nil
 }
 

@@ -42,6 +42,22 @@ func TestAverages(t *testing.T) {
 	require.Equal(t, last, now())
 }
 
+// With its warm-up, even a slow EMA has all but forgotten the initial weights after a few steps.
+func TestTheEMAWarmsUp(t *testing.T) {
+	tr := open(t, testConfig(t, metrix.LevelNone, func(c *Config) { c.Average, c.AverageWarmup = 0.999, true }))
+	place := places(t, testShards)[0]
+	want := slices.Clone(tr.blocks.Weights)
+	for i, decay := range []float32{1.0 / 10, 2.0 / 11, 3.0 / 12} {
+		_, err := tr.Step(t.Context(), place, batch(place, run.Step(i)))
+		require.NoError(t, err)
+		for k, v := range tr.blocks.Weights {
+			want[k] = decay*want[k] + (1-decay)*v
+		}
+	}
+	require.InDeltaSlice(t, want, tr.average.values[:len(want)], 1e-6)
+	require.Equal(t, 0.999, tr.averageDecay(10_000))
+}
+
 // The average is the one of timm, as bench/peers/optim_golden.py has recorded it.
 func TestAveragesMatchTimm(t *testing.T) {
 	src, err := os.ReadFile("../optim/testdata/pytorch.json")

@@ -49,8 +49,10 @@ type Config struct {
 	ClipValue float64 // 0 for none
 	ClipNorm  float64
 	Average   float64 // decay of the averages of weights, see Trainer.Averaged; 0 for none
-	Schedule  optim.Schedule
-	PerEpoch  int // steps
+	// AverageWarmup begins with a lower decay, so that the averages soon forget the initial weights.
+	AverageWarmup bool
+	Schedule      optim.Schedule
+	PerEpoch      int // steps
 
 	// Phase, if not nil, is called at the end of each phase of a step with its name.
 	Phase func(name string)
@@ -64,6 +66,8 @@ type Mix struct {
 	WithinShards bool           // partners are of the same shard
 	FetchImages  bool           // images come from their owners instead of being loaded again
 	Wire         allreduce.Wire // of feature maps
+	// EmbeddingsWithinShards is WithinShards for embedding mixup, to which that field does not apply.
+	EmbeddingsWithinShards bool
 }
 
 // Memory is the cross-batch memory (XBM, Wang et al. 2020).

@@ -53,6 +53,9 @@ func transformer(c *Config) {
 	c.Network, _ = model.Build(model.Spec{Arch: "vit4", Side: testSide, Dim: 6, Width: 8, Cut: "blocks.1", DropPath: 0.5})
 }
 
+// drawPerClass gives each class its own lambda and pair type.
+func drawPerClass(c *Config) { c.Mix.Per = "class" }
+
 func open(t *testing.T, c Config) *Trainer {
 	t.Helper()
 	tr, err := New(c)

@@ -32,6 +32,10 @@ func (l *semiSupervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.
 	all, n := grad.Embeddings, len(b.Labels)
 	clear(l.grads)
 	grad.Embeddings, b.Embeddings, b.Labels = l.grads, l.rows, l.labels
+	if all := mix.Draws; all != nil {
+		mix.Draws = make([]metrix.Draw, len(l.at))
+		semi.Gather(mix.Draws, all, l.at, 1)
+	}
 	v, err := l.Supervised.Share(grad, b, mix, shard, shards)
 	if err != nil {
 		return v, err

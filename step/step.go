@@ -42,12 +42,14 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 		t.clearAverages()
 	}
 	if err == nil {
+		decay := t.averageDecay(b.Step)
+		t.blocks.AverageRate = float32(1 - decay)
 		err = t.replica.Update(t.cfg.Schedule.LR(int64(b.Step), t.cfg.PerEpoch), s.headOnly)
 		if err == nil {
 			err = t.scatterProxies()
 		}
 		if err == nil {
-			err = t.takeAverages()
+			err = t.takeAverages(decay)
 		}
 		t.cfg.Phase("update")
 	}
@@ -86,7 +88,10 @@ type step struct {
 // newStep begins the step of a batch. Its release must be called.
 func (t *Trainer) newStep(place *Place, b *Batch) *step {
 	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
-	s.mix = metrix.DrawMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step)
+	s.mix = metrix.DrawBatchMix(t.cfg.Mix.MixConfig, t.cfg.Seed, b.Step, b.Labels)
+	if t.cfg.Mix.EmbeddingsWithinShards && s.mix.Level == metrix.LevelEmbed {
+		s.mix.Blocks = t.cfg.Shards
+	}
 	s.residence = t.reside(place, b)
 	s.choosePath()
 	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.cfg.Short}

@@ -29,12 +29,15 @@ func TestStepGradientAgainstDifferences(t *testing.T) {
 		c.Network, _ = model.Build(model.Spec{Arch: "conv4", Side: testSide, Dim: 6, Width: 8, Cut: "conv2"})
 	}
 	for name, c := range map[string]Config{
-		"embed":          testConfig(t, metrix.LevelEmbed),
-		"input":          testConfig(t, metrix.LevelInput),
-		"feature":        testConfig(t, metrix.LevelFeature),
-		"feature, cut":   testConfig(t, metrix.LevelFeature, cut),
-		"feature, proxy": testConfig(t, metrix.LevelFeature, proxies),
-		"tokens":         testConfig(t, metrix.LevelFeature, transformer),
+		"embed":              testConfig(t, metrix.LevelEmbed),
+		"input":              testConfig(t, metrix.LevelInput),
+		"feature":            testConfig(t, metrix.LevelFeature),
+		"feature, cut":       testConfig(t, metrix.LevelFeature, cut),
+		"feature, proxy":     testConfig(t, metrix.LevelFeature, proxies),
+		"embed, per class":   testConfig(t, metrix.LevelEmbed, drawPerClass),
+		"input, per class":   testConfig(t, metrix.LevelInput, drawPerClass),
+		"feature, per class": testConfig(t, metrix.LevelFeature, drawPerClass),
+		"tokens":             testConfig(t, metrix.LevelFeature, transformer),
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.Mix.Weight = 2 // heavy, smooth mixing: if a partner's part were missing, it would show
@@ -79,7 +82,10 @@ func TestStepGradientAgainstDifferences(t *testing.T) {
 					b.Version++
 					return v
 				}
-				const eps = 1e-4 // below what makes other negatives the hardest
+				eps := 1e-4 // below what makes other negatives the hardest
+				if c.Mix.Hardest == 0 && where == "head" {
+					eps = 1e-3 // nothing is mined, and a small slope needs more than the rounding of the loss
+				}
 				slope := (move(eps) - move(-eps)) / (2 * eps)
 				require.InEpsilon(t, want, slope, 0.005, where)
 			}
@@ -145,6 +151,7 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 		}))
 	})
 	for _, level := range []string{metrix.LevelInput, metrix.LevelFeature, metrix.LevelEmbed} {
+		t.Run(level+" per class", func(t *testing.T) { check(t, testConfig(t, level, drawPerClass)) })
 		for _, wire := range []allreduce.Wire{allreduce.Float32, allreduce.BFloat16} {
 			t.Run(fmt.Sprint(level, wire), func(t *testing.T) {
 				check(t, testConfig(t, level, func(c *Config) { c.Mix.Wire, c.Short = wire, wire == allreduce.BFloat16 }))

@@ -97,7 +97,7 @@ func New(cfg Config) (*Trainer, error) {
 	}
 	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
 	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
-		t.blocks.Averages, t.blocks.AverageRate = t.average.values[:len(t.blocks.Weights)], float32(1-cfg.Average)
+		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
 	}
 	return t, nil
 }

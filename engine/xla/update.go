@@ -98,7 +98,8 @@ func (u *update) update(active engine.Part) []tensor {
 	}
 	if u.averages != nil {
 		a := u.argument("f32", all, u.averages)
-		blocks = append(blocks, u.do("add", a, u.times(u.single(a, float64(u.blocks.AverageRate)), u.do("subtract", blocks[0], a))))
+		rate := u.spread(u.reshape(send(u.invocation, []float32{u.blocks.AverageRate})), a) // it changes during the EMA's warm-up
+		blocks = append(blocks, u.do("add", a, u.times(rate, u.do("subtract", blocks[0], a))))
 	}
 	return blocks
 }
