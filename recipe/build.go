@@ -19,6 +19,7 @@ func (r *Recipe) NewSampler(train *dataset.Split) (*sampler.Sampler, error) {
 	}
 	cfg := sampler.Config{Seed: r.Seed, Shards: r.Batch.Shards, Classes: r.Batch.Classes, Images: r.Batch.Images, Unlabelled: r.Semi.Unlabelled}
 	cfg.EpochByImages = r.Batch.Epoch == "images"
+	cfg.FullEpochs = r.scaled() || cfg.EpochByImages && r.Version >= scalingVersion && !r.Searches()
 	if supers := supersOf(train); slices.Max(supers) > 0 {
 		cfg.SuperClasses, cfg.Supers = r.Batch.SuperClasses, supers
 	}
@@ -47,6 +48,7 @@ func (r *Recipe) NewSchedule() optim.Schedule {
 	return optim.Schedule{
 		Name: s.Name, Base: r.peakLR(), WarmupEpochs: s.WarmupEpochs, EveryEpochs: s.EveryEpochs, Factor: s.Factor,
 		HeadOnlyEpochs: s.HeadOnlyEpochs, MinLR: s.MinLR, Epochs: r.Train.Epochs, Steps: r.Train.Steps,
+		WarmupSteps: s.WarmupSteps, WarmupLimitEpochs: s.WarmupLimitEpochs, WarmupAgain: r.Version >= scalingVersion && !r.KeepsFeatures(),
 	}
 }
 

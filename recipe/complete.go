@@ -80,11 +80,12 @@ func (d *decoder) complete(r *Recipe, fill Completer) (Completion, error) {
 		}
 	}
 	for _, s := range append(always, unset...) {
-		if d.layer, err = override(s[0]); err != nil {
+		l, err := override(s[0])
+		if err != nil {
 			return more, err
 		}
-		d.file = s[1]
-		if err := d.section(r, "", d.root); err != nil {
+		l.file = s[1]
+		if err := d.apply(r, l, fromCompletion); err != nil {
 			return more, err
 		}
 	}

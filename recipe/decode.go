@@ -14,7 +14,9 @@ import (
 // decoder fills sections from a layer and remembers where each value was given.
 type decoder struct {
 	layer
-	given map[string]string // path of a key -> where
+	given   map[string]string // path of a key -> where
+	touched []string          // the keys that the current layer sets
+	history history
 }
 
 func (d *decoder) at(n *yaml.Node) string { return at(d.file, n.Line) }
@@ -40,6 +42,9 @@ func (d *decoder) section(s section, path string, n *yaml.Node) error {
 			return fmt.Errorf("%s: %s and %s are two names of one key; keep one of them", d.at(key), join(path, other), join(path, key.Value))
 		}
 		names[i], d.given[join(path, fields[i].key)] = key.Value, d.at(key)
+		if _, isSection := fields[i].value.(section); !isSection {
+			d.touched = append(d.touched, join(path, fields[i].key))
+		}
 		if err := d.value(fields[i], join(path, key.Value), value); err != nil {
 			return err
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// A key's own default is declared with its field. Every default that depends on something else is a row of dependents.
+// A key's own default is declared with its field. Every default that depends on something else is a row of dependents,
+// scalingRules or mixDependents.
 
 // dependent is a default that depends on other keys, on the pretrained model, on the data or on the hardware.
 type dependent struct {
@@ -23,8 +24,9 @@ type dependent struct {
 // filling is a recipe that is getting its dependent defaults.
 type filling struct {
 	*Recipe
-	given func(key string) bool
-	gpu   func(r *Recipe) (gpus, bf16 bool)
+	given   func(key string) bool
+	gpu     func(r *Recipe) (gpus, bf16 bool) // nil for a run on CPUs
+	history history
 }
 
 func (r *filling) arch() model.Architecture {
@@ -35,6 +37,14 @@ func (r *filling) arch() model.Architecture {
 func (r *filling) loss() metrix.Row {
 	row, _ := metrix.Find(r.Loss.Form)
 	return row
+}
+
+// defaultTrunkScale is the default learning rate of a pretrained trunk, as a multiple of that of the head.
+func (r *filling) defaultTrunkScale() float64 {
+	if r.arch().Patch > 0 {
+		return 0.01
+	}
+	return 0.1
 }
 
 // The conditions that several defaults have.
@@ -83,11 +93,7 @@ func dependents() []dependent {
 		{"model.head", "`residual`", whenPretrained + ", and `model.dim` is not", func(r *filling) bool { return pretrained(r) && !r.given("model.dim") },
 			func(r *filling) { r.Model.Head = "residual" }},
 		{"optimizer.trunk_lr_scale", "0.01 for transformers, 0.1 for convolutional networks", whenPretrained + ", and " + whenNoLR,
-			func(r *filling) bool { return pretrained(r) && !r.given(lrInFile) }, func(r *filling) {
-				if r.Optimizer.TrunkLRScale = 0.1; r.arch().Patch > 0 {
-					r.Optimizer.TrunkLRScale = 0.01
-				}
-			}},
+			func(r *filling) bool { return pretrained(r) && !r.given(lrInFile) }, func(r *filling) { r.Optimizer.TrunkLRScale = r.defaultTrunkScale() }},
 		{"model.dim", "the number of pooled features", "`model.head` is `none` or `residual`", func(r *filling) bool { return knownArch(r) && !strings.HasSuffix(r.Model.Head, "linear") },
 			func(r *filling) { r.Model.Dim = r.spec().Pooled() }},
 
@@ -119,7 +125,12 @@ func dependents() []dependent {
 		}},
 		{"loss.shards", "one for every 256 images", "`batch.shards` and `batch.micro` are not set, and there are more than 256 shards or images are compared with proxies",
 			(*filling).wantsLossShards, func(r *filling) { r.Loss.Shards = max(1, r.rows()/lossShardRows) }},
+	}
+}
 
+// mixDependents are applied after the scaling rules, whose results they pass on to the levels.
+func mixDependents() []dependent {
+	return []dependent{
 		{"mix.per", "`pair`", "the loss learns nothing from mixes with one lambda: `nca` and `proxy_nca`", func(r *filling) bool {
 			per, _ := r.leastMix()
 			return per != "step"
@@ -131,18 +142,23 @@ func dependents() []dependent {
 // Rows for several keys, which look themselves at which of them are set.
 const eachParameter, eachLevelKey = "loss.params.*", "mix.LEVEL.*"
 
-// fillDependent applies the dependent defaults, and returns for each key the last one that did.
-func (r *Recipe) fillDependent(given func(path string) bool, gpu func(*Recipe) (gpus, bf16 bool)) (applied map[string]dependent) {
-	if gpu == nil {
-		gpu = func(*Recipe) (gpus, bf16 bool) { return false, false }
+// fill applies the dependent defaults, and returns for each key the last one that did.
+func (r *filling) fill() (applied map[string]dependent) {
+	if r.gpu == nil {
+		r.gpu = func(*Recipe) (gpus, bf16 bool) { return false, false }
 	}
-	f, applied := &filling{r, given, gpu}, map[string]dependent{}
-	for _, d := range dependents() {
-		if d.set != nil && !given(d.key) && (d.applies == nil || d.applies(f)) {
-			d.set(f)
-			applied[d.key] = d
+	applied = map[string]dependent{}
+	apply := func(rules []dependent, replacesGiven bool) {
+		for _, d := range rules {
+			if d.set != nil && (replacesGiven || !r.given(d.key)) && (d.applies == nil || d.applies(r)) {
+				d.set(r)
+				applied[d.key] = d
+			}
 		}
 	}
+	apply(dependents(), false)
+	apply(scalingRules(), true)
+	apply(mixDependents(), false)
 	return applied
 }
 

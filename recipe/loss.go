@@ -33,8 +33,8 @@ type Mix struct {
 type MixLevel struct {
 	Weight  float64 // weight of the mixed loss (w in the paper)
 	Alpha   float64 // the mixing factor lambda is drawn from Beta(alpha, alpha)
-	Pairs   string  // which pairs are mixed; "both" draws positive_negative or anchor_negative in each step (for proxies always positive_negative)
-	Per     string  // draw one lambda for each "step" or for each "pair"
+	Pairs   string  // which pairs are mixed; "both" draws positive_negative or anchor_negative as mix.per says (for proxies always positive_negative)
+	Per     string  // draw one lambda and pair type for each "step", as in the paper, or for each "class" of the batch; or one lambda for each "pair"
 	Hardest int     // number of hardest negatives that are mixed; 0 mixes all of them, which input mixup cannot do
 }
 
@@ -46,7 +46,7 @@ type Batch struct {
 	GradientCache string // gradient accumulation for losses over the whole batch (GradCache): with "on", the activations of only one shard are in memory at a time, and each shard has a second forward pass
 	Micro         int    // micro-batch size: sets batch.shards and turns on the gradient cache; 0 leaves both as they are
 	SuperClasses  int    // hierarchical sampling: the classes of a batch come from so many super classes, equally many from each; must divide batch.classes. 0 samples from all, as does data without super classes
-	Epoch         string // length of an epoch: whole passes over the "classes", as many as see about every image once; or as many batches as fit into the training "images", as in PyTorch with drop_last
+	Epoch         string // length of an epoch: whole passes over the "classes", as many as see about every image once; or as many batches as fit into the training "images", as in PyTorch with drop_last, and one more if over a tenth would be left out
 }
 
 // Memory is the cross-batch memory (XBM): embeddings of earlier steps, with which the anchors are also compared.
@@ -95,7 +95,7 @@ func (m *MixLevel) fields() []field {
 		numberField("weight", &m.Weight, 0, 1000).initially(0.4),
 		positiveField("alpha", &m.Alpha, 1e6).initially(2),
 		choice("pairs", &m.Pairs, "positive_negative", "anchor_negative", "both", "same_class").initially("both"),
-		choice("per", &m.Per, "step", "pair"),
+		choice("per", &m.Per, "step", "pair", "class"),
 		intField("hardest", &m.Hardest, 0, maxShards),
 	}
 }

@@ -10,6 +10,8 @@ type Origin struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
 	From  string `json:"from"` // a line of a file, an override, what has completed the recipe, or a default with its condition
+	// Note, if not empty, is a sentence for whoever has set the key: it has no effect, or does not follow the batch size.
+	Note string `json:"note,omitempty"`
 }
 
 // Dependent explains a default that depends on other keys, on the pretrained model, on the data or on the hardware.
@@ -17,7 +19,7 @@ type Dependent struct{ Key, Default, When string }
 
 // Dependents lists them. Of several for a key, the last that applies holds.
 func Dependents() (all []Dependent) {
-	rules := dependents()
+	rules := slices.Concat(dependents(), scalingRules(), mixDependents())
 	slices.SortStableFunc(rules, func(a, b dependent) int { // what a Completer sets counts as set, so it has the last word
 		if a.key == b.key && (a.set == nil) != (b.set == nil) {
 			return map[bool]int{true: 1, false: -1}[a.set == nil]
@@ -25,17 +27,17 @@ func Dependents() (all []Dependent) {
 		return strings.Compare(a.key, b.key)
 	})
 	for _, d := range rules {
-		all = append(all, Dependent{d.key, d.value, d.when})
+		all = append(all, Dependent{usualPath(Default(), d.key), d.value, d.when})
 	}
 	return all
 }
 
 // origins explains every key of a recipe.
-func origins(s section, path string, given map[string]string, applied map[string]dependent) (all []Origin) {
+func origins(s section, path string, given map[string]string, applied map[string]dependent, notes map[string]string) (all []Origin) {
 	for _, f := range s.fields() {
 		key := join(path, f.key)
 		if sub, ok := f.value.(section); ok {
-			all = append(all, origins(sub, key, given, applied)...)
+			all = append(all, origins(sub, key, given, applied, notes)...)
 			continue
 		}
 		rule := key
@@ -44,8 +46,11 @@ func origins(s section, path string, given map[string]string, applied map[string
 		} else if key == "loss.params" {
 			rule = eachParameter
 		}
-		o := Origin{join(path, f.shownKey()), f.shownValue(), given[key]}
+		o := Origin{Key: join(path, f.shownKey()), Value: f.shownValue(), From: given[key], Note: notes[key]}
+		_, replaced := applied[key]
 		switch d, depends := applied[rule]; {
+		case o.From != "" && replaced:
+			o.From += ", scaled to the batch size"
 		case o.From != "":
 		case !depends:
 			o.From = "default"

@@ -61,13 +61,16 @@ func decode(layers []layer, set []string, fill Completer) (*Recipe, error) {
 	}
 	r := &Recipe{}
 	initialise(r)
-	d := decoder{given: map[string]string{}}
+	d := decoder{given: map[string]string{}, history: history{statements: map[string]statement{}}}
 	for _, l := range layers {
-		d.layer = l
-		if err := d.section(r, "", l.root); err != nil {
+		from := fromFile
+		if isOverride(l.file) {
+			from = fromOverride
+		}
+		if err := d.apply(r, l, from); err != nil {
 			return nil, err
 		}
-		if !isOverride(l.file) {
+		if from == fromFile {
 			d.given[lrInFile] = d.given["optimizer.lr"]
 		}
 	}
@@ -78,9 +81,10 @@ func decode(layers []layer, set []string, fill Completer) (*Recipe, error) {
 			return nil, err
 		}
 	}
-	applied := r.fillDependent(d.gives, more.GPU)
+	f := &filling{Recipe: r, given: d.gives, gpu: more.GPU, history: d.history}
+	applied := f.fill()
 	if more.Explain != nil {
-		more.Explain(origins(r, "", d.given, applied))
+		more.Explain(origins(r, "", d.given, applied, f.notes()))
 	}
 	if p := r.problem(); p != nil {
 		return nil, fmt.Errorf("%s: %s", p.place(file, d.given), p.text)

@@ -59,7 +59,7 @@ memory: {size: 1000, start_step: 50}
 semi: {labelled: 0.3, least: 3, unlabelled: 0, weight: 0.5, neighbors: 8, damping: 0.7, form: angular, margin: 0.3, angle: 40, signed: yes, orthogonal: yes}
 batch: {classes: 20, images: 5, shards: 10, gradient_cache: on, micro: 10, epoch: images}
 optimizer: {name: sgd, lr: 6e-4, weight_decay: 0, momentum: 0.8, betas: [0.8, 0.99], eps: 1e-6, proxy_lr_scale: 10, clip_value: 0, clip_norm: 1}
-schedule: {name: cosine, warmup_epochs: 0.5, every_epochs: 20, factor: 0.5, head_only_epochs: 0, min_lr: 1e-6}
+schedule: {name: cosine, warmup_epochs: 0.5, warmup_steps: 7, warmup_limit_epochs: 1.5, every_epochs: 20, factor: 0.5, head_only_epochs: 0, min_lr: 1e-6}
 train: {epochs: 3, steps: 20, eval_every_epochs: 0, eval_every_steps: 5, checkpoint_every_steps: 7, keep: 2, wire: short}
 eval: {recall: [1, 2, 4, 8], geometry: yes}
 compare: without_mixing
@@ -67,7 +67,7 @@ workers: 3
 engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2}
 `
 	want := &Recipe{
-		Version: 3, Name: "all", Seed: 1<<64 - 1,
+		Version: 4, Name: "all", Seed: 1<<64 - 1,
 		Data: Data{
 			Layout: "sop", Path: "/data/a b", Protocol: "auto", Refit: "yes", Decoder: "turbo", Store: 128, ExifRotation: "on", Broken: "replace", Synth: Synth{"products", 120, 0, 9, 64, 2}, Size: 48, Resize: 56, Fit: "squeeze", Filter: "lanczos",
 			Augment: Augment{[]float64{0.3, 1}, []float64{0.5, 2}, 0.25, 0.2, 0, 9, 0},
@@ -83,8 +83,8 @@ engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2}
 		Memory:    Memory{1000, 50},
 		Semi:      Semi{0.3, 3, 0, 0.5, 8, 0.7, "angular", 0.3, 40, "yes", "yes"},
 		Batch:     Batch{20, 5, 10, "on", 10, 0, "images"},
-		Optimizer: Optimizer{"sgd", 6e-4, 0, "sqrt", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 1, 1, 10, 0, 1, 0},
-		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6},
+		Optimizer: Optimizer{"sgd", 6e-4, 0, "auto", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 1, 1, 10, 0, 1, 0},
+		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6, 7, 1.5},
 		Train:     Train{3, 20, 0, 5, 7, 0, 2, "short"},
 		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0},
 		Compare:   "without_mixing",

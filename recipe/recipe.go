@@ -5,7 +5,7 @@ import "reflect"
 // Recipe is one training run. Make one with Parse, Load or Default; check a changed one with
 // Validate.
 type Recipe struct {
-	Version   int    // version of the rules for splits and model selection (docs/compatibility.md); a resumed run keeps its own
+	Version   int    // version of the rules for splits, model selection and scaling (docs/compatibility.md); a resumed run keeps its own
 	Name      string // name of the run and of its folder
 	Seed      uint64 // random seed; with the recipe it makes the run bitwise reproducible
 	Data      Data
@@ -28,7 +28,8 @@ type Recipe struct {
 func Default() *Recipe {
 	r := &Recipe{}
 	initialise(r)
-	r.fillDependent(func(string) bool { return false }, nil)
+	f := &filling{Recipe: r, given: func(string) bool { return false }}
+	f.fill()
 	return r
 }
 
@@ -48,7 +49,7 @@ func initialise(s section) {
 
 func (r *Recipe) fields() []field {
 	return []field{
-		intField("version", &r.Version, 1, 3).addedWith("1").initially(3),
+		intField("version", &r.Version, 1, 4).addedWith("1").initially(4),
 		{key: "name", value: &r.Name, valid: "1 to 64 letters, digits, '-' or '_'", schema: schema{"pattern": "^[A-Za-z0-9_-]{1,64}$"}, ok: validName(&r.Name), initial: "run"},
 		{key: "seed", value: &r.Seed, valid: "a whole number from 0 to 18446744073709551615", schema: schema{"minimum": 0}, initial: 1},
 		{key: "data", value: &r.Data},

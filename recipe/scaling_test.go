@@ -1,6 +1,9 @@
 package recipe
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -15,6 +18,12 @@ func TestTheLearningRateFollowsTheBatchSize(t *testing.T) {
 		{nil, 0.002},
 		{[]string{"batch.classes=64"}, 0.004},
 		{[]string{"batch.classes=4"}, 0.001},
+		{[]string{"batch.classes=1024"}, 0.008},
+		{[]string{"batch.classes=1024", "optimizer.lr_scaling=sqrt"}, 0.016},
+		{[]string{"batch.classes=1024", "version=3"}, 0.016},
+		{[]string{"batch.classes=64", "optimizer.lr=0.01"}, 0.01},
+		{[]string{"batch.classes=64", "optimizer.lr=0.01", "optimizer.lr_batch_size=64"}, 0.02},
+		{[]string{"batch.classes=64", "optimizer.lr=0.01", "version=3"}, 0.02},
 		{[]string{"batch.classes=64", "optimizer.lr_scaling=linear"}, 0.008},
 		{[]string{"batch.classes=64", "optimizer.lr_scaling=none"}, 0.002},
 		{[]string{"batch.classes=64", "optimizer.lr_batch_size=0"}, 0.002},
@@ -28,4 +37,118 @@ func TestTheLearningRateFollowsTheBatchSize(t *testing.T) {
 	}
 	_, err := Parse("r.yaml", []byte(text), []string{"batch.classes=4", "schedule.min_lr=0.0015"})
 	require.ErrorContains(t, err, "scaled to 0.001 for a batch of 16")
+}
+
+// tuned is a recipe for a batch of 64 that sets everything which follows the batch size, but not optimizer.lr_batch_size.
+const tuned = `
+model: {arch: resnet18, pretrained: any}
+mix: {level: embed, per: step}
+memory: {size: 4096, start_step: 1000}
+batch: {classes: 16, images: 4, shards: 2}
+optimizer: {lr: 0.002, trunk_lr_scale: 0.1, betas: [0.9, 0.999], ema_decay: 0.999}
+schedule: {name: cosine, warmup_epochs: 1, min_lr: 0.002}
+train: {epochs: 20}
+`
+
+func parseTuned(t *testing.T, set ...string) *Recipe {
+	t.Helper()
+	r, err := Parse("r.yaml", []byte(tuned), set)
+	require.NoError(t, err)
+	return r
+}
+
+func TestARecipeFollowsALargerBatch(t *testing.T) {
+	r := parseTuned(t, "batch.classes=256")
+	require.ElementsMatch(t, []string{
+		"mix.per is class instead of step", "mix.input.per is class instead of step",
+		"mix.feature.per is class instead of step", "mix.embed.per is class instead of step",
+		"memory.start_step is 63 instead of 1000", "batch.classes is 256 instead of 16", "batch.shards is 32 instead of 2",
+		"optimizer.lr_batch_size is 64 instead of 0", "optimizer.betas is [0.8, 0.98412] instead of [0.9, 0.999]",
+		"optimizer.trunk_lr_scale is 0.05 instead of 0.1", "optimizer.average is 0.98412 instead of 0.999",
+		"schedule.warmup_steps is 100 instead of 0", "schedule.warmup_limit_epochs is 4 instead of 0",
+	}, r.Changes(parseTuned(t)))
+	s := r.NewSchedule()
+	require.Equal(t, 0.008, s.Base)
+	for perEpoch, want := range map[int]int64{5: 20, 50: 100, 500: 500} {
+		require.Equal(t, want, s.Warmup(perEpoch), "%d steps in an epoch", perEpoch)
+	}
+
+	r = parseTuned(t, "batch.classes=256", "train.steps=200")
+	require.EqualValues(t, 40, r.NewSchedule().Warmup(5))
+	require.Equal(t, 0.999, r.Optimizer.Average, "the run has as many steps with any batch")
+}
+
+func TestARecipeFollowsASmallerBatch(t *testing.T) {
+	require.ElementsMatch(t, []string{
+		"memory.start_step is 4000 instead of 1000", "batch.classes is 4 instead of 16", "optimizer.lr_batch_size is 64 instead of 0",
+		"optimizer.average is 0.9997499 instead of 0.999", "schedule.min_lr is 0.001 instead of 0.002",
+	}, parseTuned(t, "batch.classes=4").Changes(parseTuned(t)))
+}
+
+func TestTheCommandLineWinsOverScaling(t *testing.T) {
+	for _, set := range []string{
+		"optimizer.betas=[0.9, 0.999]", "optimizer.average=0.999", "optimizer.trunk_lr_scale=0.1", "mix.per=step", "mix.embed.per=step",
+		"batch.shards=2", "memory.start_step=1000", "schedule.warmup_steps=7",
+	} {
+		for _, order := range [][]string{{set, "batch.classes=256"}, {"batch.classes=256", set}} {
+			require.Contains(t, settings(parseTuned(t, order...), ""), set)
+		}
+	}
+	require.EqualValues(t, 5, parseTuned(t, "batch.classes=256", "schedule.warmup_epochs=1").NewSchedule().Warmup(5))
+	require.EqualValues(t, 70, parseTuned(t, "batch.classes=256", "schedule.warmup_steps=70").NewSchedule().Warmup(5))
+}
+
+func TestEarlierVersionsScaleNothingByThemselves(t *testing.T) {
+	require.Equal(t, []string{"batch.classes is 256 instead of 16"}, parseTuned(t, "version=3", "batch.classes=256").Changes(parseTuned(t, "version=3")))
+	require.False(t, parseTuned(t, "version=3").NewSchedule().WarmupAgain)
+}
+
+// A run is scaled once: neither its resolved recipe nor the repeated command changes it, whichever version it began with.
+func TestAScaledRunGoesOnAsItBegan(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "r.yaml")
+	require.NoError(t, os.WriteFile(path, []byte(tuned), 0o644))
+	for _, set := range [][]string{{"batch.classes=256"}, {"batch.classes=4"}, {"batch.classes=256", "optimizer.lr=0.01"}, {"batch.images=16"}} {
+		for _, version := range []string{"version=3", "version=4"} {
+			begun := parseTuned(t, append(slices.Clone(set), version)...)
+			resolved, err := Parse("recipe.yaml", begun.Canonical(), nil)
+			require.NoError(t, err)
+			require.Equal(t, begun, resolved, "%v %s", set, version)
+			resumed, err := LoadFor(begun, path, set...)
+			require.NoError(t, err)
+			require.Equal(t, begun, resumed, "%v %s", set, version)
+		}
+	}
+}
+
+func TestAResolvedRecipeIsScaledFromItsOwnBatch(t *testing.T) {
+	got, err := Parse("recipe.yaml", parseTuned(t, "batch.classes=64").Canonical(), []string{"batch.classes=256"})
+	require.NoError(t, err)
+	want := parseTuned(t, "batch.classes=256")
+	require.Equal(t, want.Batch, got.Batch)
+	require.Equal(t, want.NewSchedule(), got.NewSchedule())
+	require.Equal(t, want.Optimizer.TrunkLRScale, got.Optimizer.TrunkLRScale)
+	require.InDelta(t, want.Optimizer.Average, got.Optimizer.Average, 1e-4)
+}
+
+func TestThePapersRecipesKeepItsMethodAtItsBatch(t *testing.T) {
+	for _, name := range []string{"sop/multi_similarity_metrix_feature", "cub/contrastive_metrix_embed", "cars/proxy_anchor_metrix_input"} {
+		r, err := Load(name)
+		require.NoError(t, err)
+		earlier, err := Load(name, "version=3")
+		require.NoError(t, err)
+		require.Equal(t, []string{"version is 4 instead of 3", "optimizer.lr_scaling is auto instead of sqrt"}, r.Changes(earlier))
+		require.Zero(t, r.Optimizer.LRBatchSize)
+		require.Zero(t, r.NewSchedule().Warmup(595))
+	}
+}
+
+func TestTheLargeRecipesDrawPerClassAndKeepPublishedTrunkRates(t *testing.T) {
+	for name, most := range map[string]float64{"sop/metrix_8gpu": 6e-4, "sop/metrix_32gpu": 6e-4, "sop/metrix_vit_s16_32gpu": 5e-5} {
+		r, err := Load(name)
+		require.NoError(t, err)
+		require.Equal(t, "class", r.Mix.Feature.Per, name)
+		require.Equal(t, 0.8, r.Optimizer.Betas[0], name)
+		require.GreaterOrEqual(t, r.NewSchedule().Warmup(14), int64(100), name)
+		require.LessOrEqual(t, r.NewSchedule().Base*r.Optimizer.TrunkLRScale, most*1.001, name)
+	}
 }

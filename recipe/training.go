@@ -6,8 +6,8 @@ import "github.com/metrixml/metrix/optim"
 type Optimizer struct {
 	Name         string    // optimizer
 	LR           float64   // peak learning rate
-	LRBatchSize  int       // batch size in images for which optimizer.lr was chosen; another batch size scales it by optimizer.lr_scaling (docs/scaling.md). 0 never scales it
-	LRScaling    string    // learning rate scaling rule: with the square root of the batch size ("sqrt"), in proportion to it ("linear"), or "none"
+	LRBatchSize  int       // base batch size in images, for which optimizer.lr and the other hyperparameters were chosen; another batch size scales them (docs/scaling.md). 0 scales nothing
+	LRScaling    string    // learning rate scaling rule: with the square root of the batch size ("sqrt"), the same up to a factor of 4, and less for a pretrained trunk ("auto"), in proportion to it ("linear"), or "none"
 	WeightDecay  float64   // weight decay; not applied to biases and norms
 	Momentum     float64   // momentum of sgd
 	Betas        []float64 // betas of adam and adamw
@@ -17,17 +17,20 @@ type Optimizer struct {
 	ProxyLRScale float64   // learning rate of the proxies, as a multiple of that of the head
 	ClipValue    float64   // gradient clipping by value, to [-clip_value, clip_value]; 0 for none
 	ClipNorm     float64   // gradient clipping by the global L2 norm; 0 for none
-	Average      float64   // decay of the exponential moving average (EMA) of the weights, such as 0.999, which is then evaluated and saved; 0 for none
+	Average      float64   // decay of the exponential moving average (EMA) of the weights, such as 0.999, which is then evaluated and saved; 0 for none. In step t it is at most (1 + t) / (10 + t)
 }
 
 // Schedule is the learning rate schedule. Epochs count from the start of the run.
 type Schedule struct {
 	Name           string  // shape of the schedule
-	WarmupEpochs   float64 // epochs of linear warmup
+	WarmupEpochs   float64 // epochs of linear warm-up; it begins again when schedule.head_only_epochs are over
 	EveryEpochs    int     // for step: number of epochs after which the learning rate is multiplied by schedule.factor
 	Factor         float64 // for step: factor of the learning rate
 	HeadOnlyEpochs float64 // number of first epochs that train only the embedding layer and the proxies
 	MinLR          float64 // for cosine: final learning rate
+
+	WarmupSteps       int64   // least number of warm-up steps; the warm-up is the longer of this and schedule.warmup_epochs
+	WarmupLimitEpochs float64 // schedule.warmup_steps is cut to so many epochs; 0 for no limit
 }
 
 // Train says how long a run trains, and when it evaluates and writes checkpoints.
@@ -50,12 +53,14 @@ type Eval struct {
 	Queries   int     // intermediate evaluations, which choose the best checkpoint, take a fixed random sample of at most so many queries; 0 takes 10 000 of a test set with more than 65 536, and all of a smaller one
 }
 
+const defaultLR = 1e-3
+
 func (o *Optimizer) fields() []field {
 	return []field{
 		choice("name", &o.Name, optim.Names()...).initially("adamw"),
-		positiveField("lr", &o.LR, 1000).initially(1e-3),
+		positiveField("lr", &o.LR, 1000).initially(defaultLR),
 		intField("lr_batch_size", &o.LRBatchSize, 0, maxShards).addedWith("0"),
-		choice("lr_scaling", &o.LRScaling, "sqrt", "linear", "none").addedWith("sqrt"),
+		choice("lr_scaling", &o.LRScaling, "sqrt", "linear", "none", "auto").addedWith("sqrt"),
 		numberField("weight_decay", &o.WeightDecay, 0, 1000).initially(1e-4),
 		belowOneField("momentum", &o.Momentum).initially(0.9),
 		{key: "betas", value: &o.Betas, valid: "2 numbers, each at least 0 and below 1", schema: listOfNumbers(2, 0, 1), ok: validBetas(&o.Betas), initial: []float64{0.9, 0.999}},
@@ -73,6 +78,8 @@ func (s *Schedule) fields() []field {
 	return []field{
 		choice("name", &s.Name, "constant", "step", "cosine"),
 		numberField("warmup_epochs", &s.WarmupEpochs, 0, maxEpochs),
+		intField("warmup_steps", &s.WarmupSteps, 0, maxCount).addedWith("0"),
+		numberField("warmup_limit_epochs", &s.WarmupLimitEpochs, 0, maxEpochs).addedWith("0"),
 		intField("every_epochs", &s.EveryEpochs, 1, maxEpochs).initially(10),
 		positiveField("factor", &s.Factor, 10).initially(0.25),
 		numberField("head_only_epochs", &s.HeadOnlyEpochs, 0, maxEpochs),

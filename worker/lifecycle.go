@@ -130,6 +130,9 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *Evaluation) StepRe
 		if rec.Lambda = round3(out.Mix.Lambda); out.Mix.Weight > 0 {
 			rec.MixLevel, rec.MixPairs = out.Mix.Level, out.Mix.PairsOf(t.form).String()
 		}
+		if out.Mix.Draws != nil && !t.form.UsesProxies() {
+			rec.MixPairs = t.cfg.Recipe.Mix.Config().At(out.Mix.Level).Pairs
+		}
 	}
 	sent := g.ring.Stats()
 	if g.World > 1 {

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/split"
@@ -102,6 +103,8 @@ func stepConfig(cfg *Config, train *dataset.Split, s *sampler.Sampler) (c step.C
 		Decay:      o.WeightDecay, ProxyRate: o.ProxyLRScale, ClipValue: o.ClipValue, ClipNorm: o.ClipNorm, Average: o.Average, Short: r.Train.Wire == "short",
 		Schedule: r.NewSchedule(), PerEpoch: s.StepsPerEpoch(),
 	}
+	c.Mix.EmbeddingsWithinShards = c.Mix.WithinShards && !compat.Of(r).EmbeddingsAcrossShards
+	c.AverageWarmup = !compat.Of(r).ConstantEMADecay && !r.Searches()
 	if r.Mix.Wire == "bfloat16" {
 		c.Mix.Wire = allreduce.BFloat16
 	}

@@ -20,6 +20,9 @@ type Options struct {
 	RoundedValidation bool // data.validation is rounded to 1/n, and holds out that much of the classes and again of the other images
 	SeparateClasses   bool // a class is held out without those that share a group with it
 	OnlyWeightsFrom   bool // --from RUN draws new proxies, and turns off the defaults for pretrained models
+
+	EmbeddingsAcrossShards bool // embedding mixup ignores mix.partners
+	ConstantEMADecay       bool // the EMA has no warm-up
 }
 
 // Of returns the options of a recipe.
@@ -30,6 +33,7 @@ func Of(r *recipe.Recipe) Options {
 		Ungrouped: legacy || first, StrictSelection: legacy || first, AlwaysRefitsHead: first,
 		FeaturesByBatch: legacy || first, PublishedPixels: legacy || first,
 		RoundedValidation: legacy || r.Version < 3, SeparateClasses: r.Version < 3, OnlyWeightsFrom: r.Version < 3,
+		EmbeddingsAcrossShards: r.Version < 4, ConstantEMADecay: r.Version < 4,
 	}
 }
 

@@ -42,11 +42,32 @@ func (p *preparation) movedDefaults(ctx context.Context) (moved []string) {
 		known[o.Key] = strings.HasPrefix(o.From, "--set ")
 	}
 	for _, row := range rows {
-		if key := row[0]; !known[key] && !known[mixLevel.ReplaceAllString(key, "mix.")] {
-			known[key], moved = true, append(moved, fmt.Sprintf("%s is %s instead of %s", key, row[2], row[1]))
+		key := usualName(row[0])
+		if !known[key] && !known[mixLevel.ReplaceAllString(key, "mix.")] {
+			known[key] = true
+			moved = append(moved, fmt.Sprintf("%s is %s instead of %s", key, row[2], row[1]))
 		}
 	}
 	return moved
+}
+
+// usualName is the name by which origins and documents know a key, such as optimizer.ema_decay for optimizer.average.
+func usualName(key string) string {
+	found, err := recipe.Explain(key)
+	if err != nil {
+		return key
+	}
+	return found[0].Keys[0].Path
+}
+
+// keyNotes lists the keys that the recipe sets in vain, or that keep it from following its batch size.
+func (p *preparation) keyNotes() (notes []string) {
+	for _, o := range p.origins {
+		if o.Note != "" {
+			notes = append(notes, o.Note)
+		}
+	}
+	return notes
 }
 
 // highTrunkRate warns if Adam trains a pretrained trunk at ten times the default rate or more, before scaling to the batch size.

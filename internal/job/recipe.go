@@ -53,6 +53,7 @@ func (p *preparation) resolve(ctx context.Context) (err error) {
 	if moved := p.movedDefaults(ctx); len(moved) > 0 {
 		p.Say("Note: the overrides also change keys that depend on them: %s.", strings.Join(moved, ", "))
 	}
+	p.each("Note:", p.keyNotes()...)
 	return nil
 }
 

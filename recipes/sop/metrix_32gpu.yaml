@@ -1,6 +1,6 @@
 # Trains: multi_similarity_metrix_feature.yaml on 32 GPUs, with a batch of 4000.
-# Reproduces: no published run. The learning rate is scaled as in the recipe for 8 GPUs, to
-#   3.8e-3. That rate is untested on SOP, and may be too high (docs/scaling.md).
+# Reproduces: no published run. The hyperparameters follow the batch size as in the recipe for
+#   8 GPUs, which is untested on SOP. The trunk keeps the paper's learning rate.
 # Score: not yet measured; the paper has R@1 81.0 with a batch of 100.
 # Time: docs/scaling.md has an estimate.
 # Command: metrix train recipes/sop/metrix_32gpu.yaml --data DIR --devices 8 --tasks 4

@@ -1,6 +1,6 @@
 # Trains: vit_s16.yaml with Metrix at feature level on 32 GPUs, with a batch of 4096.
-# Reproduces: no published run. The learning rate grows with the square root of the batch, to
-#   4.6e-3. That rate is untested on SOP (docs/scaling.md). Tokens are mixed within a shard, so
+# Reproduces: no published run. The hyperparameters follow the batch size (docs/scaling.md), which
+#   is untested on SOP. The trunk's learning rate becomes 4e-5. Tokens are mixed within a shard, so
 #   that none leave their GPU.
 # Score: none known; vit_s16.yaml is the run to compare with.
 # Time: docs/scaling.md has an estimate.
@@ -10,6 +10,6 @@ extends: vit_s16.yaml
 name: sop_metrix_vit_s16_32gpu
 mix: {level: feature, weight: 0.4, hardest: 0, partners: shard}
 batch: {classes: 1024, images: 4, micro: 0, shards: 32} # tensor cores want a multiple of 8 images
-optimizer: {lr: 1e-3, lr_batch_size: 192, lr_scaling: sqrt}
+optimizer: {lr: 1e-3, lr_batch_size: 192}
 schedule: {warmup_epochs: 5}
 train: {epochs: 100, eval_every_epochs: 5, checkpoint_every_steps: 120} # about ten epochs

@@ -2,7 +2,7 @@ package dryrun
 
 import (
 	"fmt"
-	"math"
+	"strings"
 
 	"github.com/metrixml/metrix/recipe"
 )
@@ -14,11 +14,13 @@ type Rates struct {
 	Proxies     float64 `json:"proxies,omitempty"`
 	WarmupSteps int64   `json:"warmup_steps"`
 	Scaling     string  `json:"scaling,omitempty"` // for people
+
+	others string // the further hyperparameters that follow the batch size
 }
 
 func (d *Plan) rates(r *recipe.Recipe) Rates {
 	o := r.Optimizer
-	rates := Rates{Head: r.NewSchedule().Base, WarmupSteps: int64(math.Round(r.Schedule.WarmupEpochs * float64(d.PerEpoch)))}
+	rates := Rates{Head: r.NewSchedule().Base, WarmupSteps: r.NewSchedule().Warmup(d.PerEpoch)}
 	if !r.KeepsFeatures() {
 		rates.Trunk = rates.Head * o.TrunkLRScale
 	}
@@ -28,7 +30,25 @@ func (d *Plan) rates(r *recipe.Recipe) Rates {
 	if rates.Head != o.LR {
 		rates.Scaling = fmt.Sprintf("%s scaling of %.3g from a batch of %d to %d", o.LRScaling, o.LR, o.LRBatchSize, d.Batch.Rows)
 	}
+	if o.LRBatchSize > 0 && o.LRBatchSize != d.Batch.Rows {
+		rates.others = followers(r)
+	}
 	return rates
+}
+
+// followers states the hyperparameters that follow the batch size beside learning rate and warm-up, each after a semicolon.
+func followers(r *recipe.Recipe) (text string) {
+	o := r.Optimizer
+	if strings.HasPrefix(o.Name, "adam") {
+		text += fmt.Sprintf("; betas %v and %v", o.Betas[0], o.Betas[1])
+	}
+	if o.Average > 0 {
+		text += fmt.Sprintf("; EMA decay %v", o.Average)
+	}
+	if r.Mix.Level != "none" {
+		text += "; one lambda per " + r.Mix.Config().At(r.Mix.Level).Per
+	}
+	return text
 }
 
 // Schedule states the learning rates, the warm-up and the number of steps.
@@ -44,24 +64,32 @@ func (d *Plan) Schedule() string {
 	if r.Scaling != "" {
 		text += " (" + r.Scaling + ")"
 	}
-	return fmt.Sprintf("%s; %d steps, %d of them warm-up", text, d.Steps, min(r.WarmupSteps, d.Steps))
+	return fmt.Sprintf("%s; %d steps, %d of them warm-up%s", text, d.Steps, min(r.WarmupSteps, d.Steps), r.others)
 }
 
-// enoughSteps comes from the curve in docs/scaling.md: a larger batch lost nothing in 1125 steps, and 2 points of Recall@1 in 300.
-const enoughSteps = 1000
+// Below so many steps, a larger batch lost accuracy in the measurements of docs/results.md. Group norm needs more steps than batch norm.
+const (
+	enoughSteps              = 300
+	enoughStepsWithGroupNorm = 1000
+)
 
 // FewSteps warns of a batch above optimizer.lr_batch_size that leaves too few steps.
 func (d *Plan) FewSteps(r *recipe.Recipe) []string {
-	if base := r.Optimizer.LRBatchSize; base == 0 || d.Batch.Rows <= base || d.Steps >= enoughSteps || r.Searches() {
+	enough, otherwise := int64(enoughSteps), "Use a smaller batch"
+	if r.Model.Norm == "group" && r.Model.Pretrained == "" {
+		enough, otherwise = enoughStepsWithGroupNorm, "Use model.norm batch, which needs far fewer steps than group norm, or a smaller batch"
+	}
+	if base := r.Optimizer.LRBatchSize; base == 0 || d.Batch.Rows <= base || d.Steps >= enough || r.Searches() {
 		return nil
 	}
-	remedy := fmt.Sprint("train.epochs=", (enoughSteps+d.PerEpoch-1)/d.PerEpoch)
+	perEpoch := int64(d.PerEpoch)
+	remedy := fmt.Sprint("train.epochs=", (enough+perEpoch-1)/perEpoch)
 	if r.Train.Steps > 0 {
-		remedy = fmt.Sprint("train.steps=", enoughSteps)
+		remedy = fmt.Sprint("train.steps=", enough)
 	}
 	if r.Schedule.Name == "step" {
 		remedy += " and a proportionally larger schedule.every_epochs"
 	}
-	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, large batches can lose accuracy under any scaling rule "+
-		"(docs/scaling.md). Use a smaller batch, or --set %s", d.Batch.Rows, d.Steps, enoughSteps, remedy)}
+	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, a large batch can lose accuracy (docs/scaling.md). %s, or --set %s",
+		d.Batch.Rows, d.Steps, enough, otherwise, remedy)}
 }

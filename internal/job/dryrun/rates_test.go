@@ -22,13 +22,14 @@ func planOnSOP(t *testing.T, name string, set ...string) (*Plan, *recipe.Recipe)
 
 func TestThePlanStatesTheScaledRates(t *testing.T) {
 	d, _ := planOnSOP(t, "sop/metrix_32gpu")
-	require.Equal(t, "learning rate 0.00379 for the head, 0.00379 for the trunk (sqrt scaling of 0.0006 from a batch of 100 to 4000); 1400 steps, 70 of them warm-up", d.Schedule())
+	require.Equal(t, "learning rate 0.0024 for the head, 0.0006 for the trunk (auto scaling of 0.0006 from a batch of 100 to 4000); "+
+		"1400 steps, 100 of them warm-up; betas 0.8 and 0.96077; one lambda per class", d.Schedule())
 	d, _ = planOnSOP(t, "sop/metrix_vit_s16_32gpu")
-	require.InEpsilon(t, 4.62e-5, d.Rates.Trunk, 1e-3)
+	require.InEpsilon(t, 4e-5, d.Rates.Trunk, 1e-3)
 }
 
 func TestTheRemedyForTooFewStepsEndsTheWarning(t *testing.T) {
-	for _, short := range []string{"train.epochs=10", "train.steps=999"} {
+	for _, short := range []string{"train.epochs=10", "train.steps=299"} {
 		d, r := planOnSOP(t, "sop/metrix_32gpu", short)
 		warnings := d.FewSteps(r)
 		require.Len(t, warnings, 1)
@@ -42,4 +43,14 @@ func TestTheRemedyForTooFewStepsEndsTheWarning(t *testing.T) {
 			require.Empty(t, d.FewSteps(r))
 		}
 	}
+}
+
+func TestTheRecipesOwnBatchIsTheBaseOfTheWarning(t *testing.T) {
+	d, r := planOnSOP(t, "sop/multi_similarity_baseline", "batch.classes=4096")
+	require.Contains(t, d.FewSteps(r)[0], "below about 300")
+	groupNorm := []string{"batch.classes=1024", "model.pretrained=", "model.norm=group"}
+	d, r = planOnSOP(t, "sop/multi_similarity_baseline", groupNorm...)
+	require.Contains(t, d.FewSteps(r)[0], "Use model.norm batch")
+	d, r = planOnSOP(t, "sop/multi_similarity_baseline", groupNorm[:2]...)
+	require.Empty(t, d.FewSteps(r))
 }
