@@ -1,9 +1,10 @@
-"""Measures accuracy against batch size for three learning rate scaling rules, prints the tables and draws the plot of docs/scaling.md.
+"""Measures accuracy against batch size, with and without Metrix. Prints the tables of docs/results.md and draws the plot of docs/scaling.md.
 
-    python3 bench/real/scaling.py OMNIGLOT CARS [--out bench/out/scaling] [--jobs 2]
+    python3 bench/real/scaling.py OMNIGLOT GROCERY MARKET [--out bench/out/scaling] [--jobs 2]
 
-OMNIGLOT is a clone of github.com/tensorfreitas/Siamese-Networks-for-One-Shot-Learning, and CARS the folder that cars_prepare.py
-writes. Run it in the checkout; it needs matplotlib and pgrep. Each run uses one core. Repeat the command to resume it.
+The arguments are clones of github.com/tensorfreitas/Siamese-Networks-for-One-Shot-Learning and github.com/marcusklasson/GroceryStoreDataset,
+and the folder Market-1501-v15.09.15. Run it in the checkout, after `make build`; it needs Go, matplotlib and pgrep. Each run uses one core.
+Repeat the command to resume it.
 """
 
 import argparse
@@ -17,84 +18,128 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
-from statistics import mean, stdev
+from statistics import mean
 from typing import Any
 
 METRIX = os.environ.get("METRIX", "bin/metrix")
-BATCHES, RULES, SEEDS, EPOCHS = (64, 256, 960, 3840), ("none", "sqrt", "linear"), (1, 2, 3), 15
+RECIPES = Path(__file__).parent / "scaling"
+SEEDS = (1, 2, 3)
 
 
 @dataclass(frozen=True)
 class Run:
-    batch: int
-    rule: str
-    lr: float = 2e-3  # at the smallest batch
+    setup: str  # names the recipe and its pack
+    variant: str
+    settings: str = ""
     seed: int = 1
-    epochs: int = EPOCHS
-    mixup: str = "none"
-    dataset: str = "omniglot"
 
     @property
     def name(self) -> str:
-        return f"{self.dataset}-{self.batch}-{self.rule}-{self.lr:g}-e{self.epochs}-{self.mixup}-s{self.seed}"
+        return f"{self.setup}-{self.variant}-s{self.seed}"
 
-    def arguments(self) -> list[str]:
-        keys: dict[str, object] = {
-            "seed": self.seed,
-            "train.epochs": self.epochs,
-            "mix.level": self.mixup,
-            "engine.threads": 1,
-        }
-        keys |= {"optimizer.lr": self.lr, "optimizer.lr_scaling": self.rule}
-        if self.dataset == "omniglot":
-            recipe = "recipes/omniglot.yaml"
-            keys |= {
-                "optimizer.lr_batch_size": BATCHES[0],
-                "batch.classes": self.batch // 4,
-                "batch.shards": self.batch // 32,
-            }
-            keys |= {
-                "train.steps": 0,
-                "batch.epoch": "images",
-                "schedule.warmup_epochs": EPOCHS / 10,
-                "loss.shards": 2,
-                "data.refit": "no",
-            }
-        else:  # 49 classes do not fill a batch of 400 with 5 images each. Batch norm keeps its 100 images.
-            recipe, classes = "recipes/cars_half/multi_similarity.yaml", min(self.batch // 5, 40)
-            keys |= {"optimizer.lr_batch_size": 100, "batch.classes": classes, "batch.images": self.batch // classes}
-            keys |= {"batch.shards": self.batch // 100, "schedule.every_epochs": self.epochs * 3 // 4}
-        return [recipe] + [f"--set={key}={value}" for key, value in keys.items()]
+    def mixed(self) -> "Run":
+        return replace(self, variant=self.variant + "-mix", settings=self.settings + " mix.level=embed")
+
+    def seeds(self, count: int = len(SEEDS)) -> list["Run"]:
+        return [replace(self, seed=seed) for seed in SEEDS[:count]]
 
 
-def pack_omniglot(clone: Path, pack: Path) -> None:
+# The small batch and 15 times that, of each setup. The large runs set nothing but the batch size.
+OMNIGLOT = Run("omniglot", "64"), Run("omniglot", "960", "batch.classes=240")
+FEW = Run("few", "32"), Run("few", "480", "batch.classes=120")
+OTHERS = (
+    (Run("grocery", "64"), Run("grocery", "960", "batch.classes=80 batch.images=12")),
+    (Run("market", "64"), Run("market", "960", "batch.classes=240")),
+    # With frozen batch norm, fewer shards only save time.
+    (Run("finetune", "32"), Run("finetune", "480", "batch.classes=120 batch.shards=2")),
+)
+LARGEST = Run("omniglot", "3840", "batch.classes=960")
+
+BY_HAND = "batch.classes=240 loss.shards=1 optimizer.lr=0.031 optimizer.betas=[0.8,0.95] schedule.warmup_epochs=3"
+DRAWS = (
+    Run("omniglot", "draws-none", BY_HAND),
+    Run("omniglot", "draws-step", BY_HAND + " mix.level=embed mix.per=step"),
+    Run("omniglot", "draws-class", BY_HAND + " mix.level=embed"),
+    Run("omniglot", "draws-class-shard", BY_HAND + " mix.level=embed mix.partners=shard"),
+)
+SHORT = "batch.classes=240 train.epochs=4"
+NORMS = (
+    Run("omniglot", "norm-batch", SHORT),
+    Run("omniglot", "norm-group", SHORT + " model.norm=group"),
+    Run("omniglot", "norm-centred", SHORT + " model.norm=group model.arch=conv4_centred"),
+)
+
+Row = tuple[Path, str, str]  # path, label, split
+
+
+def omniglot_rows(clone: Path) -> list[Row]:
     """Trains on the background alphabets, validates on the first ten evaluation alphabets and tests on the other ten."""
     root = clone.resolve() / "Omniglot Dataset"
     held_out = sorted((root / "images_evaluation").iterdir())
     splits = {"train": sorted((root / "images_background").iterdir()), "val": held_out[:10], "test": held_out[10:]}
-    table = pack.with_suffix(".csv")
-    with table.open("w", newline="") as file:
-        rows = csv.writer(file)
-        rows.writerow(["path", "label", "split"])
-        for split, alphabets in splits.items():
-            rows.writerows(
-                [path, f"{a.name}/{path.parent.name}", split] for a in alphabets for path in sorted(a.glob("*/*.png"))
-            )
-    subprocess.run([METRIX, "data", "pack", table, pack, "--side", "0"], check=True)
+    return [
+        (path, f"{alphabet.name}/{path.parent.name}", split)
+        for split, alphabets in splits.items()
+        for alphabet in alphabets
+        for path in sorted(alphabet.glob("*/*.png"))
+    ]
+
+
+def few_rows(omniglot: list[Row]) -> list[Row]:
+    """Keeps 8 drawings of every eighth training character, for 120 characters."""
+    by_class: dict[str, list[Row]] = {}
+    for row in omniglot:
+        if row[2] == "train":
+            by_class.setdefault(row[1], []).append(row)
+    kept = [row for rows in list(by_class.values())[::8][:120] for row in rows[:8]]
+    return kept + [row for row in omniglot if row[2] != "train"]
+
+
+def grocery_rows(clone: Path) -> list[Row]:
+    root = clone.resolve() / "dataset"
+    return [
+        (root / line.split(", ")[0], line.split(", ")[1], split)
+        for split in ("train", "test")
+        for line in (root / f"{split}.txt").read_text().splitlines()
+    ]
+
+
+def copy_part_of_market(market: Path, part: Path) -> None:
+    """Copies all training images, and the queries and the gallery of every fourth identity."""
+    for folder in ("bounding_box_train", "query", "bounding_box_test"):
+        (part / folder).mkdir(parents=True, exist_ok=True)
+        for path in (market / folder).glob("*.jpg"):
+            identity = int(path.name.split("_")[0])
+            if folder == "bounding_box_train" or (identity > 0 and identity % 4 == 0):
+                shutil.copy(path, part / folder)
 
 
 @dataclass
 class Experiment:
     out: Path
-    data: dict[str, Path]
     jobs: int
+
+    def pack(self, setup: str) -> Path:
+        return self.out / f"{setup}.pack"
+
+    def prepare(self, setup: str, source: Path | list[Row], *flags: str) -> None:
+        if (self.pack(setup) / "pack.json").is_file():
+            return
+        if isinstance(source, list):
+            table = self.out / f"{setup}.csv"
+            with table.open("w", newline="") as file:
+                csv.writer(file).writerows([("path", "label", "split"), *source])
+            source = table
+        subprocess.run([METRIX, "data", "pack", source, self.pack(setup), *flags], check=True)
 
     def result(self, run: Run) -> Any:
         path = self.out / run.name / "result.json"
         return json.loads(path.read_text()) if path.is_file() else None
 
     def command(self, run: Run, folder: Path) -> list[str]:
-        return [METRIX, "train", *run.arguments(), f"--data={self.data[run.dataset]}", f"--out={folder}"]
+        program = str(self.out / "centred") if "centred" in run.variant else METRIX
+        settings = [f"--set={setting}" for setting in (*run.settings.split(), f"seed={run.seed}")]
+        return [program, "train", f"{RECIPES / run.setup}.yaml", *settings, f"--data={self.pack(run.setup)}", f"--out={folder}"]
 
     def train(self, runs: list[Run]) -> None:
         def one(run: Run) -> None:
@@ -107,154 +152,118 @@ class Experiment:
         with ThreadPoolExecutor(self.jobs) as pool:
             list(pool.map(one, [run for run in runs if self.result(run) is None]))
 
-    def validation(self, runs: list[Run]) -> float:
-        return float(mean(self.result(run)["final"]["metrics"]["map_at_r"] for run in runs))
-
-    def elastic(self, run: Run) -> str:
-        """Trains on three workers, lets a fourth join, kills one of the three, and returns the parameter hash."""
-        folder = self.out / "elastic"
-
-        def await_workers(count: int) -> None:
-            for _ in range(600):
-                if (folder / "steps.jsonl").is_file() and f'"workers":{count},' in (folder / "steps.jsonl").read_text():
-                    return
-                time.sleep(1)
-            raise TimeoutError(f"{folder} has not had {count} workers; see elastic.log")
-
+    def hash_with_a_kill(self, run: Run) -> str:
+        """Trains on four workers, kills one of them, and returns the parameter hash."""
+        folder = self.out / "killed"
+        steps = folder / "steps.jsonl"
         if not (folder / "result.json").is_file():
             shutil.rmtree(folder, ignore_errors=True)
-            log = (self.out / "elastic.log").open("w")
-            with log, subprocess.Popen([*self.command(run, folder), "--workers=3"], stdout=log, stderr=log) as train:
-                await_workers(3)
-                cluster = json.loads((folder / "cluster.json").read_text())
-                join = [
-                    f"--nats={cluster['nats']}",
-                    f"--group={cluster['group']}",
-                    f"--data={self.data[run.dataset]}",
-                    f"--out={folder}",
-                ]
-                with subprocess.Popen([METRIX, "worker", "--run=omniglot", *join], stdout=log, stderr=log):
-                    await_workers(4)
-                    os.kill(int(subprocess.check_output(["pgrep", "-n", "-P", str(train.pid)])), signal.SIGKILL)
+            log = (self.out / "killed.log").open("w")
+            with log, subprocess.Popen([*self.command(run, folder), "--workers=4"], stdout=log, stderr=log) as train:
+                deadline = time.monotonic() + 600
+                while not (steps.is_file() and '"step":20,' in steps.read_text()):
+                    if time.monotonic() > deadline or train.poll() is not None:
+                        train.terminate()
+                        raise SystemExit(f"{folder} has not reached step 20; see killed.log")
+                    time.sleep(0.5)
+                os.kill(int(subprocess.check_output(["pgrep", "-n", "-P", str(train.pid)])), signal.SIGKILL)
         return str(json.loads((folder / "result.json").read_text())["parameter_hash"])
 
-    def scores(self, runs: list[Run], metric: str, test: bool) -> list[float]:
-        """Returns R@1 or MAP@R of the last step in percent. Without intermediate evaluations, that model is the tested one."""
-        found = [self.result(run)["test"] if test else self.result(run)["final"]["metrics"] for run in runs]
-        return [100 * (m["recall"][0]["value"] if metric == "R@1" else m["map_at_r"]) for m in found]
+    def scores(self, runs: list[Run], test: bool = True) -> tuple[float, float]:
+        """Returns the mean R@1 and MAP@R of the last step in percent. A dataset without a validation split has only test scores."""
+        results = [self.result(run) for run in runs]
+        found = [(test and result.get("test")) or result["final"]["metrics"] for result in results]
+        return 100 * mean(m["recall"][0]["value"] for m in found), 100 * mean(m["map_at_r"] for m in found)
 
-    def difference(self, first: list[Run], second: list[Run], key: str) -> list[str]:
-        """Returns the paired differences of R@1 and MAP@R, each with its standard error."""
+    def difference(self, first: list[Run], second: list[Run]) -> list[str]:
+        """Returns the paired differences of the test R@1 and MAP@R, each with its standard error."""
         folders = [str(self.out / run.name) for run in first + second]
-        d = json.loads(subprocess.check_output([METRIX, "compare", "--json", *folders]))["rows"][1][key]
+        row = json.loads(subprocess.check_output([METRIX, "compare", "--json", *folders]))["rows"][1]
+        d = row.get("test_difference") or row["difference"]
         return [
             text
-            for m in ("recall_at_1", "map_at_r")
-            for text in (f"{100 * d[m]:+.1f}", f"{100 * d[m + '_standard_error']:.1f}")
+            for metric in ("recall_at_1", "map_at_r")
+            for text in (f"{100 * d[metric]:+.1f}", f"{100 * d[metric + '_standard_error']:.1f}")
         ]
 
-    def row(self, run: Run, cells: list[str]) -> None:
-        result, smallest = self.result(run), 100 if run.dataset == "cars" else BATCHES[0]
-        lr = run.lr * (run.batch / smallest) ** {"none": 0, "sqrt": 0.5, "linear": 1}[run.rule]
-        print(
-            "|",
-            " | ".join(
-                [str(run.batch), run.rule, f"{lr:.2g}", str(result["steps"]), *cells, result["parameter_hash"][:16]]
-            ),
-            "|",
-        )
+    def row(self, runs: list[Run], baseline: list[Run] | None) -> None:
+        result = self.result(runs[0])
+        scores = [f"{score:.1f}" for score in self.scores(runs)]
+        change = self.difference(baseline, runs) if baseline else [""] * 4
+        cells = [runs[0].setup, runs[0].variant, len(runs), result["steps"], *scores, *change, result["parameter_hash"][:16]]
+        print("|", " | ".join(map(str, cells)), "|")
 
-    def curve(self, cell: Run, count: int) -> None:
-        runs = seeds(cell, count)
-        recall = self.scores(runs, "R@1", True)
-        cells = [
-            f"{mean(self.scores(runs, 'MAP@R', False)):.1f}",
-            f"{mean(recall):.1f}",
-            f"{stdev(recall):.1f}" if count > 1 else "",
-        ]
-        precision = self.scores(runs, "MAP@R", True)
-        self.row(cell, [*cells, f"{mean(precision):.1f}", f"{stdev(precision):.1f}" if count > 1 else ""])
-
-    def plot(self, cells: list[Run], control: Run) -> None:
+    def plot(self) -> None:
         from matplotlib.figure import Figure
 
-        figure = Figure(figsize=(6.4, 3.8), layout="constrained")
+        figure = Figure(figsize=(6.4, 3.4), layout="constrained")
         axes = figure.subplots()
-        for rule, marker in zip(RULES, "os^", strict=True):
-            recalls = [
-                self.scores(seeds(cell), "R@1", True) for cell in cells if cell.rule == rule or cell.batch == BATCHES[0]
-            ]
-            axes.errorbar(
-                BATCHES, [mean(r) for r in recalls], [stdev(r) for r in recalls], marker=marker, capsize=3, label=rule
-            )
-        axes.plot(
-            control.batch,
-            self.scores([control], "R@1", True)[0],
-            "k*",
-            markersize=10,
-            label=f"{control.rule}, {control.epochs} epochs",
-        )
-        axes.set(
-            xscale="log", xlabel="batch size", ylabel="test R@1, %", title=f"Omniglot from scratch, {EPOCHS} epochs"
-        )
-        axes.set_xticks(BATCHES, [str(batch) for batch in BATCHES])
+        plain = [run.seeds() for run in OMNIGLOT] + [[LARGEST]]
+        curves = {"without mixup": plain, "with Metrix": [[run.mixed() for run in runs] for runs in plain]}
+        batches = [int(runs[0].variant) for runs in plain]
+        for (label, curve), marker in zip(curves.items(), "os", strict=True):
+            axes.plot(batches, [self.scores(runs)[0] for runs in curve], marker=marker, label=label)
+        axes.set(xscale="log", xlabel="batch size", ylabel="test R@1, %", ylim=(60, 80), title="Omniglot from scratch, 15 epochs")
+        axes.set_xticks(batches, [str(batch) for batch in batches])
         axes.minorticks_off()
         axes.grid(alpha=0.3)
-        axes.legend(title="optimizer.lr_scaling", loc="lower left")
+        axes.legend(loc="lower left")
         figure.savefig(self.out / "scaling.png", dpi=110, metadata={"Software": None})
 
 
-def seeds(run: Run, count: int = len(SEEDS)) -> list[Run]:
-    return [replace(run, seed=seed) for seed in SEEDS[:count]]
+def print_tables(e: Experiment) -> None:
+    header = "| setup | run | seeds | steps | R@1 | MAP@R | ΔR@1 | SE | ΔMAP@R | SE | parameter hash |"
+    print("\nA larger batch, against the small one\n" + header)
+    for small, large in [(OMNIGLOT[0].seeds(), OMNIGLOT[1].seeds()), *(([s], [n]) for s, n in OTHERS)]:
+        e.row(small, None)
+        e.row(large, small)
+    e.row([LARGEST], [OMNIGLOT[0]])
+    print("\nMixup, against the same run without\n" + header)
+    for plain in [*(run.seeds() for run in OMNIGLOT), [LARGEST], *(run.seeds() for run in FEW)]:
+        e.row(plain, None)
+        e.row([run.mixed() for run in plain], plain)
+    for title, runs in (("Draws of lambda", DRAWS), ("Norms", NORMS)):
+        print(f"\n{title}, against the first row\n" + header)
+        for run in runs:
+            e.row([run], None if run == runs[0] else [runs[0]])
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("omniglot", type=Path)
-    parser.add_argument("cars", type=Path)
+    for dataset in ("omniglot", "grocery", "market"):
+        parser.add_argument(dataset, type=Path)
     parser.add_argument("--out", type=Path, default=Path("bench/out/scaling"))
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     options = parser.parse_args()
     options.out.mkdir(parents=True, exist_ok=True)
-    e = Experiment(
-        options.out, {"omniglot": options.out / "omniglot.pack", "cars": options.cars / "validation.csv"}, options.jobs
-    )
-    if not (e.data["omniglot"] / "pack.json").is_file():
-        pack_omniglot(options.omniglot, e.data["omniglot"])
+    e = Experiment(options.out, options.jobs)
 
-    tuning = [Run(BATCHES[0], "none", lr) for lr in (1e-3, 2e-3, 4e-3)]
-    e.train(tuning)
-    base = max(tuning, key=lambda run: e.validation([run]))
-    cells = [base] + [replace(base, batch=batch, rule=rule) for batch in BATCHES[1:] for rule in RULES]
-    cars = [
-        Run(batch, rule, epochs=12, dataset="cars") for batch, rule in ((100, "none"), (400, "none"), (400, "sqrt"))
-    ]
-    e.train(cells + cars + [replace(cell, seed=seed) for seed in SEEDS[1:] for cell in cells])
-    best = [
-        max((cell for cell in cells if cell.batch == batch), key=lambda cell: e.validation(seeds(cell)))
-        for batch in BATCHES
-    ]
-    control = replace(best[-1], epochs=4 * EPOCHS)
-    mixed = [replace(cell, mixup="embed") for cell in best]
-    e.train([control] + [run for cell in reversed(mixed) for run in seeds(cell, 2)])
-    elastic = e.elastic(best[-1])
+    omniglot = omniglot_rows(options.omniglot)
+    e.prepare("omniglot", omniglot, "--side=20")
+    e.prepare("few", few_rows(omniglot), "--side=20")
+    e.prepare("grocery", grocery_rows(options.grocery), "--side=28", "--decoder=turbo")
+    e.prepare("market", options.market, "--side=32", "--decoder=turbo")
+    copy_part_of_market(options.market, e.out / "market-part")
+    e.prepare("finetune", e.out / "market-part", "--side=32", "--decoder=turbo")
+    subprocess.run(["go", "build", "-o", f"{e.out}/", "./bench/real/centred", "./bench/real/mixnoise"], check=True)
+    shutil.copy(Path(METRIX).with_name("libmetrix_onednn.so"), e.out)
 
-    print("\nvalidation MAP@R of the base rates:", {run.lr: round(100 * e.validation([run]), 1) for run in tuning})
-    print("\n| batch | rule | rate | steps | validation MAP@R | R@1 | SD | MAP@R | SD | parameter hash |")
-    for cell in cells:
-        e.curve(cell, len(SEEDS))
-    e.curve(control, 1)
-    print("\n| batch | rule | rate | steps | ΔR@1 | SE | ΔMAP@R | SE | parameter hash |")
-    for plain, cell in zip(best, mixed, strict=True):
-        e.row(cell, e.difference(seeds(plain, 2), seeds(cell, 2), "test_difference"))
-    print("\n| batch | rule | rate | steps | R@1 | MAP@R | ΔR@1 | SE | parameter hash |")
-    for run in cars:
-        change = ["", ""] if run == cars[0] else e.difference(cars[:1], [run], "difference")[:2]
-        e.row(run, [f"{e.scores([run], metric, False)[0]:.1f}" for metric in ("R@1", "MAP@R")] + change)
-    e.plot(cells, control)
-    print(f"\nparameter hash with four workers, a join and a kill: {elastic[:16]}")
-    if elastic != e.result(best[-1])["parameter_hash"]:
-        raise SystemExit(f"that is not the hash of {best[-1].name}")
+    paired = [run for cell in (*OMNIGLOT, *FEW) for run in cell.seeds()] + [LARGEST]
+    e.train([*paired, *(run.mixed() for run in paired), *(run for pair in OTHERS for run in pair), *DRAWS, *NORMS])
+    print_tables(e)
+    e.plot()
+
+    vectors = e.out / "omniglot.npy"
+    if not vectors.is_file():
+        subprocess.run([METRIX, "embed", e.out / DRAWS[0].name, e.pack("omniglot"), f"--out={vectors}"], check=True)
+    print("\nNoise of the gradient", flush=True)
+    subprocess.run([e.out / "mixnoise", vectors], check=True)
+
+    alone = FEW[1].mixed()
+    killed = e.hash_with_a_kill(alone)
+    print(f"\nparameter hash of {alone.name} with four workers and a kill: {killed[:16]}")
+    if killed != e.result(alone)["parameter_hash"]:
+        raise SystemExit("that is not its hash with one worker")
 
 
 if __name__ == "__main__":
