@@ -10,7 +10,8 @@ import (
 // only what the run validates on. A head search has many folds, so it gets the undivided set.
 func (p *Plan) Divide() (*dataset.Set, error) {
 	set, r := p.set, p.recipe
-	if p.Folded = r.Searches(); p.Folded {
+	p.Folded = r.Searches()
+	if p.Folded {
 		return set, nil
 	}
 	validates := (r.Data.Validation > 0 || p.OwnValidation || p.Inherited) && r.Data.Protocol != recipe.ProtocolTrain
@@ -24,9 +25,13 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 		}
 	}
 	fold := p.Test
-	if p.Folded = (validates || !p.Given) && len(p.Validation) > 0 && !r.DeliversLast(); p.Folded {
+	p.Folded = (validates || !p.Given) && len(p.Validation) > 0 && !r.DeliversLast()
+	if p.Folded {
 		fold = p.Validation[0]
-	} else if p.Validation = nil; r.DeliversLast() {
+	} else {
+		p.Validation = nil
+	}
+	if r.DeliversLast() {
 		fold.Train = p.Final
 	}
 	set = set.Divide(p.Pool.Select(fold.Train), p.Split(fold))

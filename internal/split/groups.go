@@ -110,7 +110,8 @@ func (p *Plan) join(kind string, pairs [][2]int) bool {
 	}
 	roots := map[int32]bool{}
 	for i := range groups {
-		if groups[i] = groups.root(i); images[i] {
+		groups[i] = groups.root(i)
+		if images[i] {
 			roots[groups[i]] = true
 		}
 	}
@@ -163,8 +164,8 @@ func (p *Plan) Roles() []Role {
 	return roles
 }
 
-// WithRoles returns the plan of a split that was made before; without roles, only its groups count. Given splits stay. An inherited one has a single validation fold, since
-// the initial model has seen the others.
+// WithRoles returns the plan of a split that was made before; without roles, only its groups count. Given splits stay.
+// An inherited one has a single validation fold, since the initial model has seen the others.
 func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
 	p.Groups = groups
 	if err := p.draw(); err != nil || roles == nil {
@@ -182,8 +183,9 @@ func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
 		p.Protocol = p.Test.Protocol()
 		p.crossValidate()
 	}
-	if held := having(Validates, p.Test.Train); p.Inherited && !p.OwnValidation {
-		if p.Validation = nil; len(held) > 0 {
+	if p.Inherited && !p.OwnValidation {
+		p.Validation = nil
+		if held := having(Validates, p.Test.Train); len(held) > 0 {
 			p.Validation = []Fold{p.fold(without(p.Test.Train, held), held)}
 		}
 	}

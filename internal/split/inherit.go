@@ -38,7 +38,8 @@ func FindParent(name string) (p *Parent, err error) {
 // Start returns the model from which a run starts, and which of its earlier heads: with an inherited split, one that has seen neither the
 // validation nor the test images.
 func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string) {
-	switch m = r.Model; {
+	m = r.Model
+	switch {
 	case plan != nil && plan.Inherited:
 		if tested := rundir.BeforeRefit(m.Pretrained); tested != m.Pretrained {
 			m.Pretrained, m.Parent = tested, ""

@@ -73,7 +73,8 @@ func (p *Plan) draw() error {
 	var validation []int
 	p.Test, validation = p.given(set)
 	halves := compat.Of(r).Halves
-	switch p.Protocol = p.Test.Protocol(); {
+	p.Protocol = p.Test.Protocol()
+	switch {
 	case asked == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
 		p.Test, p.Protocol, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
 	case p.Protocol != recipe.ProtocolNew && (halves || dataset.IsBenchmark(set.Layout)):
@@ -85,7 +86,8 @@ func (p *Plan) draw() error {
 		if asked == recipe.ProtocolAuto || asked == recipe.ProtocolAll {
 			p.Protocol = recipe.ProtocolBoth
 		}
-		if p.Test = p.folds(p.Final, p.Protocol, oneOf(testParts), 0)[0]; asked == recipe.ProtocolNew && p.Test.Protocol() != asked {
+		p.Test = p.folds(p.Final, p.Protocol, oneOf(testParts), 0)[0]
+		if asked == recipe.ProtocolNew && p.Test.Protocol() != asked {
 			return fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two unrelated images or more; use --protocol known", set.Root, len(p.Pool.Classes))
 		}
 		p.Protocol = p.Test.Protocol()
@@ -96,7 +98,8 @@ func (p *Plan) draw() error {
 	if err := p.scorable(); err != nil && !halves {
 		return err
 	}
-	if p.OwnValidation = len(validation) > 0; p.OwnValidation {
+	p.OwnValidation = len(validation) > 0
+	if p.OwnValidation {
 		if r.Data.Validation > 0 {
 			return fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", r.Data.Validation, set.Root)
 		}

@@ -30,8 +30,11 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 	if err = f.Searches.Add(ctx, queries, gallery, plan.Test.Known, threads); err != nil {
 		return err
 	}
-	if f.Related, err = FindRelated(ctx, test, rows, NearInEmbeddings, threads); err != nil || plan.Settled && !plan.Inherited { // its groups have them
+	if f.Related, err = FindRelated(ctx, test, rows, NearInEmbeddings, threads); err != nil {
 		return err
+	}
+	if plan.Settled && !plan.Inherited { // the split has already grouped the near-duplicates
+		return nil
 	}
 	images, _ := plan.Test.Scored()
 	for _, pair := range f.Related.Pairs {
@@ -53,12 +56,14 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 	}
 	best := cmp.Or(result.Best, result.Final, &rundir.Evaluation{})
 	t := &rundir.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Grouped: plan.Grouped}
-	if result.Tested = t; f.Untested != nil {
+	result.Tested = t
+	if f.Untested != nil {
 		t.Warnings = []string{"the best model could not be tested: " + f.Untested.Error()}
 		return
 	}
 	scores := cmp.Or(f.Scores, best)
-	result.Test, result.TestKnown, result.TestNew, t.Related = &scores.Metrics, scores.Known, scores.New, f.related(plan)
+	result.Test, result.TestKnown, result.TestNew = &scores.Metrics, scores.Known, scores.New
+	t.Related = f.related(plan)
 	switch {
 	case f.Scores == nil: // nothing was searched
 	case r.Eval.Threshold != 0:
@@ -79,7 +84,9 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 // related counts the test queries that have a related, near-identical or identical training image.
 func (f *Findings) related(plan *split.Plan) (n int) {
 	sums := plan.KnownSums()
-	trained, files, twins := map[int32]bool{}, split.SeenIn(sums, plan.Test.Train), slices.Sorted(slices.Values(f.Twins))
+	files := split.SeenIn(sums, plan.Test.Train)
+	twins := slices.Sorted(slices.Values(f.Twins))
+	trained := map[int32]bool{} // the groups that have a training image
 	for _, i := range plan.Test.Train {
 		trained[plan.Groups[i]] = true
 	}
