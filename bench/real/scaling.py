@@ -67,6 +67,8 @@ NORMS = (
     Run("omniglot", "norm-batch", SHORT),
     Run("omniglot", "norm-group", SHORT + " model.norm=group"),
     Run("omniglot", "norm-centred", SHORT + " model.norm=group model.arch=conv4_centred"),
+    Run("omniglot", "norm-group-low", SHORT + " model.norm=group optimizer.lr=8e-3"),
+    Run("omniglot", "norm-centred-low", SHORT + " model.norm=group model.arch=conv4_centred optimizer.lr=8e-3"),
 )
 
 Row = tuple[Path, str, str]  # path, label, split
@@ -169,10 +171,10 @@ class Experiment:
                 os.kill(int(subprocess.check_output(["pgrep", "-n", "-P", str(train.pid)])), signal.SIGKILL)
         return str(json.loads((folder / "result.json").read_text())["parameter_hash"])
 
-    def scores(self, runs: list[Run], test: bool = True) -> tuple[float, float]:
-        """Returns the mean R@1 and MAP@R of the last step in percent. A dataset without a validation split has only test scores."""
+    def scores(self, runs: list[Run]) -> tuple[float, float]:
+        """Returns the mean test R@1 and MAP@R in percent. Without a validation split, the last evaluation is the test."""
         results = [self.result(run) for run in runs]
-        found = [(test and result.get("test")) or result["final"]["metrics"] for result in results]
+        found = [result.get("test") or result["final"]["metrics"] for result in results]
         return 100 * mean(m["recall"][0]["value"] for m in found), 100 * mean(m["map_at_r"] for m in found)
 
     def difference(self, first: list[Run], second: list[Run]) -> list[str]:
@@ -199,10 +201,10 @@ class Experiment:
         figure = Figure(figsize=(6.4, 3.4), layout="constrained")
         axes = figure.subplots()
         plain = [run.seeds() for run in OMNIGLOT] + [[LARGEST]]
-        curves = {"without mixup": plain, "with Metrix": [[run.mixed() for run in runs] for runs in plain]}
+        mixed = [run.mixed().seeds() for run in OMNIGLOT]
         batches = [int(runs[0].variant) for runs in plain]
-        for (label, curve), marker in zip(curves.items(), "os", strict=True):
-            axes.plot(batches, [self.scores(runs)[0] for runs in curve], marker=marker, label=label)
+        for label, curve, marker in (("without mixup", plain, "o"), ("with Metrix", mixed, "s")):
+            axes.plot(batches[: len(curve)], [self.scores(runs)[0] for runs in curve], marker=marker, label=label)
         axes.set(xscale="log", xlabel="batch size", ylabel="test R@1, %", ylim=(60, 80), title="Omniglot from scratch, 15 epochs")
         axes.set_xticks(batches, [str(batch) for batch in batches])
         axes.minorticks_off()
@@ -219,7 +221,7 @@ def print_tables(e: Experiment) -> None:
         e.row(large, small)
     e.row([LARGEST], [OMNIGLOT[0]])
     print("\nMixup, against the same run without\n" + header)
-    for plain in [*(run.seeds() for run in OMNIGLOT), [LARGEST], *(run.seeds() for run in FEW)]:
+    for plain in (run.seeds() for run in (*OMNIGLOT, *FEW)):
         e.row(plain, None)
         e.row([run.mixed() for run in plain], plain)
     for title, runs in (("Draws of lambda", DRAWS), ("Norms", NORMS)):
@@ -248,8 +250,9 @@ def main() -> None:
     subprocess.run(["go", "build", "-o", f"{e.out}/", "./bench/real/centred", "./bench/real/mixnoise"], check=True)
     shutil.copy(Path(METRIX).with_name("libmetrix_onednn.so"), e.out)
 
-    paired = [run for cell in (*OMNIGLOT, *FEW) for run in cell.seeds()] + [LARGEST]
-    e.train([*paired, *(run.mixed() for run in paired), *(run for pair in OTHERS for run in pair), *DRAWS, *NORMS])
+    paired = [run for cell in (*OMNIGLOT, *FEW) for run in cell.seeds()]
+    single = [LARGEST, *(run for pair in OTHERS for run in pair), *DRAWS, *NORMS]
+    e.train([*paired, *(run.mixed() for run in paired), *single])
     print_tables(e)
     e.plot()
 
