@@ -74,13 +74,18 @@ func lossMixes(b metrix.Batch) map[string]metrix.Mix {
 // lossBatch is rows that lean to their classes' directions: classes of several sizes, one of a single row,
 // and two of no row, which only proxies have. Each half of the batch has whole classes.
 func lossBatch(proxies []float32, dim int) metrix.Batch {
-	labels := []int32{2, 0, 0, 5, 0, 0, 1, 3, 3, 1, 3, 1}
+	labels := []int32{3, 0, 1, 0, 2, 3, 1, 0, 5, 3, 0, 1}
 	rows := noise(22, len(labels)*dim)
 	for i := range rows {
 		rows[i] += 0.7 * proxies[int(labels[i/dim])*dim+i%dim]
 	}
 	metrix.Normalize(rows, rows, dim)
-	return metrix.Batch{Embeddings: rows, Labels: labels, Dim: dim, Proxies: proxies}
+	b := metrix.Batch{Dim: dim, Proxies: proxies}
+	for _, row := range []int{1, 4, 3, 7, 8, 10, 0, 2, 5, 6, 9, 11} {
+		b.Embeddings = append(b.Embeddings, rows[row*dim:][:dim]...)
+		b.Labels = append(b.Labels, labels[row])
+	}
+	return b
 }
 
 // mixedRows is what a network may make of mixed examples: rows near the mixes of their partners, one of
