@@ -224,10 +224,12 @@ def print_tables(e: Experiment) -> None:
     for plain in (run.seeds() for run in (*OMNIGLOT, *FEW)):
         e.row(plain, None)
         e.row([run.mixed() for run in plain], plain)
-    for title, runs in (("Draws of lambda", DRAWS), ("Norms", NORMS)):
-        print(f"\n{title}, against the first row\n" + header)
-        for run in runs:
-            e.row([run], None if run == runs[0] else [runs[0]])
+    print("\nDraws of lambda, against the first row\n" + header)
+    for run in DRAWS:
+        e.row([run], None if run == DRAWS[0] else [DRAWS[0]])
+    print("\nNorms\n" + header)
+    for run in NORMS:
+        e.row([run], None)
 
 
 def main() -> None:

@@ -67,7 +67,7 @@ func (d *Plan) Schedule() string {
 	return fmt.Sprintf("%s; %d steps, %d of them warm-up%s", text, d.Steps, min(r.WarmupSteps, d.Steps), r.others)
 }
 
-// Below so many steps, a larger batch lost accuracy in the measurements of docs/results.md. Group norm needs more steps than batch norm.
+// With fewer steps than these, a larger batch can lose accuracy (docs/results.md). Group norm needs more steps than batch norm.
 const (
 	enoughSteps              = 300
 	enoughStepsWithGroupNorm = 1000
