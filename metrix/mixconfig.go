@@ -6,7 +6,7 @@ import "slices"
 type LevelConfig struct {
 	Weight  float64 // w, >= 0
 	Alpha   float64 // lambda ~ Beta(Alpha, Alpha), > 0; 1 is uniform
-	Pairs   string  // "positive_negative", "anchor_negative", "both" (one of the two per step) or "same_class"
+	Pairs   string  // "positive_negative", "anchor_negative", "both" (one of the two, drawn per step or per class) or "same_class"
 	Per     string  // "step", "class" or "pair": how often lambda is drawn
 	Hardest int     // negatives per row that are mixed; 0 = all, but not at the input level
 }

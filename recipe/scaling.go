@@ -12,7 +12,7 @@ import (
 // scalingVersion is the first version of recipes in which more than the learning rate follows the batch size.
 const scalingVersion = 4
 
-// The constants of the rules. docs/results.md has the measurements behind them.
+// The constants of the rules. docs/results.md measures the rules as a whole, and says which of them are untested.
 const (
 	maxAutoFactor      = 4   // by which lr_scaling auto multiplies the learning rate
 	leastBeta1         = 0.8 // to which Adam's betas are lowered

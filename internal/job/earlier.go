@@ -16,7 +16,7 @@ type Earlier struct {
 	// Result is that of the run, or nil if there is none or it has not finished.
 	Result *rundir.Result
 	// Changes say how the job's data differs from the run's. Of an unfinished run, the workers compare the contents of the files, because
-	// only they know which images may still be mended.
+	// only they know which images may still be repaired.
 	Changes split.Changes
 	// Note says what cannot be compared for a finished run. It is empty if everything can.
 	Note string

@@ -87,7 +87,7 @@ func (p *Plan) KnownSums() []uint64 {
 }
 
 // NoteSums takes the sums that a worker has read from the set that Divide returned. They are news if the split was decided without
-// them, or if a broken image was mended since. The plan must then be stored again, so that it identifies the data that was trained on.
+// them, or if a broken image was repaired since. The plan must then be stored again, so that it identifies the data that was trained on.
 func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
 	if len(sums) != len(divided.Train.Images)+len(divided.Test.Images) { // the worker was stopped before it had read them
 		return
