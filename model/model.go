@@ -75,7 +75,7 @@ type Network struct {
 	Orthonormal bool
 	// First is the number of the first parameter, by which starting values are drawn: not 0 if it is a part of another network.
 	First int
-	// BatchedKernels lets an engine use faster kernels for layers with large weights and small feature maps, and flush a
+	// BatchedKernels lets an engine use faster kernels for layers with large weights, and flush a
 	// transformer's denormal numbers to zero. Results round differently.
 	BatchedKernels bool
 }

@@ -66,7 +66,7 @@ func TestOneDNNWithBatchedKernels(t *testing.T) {
 	testBatchInvariance(t, e, networks)
 }
 
-// A transformer's linear layers take these kernels if there are few tokens, as in its last block. They read recomputed activations.
+// A transformer's linear layers take these kernels with AVX-512, or if there are few tokens. They read recomputed activations.
 func TestOneDNNWithBatchedKernelsAndTokens(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -80,6 +80,29 @@ func TestOneDNNWithBatchedKernelsAndTokens(t *testing.T) {
 	networks := []*model.Network{m}
 	testReference(t, e, m, single())
 	testBits(t, e, networks, 9)
+	testBatchInvariance(t, e, networks)
+}
+
+// With AVX-512, convolutions of one pixel are blocked matrix products. Their sizes here leave short strips, panels and chains.
+func TestOneDNNWithMatrixProducts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	trunk := []model.Layer{
+		&model.Conv{Name: "stem", In: 3, Out: 128, Kernel: 1, Stride: 1},
+		&model.Conv{Name: "wide", In: 128, Out: 448, Kernel: 1, Stride: 1},
+		&model.BatchNorm{Name: "bn", Channels: 448},
+		&model.ReLU{},
+		&model.Conv{Name: "deep", In: 448, Out: 128, Kernel: 1, Stride: 1, Bias: true},
+	}
+	head := []model.Layer{&model.AvgMaxPool{}, &model.Linear{Name: "embedding", In: 128, Out: 128, Bias: true}, &model.L2Norm{}}
+	m, err := model.Assemble("matrix products", model.Shape{C: 3, H: 7, W: 5}, trunk, head)
+	require.NoError(t, err)
+	m.BatchedKernels = true
+	e, networks := onOneDNN(t, engine.F32), []*model.Network{m}
+	testReference(t, e, m, single())
+	testBits(t, e, networks, 61)
+	testVersion(t, e, m)
 	testBatchInvariance(t, e, networks)
 }
 

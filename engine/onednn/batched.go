@@ -6,8 +6,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// batchedOp is a convolution or a linear layer by the kernels of shim/batched.h. It takes a section of its own, whose tasks are ranges of
-// channels and of rows. No bit depends on these ranges, so they may follow the number of workers.
+// batchedOp is a convolution or a linear layer by the kernels of shim/batched.h or shim/matmul.h. It takes a section of its own, whose tasks
+// are ranges of channels and of rows. No bit depends on these ranges, so they may follow the number of workers.
 type batchedOp struct {
 	c    *convolution
 	x, y *value
@@ -119,7 +119,15 @@ func (o *batchedOp) beginTasks(b *builder, reads ...*buffer) {
 			x.Use(b.now())
 		}
 	}
-	b.scratch = max(b.scratch, b.lib.scratchOf("batched", [8]int64{o.c.base.out}))
+	b.scratch = max(b.scratch, b.lib.scratchOf(o.kernel(), [8]int64{o.c.base.out}))
+}
+
+// kernel is the name of the kernel of the forward pass, with which those of its weight gradient and its scratch begin.
+func (o *batchedOp) kernel() string {
+	if o.c.matmul {
+		return "matmul"
+	}
+	return "batched"
 }
 
 // convolve emits the tasks that compute the value to, or its gradient, and ends their section. It returns the buffer that result makes.
@@ -166,41 +174,68 @@ func (o *batchedOp) transform(b *builder, transform int64, v *value, x, transfor
 
 // dataTasks emits the tasks that write the channels of a value, or of its gradient.
 func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *value) {
-	c, kernel, winograd := o.c, b.kernel("batched"), int64(count(o.tiles() > 0))
-	for _, rows := range o.taskRows(b, v.shape.C/taskChannels) {
-		for lo := int64(0); lo < int64(v.shape.C); lo += taskChannels {
+	c, kernel, winograd := o.c, b.kernel(o.kernel()), int64(count(o.tiles() > 0))
+	rowRanges, channelRanges := o.dataRanges(b, v.shape.C)
+	for _, rows := range rowRanges {
+		for _, channels := range channelRanges {
 			b.task(func(r *execution, w *worker) {
 				p := [10]uintptr{r.at(w, from, rows), c.plainWeights(r.net), 0, r.at(w, to, rows), w.scratch.Address, c.geometryAddress()}
 				if direction == forward {
 					p[2] = c.bias(r.net)
 				}
-				w.run(kernel, p, [8]int64{rows.rows(), int64(direction), winograd, lo, lo + taskChannels})
+				w.run(kernel, p, [8]int64{rows.rows(), int64(direction), winograd, int64(channels.lo), int64(channels.hi)})
 			})
 		}
 	}
 }
 
-// taskRows cuts the rows into as few ranges as fit the cache and keep all workers busy, because each range reads the weights again.
-func (o *batchedOp) taskRows(b *builder, channelRanges int) []span {
+// dataRanges cuts the rows into as few ranges as fit the cache and keep all workers busy, because each range reads the weights again.
+func (o *batchedOp) dataRanges(b *builder, written int) (rows, channels []span) {
+	workers := len(b.g.net.workers)
+	if o.c.matmul {
+		return matmulDataRanges(b.n, int(pixels(o.y)), written, workers)
+	}
 	most := taskPixels / pixels(o.y)
 	if o.tiles() > 0 {
 		most = taskTiles / o.tiles()
 	}
-	ranges := (len(b.g.net.workers) + channelRanges - 1) / channelRanges
-	return spans(b.n, min(int(most), (b.n+ranges-1)/ranges))
+	channels = channelSpans(written, taskChannels)
+	ranges := (workers + len(channels) - 1) / len(channels)
+	return spans(b.n, min(int(most), (b.n+ranges-1)/ranges)), channels
+}
+
+// channelSpans cuts channels into nearly equal ranges of at most want. All are multiples of taskChannels.
+func channelSpans(channels, want int) []span {
+	list := spans(channels/taskChannels, want/taskChannels)
+	for i, s := range list {
+		list[i] = span{s.lo * taskChannels, s.hi * taskChannels}
+	}
+	return list
 }
 
 // weightTasks emits the tasks of the weight gradient. Each sums over all rows.
 func (o *batchedOp) weightTasks(b *builder, x, g *buffer) {
-	c, kernel, winograd := o.c, b.kernel("batched_weights"), int64(count(o.tiles() > 0))
-	for in := int64(0); in < c.base.in; in += slabChannels {
-		for out := int64(0); out < c.base.out; out += taskChannels {
+	c, kernel, winograd := o.c, b.kernel(o.kernel()+"_weights"), int64(count(o.tiles() > 0))
+	ins, outs := o.weightRanges(b)
+	for _, in := range ins {
+		for _, out := range outs {
 			b.task(func(r *execution, w *worker) {
 				p := [10]uintptr{r.at(w, x, span{}), floats(r.net.grad(c.w)), 0, r.at(w, g, span{}), w.scratch.Address, c.geometryAddress()}
-				w.run(kernel, p, [8]int64{int64(r.n), in, winograd, out, out + taskChannels})
+				w.run(kernel, p, [8]int64{int64(r.n), int64(in.lo), winograd, int64(out.lo), int64(out.hi), int64(in.hi)})
 			})
 		}
 	}
+}
+
+func (o *batchedOp) weightRanges(b *builder) (ins, outs []span) {
+	in, out := int(o.c.base.in), int(o.c.base.out)
+	if o.c.matmul {
+		return matmulWeightRanges(in, out, len(b.g.net.workers))
+	}
+	for lo := 0; lo < in; lo += slabChannels {
+		ins = append(ins, span{lo, min(lo+slabChannels, in)})
+	}
+	return ins, channelSpans(out, taskChannels)
 }
 
 func (o *batchedOp) biasTask(b *builder, g *buffer) {

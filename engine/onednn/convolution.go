@@ -32,6 +32,7 @@ type convolution struct {
 	// bytes that the primitives need to run
 	scratch [3]int64
 	batched bool // it has neither primitives nor packed weights, see batchedOp
+	matmul  bool // it is batched, by the kernels of shim/matmul.h
 
 	packed  [2]lower.Piece // by direction
 	fresh   [2]bool        // packed holds the parameters of that version

@@ -8,7 +8,8 @@
 // With AVX2, linear layers and convolutions of one pixel are kernels of ours, too (shim/pointwise.h), with the bits of oneDNN's.
 //
 // Layers whose weights are much larger than the activations of an image take many images together, and threads share their channels
-// (shim/batched.h). These kernels round differently, so a network must allow them (model.Network.BatchedKernels).
+// (shim/batched.h). With AVX-512, so do wide linear layers and convolutions of one pixel, as blocked matrix products (shim/matmul.h).
+// These kernels round differently, so a network must allow them (model.Network.BatchedKernels).
 // Their tasks may follow the number of threads, because no result depends on how they are divided.
 //
 // A stage becomes a graph of values and ops (graph.go), and the graph becomes sections of work

@@ -15,6 +15,7 @@ type library struct {
 	bf16    int    // 2 in hardware, 1 emulated, 0 not worth having
 
 	pointwise bool // the kernels of shim/pointwise.h are there
+	matmul    bool // those of shim/matmul.h
 
 	alloc func(bytes int64) uintptr
 	free  func(p uintptr, bytes int64)
@@ -32,7 +33,7 @@ type library struct {
 }
 
 // abi is METRIX_ABI of shim.h.
-const abi = 7
+const abi = 8
 
 // load opens the shim at path and starts oneDNN.
 func load(path string) (*library, error) {
@@ -75,5 +76,6 @@ func load(path string) (*library, error) {
 	l.isa = isaName(isa())
 	l.block, l.bf16 = int(block()), int(bf16())
 	l.pointwise = l.find("pointwise", 0) != 0
+	l.matmul = l.find("matmul", 0) != 0
 	return l, nil
 }

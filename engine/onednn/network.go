@@ -60,7 +60,11 @@ func (net *network) convolution(name string, w, bias model.Ref, fold *model.Batc
 	}
 	c := &convolution{
 		lib: net.lib, name: name, w: w, b: bias, fold: fold, base: base,
-		weights: int64(net.model.Params[w].Size), batched: net.model.BatchedKernels && suitsBatched(base),
+		weights: int64(net.model.Params[w].Size),
+	}
+	if net.model.BatchedKernels {
+		c.matmul = net.lib.suitsMatmul(base)
+		c.batched = c.matmul || suitsBatched(base)
 	}
 	if fold != nil {
 		c.factor, c.offset = make([]float32, fold.Channels), make([]float32, fold.Channels)

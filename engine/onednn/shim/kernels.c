@@ -139,6 +139,10 @@ static void direct_pack(void *const *p, const int64_t *n) {
 #undef TYPE
 
 #include "batched.h"
+#if defined __AVX512F__ && BLOCK == 16
+#define MATMUL
+#include "matmul.h"
+#endif
 
 #define TYPE bf16
 #define T uint16_t
@@ -232,6 +236,9 @@ static const entry entries[] = {
     BOTH(attention), BOTH(attention_back), ANY(attention_scratch), BOTH(gem), BOTH(gem_back), BOTH(rotary),
     BOTH(rotary_back), BOTH(attention_pool), BOTH(attention_pool_back), BOTH(depthwise), BOTH(depthwise_weights),
     ANY(batched), ANY(batched_transform), ANY(batched_weights), ANY(batched_bias), ANY(batched_scratch),
+#ifdef MATMUL
+    ANY(matmul), ANY(matmul_weights), ANY(matmul_scratch),
+#endif
 #ifdef POINTWISE
     ANY(pointwise), ANY(pointwise_pack), ANY(pointwise_weights), ANY(pointwise_scratch),
 #endif

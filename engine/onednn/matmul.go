@@ -1,0 +1,34 @@
+package onednn
+
+const (
+	matmulChannels = 384  // MOST_WRITTEN of the shim: channels whose packed panels stay in the second cache
+	matmulPixels   = 2048 // of a task: enough to pay for packing the weights
+)
+
+// suitsMatmul says whether the kernels of shim/matmul.h compute a layer: if it is a matrix product with channels for several tasks.
+// It does not depend on the number of rows.
+func (l *library) suitsMatmul(g geometry) bool {
+	product := g.kernelHeight == 1 && g.kernelWidth == 1 && g.stride == 1 && g.pad == 0
+	return l.matmul && product && g.bf16 == 0 && g.plainInput == 0 &&
+		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out >= 128*256
+}
+
+// matmulDataRanges cuts a forward pass or an input gradient into large tasks, of which all workers get equally many if the rows allow it.
+func matmulDataRanges(rows, area, written, workers int) (rowRanges, channels []span) {
+	channels = channelSpans(written, matmulChannels)
+	ranges := (rows*area + matmulPixels - 1) / matmulPixels
+	for ranges < rows && ranges*len(channels)%workers != 0 {
+		ranges++
+	}
+	return spans(rows, (rows+ranges-1)/ranges), channels
+}
+
+// matmulWeightRanges cuts a weight gradient into large blocks, of which there is one for each worker if the channels allow it.
+func matmulWeightRanges(in, out, workers int) (ins, outs []span) {
+	for side := matmulChannels; ; side -= taskChannels {
+		ins, outs = channelSpans(in, side), channelSpans(out, side)
+		if len(ins)*len(outs) >= workers || side == taskChannels {
+			return ins, outs
+		}
+	}
+}

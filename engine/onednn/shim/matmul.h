@@ -1,0 +1,265 @@
+/*
+ * Linear layers and convolutions of one pixel with stride 1, for AVX-512 and single precision. Channels are multiples of 64.
+ * Included once by kernels.c, after batched.h, whose arguments these kernels take.
+ *
+ * All three directions are blocked matrix products. One operand is packed into panels that stream from the second cache, and the other
+ * into a strip that stays in the first. A sum is cut into chains whose length depends only on the length of the sum, so its bits do not
+ * depend on how rows and channels are divided among calls.
+ */
+
+#define UNROLLED _Pragma("GCC unroll 16")
+#define INLINE static inline __attribute__((always_inline))
+
+enum {
+    STRIP = 8,           /* pixels or output channels of a tile */
+    TILE_VECTORS = 3,    /* at most; a tile's sums then fill the registers */
+    MOST_CHANNELS = 384, /* of a chain of the forward pass and of the gradient by the input */
+    MOST_PIXELS = 256,   /* of a chain of the weight gradient */
+    MOST_WRITTEN = 384,  /* channels whose panels are packed at a time */
+    FETCHED = 4,         /* lines of the next strip that are prefetched in BLOCK steps */
+    LEAD = 8,            /* steps by which a panel is prefetched */
+};
+
+/* The lines of a strip, in the order in which they are packed. */
+typedef struct {
+    const float *line[MOST_PIXELS > STRIP * MOST_CHANNELS / BLOCK ? MOST_PIXELS : STRIP * MOST_CHANNELS / BLOCK];
+    int64_t count, fetched;
+} strip_lines;
+
+static void pack_strip(float *strip, const strip_lines *s) {
+    for (int64_t k = 0; k < s->count; k++) store_f32(strip + k * BLOCK, load_f32(s->line[k]));
+}
+
+/* vectors_of is the width of the next panel, of so many remaining vectors. It leaves no single one. */
+static inline int vectors_of(int64_t remaining) { return remaining == 2 || remaining == 4 ? 2 : TILE_VECTORS; }
+
+/* The sums of line t of a tile are in three registers. They would not stay there in a loop that the compiler makes. */
+#define EACH_LINE(DO) DO(0, 0, 1, 2) DO(1, 3, 4, 5) DO(2, 6, 7, 8) DO(3, 9, 10, 11) DO(4, 12, 13, 14) DO(5, 15, 16, 17) DO(6, 18, 19, 20) DO(7, 21, 22, 23)
+#define MULTIPLY(t, a, b, c) \
+    "vbroadcastss 4 * (" #t " * %c[across] + \\k * %c[along])(%[strip]), %%zmm27\n" \
+    "vfmadd231ps %%zmm24, %%zmm27, %%zmm" #a "\n" \
+    "vfmadd231ps %%zmm25, %%zmm27, %%zmm" #b "\n" \
+    ".if %c[vectors] > 2\n" \
+    "vfmadd231ps %%zmm26, %%zmm27, %%zmm" #c "\n" \
+    ".endif\n"
+#define SUMS "0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23"
+
+/* tile_sums multiplies a strip and a panel, in groups of BLOCK steps. The strip's value t of step k of a group is at t * across + k * along. */
+INLINE void tile_sums(V sums[STRIP][TILE_VECTORS], const float *strip, const float *panel, int64_t groups, strip_lines *next,
+        const int across, const int along, const int vectors) {
+    const float *const *line = next->line + next->fetched, *const *last = next->line + next->count;
+    const float *fetched;
+    __asm__ volatile(
+        ".irp r," SUMS "\n"
+        "vpxord %%zmm\\r, %%zmm\\r, %%zmm\\r\n"
+        ".endr\n"
+        ".p2align 6\n"
+        "1:\n"
+        ".irp k,0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15\n"
+        "vmovaps 64 * (\\k * %c[vectors])(%[panel]), %%zmm24\n"
+        "vmovaps 64 * (\\k * %c[vectors] + 1)(%[panel]), %%zmm25\n"
+        ".if %c[vectors] > 2\n"
+        "vmovaps 64 * (\\k * %c[vectors] + 2)(%[panel]), %%zmm26\n"
+        "prefetcht0 64 * ((\\k + %c[lead]) * %c[vectors] + 2)(%[panel])\n"
+        ".endif\n"
+        "prefetcht0 64 * ((\\k + %c[lead]) * %c[vectors])(%[panel])\n"
+        "prefetcht0 64 * ((\\k + %c[lead]) * %c[vectors] + 1)(%[panel])\n"
+        EACH_LINE(MULTIPLY)
+        ".endr\n"
+        "cmp %[last], %[line]\n"
+        "jae 2f\n"
+        ".rept %c[fetches]\n"
+        "mov (%[line]), %[fetched]\n"
+        "prefetcht1 (%[fetched])\n"
+        "add $8, %[line]\n"
+        ".endr\n"
+        "2:\n"
+        "add $%c[stride], %[strip]\n"
+        "add $1024 * %c[vectors], %[panel]\n"
+        "dec %[groups]\n"
+        "jnz 1b\n"
+        ".irp r," SUMS "\n"
+        "vmovaps %%zmm\\r, 64 * \\r(%[sums])\n"
+        ".endr\n"
+        : [strip] "+&r"(strip), [panel] "+&r"(panel), [groups] "+&r"(groups), [line] "+&r"(line), [fetched] "=&r"(fetched)
+        : [sums] "r"(sums), [last] "r"(last), [across] "i"(across), [along] "i"(along), [vectors] "i"(vectors), [lead] "i"(LEAD),
+          [fetches] "i"(FETCHED), [stride] "i"((across > along ? STRIP : BLOCK) * sizeof(V))
+        : "memory", "cc", "xmm0", "xmm1", "xmm2", "xmm3", "xmm4", "xmm5", "xmm6", "xmm7", "xmm8", "xmm9", "xmm10", "xmm11", "xmm12", "xmm13", "xmm14",
+          "xmm15", "xmm16", "xmm17", "xmm18", "xmm19", "xmm20", "xmm21", "xmm22", "xmm23", "xmm24", "xmm25", "xmm26", "xmm27");
+    next->fetched = line - next->line;
+}
+
+/* The pixels of all rows in turn: offset is that of the current one in activations of some channels. */
+typedef struct {
+    int64_t offset, pixel, area, channels;
+} cursor;
+
+static inline int64_t next_pixel(cursor *c) {
+    const int64_t offset = c->offset;
+    c->offset += BLOCK;
+    if (++c->pixel == c->area) {
+        c->pixel = 0;
+        c->offset += (c->channels - BLOCK) * c->area;
+    }
+    return offset;
+}
+
+/*
+ * Forward, and backward to the inputs.
+ */
+
+/* pack_weights packs the plain weights that read depth channels from r on, and write the channels [lo, hi). */
+static void pack_weights(float *panels, const float *w, int64_t ins, int back, int64_t r, int64_t depth, int64_t lo, int64_t hi) {
+    for (int64_t k = 0; back && k < depth; k++)
+        for (int64_t c = lo, width; c < hi; c += width) {
+            width = vectors_of((hi - c) / BLOCK) * BLOCK;
+            for (int64_t j = 0; j < width; j += BLOCK) store_f32(panels + (c - lo) * depth + k * width + j, get(w + (r + k) * ins + c + j));
+        }
+    for (int64_t c = lo, width; !back && c < hi; c += width) {
+        width = vectors_of((hi - c) / BLOCK) * BLOCK;
+        for (int64_t j = 0; j < width; j += BLOCK)
+            for (int64_t k = 0; k < depth; k += BLOCK) {
+                V v[BLOCK];
+                UNROLLED for (int l = 0; l < BLOCK; l++) v[l] = get(w + (c + j + l) * ins + r + k);
+                turn(v);
+                UNROLLED for (int l = 0; l < BLOCK; l++) store_f32(panels + (c - lo) * depth + (k + l) * width + j, v[l]);
+            }
+    }
+}
+
+/* A chain of channels at work on the pixels of a strip. */
+typedef struct {
+    const float *strip;
+    int64_t depth, y_block, pixels, to[STRIP];
+    int first, relu; /* first: y is written, not added to */
+} strip_job;
+
+/* data_tile computes the channels of a panel. y and bias, which may be NULL, begin with them. */
+INLINE void data_tile(const strip_job *s, float *y, const float *panel, const float *bias, strip_lines *next, const int vectors) {
+    V sums[STRIP][TILE_VECTORS];
+    UNROLLED for (int j = 0; j < vectors; j++)
+        UNROLLED for (int t = 0; t < STRIP; t++) __builtin_prefetch(y + s->to[t] + j * s->y_block, 0, 2);
+    tile_sums(sums, s->strip, panel, s->depth / BLOCK, next, BLOCK, 1, vectors);
+    UNROLLED for (int t = 0; t < STRIP; t++) {
+        if (t == s->pixels) break;
+        UNROLLED for (int j = 0; j < vectors; j++) {
+            float *to = y + s->to[t] + j * s->y_block;
+            const V sum = sums[t][j] + (!s->first ? load_f32(to) : bias ? get(bias + j * BLOCK) : (V){0});
+            store_f32(to, s->relu ? positive(sum) : sum);
+        }
+    }
+}
+
+/* list_pixels lists depth channels of the next strip of x, which has so many pixels left. A short strip repeats its last pixel. */
+static void list_pixels(strip_lines *s, const float *x, cursor *at, int64_t left, int64_t depth) {
+    s->count = left > 0 ? depth / BLOCK * STRIP : 0;
+    s->fetched = 0;
+    for (int t = 0; t < STRIP; t++) s->line[t] = t < left ? x + next_pixel(at) : t ? s->line[t - 1] : x;
+    for (int64_t k = STRIP; k < s->count; k++) s->line[k] = s->line[k - STRIP] + at->area * BLOCK;
+}
+
+/* matmul is batched for a layer of one pixel. It writes at most MOST_WRITTEN channels. */
+static void matmul(void *const *p, const int64_t *n) {
+    const geometry *g = p[5];
+    const int back = n[1] == BACKWARD_DATA;
+    const int64_t area = g->height * g->width, pixels = n[0] * area, lo = n[3], hi = n[4];
+    const int64_t reads = back ? g->out : g->in, writes = back ? g->in : g->out;
+    const int64_t chains = (reads + MOST_CHANNELS - 1) / MOST_CHANNELS, chain = (reads / BLOCK + chains - 1) / chains * BLOCK;
+    float *strip = p[4], *panels = strip + MOST_PIXELS * BLOCK;
+    strip_lines next;
+    for (int64_t r = 0; r < reads; r += chain) {
+        const float *x = (const float *)p[0] + r * area, *bias = r ? NULL : p[2];
+        strip_job s = {strip, at_most(reads - r, chain), area * BLOCK, .first = r == 0, .relu = g->relu && r + chain >= reads};
+        cursor from = {0, 0, area, reads}, to = {0, 0, area, writes};
+        pack_weights(panels, p[1], g->in, back, r, s.depth, lo, hi);
+        list_pixels(&next, x, &from, pixels, s.depth);
+        for (int64_t left = pixels; left > 0; left -= STRIP) {
+            pack_strip(strip, &next);
+            list_pixels(&next, x, &from, left - STRIP, s.depth);
+            s.pixels = at_most(left, STRIP);
+            for (int t = 0; t < STRIP; t++) s.to[t] = t < left ? next_pixel(&to) : 0;
+            for (int64_t c = lo, vectors; c < hi; c += vectors * BLOCK) {
+                float *y = (float *)p[3] + c * area;
+                vectors = vectors_of((hi - c) / BLOCK);
+                if (vectors == 2) data_tile(&s, y, panels + (c - lo) * s.depth, bias ? bias + c : NULL, &next, 2);
+                else data_tile(&s, y, panels + (c - lo) * s.depth, bias ? bias + c : NULL, &next, TILE_VECTORS);
+            }
+        }
+    }
+}
+
+/*
+ * Backward to the weights.
+ */
+
+/* weight_tile adds a chain of pixels to the gradient dw of STRIP output channels and of a panel of input channels. */
+INLINE void weight_tile(float *dw, int64_t ins, const float *strip, const float *panel, int64_t depth, strip_lines *next, const int vectors) {
+    V sums[STRIP][TILE_VECTORS];
+    UNROLLED for (int t = 0; t < STRIP; t++)
+        UNROLLED for (int j = 0; j < vectors; j++) __builtin_prefetch(dw + t * ins + j * BLOCK, 0, 2);
+    tile_sums(sums, strip, panel, depth / BLOCK, next, 1, BLOCK, vectors);
+    UNROLLED for (int t = 0; t < STRIP; t++)
+        UNROLLED for (int j = 0; j < vectors; j++) put(dw + t * ins + j * BLOCK, get(dw + t * ins + j * BLOCK) + sums[t][j]);
+}
+
+static const V zero_line;
+
+/* list_block lists a block of channels, which begins at x, of count pixels. Zeros fill the chain up to depth. */
+static void list_block(strip_lines *s, const float *x, const int64_t *offsets, int64_t count, int64_t depth) {
+    s->count = depth;
+    s->fetched = 0;
+    for (int64_t k = 0; k < count; k++) s->line[k] = x + offsets[k];
+    for (int64_t k = count; k < depth; k++) s->line[k] = (const float *)&zero_line;
+}
+
+/* pack_inputs packs the channels [lo, hi) of a chain of pixels. */
+static void pack_inputs(float *panels, const float *x, int64_t area, const int64_t *offsets, int64_t count, int64_t depth, int64_t lo, int64_t hi) {
+    for (int64_t c = lo, width; c < hi; c += width) {
+        width = vectors_of((hi - c) / BLOCK) * BLOCK;
+        for (int64_t k = 0; k < depth; k++)
+            for (int64_t j = 0; j < width; j += BLOCK)
+                store_f32(panels + (c - lo) * depth + k * width + j, k < count ? load_f32(x + (c + j) * area + offsets[k]) : zero_line);
+    }
+}
+
+/* matmul_weights is batched_weights for a layer of one pixel. It takes the input channels [n[1], n[5]), at most MOST_WRITTEN. */
+static void matmul_weights(void *const *p, const int64_t *n) {
+    const geometry *g = p[5];
+    const int64_t area = g->height * g->width, pixels = n[0] * area, lo = n[1], hi = n[5];
+    const int64_t chains = (pixels + MOST_PIXELS - 1) / MOST_PIXELS, chain = (pixels + chains * BLOCK - 1) / (chains * BLOCK) * BLOCK;
+    const float *dy = p[3];
+    float *strip = p[4], *panels = strip + MOST_PIXELS * BLOCK;
+    cursor in = {0, 0, area, g->in}, out = {0, 0, area, g->out};
+    strip_lines next;
+    for (int64_t left = pixels; left > 0; left -= chain) {
+        const int64_t count = at_most(left, chain), depth = (count + BLOCK - 1) / BLOCK * BLOCK;
+        int64_t offsets[MOST_PIXELS];
+        for (int64_t k = 0; k < count; k++) offsets[k] = next_pixel(&in);
+        pack_inputs(panels, p[0], area, offsets, count, depth, lo, hi);
+        for (int64_t k = 0; k < count; k++) offsets[k] = next_pixel(&out);
+        list_block(&next, dy + n[3] * area, offsets, count, depth);
+        for (int64_t o = n[3]; o < n[4]; o += BLOCK) {
+            pack_strip(strip, &next);
+            if (o + BLOCK < n[4]) list_block(&next, dy + (o + BLOCK) * area, offsets, count, depth);
+            for (int64_t c = lo, vectors; c < hi; c += vectors * BLOCK) {
+                vectors = vectors_of((hi - c) / BLOCK);
+                for (int half = 0; half < BLOCK; half += STRIP) {
+                    float *dw = (float *)p[1] + (o + half) * g->in + c;
+                    if (vectors == 2) weight_tile(dw, g->in, strip + half, panels + (c - lo) * depth, depth, &next, 2);
+                    else weight_tile(dw, g->in, strip + half, panels + (c - lo) * depth, depth, &next, TILE_VECTORS);
+                }
+            }
+        }
+    }
+}
+
+/* matmul_scratch writes to p[0] the bytes of scratch that suffice for these kernels, and for batched_bias with n[0] output channels. */
+static void matmul_scratch(void *const *p, const int64_t *n) {
+    *(int64_t *)p[0] = (MOST_PIXELS * BLOCK + MOST_WRITTEN * MOST_CHANNELS + n[0]) * sizeof(float);
+}
+
+#undef EACH_LINE
+#undef MULTIPLY
+#undef SUMS
+#undef UNROLLED
+#undef INLINE
