@@ -25,6 +25,7 @@ type Options struct {
 	ConstantEMADecay       bool // the EMA has no warm-up
 	GoDecoder              bool // data.decoder is go by default, also where libjpeg-turbo is installed
 	Float64Softmax         bool // arcface and cosface round as all other losses do
+	AliasedPositions       bool // position embeddings are interpolated as in the model's library, also for smaller images
 }
 
 // Of returns the options of a recipe.
@@ -36,7 +37,7 @@ func Of(r *recipe.Recipe) Options {
 		FeaturesByBatch: legacy || first, PublishedPixels: legacy || first,
 		RoundedValidation: legacy || r.Version < 3, SeparateClasses: r.Version < 3, OnlyWeightsFrom: r.Version < 3,
 		EmbeddingsAcrossShards: r.Version < 4, ConstantEMADecay: r.Version < 4, GoDecoder: legacy || r.Version < 4,
-		Float64Softmax: r.Version < 4,
+		Float64Softmax: r.Version < 4, AliasedPositions: legacy || r.Version < 4,
 	}
 }
 

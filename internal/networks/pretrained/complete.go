@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
@@ -66,7 +67,7 @@ func (n *Network) Settings(ctx context.Context, r *recipe.Recipe, given func(key
 	arch := r.Model.Arch
 	if spec := n.spec; spec.Arch != "" && (!given("model.arch") || arch == spec.Arch) {
 		arch = spec.Arch
-		settings = append(settings, "model.arch="+arch, "model.registers="+strconv.Itoa(spec.Registers), "model.positions="+cmp.Or(n.positions, "antialiased"))
+		settings = append(settings, "model.arch="+arch, "model.registers="+strconv.Itoa(spec.Registers), "model.positions="+n.interpolation(r, given))
 		if spec.Width > 0 {
 			settings = append(settings, "model.width="+strconv.Itoa(spec.Width))
 		}
@@ -81,6 +82,16 @@ func (n *Network) Settings(ctx context.Context, r *recipe.Recipe, given func(key
 		return append(settings, n.pixels.settings(r, given)...), nil
 	}
 	return append(settings, n.guessPixels(arch, r, given)...), nil
+}
+
+// interpolation is the default of model.pos_embed_interpolation: that of the model's library, unless the recipe asks for smaller images.
+// Without antialiasing, a small grid skips most of the position embeddings, which costs several points of Recall@1.
+func (n *Network) interpolation(r *recipe.Recipe, given func(key string) bool) string {
+	own := cmp.Or(n.pixels, &imageNet).size
+	if given("data.size") && r.Data.Size < own && !compat.Of(r).AliasedPositions {
+		return "antialiased"
+	}
+	return cmp.Or(n.positions, "antialiased")
 }
 
 // accept returns what is refused of the configuration, unless the recipe has taken charge of it.
