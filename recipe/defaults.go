@@ -69,6 +69,7 @@ const lrInFile = "optimizer.lr in a file"
 func dependents() []dependent {
 	return []dependent{
 		{key: "model.arch", value: "the model's, as are its width, registers, pooling and position embeddings", when: whenPretrained},
+		{key: "model.positions", value: "`antialiased`", when: whenPretrained + ", `data.size` is below the model's, and `version` is at least 4"},
 		{key: "data.size", value: "the model's, as are `data.resize`, `fit`, `filter`, `mean` and `std`", when: whenPretrained},
 		{key: "data.fit", value: "`squeeze`, with `data.resize` equal to `data.size` and `data.augment.ratio` following the images", when: "the recipe is `features` or `finetune`, and the median aspect ratio of the images is at least 1.6"},
 		{key: "data.decoder", value: "`turbo`", when: "libjpeg-turbo is installed, the dataset has JPEG files that are not generated, `data.store` is 0, and `version` is at least 4"},
@@ -97,8 +98,8 @@ func dependents() []dependent {
 			func(r *filling) { r.Model.Head = "residual" }},
 		{"optimizer.trunk_lr_scale", "0.01 for transformers, 0.1 for convolutional networks; from `version` 4 on, up to 1 for a trunk with batch norm and [large weights](finetune.md#the-trunks-learning-rate)", whenPretrained + ", and " + whenNoLR,
 			func(r *filling) bool { return pretrained(r) && !r.given(lrInFile) }, func(r *filling) { r.Optimizer.TrunkLRScale = r.defaultTrunkScale() }},
-		{"model.search", "`whitening`", whenFineTuned + ", the head is `residual`, all images are labelled, and batch norm is not `live`",
-			func(r *filling) bool { return fineTuned(r) && r.canWhiten() && !r.live() }, func(r *filling) { r.Model.Search = "whitening" }},
+		{"model.search", "`auto`", whenFineTuned + ", the head is `residual`, all images are labelled, and batch norm is not `live`",
+			func(r *filling) bool { return fineTuned(r) && r.canWhiten() && !r.live() }, func(r *filling) { r.Model.Search = "auto" }},
 		{"loss.form", "`supcon`", whenFineTuned + ", and none of `loss.params`, `loss.reduction` and `mix.level` is set",
 			func(r *filling) bool { return fineTuned(r) && !r.refinesLoss() }, func(r *filling) { r.Loss.Form = "supcon" }},
 		{"model.dim", "the number of pooled features", "`model.head` is `none` or `residual`", func(r *filling) bool { return knownArch(r) && !strings.HasSuffix(r.Model.Head, "linear") },

@@ -9,25 +9,44 @@ import (
 
 func TestFineTuningHasSupConAndWhitening(t *testing.T) {
 	for set, want := range map[string]string{
-		"seed=2":                "supcon whitening",
+		"seed=2":                "supcon auto",
 		"version=3":             "multi_similarity none",
-		"loss.params.gamma=40":  "multi_similarity whitening",
-		"mix.level=embed":       "multi_similarity whitening",
-		"mix.level=none":        "multi_similarity whitening",
-		"loss.form=arcface":     "arcface whitening",
+		"loss.params.gamma=40":  "multi_similarity auto",
+		"mix.level=embed":       "multi_similarity auto",
+		"mix.level=none":        "multi_similarity auto",
+		"loss.form=arcface":     "arcface auto",
 		"model.search=none":     "supcon none",
 		"model.head=linear":     "supcon none",
 		"model.batchnorm=live":  "supcon none",
 		"model.features=cached": "multi_similarity none",
 		"model.pretrained=":     "multi_similarity none",
 		"semi.labelled=0.5":     "supcon none",
-		"model.arch=vit_s14":    "supcon whitening",
-		"memory.size=128":       "supcon whitening",
-		"batch.classes=256":     "supcon whitening",
+		"model.arch=vit_s14":    "supcon auto",
+		"memory.size=128":       "supcon auto",
+		"batch.classes=256":     "supcon auto",
 	} {
 		r, err := Load("../recipes/finetune.yaml", append([]string{"model.arch=resnet18"}, strings.Fields(set)...)...)
 		require.NoError(t, err, set)
 		require.Equal(t, want, r.Loss.Form+" "+r.Model.Search, set)
+	}
+}
+
+func TestWhenTheHeadIsWhitened(t *testing.T) {
+	for set, want := range map[string][2]bool{
+		"seed=2":                                  {true, true},
+		"model.search=whitening":                  {true, false},
+		"schedule.name=constant":                  {true, false},
+		"loss.form=arcface":                       {true, false},
+		"model.search=none":                       {},
+		"model.search=auto version=3":             {},
+		"model.search=auto model.head=linear":     {},
+		"model.search=auto model.batchnorm=live":  {},
+		"model.search=auto model.features=cached": {},
+	} {
+		r, err := Load("../recipes/finetune.yaml", append([]string{"model.arch=resnet18"}, strings.Fields(set)...)...)
+		require.NoError(t, err, set)
+		first, last := r.Whitening()
+		require.Equal(t, want, [2]bool{first, last}, set)
 	}
 }
 

@@ -16,7 +16,7 @@ type Model struct {
 	Pool       string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/weights.md)
 	Head       string  // embedding head after the pooling: a "linear" layer; "norm_linear", with a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a zero-initialised linear layer that is added to them
 	Features   string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/finetune.md)
-	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto", which is "none" for other heads), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening (docs/finetune.md)
+	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto", which is "none" for other heads), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/finetune.md)
 	Registers  int     // for vision transformers, number of register tokens; 4 for DINOv2 "with registers" and DINOv3
 	Positions  string  // how the position embeddings of a pretrained vision transformer are interpolated to data.size: "antialiased" as in timm, or "plain" as in transformers' Dinov2Model
 	LoRA       int     // LoRA rank of the attention layers of a vision transformer, whose other weights are then frozen; 0 for none
@@ -74,6 +74,19 @@ func (r *Recipe) KeepsFeatures() bool { return r.Model.Features == "keep" }
 // Searches says that validation chooses how the head is made.
 func (r *Recipe) Searches() bool {
 	return r.KeepsFeatures() && r.canWhiten() && (r.Model.Search == "auto" || r.Model.Search == "whitening")
+}
+
+// Whitening reports whether a run that trains its trunk whitens the head in its first step, and again in its last one.
+// The second needs a cosine schedule, whose runs cannot be extended, and a loss without proxies, which would not fit the new head.
+func (r *Recipe) Whitening() (first, last bool) {
+	if r.KeepsFeatures() || !r.canWhiten() {
+		return false, false
+	}
+	if r.Model.Search != "auto" || r.Version < 4 {
+		return r.Model.Search == "whitening", false
+	}
+	form, err := r.Loss.NewForm()
+	return !r.live(), !r.live() && r.Schedule.Name == "cosine" && err == nil && !form.UsesProxies()
 }
 
 // canWhiten reports whether the head can be fitted in closed form.

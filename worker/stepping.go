@@ -35,10 +35,11 @@ func (s *stepping) begin(ctx context.Context, g *generation) (advance func() err
 
 func (s *stepping) trainStep(ctx context.Context, g *generation, l *loader.Loader) error {
 	var out step.Outcome
-	err := s.withWhitenedHead(ctx, g, func() (err error) {
+	update := func() (err error) {
 		out, err = s.update(ctx, g, l)
 		return err
-	})
+	}
+	err := s.withFinalWhitening(ctx, g, func() error { return s.withWhitenedHead(ctx, g, update) })
 	if err != nil {
 		return err
 	}
@@ -203,7 +204,8 @@ func (s *stepping) fitted(sums []uint64) []uint64 { return sums[:len(s.cfg.Data.
 
 func (s *stepping) used(images []int, steps run.Step) []int {
 	seen := make([]bool, len(s.cfg.Data.Train.Images))
-	if s.whitens() {
+	whitens, _ := s.cfg.Recipe.Whitening()
+	if whitens {
 		for _, i := range headsearch.WhiteningSample(s.classes.ByClass()) {
 			seen[i] = true
 		}

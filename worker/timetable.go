@@ -9,11 +9,22 @@ import (
 type timetable struct {
 	train        recipe.Train
 	epoch, total run.Step // steps of an epoch, and of the whole run
+	twoHeads     bool     // the last step replaces the head, and model selection compares the two
 }
 
-// evaluates reports whether the state after so many steps is evaluated: that before the first step, that after the last, and as
-// often as the recipe says.
+func newTimetable(r *recipe.Recipe, epoch int) timetable {
+	_, last := r.Whitening()
+	return timetable{train: r.Train, epoch: run.Step(epoch), total: run.Step(r.Steps(epoch)), twoHeads: last && !r.DeliversLast()}
+}
+
+// evaluates reports whether the state after so many steps is evaluated.
 func (t *timetable) evaluates(step run.Step) bool {
+	return t.regular(step) || t.twoHeads && step == t.total-1
+}
+
+// regular reports whether a step has one of the evaluations that early stopping counts: before the first step, after the last, and as
+// often as the recipe says.
+func (t *timetable) regular(step run.Step) bool {
 	return step == 0 || step == t.total || every(run.Step(t.train.EvalEverySteps), step) || every(run.Step(t.train.EvalEveryEpochs)*t.epoch, step)
 }
 
@@ -31,7 +42,7 @@ func (t *timetable) over(s *state) bool {
 		return s.step == t.total
 	}
 	for step := s.best.BestAt + 1; step <= s.step; step++ {
-		if t.evaluates(step) {
+		if t.regular(step) {
 			patience--
 		}
 	}

@@ -58,7 +58,7 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 		return nil, err
 	}
 	epoch := t.sampler.StepsPerEpoch()
-	t.times = timetable{train: r.Train, epoch: run.Step(epoch), total: run.Step(r.Steps(epoch))}
+	t.times = newTimetable(r, epoch)
 	c, err := stepConfig(cfg, train, t.sampler)
 	if err != nil {
 		return nil, err

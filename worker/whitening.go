@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,13 +12,11 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// whitens reports whether the recipe initialises the head with within-class whitening.
-func (s *stepping) whitens() bool { return s.cfg.Recipe.Model.Search == "whitening" }
-
 // withWhitenedHead calls update, and before the first step initialises an untrained head. The initialisation counts as part of that step,
 // and is undone if the step fails: step 0 is the pretrained model in every evaluation, checkpoint and worker that joins.
 func (s *stepping) withWhitenedHead(ctx context.Context, g *generation, update func() error) error {
-	if s.step > 0 || !s.whitens() {
+	first, _ := s.cfg.Recipe.Whitening()
+	if s.step > 0 || !first {
 		return update()
 	}
 	head, err := s.headParameters()
@@ -35,11 +34,48 @@ func (s *stepping) withWhitenedHead(ctx context.Context, g *generation, update f
 	if err != nil {
 		return fmt.Errorf("whitening the head: %w", err)
 	}
+	s.log.Info("the head is initialised with within-class whitening")
 	err = update()
 	if err != nil {
 		_ = s.setHead(untrained) // fails only after a divergence or the loss of the device, and then nobody takes this state
 	}
 	return err
+}
+
+// withFinalWhitening calls update, and in the last step replaces the trained head by the whitening of the trained trunk. That is fitted
+// before the update, which cannot be undone if a worker fails. At the end of a cosine schedule, the update hardly changes the trunk.
+func (s *stepping) withFinalWhitening(ctx context.Context, g *generation, update func() error) error {
+	_, last := s.cfg.Recipe.Whitening()
+	if s.step+1 != s.times.total || !last {
+		return update()
+	}
+	var whitened []float32
+	err := s.steps.Averaged(s.step, func() (err error) {
+		whitened, err = s.whitenTrunk(ctx, g)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("whitening after fine-tuning: %w", err)
+	}
+	if err := update(); err != nil {
+		return err
+	}
+	s.log.Info("the trained head is replaced by within-class whitening")
+	return s.steps.Averaged(s.step+1, func() error { return s.setHead(whitened) })
+}
+
+// whitenTrunk is fitWhitening of the trunk's features. It leaves the head as it was.
+func (s *stepping) whitenTrunk(ctx context.Context, g *generation) ([]float32, error) {
+	head, err := s.headParameters()
+	if err != nil {
+		return nil, err
+	}
+	trained := slices.Clone(head)
+	if err := s.setHead(make([]float32, len(head))); err != nil {
+		return nil, err
+	}
+	whitened, err := s.fitWhitening(ctx, g)
+	return whitened, errors.Join(err, s.setHead(trained))
 }
 
 // fitWhitening returns the parameters of the residual head that whitens the embeddings of a sample of the training images.
@@ -50,11 +86,10 @@ func (s *stepping) fitWhitening(ctx context.Context, g *generation) ([]float32, 
 	if err != nil {
 		return nil, err
 	}
-	head, err := headsearch.InitialHead(ctx, rows.X, sample.Labels(), rows.Dim)
+	head, err := headsearch.Whiten(ctx, rows.X, sample.Labels(), rows.Dim)
 	if err != nil {
 		return nil, err
 	}
-	s.log.Info("the head is initialised with within-class whitening", "images", len(sample.Images))
 	return head.Residual(rows.Dim), nil
 }
 

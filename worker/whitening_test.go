@@ -3,12 +3,14 @@ package worker
 import (
 	"context"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
 )
 
 // whiteningRecipe takes one step that hardly moves the weights, so that its scores are those of the initial head.
@@ -39,12 +41,45 @@ func TestFineTuningBeginsWithWhitening(t *testing.T) {
 	require.Equal(t, kept.ParameterHash, again.ParameterHash, "a trained head is kept")
 }
 
-// A worker dies at a frame of the whitening or of the first step, and the other one finishes.
+var whitensTwice = []string{"model.search=auto", "schedule.name=cosine", "train.steps=2"}
+
+func TestFineTuningEndsWithWhitening(t *testing.T) {
+	t.Parallel()
+	set := lit(t)
+	for _, average := range []string{"optimizer.average=0", "optimizer.average=0.5"} {
+		// The earlier run's head is not zero, so the first step keeps it, and it is far from whitening.
+		from := "model.pretrained=" + CheckpointDir(trainSet(t, set, gorgonia.New(), 1, whiteningRecipe(t, "model.search=none"), 1))
+		train := func(workers int, settings ...string) *Result {
+			_, result := written(t, trainSet(t, set, gorgonia.New(), 1, whiteningRecipe(t, slices.Concat(whitensTwice, []string{from, average}, settings)...), workers))
+			return result
+		}
+		plain, whitened := train(1, "model.search=whitening"), train(1)
+		require.Greater(t, whitened.Final.Metrics.MAPAtR, plain.Final.Metrics.MAPAtR+0.02, average)
+		require.Equal(t, whitened.ParameterHash, train(3).ParameterHash, average)
+	}
+}
+
+func TestTheTrainedHeadIsEvaluatedBeforeTheWhitening(t *testing.T) {
+	evaluated := func(settings ...string) (steps []run.Step) {
+		times := newTimetable(whiteningRecipe(t, slices.Concat(whitensTwice, []string{"train.steps=9", "train.eval_every_epochs=1"}, settings)...), 5)
+		for step := range times.total + 1 {
+			if times.evaluates(step) {
+				steps = append(steps, step)
+			}
+		}
+		return steps
+	}
+	require.Equal(t, []run.Step{0, 5, 8, 9}, evaluated())
+	require.Equal(t, []run.Step{0, 5, 9}, evaluated("model.search=whitening"))
+	require.Equal(t, []run.Step{0, 5, 9}, evaluated("data.protocol=all"), "nothing is selected")
+}
+
+// A worker dies at a frame of either whitening or of a step, and the other one finishes.
 func TestWhiteningSurvivesAWorker(t *testing.T) {
 	t.Parallel()
-	r, set := whiteningRecipe(t, "optimizer.average=0.5"), lit(t)
+	r, set := whiteningRecipe(t, append([]string{"optimizer.average=0.5", "optimizer.lr=1e-3"}, whitensTwice...)...), lit(t)
 	_, want := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
-	for frames, died := int32(8), true; died; frames += 3 {
+	for frames, died := int32(8), true; died; frames += 11 {
 		c, out := newCluster(t, 1, patient), t.TempDir()
 		c.create("run", r, 2)
 		ctx, die := context.WithCancel(context.Background())

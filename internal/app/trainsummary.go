@@ -166,13 +166,21 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		}
 		p.line("\nTraining did not help: no evaluation was better than that of the initial model%s.", kept)
 	}
-	if best != nil && final != nil && best.Step > 0 && best.Compared().RecallAt1() > final.Compared().RecallAt1() {
+	_, whitensLast := own.Recipe.Whitening()
+	stoppedEarly := int64(own.Result.Steps) < own.Steps
+	switch {
+	case best == nil || final == nil || best.Step == 0:
+	case whitensLast && best.Step == own.Result.Steps:
+		p.line("\nThe best model is that of the last step, which replaces the trained head by within-class whitening.")
+	case whitensLast && best.Step == own.Result.Steps-1 && !stoppedEarly:
+		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f. The last step tried within-class whitening, which did not help.", best.Step, 100*best.RecallAt1())
+	case best.Compared().RecallAt1() > final.Compared().RecallAt1():
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f.", best.Step, 100*best.RecallAt1())
 		if mixingMayHelp(own.Recipe, best.RecallAt1()-final.Compared().RecallAt1()) {
 			p.line("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
 	}
-	if int64(own.Result.Steps) < own.Steps {
+	if stoppedEarly {
 		p.line("\nEarly stopping after %d of %d steps: Recall@1 did not improve in %d evaluations.", own.Result.Steps, own.Steps, own.Recipe.Train.Patience)
 	}
 	if test != nil {

@@ -65,6 +65,10 @@ func (own Run) refit(plan *split.Plan) (*Run, error) {
 		"data.protocol=" + images, "data.validation=0", "compare=none", "eval.geometry=no",
 		fmt.Sprint("train.steps=", steps), "train.eval_every_epochs=0", "train.eval_every_steps=0", "train.patience=0",
 	}
+	_, whitensLast := r.Whitening()
+	if whitensLast && best.Step < own.Result.Steps { // validation has chosen a trained head
+		set = append(set, "model.search=whitening")
+	}
 	if best.Threshold != nil && r.Eval.Threshold == 0 {
 		set = append(set, fmt.Sprint("eval.threshold=", max(-1, min(best.Threshold.Threshold, 1))))
 	}

@@ -94,6 +94,9 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Steps = r.Steps(d.PerEpoch)
 	d.Rates = d.rates(r)
 	d.Evaluations = 2 // before the first step and after the last
+	if _, last := r.Whitening(); last && !r.DeliversLast() {
+		d.Evaluations++ // of the trained head, before the whitening
+	}
 	for _, period := range []int64{r.Train.EvalEverySteps, int64(r.Train.EvalEveryEpochs) * int64(d.PerEpoch)} {
 		if period > 0 {
 			d.Evaluations += (d.Steps - 1) / period

@@ -10,7 +10,7 @@ import (
 func TestInitialHeadDampsWhatVariesWithinClasses(t *testing.T) {
 	// The first feature is constant, the second tells the classes apart, and the third varies within them.
 	x := []float32{5, 1, 2, 5, 1, -2, 5, -1, 2, 5, -1, -2}
-	h, err := InitialHead(t.Context(), x, []int32{0, 0, 1, 1}, 3)
+	h, err := Whiten(t.Context(), x, []int32{0, 0, 1, 1}, 3)
 	require.NoError(t, err)
 	// The covariance, scaled to a trace of 3 and shrunk by half, is diag(0.5, 0.5, 2).
 	require.InDeltaSlice(t, []float32{0, 0, 0, 0, 1.41421, 0, 0, 0, 0.70711, 0, 0, 0}, []float32(h), 1e-5)

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	initialShrinkage = 0.5
-	sampleImages     = 4096
-	leastPerClass    = 4
+	fixedShrinkage = 0.5
+	sampleImages   = 4096
+	leastPerClass  = 4
 )
 
-// WhiteningSample chooses the images for InitialHead, given those of each class. It takes at most 4096, evenly spaced among the
+// WhiteningSample chooses the images for Whiten, given those of each class. It takes at most 4096, evenly spaced among the
 // classes and within them.
 func WhiteningSample(byClass [][]int) (images []int) {
 	classes := spaced(byClass, sampleImages/leastPerClass)
@@ -31,14 +31,14 @@ func spaced[T any](all []T, n int) []T {
 	return some
 }
 
-// InitialHead returns the within-class whitening with which fine-tuning begins. The embeddings x are normalised, so the mean of the
+// Whiten returns the within-class whitening with which fine-tuning begins and ends. The embeddings x are normalised, so the mean of the
 // features is known only up to its length. The head therefore projects out the mean's direction instead of subtracting it.
-func InitialHead(ctx context.Context, x []float32, labels []int32, dim int) (Head, error) {
+func Whiten(ctx context.Context, x []float32, labels []int32, dim int) (Head, error) {
 	spread, err := newScatter(ctx, x, labels, dim)
 	if err != nil {
 		return nil, err
 	}
-	h := spread.whitening(initialShrinkage)
+	h := spread.whitening(fixedShrinkage)
 	mean := slices.Clone(h[dim*dim:]) // whitened, and with the opposite sign
 	clear(h[dim*dim:])
 	length := dot(mean, mean)

@@ -1,0 +1,27 @@
+package job
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+)
+
+func TestTheRefitEndsWithTheHeadThatValidationChose(t *testing.T) {
+	r, err := recipe.Load("../../recipes/finetune.yaml", "model.arch=resnet18")
+	require.NoError(t, err)
+	plan := &split.Plan{Final: make([]int, 20)}
+	plan.Test.Train = make([]int, 10)
+	for best, want := range map[run.Step]bool{30: true, 29: false, 10: false} {
+		own := Run{ID: "run", Recipe: r, Result: &rundir.Result{Steps: 30, Best: &rundir.Evaluation{Step: best}}}
+		refit, err := own.refit(plan)
+		require.NoError(t, err)
+		first, last := refit.Recipe.Whitening()
+		require.True(t, first, "best step %d", best)
+		require.Equal(t, want, last, "best step %d", best)
+	}
+}
