@@ -1,6 +1,6 @@
 """Compares R@1 against wall time: `metrix train finetune` with its defaults, and a tuned script with timm and pytorch-metric-learning.
 
-    python bench/real/accuracy.py TABLES OUT [--trunks resnet18 dinov2] [--plot docs/accuracy.png] [--ablations]
+    python bench/real/accuracy.py TABLES OUT [--trunks resnet18 dinov2] [--plot docs/accuracy.png]
 
 TABLES has cars.csv, market.csv and grocery.csv, from `small_tables.py --train 800 --test 1000`. Run it in the checkout, after
 `make build`, on Linux. Its Python needs torch, timm, pytorch-metric-learning and matplotlib, and PyTorch gets tcmalloc.
@@ -12,6 +12,7 @@ The scores of each finished run stay in OUT/scores.json, so a repeated command c
 import argparse
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -38,12 +39,7 @@ class Trunk:
 
 TRUNKS = {
     "resnet18": Trunk("ResNet-18", "timm/resnet18.a1_in1k", 64, ("3e-4", "1e-3")),
-    "dinov2": Trunk("DINOv2 ViT-S/14", "facebook/dinov2-small", 56, ("1e-5", "3e-5")),
-}
-EARLIER = ["loss.form=multi_similarity", "model.search=none"]
-ABLATIONS = {
-    "resnet18": [["model.search=none"], EARLIER, [*EARLIER, "model.batchnorm=live"], ["optimizer.trunk_lr_scale=0.3"]],
-    "dinov2": [EARLIER],
+    "dinov2": Trunk("DINOv2 ViT-S/14", "facebook/dinov2-small", 56, ("3e-6", "1e-5", "3e-5")),
 }
 
 
@@ -91,17 +87,32 @@ class Bench:
 
         return self.once(f"peer {name} {data} {p.loss} {p.rate} {p.batchnorm}", train)
 
-    def ours(self, name: str, data: str, settings: list[str]) -> Curve:
-        def train() -> Curve:
-            trunk, out = TRUNKS[name], self.out / "run"
-            shutil.rmtree(out, ignore_errors=True)
-            overrides = [f"model.pretrained={trunk.pretrained}", f"data.size={trunk.pixels}", *settings]
-            if data != TESTED_ON:  # only the last score is used
-                overrides.append("train.eval_every_epochs=0")
-            command = [METRIX, "train", "finetune", f"--data={self.tables / f'{data}.csv'}", f"--out={out}"]
-            return follow(command + [f"--set={s}" for s in overrides], out / "steps.jsonl")
+    def folder(self, run: str) -> Path:
+        return self.out / "runs" / re.sub(r"[^\w.=-]+", "_", run)
 
-        return self.once(" ".join(["metrix", name, data, *settings]), train)
+    def command(self, name: str, data: str, out: Path, settings: list[str], recipe: str = "finetune") -> list[str]:
+        overrides = [f"model.pretrained={TRUNKS[name].pretrained}", f"data.size={TRUNKS[name].pixels}", *settings]
+        return [METRIX, "train", recipe, f"--data={self.tables / f'{data}.csv'}", f"--out={out}", *(f"--set={s}" for s in overrides)]
+
+    def untimed(self, name: str, data: str, out: Path, settings: list[str], recipe: str = "finetune") -> Path:
+        """Trains a run into a folder, unless it has finished there. It keeps the checkpoint before the last step, too."""
+        if not (out / "result.json").is_file():
+            shutil.rmtree(out, ignore_errors=True)
+            command = self.command(name, data, out, ["train.eval_every_epochs=0", "train.keep=2", *settings], recipe)
+            subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_SECONDS)
+        return out
+
+    def ours(self, name: str, data: str) -> Curve:
+        run = f"metrix {name} {data}"
+        out = self.folder(run)
+
+        def train() -> Curve:
+            if data != TESTED_ON:
+                return evaluations(self.untimed(name, data, out, []) / "steps.jsonl")
+            shutil.rmtree(out, ignore_errors=True)
+            return follow(self.command(name, data, out, []), out / "steps.jsonl")
+
+        return self.once(run, train)
 
 
 def evaluations(log: Path) -> Curve:
@@ -173,7 +184,6 @@ def main() -> None:
     parser.add_argument("out", type=Path)
     parser.add_argument("--trunks", nargs="+", choices=TRUNKS, default=list(TRUNKS))
     parser.add_argument("--plot", type=Path)
-    parser.add_argument("--ablations", action="store_true", help="also change metrix's defaults, on Cars196 and Market-1501")
     options = parser.parse_args()
     os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})  # both programs inherit the one core
     bench = Bench(options.tables, options.out)
@@ -181,13 +191,12 @@ def main() -> None:
     row("trunk", "program", "loss", "trunk's rate", "batch norm", *(f"{data}, {score}" for data in CHOSEN_ON for score in ("R@1", "MAP@R")))
     peers = {name: tune(bench, name) for name in options.trunks}
     for name in options.trunks:
-        for settings in [[], *(ABLATIONS[name] if options.ablations else [])]:
-            cells = [cell for data in CHOSEN_ON for cell in percent(bench.ours(name, data, settings)[-1])]
-            row(TRUNKS[name].title, "metrix", " ".join(settings) or "defaults", "", "", *cells)
+        cells = [cell for data in CHOSEN_ON for cell in percent(bench.ours(name, data)[-1])]
+        row(TRUNKS[name].title, "metrix", "defaults", "", "", *cells)
 
     print()
     row("trunk", "program", "last R@1", "last MAP@R", "whole run, s", "until PyTorch's last R@1, s")
-    curves = {name: (bench.ours(name, TESTED_ON, []), bench.peer(name, TESTED_ON, peers[name])) for name in options.trunks}
+    curves = {name: (bench.ours(name, TESTED_ON), bench.peer(name, TESTED_ON, peers[name])) for name in options.trunks}
     for name, pair in curves.items():
         for program, curve in zip(("metrix", "PyTorch"), pair, strict=True):
             reached = [f"{p['seconds']:.0f}" for p in curve if round(p["recall"] - pair[1][-1]["recall"], 6) >= 0]

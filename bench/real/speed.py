@@ -91,6 +91,7 @@ def wait_for_step(train: "subprocess.Popen[bytes]", out: Path, least: int) -> in
 
 def ours(work: Work, table: Path, threads: int) -> Speed:
     settings = [f"model.pretrained={work.pretrained}", f"data.size={work.pixels}", f"engine.threads={threads}"]
+    settings.append("model.search=none")  # the initial whitening is part of the start-up
     with tempfile.TemporaryDirectory() as folder:
         out = Path(folder) / "run"
         command = [METRIX, "train", "finetune", f"--data={table}", f"--out={out}", *(f"--set={s}" for s in settings)]
