@@ -2,7 +2,7 @@
 
     python bench/peers/finetune_step.py ARCHITECTURE PIXELS STEPS THREADS [--compile]
 
-The step is that of the recipe `finetune`: 16 classes of 4 images, frozen batch norm, a linear head, multi-similarity and AdamW.
+The step is that of the recipe `finetune`, except for the loss: 16 classes of 4 images, frozen batch norm, a linear head, multi-similarity and AdamW.
 PyTorch gets channels last and the fused optimizer, and loads no images. Prints images/s, images per CPU second and peak MiB.
 """
 
