@@ -19,7 +19,7 @@ func (r *Recipe) NewSampler(train *dataset.Split) (*sampler.Sampler, error) {
 	}
 	cfg := sampler.Config{Seed: r.Seed, Shards: r.Batch.Shards, Classes: r.Batch.Classes, Images: r.Batch.Images, Unlabelled: r.Semi.Unlabelled}
 	cfg.EpochByImages = r.Batch.Epoch == "images"
-	cfg.FullEpochs = r.scaled() || cfg.EpochByImages && r.Version >= scalingVersion && !r.Searches()
+	cfg.FullEpochs = r.scaled() || cfg.EpochByImages && !r.earlier().shortEpochs && !r.Searches()
 	if supers := supersOf(train); slices.Max(supers) > 0 {
 		cfg.SuperClasses, cfg.Supers = r.Batch.SuperClasses, supers
 	}
@@ -48,7 +48,7 @@ func (r *Recipe) NewSchedule() optim.Schedule {
 	return optim.Schedule{
 		Name: s.Name, Base: r.peakLR(), WarmupEpochs: s.WarmupEpochs, EveryEpochs: s.EveryEpochs, Factor: s.Factor,
 		HeadOnlyEpochs: s.HeadOnlyEpochs, MinLR: s.MinLR, Epochs: r.Train.Epochs, Steps: r.Train.Steps,
-		WarmupSteps: s.WarmupSteps, WarmupLimitEpochs: s.WarmupLimitEpochs, WarmupAgain: r.Version >= scalingVersion && !r.KeepsFeatures(),
+		WarmupSteps: s.WarmupSteps, WarmupLimitEpochs: s.WarmupLimitEpochs, WarmupAgain: !r.earlier().singleWarmup && !r.KeepsFeatures(),
 	}
 }
 
@@ -59,7 +59,7 @@ func (r *Recipe) NewNetwork() (*model.Network, error) {
 		return nil, err
 	}
 	// Cached features keep their bits in all versions, so that runs can share them.
-	network.BatchedKernels = r.Version >= 4 && !r.KeepsFeatures()
+	network.BatchedKernels = !r.earlier().plainKernels && !r.KeepsFeatures()
 	return network, nil
 }
 

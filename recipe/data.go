@@ -43,7 +43,7 @@ type Data struct {
 	Size         int     // input resolution in pixels; the height if data.width is set
 	Width        int     // input width in pixels, if it is not square; 0 for data.size. Not with the engine cuda
 	Resize       int     // for evaluation, images are resized to this shorter side in pixels before the centre crop. With data.width, they are resized to cover this height and a width in the input's aspect ratio
-	Fit          string  // for evaluation: "crop" is a centre crop; "crop_down" rounds its margin down, as transformers does; "squeeze" resizes both sides to data.resize
+	Fit          string  // for evaluation: "crop" is a centre crop; "crop_down" rounds its margin down, as transformers does; "squeeze" resizes both sides to data.resize; "auto" squeezes elongated images, and leaves others to the default
 	Filter       string  // interpolation for resizing: "bilinear"; "exact", which is bilinear with the pixels of Pillow; "bicubic" or "lanczos", also with the pixels of Pillow
 	Augment      Augment
 	Mean         []float64 // per-channel mean for normalisation, of values in [0, 1]
@@ -86,10 +86,10 @@ func (d *Data) fields() []field {
 		belowOneField("validation", &d.Validation).addedWith("0"),
 		choice("broken", &d.Broken, "end", "replace").addedWith("end"),
 		{key: "synth", value: &d.Synth},
-		intField("size", &d.Size, 16, maxSide).initially(224),
+		intField("size", &d.Size, 16, maxSide).initially(usualSize),
 		intField("width", &d.Width, 0, maxSide).addedWith("0"),
 		intField("resize", &d.Resize, 16, 2*maxSide),
-		choice("fit", &d.Fit, dataset.FitCrop, dataset.FitCropDown, dataset.FitSqueeze).addedWith(dataset.FitCrop),
+		choice("fit", &d.Fit, dataset.FitCrop, dataset.FitCropDown, dataset.FitSqueeze).orAuto("auto").addedWith(dataset.FitCrop),
 		choice("filter", &d.Filter, dataset.FilterBilinear, dataset.FilterExact, dataset.FilterBicubic, dataset.FilterLanczos).addedWith(dataset.FilterBilinear),
 		{key: "augment", value: &d.Augment},
 		// The defaults are of ImageNet: what pretrained weights expect.

@@ -14,12 +14,20 @@ import (
 // decoder fills sections from a layer and remembers where each value was given.
 type decoder struct {
 	layer
-	given   map[string]string // path of a key -> where
-	touched []string          // the keys that the current layer sets
-	history history
+	given   map[string]string   // path of a key -> where
+	auto    map[string]string   // the same, of keys that a layer has left to the rules
+	cache   map[section][]field // the fields of each section, which take long to declare
+	touched []string            // the keys that the current layer sets
 }
 
 func (d *decoder) at(n *yaml.Node) string { return at(d.file, n.Line) }
+
+func (d *decoder) fieldsOf(s section) []field {
+	if d.cache[s] == nil {
+		d.cache[s] = s.fields()
+	}
+	return d.cache[s]
+}
 
 // section decodes the mapping n into s. Path is the section's own path, "" for the whole recipe.
 func (d *decoder) section(s section, path string, n *yaml.Node) error {
@@ -28,9 +36,11 @@ func (d *decoder) section(s section, path string, n *yaml.Node) error {
 	}
 	if path != "" && path == d.whole {
 		initialise(s)
-		maps.DeleteFunc(d.given, func(key, _ string) bool { return strings.HasPrefix(key, path+".") })
+		inside := func(key, _ string) bool { return strings.HasPrefix(key, path+".") }
+		maps.DeleteFunc(d.given, inside)
+		maps.DeleteFunc(d.auto, inside)
 	}
-	fields, names := s.fields(), map[int]string{}
+	fields, names := d.fieldsOf(s), map[int]string{}
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, value := pair[0], pair[1]
 		i := slices.IndexFunc(fields, func(f field) bool { return f.key == key.Value || f.shownKey() == key.Value })
@@ -41,18 +51,35 @@ func (d *decoder) section(s section, path string, n *yaml.Node) error {
 		if other := cmp.Or(names[i], key.Value); other != key.Value {
 			return fmt.Errorf("%s: %s and %s are two names of one key; keep one of them", d.at(key), join(path, other), join(path, key.Value))
 		}
-		names[i], d.given[join(path, fields[i].key)] = key.Value, d.at(key)
-		if _, isSection := fields[i].value.(section); !isSection {
-			d.touched = append(d.touched, join(path, fields[i].key))
-		}
-		if err := d.value(fields[i], join(path, key.Value), value); err != nil {
+		names[i] = key.Value
+		if err := d.key(fields[i], path, key, value); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *decoder) value(f field, path string, n *yaml.Node) error {
+// key decodes one key of a section, and remembers where it stands.
+func (d *decoder) key(f field, path string, name, value *yaml.Node) error {
+	key := join(path, f.key)
+	if slices.Contains(d.ignored, key) {
+		return nil
+	}
+	if f.auto != "" && value.Kind == yaml.ScalarNode && value.Value == f.auto {
+		f.reset()
+		delete(d.given, key)
+		d.auto[key] = d.at(name)
+		return nil
+	}
+	delete(d.auto, key)
+	d.given[key] = d.at(name)
+	if _, isSection := f.value.(section); !isSection {
+		d.touched = append(d.touched, key)
+	}
+	return d.content(f, join(path, name.Value), value)
+}
+
+func (d *decoder) content(f field, path string, n *yaml.Node) error {
 	if n.ShortTag() == "!!null" {
 		return fmt.Errorf("%s: %s has no value; give one or leave the key out", d.at(n), path)
 	}
@@ -60,7 +87,7 @@ func (d *decoder) value(f field, path string, n *yaml.Node) error {
 		return d.section(s, path, n)
 	}
 	if m, ok := f.value.(*map[string]float64); ok {
-		return d.params(m, f, path, n)
+		return d.readParams(m, f, path, n)
 	}
 	if !assign(f.value, n) {
 		return fmt.Errorf("%s: %s is %s; it must be %s", d.at(n), path, show(n), f.valid)
@@ -81,14 +108,12 @@ func (d *decoder) value(f field, path string, n *yaml.Node) error {
 	return nil
 }
 
-// params reads the constants of a loss. Those of a file are one value: the ones of another loss would not fit.
-func (d *decoder) params(m *map[string]float64, f field, path string, n *yaml.Node) error {
+// readParams reads the hyperparameters of a loss that this layer has. resolution.mergeParams joins those of all layers.
+func (d *decoder) readParams(m *map[string]float64, f field, path string, n *yaml.Node) error {
 	if n.Kind != yaml.MappingNode {
 		return fmt.Errorf("%s: %s is %s; it must be %s", d.at(n), path, show(n), f.valid)
 	}
-	if !isOverride(d.file) || path == d.whole {
-		*m = map[string]float64{}
-	}
+	*m = map[string]float64{}
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, value := pair[0], pair[1]
 		var x float64

@@ -17,7 +17,7 @@ func parse(t *testing.T, text string, set ...string) *Recipe {
 
 // Proxies learn at the rate of their loss, and ProxyNCA++ has its authors' temperature.
 func TestDefaultsOfLosses(t *testing.T) {
-	require.Equal(t, 100., parse(t, "loss: {form: proxy_anchor}\noptimizer: {lr: 1e-4}").Optimizer.ProxyLRScale, "as published")
+	require.Equal(t, 100., parse(t, "loss: {form: proxy_anchor}\noptimizer: {lr: 1e-4}", "version=4").Optimizer.ProxyLRScale, "as published")
 	for form, rate := range map[string]float64{"proxy_anchor": 10, "arcface": 1, "cosface": 1} {
 		require.Equal(t, rate, parse(t, "loss: {form: "+form+"}").Optimizer.ProxyLRScale, form)
 		require.Equal(t, 7., parse(t, "loss: {form: "+form+"}\noptimizer: {proxy_lr_scale: 7}").Optimizer.ProxyLRScale, form)
@@ -35,14 +35,14 @@ func TestCompleteRecipesKeepTheirDefaults(t *testing.T) {
 	require.Equal(t, 1./9, again.form().Constants["temperature"])
 }
 
-// With pretrained weights, what is not set is what fine-tuning needs; with a rate of one's own, all layers learn at it.
+// With pretrained weights, what is not set is what fine-tuning needs.
 func TestDefaultsOfFineTuning(t *testing.T) {
 	r := parse(t, "model: {arch: resnet18, pretrained: w}")
 	require.Equal(t, []any{"residual", 512, "frozen", 2}, []any{r.Model.Head, r.Model.Dim, r.Model.BatchNorm, r.Batch.Shards})
 	require.Equal(t, []any{1e-3, 0.1, "cosine", 1., 10}, []any{r.Optimizer.LR, r.Optimizer.TrunkLRScale, r.Schedule.Name, r.Schedule.WarmupEpochs, r.Train.Epochs})
 	require.Equal(t, 0.01, parse(t, "model: {arch: vit_s14, pretrained: w}").Optimizer.TrunkLRScale)
 	r = parse(t, "model: {arch: resnet18, pretrained: w, dim: 64, batchnorm: live}\noptimizer: {lr: 1e-4}\nschedule: {name: constant}")
-	require.Equal(t, []any{"linear", 64, "live", 1., "constant"}, []any{r.Model.Head, r.Model.Dim, r.Model.BatchNorm, r.Optimizer.TrunkLRScale, r.Schedule.Name})
+	require.Equal(t, []any{"linear", 64, "live", 0.1, "constant"}, []any{r.Model.Head, r.Model.Dim, r.Model.BatchNorm, r.Optimizer.TrunkLRScale, r.Schedule.Name})
 	require.Equal(t, Default().Model.Head, parse(t, "model: {arch: resnet18, pretrained: w}", "model.pretrained=").Model.Head)
 }
 

@@ -6,6 +6,11 @@
 // ("optimizer.lr=1e-4"), which are held to the same rules. A file may extend another and give only what
 // differs; the recipe is the merged one.
 //
+// # Resolution
+//
+// One function, input.resolve, turns layers (files and overrides) and facts (package facts) into a recipe. rules.go has the table of all
+// that decides a value. earlier.go pins what earlier versions decided otherwise, and begun.go the values of a run that is resumed.
+//
 // # Identity
 //
 // A run is a function of (recipe, seed) alone. Hash is what workers compare before they train

@@ -65,3 +65,15 @@ func TestExtendsErrors(t *testing.T) {
 		require.ErrorContains(t, err, dir+want)
 	}
 }
+
+func TestTheParametersOfALossAreMerged(t *testing.T) {
+	for set, want := range map[string]map[string]float64{
+		"loss.params.margin=0.6": {"beta": 17.97, "gamma": 75.66, "margin": 0.6, "miner": 1, "epsilon": 0.39},
+		"loss.params={}":         {"beta": 2, "gamma": 50, "margin": 0.5},
+		"loss.form=supcon":       {},
+	} {
+		r, err := Load("sop/multi_similarity_baseline", set)
+		require.NoError(t, err)
+		require.Equal(t, want, r.Loss.Params, set)
+	}
+}

@@ -25,6 +25,7 @@ type field struct {
 	before  string      // how runs from before the key was added behave: with this value it is not part of the hash
 	schema  schema      // what a JSON schema can say of the value beside its type
 	initial any         // the default; nil for a type's zero value
+	auto    string      // a value that leaves the key to the rules; no resolved recipe has it
 	// usual and usualValue are the field's names for the key and for one of its values, which recipes can use and documents show.
 	// Canonical keeps the released ones, on which the hash depends.
 	usual      string
@@ -51,6 +52,18 @@ func (f field) shownValue() string {
 		return value
 	}
 	return f.usualValue.name
+}
+
+// orAuto lets a recipe leave the key to the rules with a value, also if the file that it extends has set the key.
+func (f field) orAuto(value string) field {
+	f.auto = value
+	f.valid += ", or " + value
+	if names, isChoice := f.schema["enum"].([]string); isChoice {
+		f.schema = schema{"enum": append(names, value)}
+		return f
+	}
+	f.schema["minimum"] = 0
+	return f
 }
 
 // initially sets the default.

@@ -36,7 +36,7 @@ func TestRates(t *testing.T) {
 	require.Equal(t, []float64{1. / 32, 1. / 32, 1. / 16, 1. / 4, 1. / 2, 1. / 2, 1}, rates(t, text("", "layer_decay: 0.5"), names...))
 	require.Equal(t, []float64{0, 0, 0, 0.1, 0.1, 0.1, 1}, rates(t, text(", frozen: blocks.1", "trunk_lr_scale: 0.1"), names...))
 	require.Equal(t, []float64{0, 0, 0, 0, 0, 0, 1}, rates(t, text(", lora: 2, pretrained: x", "lr: 1"), names...))
-	require.Equal(t, []float64{1, 1}, rates(t, text(", lora: 2, pretrained: x", "lr: 1"), "blocks.1.attn.qkv.lora_a.weight", "blocks.1.attn.proj.lora_b.weight"))
+	require.Equal(t, []float64{1, 1}, rates(t, text(", lora: 2, pretrained: x", "trunk_lr_scale: 1"), "blocks.1.attn.qkv.lora_a.weight", "blocks.1.attn.proj.lora_b.weight"))
 	require.Equal(t, []float64{0, 0, 1, 1}, rates(t, "name: x\nmodel: {arch: resnet18, frozen: layer1}\n",
 		"bn1.weight", "layer1.1.conv2.weight", "layer2.0.conv1.weight", "embedding.bias"))
 

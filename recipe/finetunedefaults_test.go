@@ -9,21 +9,23 @@ import (
 
 func TestFineTuningHasSupConAndWhitening(t *testing.T) {
 	for set, want := range map[string]string{
-		"seed=2":                "supcon auto",
-		"version=3":             "multi_similarity none",
-		"loss.params.gamma=40":  "multi_similarity auto",
-		"mix.level=embed":       "multi_similarity auto",
-		"mix.level=none":        "multi_similarity auto",
-		"loss.form=arcface":     "arcface auto",
-		"model.search=none":     "supcon none",
-		"model.head=linear":     "supcon none",
-		"model.batchnorm=live":  "supcon none",
-		"model.features=cached": "multi_similarity none",
-		"model.pretrained=":     "multi_similarity none",
-		"semi.labelled=0.5":     "supcon none",
-		"model.arch=vit_s14":    "supcon auto",
-		"memory.size=128":       "supcon auto",
-		"batch.classes=256":     "supcon auto",
+		"seed=2":                       "supcon auto",
+		"version=3":                    "multi_similarity none",
+		"loss.params.gamma=40":         "multi_similarity auto",
+		"mix.level=embed":              "supcon auto",
+		"mix.level=none version=4":     "multi_similarity auto",
+		"loss.params.temperature=0.05": "supcon auto",
+		"schedule.name=step":           "supcon whitening",
+		"loss.form=arcface":            "arcface whitening",
+		"model.search=none":            "supcon none",
+		"model.head=linear":            "supcon none",
+		"model.batchnorm=live":         "supcon none",
+		"model.features=cached":        "supcon auto",
+		"model.pretrained= version=4":  "multi_similarity none",
+		"semi.labelled=0.5":            "supcon none",
+		"model.arch=vit_s14":           "supcon auto",
+		"memory.size=128":              "supcon auto",
+		"batch.classes=256":            "supcon auto",
 	} {
 		r, err := Load("../recipes/finetune.yaml", append([]string{"model.arch=resnet18"}, strings.Fields(set)...)...)
 		require.NoError(t, err, set)
@@ -61,5 +63,15 @@ func TestOtherShippedRecipesKeepTheirLossAndHead(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, released.Loss, now.Loss, path)
 		require.Equal(t, released.Model, now.Model, path)
+	}
+}
+
+func TestSmallerImagesGetAntialiasedPositions(t *testing.T) {
+	for set, want := range map[string]string{
+		"data.size=56": "antialiased", "data.size=56 version=4": "antialiased", "data.size=56 version=3": "plain", "seed=1": "plain", "data.size=448": "plain",
+	} {
+		r, _, _, err := Resolve("finetune", strings.Fields(set), worlds()[0].facts(t))
+		require.NoError(t, err)
+		require.Equal(t, want, r.Model.Positions, set)
 	}
 }

@@ -74,7 +74,7 @@ func mixIsPossible(r *Recipe) *problem {
 		return refuse(strings.ReplaceAll("AT.pairs mix.pairs AT.hardest mix.hardest AT.per mix.per mix.level loss.form", "AT", at),
 			"mix conflicts with other settings: %s", strings.TrimPrefix(err.Error(), "metrix: "))
 	}
-	withinShards := r.Version >= scalingVersion && r.form().Candidates == metrix.Example && !r.form().Virtual
+	withinShards := !r.earlier().mixesAcrossShards && r.form().Candidates == metrix.Example && !r.form().Virtual
 	if m.mixesAt(metrix.LevelEmbed) && withinShards && r.negatives() == 0 && m.Memory == "no" {
 		return refuse("mix.partners batch.shards", "mix.partners is shard, but each shard has one class, so embedding mixup has nothing to mix; lower batch.shards, or set mix.partners to batch")
 	}

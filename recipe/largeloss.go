@@ -13,12 +13,18 @@ const lossShardRows = 256
 // manyShards is above how many shards their exact sums are most of the cost of any loss.
 const manyShards = 256
 
-// wantsLossShards reports whether the loss gets large shards of its own: if the recipe leaves the shards to the default, and these are
-// many or proxies are the candidates.
-func (r *filling) wantsLossShards() bool {
-	costly := r.Batch.Shards > manyShards || r.form().Candidates == metrix.Proxy
-	return !r.given("batch.shards") && r.Batch.Micro == 0 && costly && max(1, r.rows()/lossShardRows) < r.Batch.Shards
+// wantsLossShards reports whether the loss gets large shards of its own: if the batch has its default shards, and these are many or
+// proxies are the candidates.
+func (s *resolution) wantsLossShards() bool {
+	return s.costlyLoss() && s.Batch.Shards == s.defaultShards()
 }
+
+func (r *Recipe) costlyLoss() bool {
+	b := r.Batch
+	return (b.Shards > manyShards || r.form().Candidates == metrix.Proxy) && b.Micro == 0 && r.largeLossShards() < b.Shards
+}
+
+func (r *Recipe) largeLossShards() int { return max(1, r.rows()/lossShardRows) }
 
 // LossShards is the number of parts in which the loss is evaluated.
 func (r *Recipe) LossShards() int {

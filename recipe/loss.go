@@ -42,7 +42,7 @@ type MixLevel struct {
 type Batch struct {
 	Classes       int    // number of classes in a batch (P in the paper)
 	Images        int    // number of images of each class (K in the paper)
-	Shards        int    // number of equal parts of the batch, which are assigned to workers and GPUs; must divide batch.classes
+	Shards        int    // number of equal parts of the batch, which are assigned to workers and GPUs; must divide batch.classes. 0 takes the default
 	GradientCache string // gradient accumulation for losses over the whole batch (GradCache): with "on", the activations of only one shard are in memory at a time, and each shard has a second forward pass
 	Micro         int    // micro-batch size: sets batch.shards and turns on the gradient cache; 0 leaves both as they are
 	SuperClasses  int    // hierarchical sampling: the classes of a batch come from so many super classes, equally many from each; must divide batch.classes. 0 samples from all, as does data without super classes
@@ -121,7 +121,7 @@ func (b *Batch) fields() []field {
 	return []field{
 		intField("classes", &b.Classes, 2, maxShards).initially(16),
 		intField("images", &b.Images, 1, 4096).initially(4),
-		intField("shards", &b.Shards, 1, maxShards),
+		intField("shards", &b.Shards, 1, maxShards).orAuto("0"),
 		choice("gradient_cache", &b.GradientCache, "off", "on").outsideRun(),
 		intField("micro", &b.Micro, 0, maxShards).outsideRun(),
 		intField("super_classes", &b.SuperClasses, 0, maxShards).addedWith("0"),

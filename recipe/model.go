@@ -16,7 +16,7 @@ type Model struct {
 	Pool       string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/weights.md)
 	Head       string  // embedding head after the pooling: a "linear" layer; "norm_linear", with a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a zero-initialised linear layer that is added to them
 	Features   string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/finetune.md)
-	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto", which is "none" for other heads), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/finetune.md)
+	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto"), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/finetune.md). The resolved recipe has only what the run can do
 	Registers  int     // for vision transformers, number of register tokens; 4 for DINOv2 "with registers" and DINOv3
 	Positions  string  // how the position embeddings of a pretrained vision transformer are interpolated to data.size: "antialiased" as in timm, or "plain" as in transformers' Dinov2Model
 	LoRA       int     // LoRA rank of the attention layers of a vision transformer, whose other weights are then frozen; 0 for none
@@ -82,11 +82,23 @@ func (r *Recipe) Whitening() (first, last bool) {
 	if r.KeepsFeatures() || !r.canWhiten() {
 		return false, false
 	}
-	if r.Model.Search != "auto" || r.Version < 4 {
+	if r.Model.Search != "auto" || r.earlier().noAutoWhitening {
 		return r.Model.Search == "whitening", false
 	}
 	form, err := r.Loss.NewForm()
 	return !r.live(), !r.live() && r.Schedule.Name == "cosine" && err == nil && !form.UsesProxies()
+}
+
+// possibleSearch is model.search without the parts that the run cannot do.
+func (r *Recipe) possibleSearch() string {
+	first, last := r.Whitening()
+	switch {
+	case r.Model.Search != "auto", r.Searches(), last:
+		return r.Model.Search
+	case first:
+		return "whitening"
+	}
+	return "none"
 }
 
 // canWhiten reports whether the head can be fitted in closed form.

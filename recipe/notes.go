@@ -1,58 +1,83 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/metrix"
 )
 
-// notes returns what the user should know about keys that the recipe sets, by their paths.
-func (r *filling) notes() map[string]string {
-	notes := r.unscaled()
-	for key, reason := range r.withoutEffect() {
-		notes[key] = fmt.Sprintf("%s has no effect, since %s", usualPath(r.Recipe, key), reason)
+// notes returns what the user should know about keys, by their paths. Unlike rules, notes may ask where a key was written.
+func (s *resolution) notes() map[string]string {
+	notes := s.unscaled()
+	for key, reason := range s.withoutEffect() {
+		notes[key] = fmt.Sprintf("%s has no effect, since %s", usualPath(s.Recipe, key), reason)
+	}
+	maps.Copy(notes, s.remarks)
+	if guess := s.guessNote(); guess != "" {
+		notes["data.size"] = guess
 	}
 	return notes
 }
 
 // unscaled names the values that keep a recipe from following its batch size, each with its remedy.
-func (r *filling) unscaled() map[string]string {
-	notes, h, o := map[string]string{}, r.history, r.Optimizer
-	if r.Searches() || inFull(r) && !h.overridesResize {
+func (s *resolution) unscaled() map[string]string {
+	notes, o := map[string]string{}, s.Optimizer
+	if s.Searches() || s.writtenOut && s.rows() == s.base.rows() {
 		return notes
 	}
 	inFile := func(holds bool, key, consequence, remedy string) {
-		if s, stated := h.statements[key]; holds && stated && s.source == fromFile {
-			notes[key] = fmt.Sprintf("the recipe file sets %s to %s, so %s; --set %s changes that", key, r.value(key), consequence, remedy)
+		if holds && s.statedBy(fromFile, key) {
+			notes[key] = fmt.Sprintf("the recipe file sets %s to %s, so %s; --set %s changes that", usualPath(s.Recipe, key), s.value(key), consequence, remedy)
 		}
 	}
+	rowsAt := func(key string) int { return cmp.Or(s.statements[key].rows, s.rows()) }
+	resizedAfter := func(key string) bool { return rowsAt(key) != s.rows() }
 	const follows = "the hyperparameters do not follow the batch size"
-	inFile(h.overridesResize && r.Version < scalingVersion, "version", follows, fmt.Sprint("version=", scalingVersion))
-	inFile(h.overridesResize && o.LRBatchSize == 0, "optimizer.lr_batch_size", follows, fmt.Sprint("optimizer.lr_batch_size=", h.filesRows))
-	if !r.scaled() {
+	inFile(s.resized && s.earlier().onlyRateScales, "version", follows, fmt.Sprint("version=", latestVersion))
+	inFile(o.LRBatchSize == 0 && resizedAfter("optimizer.lr_batch_size"), "optimizer.lr_batch_size", follows,
+		fmt.Sprint("optimizer.lr_batch_size=", rowsAt("optimizer.lr_batch_size")))
+	if !s.scaled() {
 		return notes
 	}
-	if r.rateIsFinal() {
-		notes["optimizer.lr"] = fmt.Sprintf("optimizer.lr is used as it is given, and not scaled to the batch size; if it was chosen for a batch of %d, add --set optimizer.lr_batch_size=%[1]d", o.LRBatchSize)
+	rateIsOwn := s.stated("optimizer.lr") && !s.inBase("optimizer.lr") && !s.stated("optimizer.lr_batch_size") || s.statedBy(fromOverride, "optimizer.lr")
+	if rateIsOwn && !s.stated("optimizer.lr_scaling") && !s.statedBy(fromOverride, "optimizer.lr_batch_size") && o.LRScaling != "none" {
+		notes["optimizer.lr"] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
+			o.LRBatchSize, s.peakLR(), s.rows())
 	}
-	inFile(o.LRScaling == "none" && !r.rateIsFinal(), "optimizer.lr_scaling", "the learning rate does not follow the batch size", "optimizer.lr_scaling=auto")
-	inFile(h.overridesResize && r.Train.Steps > 0, "train.steps", fmt.Sprintf("the run sees %.3g times as many images as with its own batch", float64(r.rows())/float64(h.filesRows)),
-		fmt.Sprint("train.steps=", max(1, r.Train.Steps*int64(h.filesRows)/int64(r.rows()))))
-	if !r.scaledUp() {
+	inFile(o.LRScaling == "none" && !s.statedBy(fromOverride, "optimizer.lr"), "optimizer.lr_scaling", "the learning rate does not follow the batch size", "optimizer.lr_scaling=auto")
+	stepRows := rowsAt("train.steps")
+	inFile(s.Train.Steps > 0 && resizedAfter("train.steps"), "train.steps",
+		fmt.Sprintf("the run sees %.3g times as many images as with its own batch", float64(s.rows())/float64(stepRows)),
+		fmt.Sprint("train.steps=", max(1, s.Train.Steps*int64(stepRows)/int64(s.rows()))))
+
+	stays := func(key string) bool { return s.growth(key) == 1 }
+	growthSince := func(key string) float64 { return float64(s.rows()) / float64(rowsAt(key)) }
+	leftBehind := func(key string) bool { return stays(key) && resizedAfter(key) }
+	const notInBase = "it does not follow the batch size as it would in the first file"
+	inFile(o.Average > 0 && s.Train.Steps == 0 && leftBehind("optimizer.average"), "optimizer.average", notInBase,
+		"optimizer.ema_decay="+number(scaledDecay(o.Average, growthSince("optimizer.average"))))
+	inFile(s.Memory.StartStep > 0 && s.Train.Steps == 0 && leftBehind("memory.start_step"), "memory.start_step", notInBase,
+		fmt.Sprintf("memory.start_step=%.0f", math.Ceil(float64(s.Memory.StartStep)/growthSince("memory.start_step"))))
+	if !s.scaledUp() {
 		return notes
 	}
-	stays := func(key string) bool { return r.growth(key) == 1 }
-	betas := scaledBetas(Default().Optimizer.Betas, float64(r.rows())/float64(o.LRBatchSize))
-	inFile(stays("optimizer.betas") && r.usesBetas() && (o.Betas[0] > betas[0] || o.Betas[1] > betas[1]), "optimizer.betas",
+	moreShards := s.shardsOf(int(float64(s.Batch.Shards)*growthSince("batch.shards")), 1)
+	inFile(s.Batch.Micro == 0 && leftBehind("batch.shards") && moreShards > s.Batch.Shards, "batch.shards", "each shard grows with the batch",
+		fmt.Sprint("batch.shards=", moreShards))
+	betas := scaledBetas(Default().Optimizer.Betas, float64(s.rows())/float64(o.LRBatchSize))
+	inFile(stays("optimizer.betas") && s.usesBetas() && (o.Betas[0] > betas[0] || o.Betas[1] > betas[1]), "optimizer.betas",
 		"Adam adapts too slowly for the fewer steps of this batch", fmt.Sprintf("optimizer.betas=[%s,%s]", number(betas[0]), number(betas[1])))
-	inFile(stays("schedule.warmup_steps") && r.Schedule.WarmupSteps == 0, "schedule.warmup_steps", "the warm-up shrinks as the batch grows", fmt.Sprint("schedule.warmup_steps=", warmupFloor))
+	inFile(stays("schedule.warmup_steps") && s.Schedule.WarmupSteps == 0, "schedule.warmup_steps", "the warm-up shrinks as the batch grows", fmt.Sprint("schedule.warmup_steps=", warmupFloor))
 	const noisy = "the noise of lambda does not fall with the batch size"
-	inFile(r.drawsPerStep(&r.Mix.MixLevel), "mix.per", noisy, "mix.per=class")
-	for level, own := range r.Mix.levels() {
+	inFile(s.drawsPerStep(&s.Mix.MixLevel), "mix.per", noisy, "mix.per=class")
+	for level, own := range s.Mix.levels() {
 		key := "mix." + level + ".per"
-		inFile(r.Mix.mixesAt(level) && r.drawsPerStep(own), key, noisy, key+"=class")
+		inFile(s.Mix.mixesAt(level) && s.drawsPerStep(own), key, noisy, key+"=class")
 	}
 	return notes
 }
@@ -65,58 +90,54 @@ type disabled struct {
 }
 
 // disabledKeys lists the combinations in which a valid recipe does not use a key. What cannot work at all is refused instead (validate.go).
-func (r *filling) disabledKeys() (found []disabled) {
+func (s *resolution) disabledKeys() (found []disabled) {
 	add := func(holds bool, keys, cause, format string, args ...any) {
 		if holds {
 			found = append(found, disabled{keys, cause, fmt.Sprintf(format, args...)})
 		}
 	}
-	o, s, t := r.Optimizer, r.Schedule, r.Train
-	add(r.usesBetas(), "optimizer.momentum", "optimizer.name", "optimizer.name is %s, whose momentum is the first of optimizer.betas", o.Name)
+	o, plan, t := s.Optimizer, s.Schedule, s.Train
+	add(s.usesBetas(), "optimizer.momentum", "optimizer.name", "optimizer.name is %s, whose momentum is the first of optimizer.betas", o.Name)
 	add(o.Name == "sgd", "optimizer.betas optimizer.eps", "optimizer.name", "optimizer.name is sgd")
-	add(!r.form().UsesProxies(), "optimizer.proxy_lr_scale", "loss.form", "the loss %s has no proxies", r.Loss.Form)
+	add(!s.form().UsesProxies(), "optimizer.proxy_lr_scale", "loss.form", "the loss %s has no proxies", s.Loss.Form)
 	add(o.LRBatchSize == 0, "optimizer.lr_scaling", "optimizer.lr_batch_size", "optimizer.lr_batch_size is 0")
-	add(s.Name != "step", "schedule.every_epochs schedule.factor", "schedule.name", "schedule.name is %s, not step", s.Name)
-	add(s.Name != "cosine", "schedule.min_lr", "schedule.name", "schedule.name is %s, not cosine", s.Name)
-	add(s.WarmupSteps == 0, "schedule.warmup_limit_epochs", "schedule.warmup_steps", "schedule.warmup_steps is 0")
+	add(plan.Name != "step", "schedule.every_epochs schedule.factor", "schedule.name", "schedule.name is %s, not step", plan.Name)
+	add(plan.Name != "cosine", "schedule.min_lr", "schedule.name", "schedule.name is %s, not cosine", plan.Name)
+	add(plan.WarmupSteps == 0, "schedule.warmup_limit_epochs", "schedule.warmup_steps", "schedule.warmup_steps is 0")
 	add(t.Steps > 0, "train.epochs", "train.steps", "train.steps is %d; set that to 0 to count in epochs", t.Steps)
 	add(t.EvalEveryEpochs == 0 && t.EvalEverySteps == 0, "train.patience", "train.eval_every_epochs", "the run is evaluated only at its end; set train.eval_every_epochs")
-	add(r.Memory.Size == 0, "memory.start_step", "memory.size", "memory.size is 0")
-	add(r.Model.Norm != "batch" && r.history.overridden("model.batchnorm"), "model.batchnorm", "model.norm", "the trunk has %s norm", r.Model.Norm)
-	add(r.Data.Augment.RandAugment == 0, "data.augment.magnitude", "data.augment.randaugment", "data.augment.randaugment is 0")
-	add(r.KeepsFeatures(), "data.augment. model.drop_path model.frozen optimizer.trunk_lr_scale optimizer.layer_decay schedule.head_only_epochs",
+	add(s.Memory.Size == 0, "memory.start_step", "memory.size", "memory.size is 0")
+	add(s.Model.Norm != "batch" && s.statedBy(fromOverride, "model.batchnorm"), "model.batchnorm", "model.norm", "the trunk has %s norm", s.Model.Norm)
+	add(s.Data.Augment.RandAugment == 0, "data.augment.magnitude", "data.augment.randaugment", "data.augment.randaugment is 0")
+	add(s.KeepsFeatures(), "data.augment. model.drop_path model.frozen optimizer.trunk_lr_scale optimizer.layer_decay schedule.head_only_epochs",
 		"model.features", "model.features is cached, so the trunk sees each image once and is not trained")
-	add(r.Semi.Unlabelled == 0, "semi.weight semi.neighbors semi.damping semi.form semi.margin semi.angle semi.signed", "semi.unlabelled", "semi.unlabelled is 0")
-	add(r.Semi.Labelled == 1, "semi.least", "semi.labelled", "semi.labelled is 1")
-	add(r.Semi.Form == "angular", "semi.margin", "semi.form", "semi.form is angular")
-	add(r.Semi.Form != "angular", "semi.angle", "semi.form", "semi.form is %s", r.Semi.Form)
-	if r.Searches() && r.Mix.Level == metrix.LevelNone { // the search tries mixup itself
+	add(s.Semi.Unlabelled == 0, "semi.weight semi.neighbors semi.damping semi.form semi.margin semi.angle semi.signed", "semi.unlabelled", "semi.unlabelled is 0")
+	add(s.Semi.Labelled == 1, "semi.least", "semi.labelled", "semi.labelled is 1")
+	add(s.Semi.Form == "angular", "semi.margin", "semi.form", "semi.form is angular")
+	add(s.Semi.Form != "angular", "semi.angle", "semi.form", "semi.form is %s", s.Semi.Form)
+	if s.Searches() && s.Mix.Level == metrix.LevelNone { // the search tries mixup itself
 		return found
 	}
 
-	m := &r.Mix
+	m := &s.Mix
 	onlyEmbeddings := m.Level == metrix.LevelEmbed
 	add(m.Level == metrix.LevelNone, "mix.", "mix.level", "mix.level is none")
 	add(!m.mixesAt(metrix.LevelFeature), "mix.wire", "mix.level", "no feature maps are mixed")
 	add(!m.mixesAt(metrix.LevelInput), "mix.images", "mix.level", "no images are mixed")
 	add(!m.mixesAt(metrix.LevelEmbed), "mix.memory", "mix.level", "no embeddings are mixed")
-	add(r.form().Virtual, "mix.partners mix.hardest mix.embed.hardest", "loss.form", "the loss %s mixes images of one class", r.Loss.Form)
-	add(onlyEmbeddings && r.form().Candidates == metrix.Proxy, "mix.partners", "loss.form", "embedding mixup with the loss %s mixes proxies, which belong to no shard", r.Loss.Form)
-	add(onlyEmbeddings && r.Version < scalingVersion, "mix.partners", "version", "recipes of version %d mix embeddings across the whole batch; version 4 keeps them in their shard", r.Version)
+	add(s.form().Virtual, "mix.partners mix.hardest mix.embed.hardest", "loss.form", "the loss %s mixes images of one class", s.Loss.Form)
+	add(onlyEmbeddings && s.form().Candidates == metrix.Proxy, "mix.partners", "loss.form", "embedding mixup with the loss %s mixes proxies, which belong to no shard", s.Loss.Form)
+	add(onlyEmbeddings && s.earlier().mixesAcrossShards, "mix.partners", "version", "recipes of version %d mix embeddings across the whole batch; version 4 keeps them in their shard", s.Version)
 	for level := range m.levels() {
 		add(!m.mixesAt(level), "mix."+level+".", "mix.level", "mix.level is %s", m.Level)
 	}
 	for _, f := range m.MixLevel.fields() {
 		own := "mix." + m.Level + "." + f.key
-		add(r.given(own) && r.value(own) != r.value("mix."+f.key), "mix."+f.key, own, "%s is %s, and takes its place", own, r.value(own))
+		if s.stated(own) {
+			add(s.value(own) != s.value("mix."+f.key), "mix."+f.key, own, "%s is %s, and takes its place", own, s.value(own))
+		}
 	}
 	return found
-}
-
-// value returns that of a key, as a recipe writes it.
-func (r *Recipe) value(key string) string {
-	_, value, _ := strings.Cut(strings.Join(r.Settings(key), ""), "=")
-	return value
 }
 
 // has reports whether a key belongs to the group.
@@ -128,17 +149,17 @@ func (d disabled) has(key string) bool {
 
 // withoutEffect returns why keys that the user has set have no effect, by their paths. It leaves out what is no surprise: a file's key
 // that has its default, one that a later file or an override has turned off, and those of a file that is written out in full.
-func (r *filling) withoutEffect() map[string]string {
-	groups, reasons := r.disabledKeys(), map[string]string{}
-	full, defaults := inFull(r), Default()
-	for key, s := range r.history.statements {
+func (s *resolution) withoutEffect() map[string]string {
+	groups, reasons := s.disabledKeys(), map[string]string{}
+	full, defaults := s.writtenOut, Default()
+	for key, own := range s.statements {
 		at := slices.IndexFunc(groups, func(d disabled) bool { return d.has(key) })
-		if at < 0 || s.source == fromCompletion {
+		if at < 0 || own.source == fromPin {
 			continue
 		}
-		cause := r.history.statements[groups[at].cause]
-		turnedOff := cause.layer > s.layer && cause.source != fromCompletion
-		if s.source == fromFile && (full || turnedOff || r.value(key) == defaults.value(key)) {
+		cause := s.statements[groups[at].cause]
+		turnedOff := cause.layer > own.layer && cause.source != fromPin
+		if own.source == fromFile && (full || turnedOff || s.value(key) == defaults.value(key)) {
 			continue
 		}
 		reasons[key] = groups[at].reason

@@ -105,5 +105,35 @@ func TestValuesThatDefeatScalingAreNamed(t *testing.T) {
 		require.Empty(t, notesOf(t, c[0], append(strings.Fields(c[1]), strings.Fields(remedy)[0])...), key)
 	}
 	require.Empty(t, notesOf(t, tuned, "batch.classes=256"))
-	require.Contains(t, notesOf(t, tuned, "batch.classes=256", "optimizer.lr=0.01")[0], "add --set optimizer.lr_batch_size=64")
+	require.Contains(t, notesOf(t, tuned, "batch.classes=256", "optimizer.lr=0.01")[0], "is scaled to 0.04 for 1024; --set optimizer.lr_scaling=none")
+	require.Contains(t, notesOf(t, tuned, "batch.classes=256", "optimizer.lr=0.01", "version=4")[0], "add --set optimizer.lr_batch_size=64")
+}
+
+func TestGuessesAreNotedUnlessTheRecipeReplacesThem(t *testing.T) {
+	guesses := func(set ...string) (notes string) {
+		_, origins, _, err := Resolve("finetune", append(set, "model.pretrained=a/resnet"), worlds()[0].facts(t))
+		require.NoError(t, err)
+		for _, o := range origins {
+			if strings.Contains(o.Note, "guessing") {
+				notes += o.Note
+			}
+		}
+		return notes
+	}
+	require.Contains(t, guesses("data.size=112"), "guessing as for timm: data.filter=bicubic data.fit=crop data.resize=118")
+	require.Empty(t, guesses("data.size=112", "data.resize=112", "data.fit=crop", "data.filter=exact"))
+}
+
+func TestAFileIsToldWhatVersion4GaveIt(t *testing.T) {
+	const text = "model: {pretrained: a/vit}\noptimizer: {lr: 1e-5}\n"
+	dir := writeRecipes(t, map[string]string{"old.yaml": text, "stated.yaml": text + "version: 5", "same.yaml": "extends: icons\nseed: 2"})
+	notes := func(path string) string {
+		_, _, notes, err := Resolve(path, nil, worlds()[0].facts(t))
+		require.NoError(t, err)
+		return strings.Join(notes, "")
+	}
+	require.Contains(t, notes(dir+"/old.yaml"), "than in version 4: optimizer.trunk_lr_scale is 0.01 instead of 1. State")
+	for _, path := range []string{dir + "/stated.yaml", dir + "/same.yaml", "finetune", "../recipes/finetune.yaml"} {
+		require.Empty(t, notes(path), path)
+	}
 }

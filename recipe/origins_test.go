@@ -25,7 +25,7 @@ func TestEveryTransformerIsFineTunedAtAHundredth(t *testing.T) {
 
 func TestDependentsAreOfKeysThatExist(t *testing.T) {
 	for _, d := range Dependents() {
-		if d.Key != eachParameter && d.Key != eachLevelKey {
+		if d.Key != eachLevelKey {
 			_, err := Explain(d.Key)
 			require.NoError(t, err)
 		}
@@ -44,7 +44,7 @@ func TestOrigins(t *testing.T) {
 	require.NoError(t, err)
 	require.Subset(t, from, map[string]string{
 		"seed": "2 from r.yaml:1", "optimizer.ema_decay": "0.9 from --set optimizer.average=0.9", "data.size": "112 from the model", "batch.classes": "4 from the data",
-		"train.epochs": "10 from default if model.pretrained is set", "data.resize": "128 from default: 8/7 of data.size", "optimizer.lr": "0.001 from default",
+		"train.epochs": "10 from default if the run starts from a pretrained model", "data.resize": "128 from default: 8/7 of data.size", "optimizer.lr": "0.001 from default",
 	})
 }
 

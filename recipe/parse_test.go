@@ -67,7 +67,7 @@ workers: 3
 engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2}
 `
 	want := &Recipe{
-		Version: 4, Name: "all", Seed: 1<<64 - 1,
+		Version: 5, Name: "all", Seed: 1<<64 - 1,
 		Data: Data{
 			Layout: "sop", Path: "/data/a b", Protocol: "auto", Refit: "yes", Decoder: "turbo", Store: 128, ExifRotation: "on", Broken: "replace", Synth: Synth{"products", 120, 0, 9, 64, 2}, Size: 48, Resize: 56, Fit: "squeeze", Filter: "lanczos",
 			Augment: Augment{[]float64{0.3, 1}, []float64{0.5, 2}, 0.25, 0.2, 0, 9, 0},
@@ -83,7 +83,7 @@ engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2}
 		Memory:    Memory{1000, 50},
 		Semi:      Semi{0.3, 3, 0, 0.5, 8, 0.7, "angular", 0.3, 40, "yes", "yes"},
 		Batch:     Batch{20, 5, 10, "on", 10, 0, "images"},
-		Optimizer: Optimizer{"sgd", 6e-4, 0, "auto", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 1, 1, 10, 0, 1, 0},
+		Optimizer: Optimizer{"sgd", 6e-4, 0, "auto", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 0.1, 1, 10, 0, 1, 0},
 		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6, 7, 1.5},
 		Train:     Train{3, 20, 0, 5, 7, 0, 2, "short"},
 		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0},
@@ -134,6 +134,9 @@ func TestDefaultMixSuitsTheLoss(t *testing.T) {
 			if level == "none" || form == "multi_similarity" || form == "contrastive" || form == "proxy_anchor" {
 				mix := Default().Mix
 				mix.Level = level
+				if level == "feature" {
+					mix.Hardest, mix.Embed.Hardest = 1, 1
+				}
 				require.Equal(t, mix, r.Mix)
 			}
 		}

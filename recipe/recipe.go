@@ -1,11 +1,15 @@
 package recipe
 
-import "reflect"
+import (
+	"reflect"
+
+	"github.com/metrixml/metrix/internal/facts"
+)
 
 // Recipe is one training run. Make one with Parse, Load or Default; check a changed one with
 // Validate.
 type Recipe struct {
-	Version   int    // version of the rules for splits, model selection and scaling (docs/compatibility.md); a resumed run keeps its own
+	Version   int    // version of the rules for defaults, splits, model selection and scaling (docs/upgrading.md); a resumed run keeps its own
 	Name      string // name of the run and of its folder
 	Seed      uint64 // random seed; with the recipe it makes the run bitwise reproducible
 	Data      Data
@@ -26,11 +30,9 @@ type Recipe struct {
 
 // Default returns the recipe that one with a single key stands for, beside that key.
 func Default() *Recipe {
-	r := &Recipe{}
-	initialise(r)
-	f := &filling{Recipe: r, given: func(string) bool { return false }}
-	f.fill()
-	return r
+	s := newResolution(facts.All[Recipe]{})
+	s.decide()
+	return s.Recipe
 }
 
 func initialise(s section) {
@@ -39,17 +41,22 @@ func initialise(s section) {
 			initialise(sub)
 			continue
 		}
-		v := reflect.ValueOf(f.value).Elem()
-		v.SetZero()
-		if f.initial != nil {
-			v.Set(reflect.ValueOf(f.initial).Convert(v.Type()))
-		}
+		f.reset()
+	}
+}
+
+// reset gives a key its constant default.
+func (f field) reset() {
+	v := reflect.ValueOf(f.value).Elem()
+	v.SetZero()
+	if f.initial != nil {
+		v.Set(reflect.ValueOf(f.initial).Convert(v.Type()))
 	}
 }
 
 func (r *Recipe) fields() []field {
 	return []field{
-		intField("version", &r.Version, 1, 4).addedWith("1").initially(4),
+		intField("version", &r.Version, 1, latestVersion).addedWith("1").initially(latestVersion),
 		{key: "name", value: &r.Name, valid: "1 to 64 letters, digits, '-' or '_'", schema: schema{"pattern": "^[A-Za-z0-9_-]{1,64}$"}, ok: validName(&r.Name), initial: "run"},
 		{key: "seed", value: &r.Seed, valid: "a whole number from 0 to 18446744073709551615", schema: schema{"minimum": 0}, initial: 1},
 		{key: "data", value: &r.Data},

@@ -118,7 +118,7 @@ func listOfNumbers(n int, lo, hi float64) schema {
 func Schema() ([]byte, error) {
 	s := schemaOf(Default(), commentsOf(source))
 	s["$schema"], s["description"] = "http://json-schema.org/draft-07/schema#", "a run of metrix"
-	s["properties"].(schema)["extends"] = schema{"type": "string", "description": "recipe whose keys this one changes, relative to this file"}
+	s["properties"].(schema)["extends"] = schema{"type": "string", "description": "recipe whose keys this one changes: a path relative to this file, or the name of a built-in recipe"}
 	b, err := json.MarshalIndent(s, "", " ")
 	return append(b, '\n'), err
 }

@@ -19,13 +19,9 @@ var update = flag.Bool("update", false, "write docs/recipe.md and docs/recipe.sc
 const head = `# The keys of a recipe
 
 A recipe is a YAML configuration file, such as recipes/demo.yaml. A key that it does not set has the default below, or a
-[dependent default](#dependent-defaults). --set KEY=VALUE overrides a key on the command line, and
-` + "`metrix train RECIPE --dry-run --explain`" + ` says where each value came from. The trunk (backbone) is the network before the head.
+[dependent default](#dependent-defaults). [How a recipe is resolved](resolving.md) explains extends, --set and --explain.
+The trunk (backbone) is the network before the head.
 ` + "`metrix help recipe KEY`" + ` explains a key or a section, also those of a program that [extends](extending.md) metrix.
-
-A recipe can extend another one: "extends: ../base/sop.yaml" takes all keys from that file, whose path is relative
-to the recipe's folder, and the recipe sets only what differs. Sections are merged key by key; lists and loss.params
-are replaced as a whole.
 
 **Editors** with a YAML language server (VS Code, Neovim, JetBrains and others) complete and check recipes with the
 schema [recipe.schema.json](recipe.schema.json), if the recipe names it in its first line:
@@ -63,7 +59,7 @@ func TestReference(t *testing.T) {
 			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", k.Path, k.Default, k.Meaning, k.Values)
 		}
 	}
-	b.WriteString("\n## Dependent defaults\n\nThese replace the defaults above for keys that a recipe does not set. Of several rows for a key, the last that applies holds.\n")
+	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](resolving.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
 	b.WriteString("\n| key | default | if |\n|---|---|---|\n")
 	for _, d := range Dependents() {
 		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", d.Key, d.Default, d.When)

@@ -5,12 +5,8 @@ import (
 	"strconv"
 )
 
-// From version 4 on, a recipe follows its batch size (docs/scaling.md). Its values were chosen for a base batch size: that of
-// optimizer.lr_batch_size, or that of its files if an override changes the batch. The learning rate is scaled where it is used, so that
-// a resolved recipe still shows the rate that was chosen. All other values are replaced while the recipe is read.
-
-// scalingVersion is the first version of recipes in which more than the learning rate follows the batch size.
-const scalingVersion = 4
+// A recipe follows its batch size (docs/scaling.md). Its defaults and the values of its first file were chosen for a base batch size. The
+// learning rate is scaled where it is used, so that a resolved recipe still shows the rate that was chosen. The rules replace the others.
 
 // The constants of the rules. docs/results.md measures the rules as a whole, and says which of them are untested.
 const (
@@ -46,112 +42,84 @@ func (r *Recipe) lrFactor(rows int) float64 {
 // scaled reports whether the recipe follows a batch size that differs from its base. The head search has its own fixed schedule.
 func (r *Recipe) scaled() bool {
 	base := r.Optimizer.LRBatchSize
-	return r.Version >= scalingVersion && base > 0 && r.rows() != base && !r.Searches()
+	return !r.earlier().onlyRateScales && base > 0 && r.rows() != base && !r.Searches()
 }
 
 // scaledUp reports whether the recipe follows a batch size above its base.
 func (r *Recipe) scaledUp() bool { return r.scaled() && r.rows() > r.Optimizer.LRBatchSize }
 
-// growth is the batch size as a multiple of that for which the value of a key was chosen. It is 1 for a value that must stay: one
-// from the command line, from the run that is resumed, or from the very file that chose this batch.
-func (r *filling) growth(key string) float64 {
-	return float64(r.rows()) / float64(r.chosenFor(key))
+// growth is the batch size as a multiple of that for which the value of a key was chosen.
+func (s *resolution) growth(key string) float64 {
+	return float64(s.rows()) / float64(s.chosenFor(key))
 }
 
-// chosenFor is the batch size for which the value of a key was chosen.
-func (r *filling) chosenFor(key string) int {
-	s, stated := r.history.statements[key]
+func (s *resolution) grows(key string) bool { return s.growth(key) > 1 }
+
+// rowsOfLayer is the batch size for which the value of a key was chosen. What extends the first file is for the run's own batch.
+func (s *resolution) rowsOfLayer(key string) int {
 	switch {
-	case !r.scaled(), stated && s.source != fromFile:
-		return r.rows()
-	case stated && s.rows == r.history.filesRows:
-		return s.rows
+	case !s.scaled():
+		return s.rows()
+	case !s.stated(key):
+		return s.Optimizer.LRBatchSize
+	case s.inBase(key):
+		return s.base.rows()
 	}
-	return r.Optimizer.LRBatchSize
+	return s.rows()
 }
 
-// Conditions of the scaling rules, as the documents say them.
-const (
-	whenResized = "the batch size differs from `optimizer.lr_batch_size`"
-	whenLarger  = "the batch size is above `optimizer.lr_batch_size`"
-)
-
-// scalingRules are the dependent defaults that follow the batch size. Unlike the others, they look themselves at which keys are set,
-// because most of them also replace a value that a file has chosen for another batch.
-func scalingRules() []dependent {
-	rule := func(key, value, when string, applies func(r *filling) bool, set func(r *filling)) dependent {
-		return dependent{key: key, value: value, when: when, applies: applies, set: set}
+// length is the section train for the rules. A run may be resumed with another one, which must not move other keys.
+func (s *resolution) length() Train {
+	if begun := s.facts.Begun; begun != nil {
+		return begun.Train
 	}
-	rules := []dependent{
-		rule("optimizer.lr_scaling", "`auto`", "`version` is at least 4", func(r *filling) bool {
-			return r.Version >= scalingVersion && !r.given("optimizer.lr_scaling")
-		}, func(r *filling) { r.Optimizer.LRScaling = "auto" }),
-		rule("optimizer.lr_batch_size", "the batch size of the recipe file", "`--set` changes the batch size", func(r *filling) bool {
-			return r.Version >= scalingVersion && !r.given("optimizer.lr_batch_size") && r.history.overridesResize && !r.Searches()
-		}, func(r *filling) { r.Optimizer.LRBatchSize = r.history.filesRows }),
-		rule("optimizer.lr_scaling", "`none`", whenResized+", and `--set` gives `optimizer.lr`, but not how it is scaled", (*filling).rateIsFinal,
-			func(r *filling) { r.Optimizer.LRScaling = "none" }),
-		rule("optimizer.trunk_lr_scale", "such that a pretrained trunk's learning rate does not grow beyond 4 times its default",
-			whenLarger+", `optimizer.lr_scaling` is `auto`, and the optimizer is Adam", (*filling).limitsTrunkRate,
-			func(r *filling) { r.Optimizer.TrunkLRScale = rounded(r.mostTrunkRate() / r.peakLR()) }),
-		rule("optimizer.betas", "raised to the power of the batch size's growth, but at least 0.8 and 0.95", whenLarger, func(r *filling) bool {
-			return r.growth("optimizer.betas") > 1 && r.usesBetas()
-		}, func(r *filling) { r.Optimizer.Betas = scaledBetas(r.Optimizer.Betas, r.growth("optimizer.betas")) }),
-		rule("optimizer.average", "raised to the power of the batch size's growth", whenResized+", and `train.steps` is 0", func(r *filling) bool {
-			return r.Optimizer.Average > 0 && r.Train.Steps == 0 && r.growth("optimizer.average") != 1
-		}, func(r *filling) {
-			r.Optimizer.Average = scaledDecay(r.Optimizer.Average, r.growth("optimizer.average"))
-		}),
-		rule("schedule.min_lr", "lowered with the learning rate", "the batch size is below `optimizer.lr_batch_size`", func(r *filling) bool {
-			return r.Schedule.MinLR > 0 && r.growth("schedule.min_lr") < 1
-		}, func(r *filling) {
-			r.Schedule.MinLR *= r.lrFactor(r.rows()) / r.lrFactor(r.chosenFor("schedule.min_lr"))
-		}),
-		rule("schedule.warmup_steps", "100, but at most a fifth of `train.steps`", whenLarger+", and `--set` gives no warm-up", (*filling).wantsWarmupFloor,
-			(*filling).setWarmupFloor),
-		rule("schedule.warmup_limit_epochs", "a fifth of `train.epochs`", whenLarger+", and `--set` gives no warm-up", func(r *filling) bool {
-			return r.wantsWarmupFloor() && r.Train.Steps == 0 && r.growth("schedule.warmup_limit_epochs") > 1
-		}, func(r *filling) { r.Schedule.WarmupLimitEpochs = float64(r.Train.Epochs) / runsPerWarmupFloor }),
-		rule("memory.start_step", "divided by the batch size's growth", whenResized+", and `train.steps` is 0", func(r *filling) bool {
-			return r.Memory.StartStep > 0 && r.Train.Steps == 0 && r.growth("memory.start_step") != 1
-		}, func(r *filling) {
-			r.Memory.StartStep = int64(math.Ceil(float64(r.Memory.StartStep) / r.growth("memory.start_step")))
-		}),
-		rule("batch.shards", "as many as keep at least the classes that a shard of the recipe file has", whenLarger+", and the file sets `batch.shards`",
-			func(r *filling) bool { return r.growth("batch.shards") > 1 && r.scaledShards() > r.Batch.Shards },
-			func(r *filling) { r.Batch.Shards = r.scaledShards() }),
-		rule("mix.per", "`class` in place of `step`", whenLarger, func(r *filling) bool {
-			return r.growth("mix.per") > 1 && r.drawsPerStep(&r.Mix.MixLevel)
-		}, func(r *filling) { r.Mix.Per = "class" }),
-	}
-	for _, level := range []string{"input", "feature", "embed"} {
-		key := "mix." + level + ".per"
-		rules = append(rules, rule(key, "`class` in place of `step`", whenLarger+", and the file sets this key", func(r *filling) bool {
-			return r.given(key) && r.growth(key) > 1 && r.drawsPerStep(r.Mix.levels()[level])
-		}, func(r *filling) { r.Mix.levels()[level].Per = "class" }))
-	}
-	return rules
+	return s.Train
 }
 
-// rateIsFinal reports whether the command line gives a learning rate that must be used as it is.
-func (r *filling) rateIsFinal() bool {
-	overridden := r.history.overridden
-	return r.scaled() && overridden("optimizer.lr") && !overridden("optimizer.lr_batch_size") && !overridden("optimizer.lr_scaling")
+// takesOtherSteps reports whether the batch size has changed the number of steps since the value of a key was chosen.
+func (s *resolution) takesOtherSteps(key string) bool {
+	return s.length().Steps == 0 && s.growth(key) != 1
+}
+
+func (s *resolution) scaleBetas(key string) {
+	s.Optimizer.Betas = scaledBetas(s.Optimizer.Betas, s.growth(key))
+}
+
+func (s *resolution) scaleEMA(key string) {
+	if s.Optimizer.Average > 0 {
+		s.Optimizer.Average = scaledDecay(s.Optimizer.Average, s.growth(key))
+	}
+}
+
+func (s *resolution) scaleMemoryStart(key string) {
+	s.Memory.StartStep = int64(math.Ceil(float64(s.Memory.StartStep) / s.growth(key)))
+}
+
+func (s *resolution) scaleMinLR(key string) {
+	s.Schedule.MinLR *= s.lrFactor(s.rows()) / s.lrFactor(s.chosenFor(key))
+}
+
+// minLRIsTooHigh reports whether only the scaling has brought the learning rate below schedule.min_lr.
+func (s *resolution) minLRIsTooHigh(string) bool {
+	return s.scaled() && s.Schedule.MinLR > s.peakLR() && s.Schedule.MinLR <= s.Optimizer.LR
 }
 
 // limitsTrunkRate reports whether scaling would raise the learning rate of a pretrained trunk too far.
-func (r *filling) limitsTrunkRate() bool {
-	fineTunes := r.Model.Pretrained != "" && !r.KeepsFeatures() && r.usesBetas()
-	scales := r.Optimizer.LRScaling == "auto" && r.scaledUp() && r.growth("optimizer.trunk_lr_scale") > 1
-	return fineTunes && scales && rounded(r.peakLR()*r.Optimizer.TrunkLRScale) > rounded(r.mostTrunkRate())
+func (s *resolution) limitsTrunkRate(key string) bool {
+	scales := s.Optimizer.LRScaling == "auto" && s.scaledUp() && s.grows(key)
+	return s.fineTuned() && s.usesBetas() && scales && rounded(s.peakLR()*s.Optimizer.TrunkLRScale) > rounded(s.mostTrunkRate(key))
+}
+
+func (s *resolution) limitTrunkRate(key string) {
+	s.Optimizer.TrunkLRScale = rounded(s.mostTrunkRate(key) / s.peakLR())
 }
 
 // mostTrunkRate is the highest learning rate to which that of a pretrained trunk is scaled. Published recipes for large batches stay
 // at or below about four times the default rate. A rate that was chosen higher stays as it is.
-func (r *filling) mostTrunkRate() float64 {
-	o := r.Optimizer
-	chosen := o.LR * o.TrunkLRScale * max(1, r.lrFactor(r.chosenFor("optimizer.trunk_lr_scale")))
-	return max(chosen, maxAutoFactor*defaultLR*r.defaultTrunkScale())
+func (s *resolution) mostTrunkRate(key string) float64 {
+	o := s.Optimizer
+	chosen := o.LR * o.TrunkLRScale * max(1, s.lrFactor(s.chosenFor(key)))
+	return max(chosen, maxAutoFactor*defaultLR*s.defaultTrunkScale())
 }
 
 func (r *Recipe) usesBetas() bool { return r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw" }
@@ -176,32 +144,45 @@ func rounded(x float64) float64 {
 	return short
 }
 
-func (r *filling) wantsWarmupFloor() bool {
-	return r.scaledUp() && r.growth("schedule.warmup_steps") > 1 && !r.history.overridden("schedule.warmup_epochs")
-}
+func (s *resolution) wantsWarmupFloor(key string) bool { return s.scaledUp() && s.grows(key) }
 
-func (r *filling) setWarmupFloor() {
+func (s *resolution) setWarmupFloor(string) {
 	floor := int64(warmupFloor)
-	if r.Train.Steps > 0 {
-		floor = min(floor, r.Train.Steps/runsPerWarmupFloor)
+	if steps := s.length().Steps; steps > 0 {
+		floor = min(floor, steps/runsPerWarmupFloor)
 	}
-	r.Schedule.WarmupSteps = max(r.Schedule.WarmupSteps, floor)
+	s.Schedule.WarmupSteps = max(s.Schedule.WarmupSteps, floor)
 }
 
-// scaledShards is the largest number of shards that leaves each at least as many classes as the file that set batch.shards did. That
+func (s *resolution) limitsWarmup(key string) bool {
+	return s.wantsWarmupFloor(key) && s.Schedule.WarmupSteps == warmupFloor && s.length().Steps == 0
+}
+
+func (s *resolution) limitWarmup(string) {
+	s.Schedule.WarmupLimitEpochs = float64(s.length().Epochs) / runsPerWarmupFloor
+}
+
+// scaleShards takes the largest number of shards that leaves each at least as many classes as the file that set batch.shards did. That
 // keeps the statistics of batch norm, the mixup partners and the memory of a shard about as they were.
-func (r *filling) scaledShards() int {
-	b := r.Batch
-	s, stated := r.history.statements["batch.shards"]
+func (s *resolution) scaleShards(key string) {
+	b := &s.Batch
+	statement, stated := s.statements[key]
 	if !stated || b.Micro > 0 {
-		return b.Shards
+		return
 	}
-	for shards := b.Classes * b.Shards / s.classes; shards > b.Shards; shards-- {
-		if b.Classes%shards == 0 && r.Semi.Unlabelled%shards == 0 {
-			return shards
-		}
+	if shards := s.shardsOf(max(1, b.Classes*b.Shards/statement.classes), 1); shards > b.Shards {
+		b.Shards = shards
 	}
-	return b.Shards
+}
+
+func (s *resolution) needsMoreDraws(key string) bool {
+	return s.grows(key) && s.drawsPerStep(&s.Mix.MixLevel)
+}
+
+// levelNeedsMoreDraws is needsMoreDraws for a level's own value. One that comes from mix.per has been scaled there.
+func (s *resolution) levelNeedsMoreDraws(key string) bool {
+	level, _ := levelOf(key)
+	return s.stated(key) && s.grows(key) && s.drawsPerStep(s.Mix.levels()[level])
 }
 
 // drawsPerStep reports whether a level would gain from a draw for each class. Mixes within a class are no Metrix.

@@ -22,7 +22,8 @@ func TestTheLearningRateFollowsTheBatchSize(t *testing.T) {
 		{[]string{"batch.classes=1024"}, 0.008},
 		{[]string{"batch.classes=1024", "optimizer.lr_scaling=sqrt"}, 0.016},
 		{[]string{"batch.classes=1024", "version=3"}, 0.016},
-		{[]string{"batch.classes=64", "optimizer.lr=0.01"}, 0.01},
+		{[]string{"batch.classes=64", "optimizer.lr=0.01"}, 0.02},
+		{[]string{"batch.classes=64", "optimizer.lr=0.01", "version=4"}, 0.01},
 		{[]string{"batch.classes=64", "optimizer.lr=0.01", "optimizer.lr_batch_size=64"}, 0.02},
 		{[]string{"batch.classes=64", "optimizer.lr=0.01", "version=3"}, 0.02},
 		{[]string{"batch.classes=64", "optimizer.lr_scaling=linear"}, 0.008},
@@ -36,8 +37,7 @@ func TestTheLearningRateFollowsTheBatchSize(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, c.want, resolved.NewSchedule().Base, "a resolved recipe is not scaled twice: %v", c.set)
 	}
-	_, err := Parse("r.yaml", []byte(text), []string{"batch.classes=4", "schedule.min_lr=0.0015"})
-	require.ErrorContains(t, err, "scaled to 0.001 for a batch of 16")
+	require.Equal(t, 0.001, parse(t, text, "batch.classes=4", "schedule.min_lr=0.0015").Schedule.MinLR)
 }
 
 // tuned is a recipe for a batch of 64 that sets everything which follows the batch size, but not optimizer.lr_batch_size.
@@ -95,7 +95,7 @@ func TestTheCommandLineWinsOverScaling(t *testing.T) {
 			require.Contains(t, settings(parseTuned(t, order...), ""), set)
 		}
 	}
-	require.EqualValues(t, 5, parseTuned(t, "batch.classes=256", "schedule.warmup_epochs=1").NewSchedule().Warmup(5))
+	require.EqualValues(t, 5, parseTuned(t, "batch.classes=256", "schedule.warmup_steps=0").NewSchedule().Warmup(5))
 	require.EqualValues(t, 70, parseTuned(t, "batch.classes=256", "schedule.warmup_steps=70").NewSchedule().Warmup(5))
 }
 
@@ -109,7 +109,7 @@ func TestAScaledRunGoesOnAsItBegan(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "r.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(tuned), 0o644))
 	for _, set := range [][]string{{"batch.classes=256"}, {"batch.classes=4"}, {"batch.classes=256", "optimizer.lr=0.01"}, {"batch.images=16"}} {
-		for _, version := range []string{"version=3", "version=4"} {
+		for _, version := range []string{"version=3", "version=4", "version=5"} {
 			begun := parseTuned(t, append(slices.Clone(set), version)...)
 			resolved, err := Parse("recipe.yaml", begun.Canonical(), nil)
 			require.NoError(t, err)
@@ -137,7 +137,7 @@ func TestThePapersRecipesKeepItsMethodAtItsBatch(t *testing.T) {
 		require.NoError(t, err)
 		earlier, err := Load(name, "version=3", fmt.Sprint("batch.shards=", r.Batch.Shards)) // which changes only the rounding here
 		require.NoError(t, err)
-		require.Equal(t, []string{"version is 4 instead of 3", "optimizer.lr_scaling is auto instead of sqrt"}, r.Changes(earlier))
+		require.Equal(t, []string{"version is 5 instead of 3", "optimizer.lr_scaling is auto instead of sqrt"}, r.Changes(earlier))
 		require.Zero(t, r.Optimizer.LRBatchSize)
 		require.Zero(t, r.NewSchedule().Warmup(595))
 	}

@@ -110,7 +110,7 @@ func networkExists(r *Recipe) *problem {
 	why := func(err error) string { return strings.TrimPrefix(err.Error(), "model: ") }
 	spec.Cut = ""
 	if err := spec.Validate(); err != nil { // what is left after the fields: what an architecture needs
-		return refuse("data.size data.width model.arch", "data.size and model are incompatible: %s", why(err))
+		return r.blameSpec(spec, why(err))
 	}
 	if m.Frozen != "" {
 		if _, err := spec.End(m.Frozen); err != nil {
@@ -151,4 +151,30 @@ func rateAndEngineArePossible(r *Recipe) *problem {
 	last := len(names) - 1
 	return refuse("engine.precision engine.name", "engine.precision is %s; it needs engine.name %s or %s, not %s",
 		r.Engine.Precision, strings.Join(names[:last], ", "), names[last], r.Engine.Name)
+}
+
+// blameSpec names the key because of which an architecture cannot be built: the first one that fails when they are added in turn to a
+// network that can.
+func (r *Recipe) blameSpec(spec model.Spec, why string) *problem {
+	arch, _ := model.Find(spec.Arch)
+	side := max(1, arch.Patch) * ((arch.Least + max(1, arch.Patch) - 1) / max(1, arch.Patch))
+	trial := model.Spec{Arch: spec.Arch, Side: side, Dim: spec.Dim, Width: spec.Width}
+	for _, step := range []struct {
+		key string
+		add func()
+	}{
+		{"data.size", func() { trial.Side = spec.Side }},
+		{"data.width", func() { trial.ImageWidth = spec.ImageWidth }},
+		{"model.norm", func() { trial.Norm = spec.Norm }},
+		{"model.registers", func() { trial.Registers = spec.Registers }},
+		{"model.lora", func() { trial.LoRA = spec.LoRA }},
+		{"model.drop_path", func() { trial.DropPath = spec.DropPath }},
+		{"model.pool", func() { trial.Pool = spec.Pool }},
+	} {
+		step.add()
+		if trial.Validate() != nil {
+			return refuse(step.key+" model.arch", "%s is %s: %s", step.key, r.value(step.key), why)
+		}
+	}
+	return refuse("model.dim model.head model.pool model.arch", "model.dim is %d: %s; set model.head to linear for another size", spec.Dim, why)
 }

@@ -6,6 +6,7 @@
 # Time: seconds, and feature extraction once.
 # Command: metrix train recipes/features.yaml --data DIR
 name: features
+data: {fit: auto} # elongated images are squeezed
 model: {pretrained: facebook/dinov2-small, head: residual, features: cached, search: auto}
 loss: {form: multi_similarity}
 mix: {level: none}

@@ -26,7 +26,8 @@ model:
   frozen: patch_embed
 loss: {form: nt_xent_hyperbolic, params: {temperature: 0.2, curvature: 0.1, radius: 2.3}}
 batch: {classes: 450, images: 2, micro: 60}
-optimizer: {name: adamw, lr: 1e-5, weight_decay: 0.01, clip_value: 0, clip_norm: 1.5}
+optimizer:
+  {name: adamw, lr: 1e-5, trunk_lr_scale: 1, weight_decay: 0.01, clip_value: 0, clip_norm: 1.5}
 schedule: {name: constant, warmup_epochs: 0}
 train: {epochs: 67, eval_every_epochs: 10}
 eval: {recall: [1, 2, 4, 8]}

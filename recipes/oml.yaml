@@ -20,7 +20,7 @@ data:
 model: {arch: vit_s16, pretrained: timm/vit_small_patch16_224.dino, head: none}
 loss: {form: triplet, params: {margin: 0.15, hard: 1}, reduction: mean}
 batch: {classes: 96, images: 6, super_classes: 3, micro: 48}
-optimizer: {name: adam, lr: 1e-5, weight_decay: 0, clip_value: 0}
+optimizer: {name: adam, lr: 1e-5, trunk_lr_scale: 1, weight_decay: 0, clip_value: 0}
 schedule: {name: constant, warmup_epochs: 0}
 train: {epochs: 100, eval_every_epochs: 1, patience: 10}
 eval: {recall: [1, 2, 4, 8]}

@@ -20,7 +20,8 @@ data:
 model: {arch: vit_b14, pretrained: facebook/dinov2-base, dim: 768, head: linear}
 loss: {form: arcface, params: {scale: 32, margin: 0.25}}
 batch: {classes: 64, images: 1, micro: 16}
-optimizer: {name: adamw, lr: 1e-5, weight_decay: 0, proxy_lr_scale: 10, clip_value: 0}
+optimizer:
+  {name: adamw, lr: 1e-5, trunk_lr_scale: 1, weight_decay: 0, proxy_lr_scale: 10, clip_value: 0}
 schedule: {name: cosine, warmup_epochs: 6.4}
 train: {epochs: 64, eval_every_epochs: 1}
 eval: {recall: [1, 2, 4, 8]}

@@ -46,8 +46,9 @@ worker processes, shows progress, evaluates, and writes checkpoints, a step log 
 Training is bitwise reproducible; --workers changes only the speed. Failed workers are restarted. Ctrl-C saves a
 checkpoint and stops, and --resume gives the same result as an uninterrupted run. A second Ctrl-C stops at once.
 
---resume can also change the number of workers, eval.recall and the keys of train (except the number of steps with
-the cosine schedule). To change anything else, start a new run from the weights with --from.
+--resume can also change the number of workers, batch.gradient_cache, eval.recall and the keys of train (except the
+number of steps with the cosine schedule); docs/resolving.md has the whole list. To change anything else, start a new
+run from the weights with --from.
 
 Under srun, mpirun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
 Without a launcher, start the command on each machine with --tasks N (docs/cluster.md). SIGUSR1 writes a checkpoint.

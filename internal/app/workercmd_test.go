@@ -41,7 +41,9 @@ func TestAWorkerTakesTheDefaultsOfItsRun(t *testing.T) {
 	for _, set := range [][]string{nil, {"optimizer.eps=1e-7"}} {
 		r, err := recipe.Load(space.recipe, set...)
 		require.NoError(t, err)
-		err = runspec.Join(ctx, client, r, api.Spec{Run: "tiny", MinWorkers: r.Workers}, space.recipe, set)
+		err = runspec.Join(ctx, client, r, api.Spec{Run: "tiny", MinWorkers: r.Workers}, func(begun *recipe.Recipe) (*recipe.Recipe, error) {
+			return recipe.LoadFor(begun, space.recipe, set...)
+		})
 		if set != nil {
 			require.ErrorIs(t, err, api.ErrConflict)
 			continue

@@ -17,9 +17,6 @@ import (
 
 // announce checks the initial model, and says what the job will do. Of a dry run, Needs says that.
 func (p *preparation) announce(context.Context) error {
-	if p.Purpose == Submit {
-		p.sayFewerWorkers()
-	}
 	if p.Purpose == Work || p.Purpose == Submit {
 		p.each("Warning:", p.highTrunkRate()...)
 		return nil
@@ -32,7 +29,7 @@ func (p *preparation) announce(context.Context) error {
 		p.Needs.Advice = append(p.Needs.Advice, p.highTrunkRate()...)
 		if p.Fault == nil {
 			_, err := tryPretrained(r, r.Model)
-			p.Fault = cmp.Or(err, engines.Check(r))
+			p.Fault = cmp.Or(err, p.checkEngine())
 		}
 		if p.Fault != nil && p.Images == nil { // it could not begin anyway
 			p.Needs.Advice, p.Fault = append(p.Needs.Advice, usererror.Sentence(p.Fault)), nil
@@ -44,7 +41,6 @@ func (p *preparation) announce(context.Context) error {
 		}
 		return nil
 	}
-	p.sayFewerWorkers()
 	p.each("data       ", plan.Contents(p.Images))
 	if r.Data.Protocol != recipe.ProtocolAll {
 		p.each("test       ", plan.String())
@@ -74,27 +70,12 @@ func (p *preparation) announce(context.Context) error {
 	return usererror.Mark(err)
 }
 
-// sayFewerWorkers says so if the default shards are too few for the workers that were asked for.
-func (p *preparation) sayFewerWorkers() {
-	r := p.Recipe
-	switch {
-	case r.Workers >= p.Workers:
-	case r.Model.Norm == "batch" && r.Model.BatchNorm == "live":
-		p.Say("%d workers are started, not %d: batch norm uses per-shard statistics, and the shards must not be smaller. A larger batch.classes, "+
-			"or model.norm group, allows more workers.", r.Workers, p.Workers)
-	default:
-		p.Say("%d workers are started, not %d: that is batch.shards, whose default makes large shards. %s", r.Workers, p.Workers, moreShards(r, p.Workers))
+// checkEngine refuses an engine that this machine lacks, unless the plan is for GPUs elsewhere.
+func (p *preparation) checkEngine() error {
+	if gpus, _ := p.Target(p.Recipe); gpus && !engines.Accelerated() {
+		return nil
 	}
-}
-
-// moreShards says what to set so that each of so many workers has a shard.
-func moreShards(r *recipe.Recipe, workers int) string {
-	for shards := workers; shards <= r.Batch.Classes; shards++ {
-		if r.Batch.Classes%shards == 0 && r.Semi.Unlabelled%shards == 0 {
-			return fmt.Sprintf("To use all, add --set batch.shards=%d, or raise batch.classes.", shards)
-		}
-	}
-	return "To use all, raise batch.classes and set batch.shards, which must divide it."
+	return engines.Check(p.Recipe)
 }
 
 // each says those of some texts that are not empty.

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -73,10 +73,12 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	if p.From != "" {
 		return nil
 	}
-	if p.File = onFeatures; p.Resume || p.Purpose == Submit {
+	p.File = onFeatures
+	if p.Resume || p.Begun != nil || p.Purpose == Submit {
 		return nil
 	}
-	if r, err := recipe.LoadWith(p.asPacked, p.File, p.settings()...); err == nil { // useless images are refused before a model is fetched
+	ofImages := facts.All[recipe.Recipe]{Images: p.facts(ctx).Images}
+	if r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages); err == nil { // useless images are refused before a model is fetched
 		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path}, r); err != nil && ctx.Err() == nil {
 			return withoutTraining(err, path)
 		}
@@ -93,45 +95,6 @@ func withoutTraining(err error, path string) error {
 		err = errors.Join(fmt.Errorf("%w. To search in them, no training is needed: metrix embed %s %s --out %s.npy", err, ExampleNetwork, usertext.Quote(path), RunName(path)), some.Close())
 	}
 	return err
-}
-
-// fitAspect adapts the recipes for images to their aspect ratio: elongated ones are squeezed and not cropped, and random crops follow that. The
-// model of an earlier run keeps its preprocessing.
-func (p *preparation) fitAspect(r *recipe.Recipe) (*recipe.Recipe, error) {
-	path, squeezed := cmp.Or(p.Data, r.Data.Path), r.Data.Fit == dataset.FitSqueeze
-	parent, _ := p.source(r).Parent() // the split says what is wrong
-	decides := !squeezed && parent == nil && !p.given["data.fit"] && !p.given["data.resize"] && !p.given["data.width"]
-	crops := !r.KeepsFeatures() && !p.given["data.augment.ratio"]
-	if path == "" || compat.Of(r).PublishedPixels || !decides && !(squeezed && crops) {
-		return r, nil
-	}
-	set, err := p.Datasets.Whole(path, r)
-	if err == nil {
-		set, err = set.With(r.Data.Delivery(r.Seed))
-	}
-	if err != nil { // others say so, unless only the workers of a cluster read the images
-		if decides {
-			p.Say("images      not squeezed, as they cannot be read from here; for elongated ones, add --set data.fit=squeeze --set data.resize=%d", r.Data.Size)
-		}
-		return r, nil
-	}
-	aspects := aspectRatios(set.Pool())
-	var settings []string
-	if decides {
-		var why string
-		settings, why = squeezing(aspects, r.Data.Size)
-		p.each("images     ", why)
-	}
-	if crops && (squeezed || settings != nil) {
-		settings = append(settings, squeezedCrops(aspects, r)...)
-	}
-	for _, s := range settings {
-		key, value, _ := strings.Cut(s, "=")
-		if at := slices.IndexFunc(p.origins, func(x recipe.Origin) bool { return x.Key == key }); at >= 0 {
-			p.origins[at].Value, p.origins[at].From = value, "the data in "+path
-		}
-	}
-	return recipe.Parse(r.Name, r.Canonical(), settings)
 }
 
 var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)

@@ -38,7 +38,7 @@ type Job struct {
 	Earlier Earlier
 }
 
-// Prepare resolves --from, opens the dataset, completes the recipe and decides the split. It writes nothing to the output folder.
+// Prepare resolves the recipe, opens the dataset and decides the split. It writes nothing to the output folder.
 // The job must be closed.
 func Prepare(ctx context.Context, q Request) (*Job, error) {
 	p := newPreparation(q)

@@ -98,3 +98,20 @@ func TestPrepareOpensTheDatasetOnceAndObeysItsContext(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, j.Split.Pool.Classes, 10, "the folder was not listed again")
 }
+
+// Law 3: one resolved recipe is one run, by every route.
+func TestEveryRouteResolvesToTheSameHash(t *testing.T) {
+	q := request(t, "batch.classes=4", "optimizer.lr=0.003", "loss.params.margin=0.4", "data.fit=auto")
+	want := prepared(t, q).Recipe
+	require.NoError(t, os.WriteFile("child.yaml", []byte("extends: r.yaml\nbatch: {classes: 4}\noptimizer: {lr: 0.003}\nloss: {params: {margin: 0.4}}\ndata: {fit: auto}"), 0o644))
+	require.NoError(t, os.WriteFile("resolved.yaml", want.Canonical(), 0o644))
+	for file, set := range map[string][]string{"r.yaml": q.Set, "child.yaml": nil, "resolved.yaml": nil} {
+		route := q
+		route.File, route.Set = file, set
+		for _, route.Purpose = range []Purpose{Train, DryRun, Submit, Work} {
+			require.Equal(t, want.Hash(), prepared(t, route).Recipe.Hash(), "%s for purpose %d", file, route.Purpose)
+		}
+		_, err := Agree(t.Context(), route, want)
+		require.NoError(t, err, "%s as a task of a launcher", file)
+	}
+}

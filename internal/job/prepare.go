@@ -37,7 +37,7 @@ type Request struct {
 	Workers int            // overrides its workers, if not 0
 	From    string         // the model from which the run starts
 	Recipe  *recipe.Recipe // if not nil, what Resolve has made of these
-	Begun   *recipe.Recipe // if not nil, the recipe of a related run, which completes this one in place of the defaults
+	Begun   *recipe.Recipe // if not nil, the recipe of the run that goes on, whose values take the place of the defaults
 	ID      run.ID         // of the run, for Work
 
 	Data, Out string
@@ -64,10 +64,8 @@ type preparation struct {
 	Job
 	parent  func() (*split.Parent, error) // resolves --from or model.pretrained once; nil until the recipe is read
 	origins []recipe.Origin
-	given   map[string]bool // which keys of the preprocessing the recipe sets itself
 
-	hasTurbo    func() bool // whether this machine has libjpeg-turbo
-	decoderNote string      // says so if the run misses that library
+	hasTurbo func() bool // whether this machine has libjpeg-turbo
 }
 
 func newPreparation(q Request) *preparation {
@@ -90,7 +88,7 @@ func (p *preparation) openOutput(ctx context.Context) (err error) {
 	return usererror.Mark(err)
 }
 
-// chooseOutput finds the output folder, and makes the recipe that of the run which is resumed there.
+// chooseOutput finds the output folder, and refuses one that does not fit the recipe.
 func (p *preparation) chooseOutput(context.Context) error {
 	switch {
 	case p.Out != "":
@@ -98,9 +96,6 @@ func (p *preparation) chooseOutput(context.Context) error {
 		p.Out = p.Recipe.Name
 	default:
 		p.Out, p.Unnamed = rundir.Default(p.Recipe.Name, p.Resume), !p.Resume
-	}
-	if old, _ := rundir.Begun(p.Out); p.Resume && old != nil && p.File != "" { // rundir.Check says what is wrong
-		p.asBegun(old)
 	}
 	if p.Purpose != Train || p.Unnamed {
 		return nil
@@ -139,13 +134,22 @@ func (p *preparation) split(ctx context.Context) (err error) {
 		if _, p.Fault = p.Datasets.Whole(p.Data, p.Recipe); p.Fault != nil { // the workers say so if they cannot read it either
 			return nil
 		}
-	case p.Purpose == Work, p.Resume && HasBegun(p.Out):
-		from.Stored = p.Stored.Address(p.Out)
-	case p.Resume && HasBegun(rundir.Twin(p.Out)):
-		from.Stored = p.Stored.Address(rundir.Twin(p.Out))
+	default:
+		from.Stored = p.storedSplit()
 	}
 	p.Images, p.Split, err = p.Datasets.Open(ctx, from, p.Recipe)
 	return p.blame(err)
+}
+
+// storedSplit is the address of the output folder whose split the job takes, or empty if it draws a new one.
+func (p *preparation) storedSplit() string {
+	switch {
+	case p.Purpose == Work, p.Resume && HasBegun(p.Out):
+		return p.Stored.Address(p.Out)
+	case p.Resume && HasBegun(rundir.Twin(p.Out)):
+		return p.Stored.Address(rundir.Twin(p.Out))
+	}
+	return ""
 }
 
 // blame marks an error as one that the user must fix. A worker whose object store has failed may succeed when it is restarted.

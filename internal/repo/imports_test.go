@@ -81,13 +81,9 @@ func TestFoldersOfInternalImportDownwards(t *testing.T) {
 	}
 }
 
-// mayImportUpwards reports whether a package of internal/job may link one of internal/cluster: those that execute jobs start processes,
-// and a job that is resumed takes the recipe that its coordinators would agree on.
+// mayImportUpwards reports whether a package of internal/job may link one of internal/cluster: those that execute jobs start processes.
 func mayImportUpwards(name, dep string) bool {
-	if below(name, "internal/job/local", "internal/job/sweep") {
-		return below(dep, "internal/cluster")
-	}
-	return name == "internal/job" && dep == "internal/cluster/runspec"
+	return below(name, "internal/job/local", "internal/job/sweep") && below(dep, "internal/cluster")
 }
 
 func TestCoordinatorDoesNotLinkAnEngine(t *testing.T) {

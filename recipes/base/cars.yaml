@@ -2,6 +2,7 @@
 extends: resnet50.yaml
 data: {layout: cars}
 model: {batchnorm: frozen}
+batch: {shards: 0} # with frozen batch norm, the hardware decides
 optimizer: {lr: 1e-4}
 schedule: {head_only_epochs: 5}
 train: {checkpoint_every_steps: 80} # an epoch

@@ -7,7 +7,7 @@ data:
   validation: 0.1 # the test classes choose nothing
   resize: 256
   augment: {scale: [0.2, 1], ratio: [0.75, 1.3333333333333333], flip: 0.5, color: 0}
-model: {arch: vit_s16, dim: 384, pretrained: weights/dino_deitsmall16_pretrain.pth}
+model: {arch: vit_s16, dim: 384, head: linear, pretrained: weights/dino_deitsmall16_pretrain.pth}
 loss: {form: multi_similarity, params: {beta: 2, gamma: 50, margin: 0.5, miner: 1}}
 batch: {classes: 32, images: 6, micro: 24}
 optimizer: {name: adamw, lr: 1e-3, trunk_lr_scale: 0.01, weight_decay: 1e-4, clip_value: 10}

@@ -6,7 +6,6 @@
 extends: ../base/inshop.yaml
 name: inshop_contrastive_baseline
 loss: {form: contrastive_euclidean, params: {margin: 0.5}}
-batch: {shards: 4}
 optimizer: {lr: 3e-5}
 schedule: {every_epochs: 5, factor: 0.25, head_only_epochs: 1}
 train: {epochs: 60}

@@ -8,6 +8,7 @@ name: inshop_contrastive_metrix_feature
 model: {batchnorm: frozen}
 loss: {form: contrastive_euclidean, params: {margin: 0.5}}
 mix: {level: feature, hardest: 0}
+batch: {shards: 0} # with frozen batch norm, the hardware decides
 optimizer: {lr: 1e-4}
 schedule: {every_epochs: 10, factor: 0.25, head_only_epochs: 5}
 train: {epochs: 60}

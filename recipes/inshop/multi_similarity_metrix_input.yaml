@@ -9,7 +9,6 @@ loss:
   form: multi_similarity
   params: {beta: 17.97, gamma: 75.66, margin: 0.77, miner: 1, epsilon: 0.39}
 mix: {level: input, hardest: 1}
-batch: {shards: 4}
 optimizer: {lr: 6e-4}
 schedule: {every_epochs: 20, factor: 0.25, head_only_epochs: 1}
 train: {epochs: 60}

@@ -7,7 +7,6 @@ extends: ../base/inshop.yaml
 name: inshop_proxy_anchor_metrix_input
 loss: {form: proxy_anchor, params: {alpha: 32, delta: 0.1}}
 mix: {level: input, pairs: positive_negative, hardest: 1}
-batch: {shards: 4}
 optimizer: {lr: 6e-4}
 schedule: {every_epochs: 20, factor: 0.25, head_only_epochs: 1}
 train: {epochs: 60}

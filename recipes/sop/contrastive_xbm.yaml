@@ -15,6 +15,6 @@ model: {dim: 128}
 loss: {form: contrastive, params: {margin: 0.5}}
 memory: {size: 55000, start_step: 1000}
 batch: {classes: 16, images: 4, shards: 1}
-optimizer: {lr: 1e-4, weight_decay: 5e-4, clip_value: 0}
+optimizer: {lr: 1e-4, lr_batch_size: 64, weight_decay: 5e-4, clip_value: 0}
 schedule: {every_epochs: 25, factor: 0.1}
 train: {steps: 35000, eval_every_epochs: 0, eval_every_steps: 1000, checkpoint_every_steps: 930}

@@ -7,7 +7,6 @@ extends: ../base/sop.yaml
 name: sop_proxy_anchor_metrix_feature
 loss: {form: proxy_anchor, params: {alpha: 32, delta: 0.1}}
 mix: {level: feature, pairs: positive_negative, hardest: 0}
-batch: {shards: 4}
 optimizer: {lr: 6e-4}
 schedule: {every_epochs: 20, factor: 0.25, head_only_epochs: 1}
 train: {epochs: 60}

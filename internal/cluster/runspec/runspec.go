@@ -5,23 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
 
-// Join begins the run that spec names with the recipe at path, or agrees with those who have begun it.
-func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, path string, set []string) error {
+// AsBegun resolves a recipe again, for a run that has begun with another.
+type AsBegun func(begun *recipe.Recipe) (*recipe.Recipe, error)
+
+// Join begins the run that spec names with a recipe, or agrees with those who have begun it. again may be nil.
+func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, again AsBegun) error {
 	err := CreateRun(ctx, client, r, spec)
-	if errors.Is(err, api.ErrConflict) { // perhaps the defaults were others when it began
-		if begun, _, unknown := Describe(ctx, client, spec.Run); unknown == nil {
-			AsBegun(r, begun, path, set)
+	if errors.Is(err, api.ErrConflict) && again != nil { // perhaps the defaults were others when it began
+		if same := asBegun(ctx, client, spec.Run, again); same != nil {
+			*r = *same
 			err = CreateRun(ctx, client, r, spec)
 		}
 	}
@@ -65,22 +65,17 @@ func Describe(ctx context.Context, client *api.Client, id run.ID) (*recipe.Recip
 	return r, spec.Run, cli.Usage(err)
 }
 
-// AsBegun gives the recipe at path, of a run that goes on, what it does not say as it was in the recipe old with which the run
-// began, and the network from which that was. Another one that is named on the command line stays, and is refused later.
-func AsBegun(r, old *recipe.Recipe, path string, set []string) {
-	if begun, err := recipe.LoadFor(old, path, append(slices.Clone(set), "workers=1")...); err == nil {
-		begun.Workers = min(r.Workers, begun.Batch.Shards)
-		*r = *begun
+// asBegun returns the recipe with the values of the coordinators' run, or nil if that is another run.
+func asBegun(ctx context.Context, client *api.Client, id run.ID, again AsBegun) *recipe.Recipe {
+	begun, _, err := Describe(ctx, client, id)
+	if err != nil {
+		return nil
 	}
-	other := slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, "model.pretrained=") }) &&
-		!strings.HasPrefix(old.Model.Pretrained, r.Model.Pretrained) // which may lack the commit or the step
-	released := compat.Of(old).FirstDefaults
-	if (old.Model.Parent != "" || released) && !other {
-		r.Model.Pretrained, r.Model.Parent = old.Model.Pretrained, old.Model.Parent
+	r, err := again(begun)
+	if err != nil || r.Hash() != begun.Hash() {
+		return nil
 	}
-	if released && !slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, "model.search=") }) {
-		r.Model.Search = old.Model.Search
-	}
+	return r
 }
 
 // retake gives the name of a run that has another recipe to this one, if nobody has trained it: mostly that of a Job that has failed

@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -21,26 +20,48 @@ import (
 )
 
 func (p *Process) request() job.Request {
-	return job.Request{Purpose: job.Work, Data: p.Data, Datasets: p.datasets, Say: func(text string, args ...any) { p.log.Info(fmt.Sprintf(text, args...)) }}
+	return job.Request{Purpose: job.Work, Data: cmp.Or(p.images, p.Data), Datasets: p.datasets, Say: func(text string, args ...any) { p.log.Info(fmt.Sprintf(text, args...)) }}
 }
 
-// resolve reads the recipe of --recipe, and names the run. A run whose checkpoints are in the output folder keeps the rules of its
-// release, its defaults for GPUs and its JPEG decoder, also if the coordinators have lost it.
-func (p *Process) resolve(ctx context.Context) (err error) {
-	if q := p.request(); p.File != "" {
-		q.File, q.Set, q.Fetching = p.File, p.Set, p.Fetching
-		if q, err = job.Resolve(progress.With(ctx, progress.Log(p.log)), q); err != nil {
+// resolve reads the recipe of --recipe, and names the run. A run whose checkpoints are in the output folder keeps the values with which it
+// began, also if the coordinators have lost it.
+func (p *Process) resolve(ctx context.Context) error {
+	if p.File != "" {
+		q, err := job.Resolve(progress.With(ctx, progress.Log(p.log)), p.recipeRequest())
+		if err != nil {
 			return err
 		}
-		p.Recipe, p.Data, p.Run = q.Recipe, q.Data, cmp.Or(p.Run, q.Recipe.Name)
+		p.Recipe, p.images, p.Run = q.Recipe, q.Data, cmp.Or(p.Run, q.Recipe.Name)
 	}
-	if p.Out = cmp.Or(p.Out, filepath.Join("runs", p.Run)); p.File != "" && !bucket.Is(p.Out) {
-		_, _, old, err := rundir.Checkpoint(rundir.Checkpoints(p.Out))
-		if err == nil && (old.Version < p.Recipe.Version || engines.OnGPU(p.Recipe) || old.Data.Decoder != p.Recipe.Data.Decoder) {
-			runspec.AsBegun(p.Recipe, old, p.File, p.Set)
-		}
+	p.Out = cmp.Or(p.Out, filepath.Join("runs", p.Run))
+	if p.File == "" || bucket.Is(p.Out) {
+		return nil
 	}
+	_, _, begun, err := rundir.Checkpoint(rundir.Checkpoints(p.Out))
+	if err != nil || begun.Hash() == p.Recipe.Hash() {
+		return nil
+	}
+	r, err := p.asBegun(ctx, begun)
+	if err != nil {
+		return err
+	}
+	p.Recipe = r
 	return nil
+}
+
+// recipeRequest asks for the recipe of --recipe.
+func (p *Process) recipeRequest() job.Request {
+	q := p.request()
+	q.File, q.Set, q.Data, q.Fetching = p.File, p.Set, p.Data, p.Fetching
+	return q
+}
+
+// asBegun resolves the recipe of --recipe for a run that has begun.
+func (p *Process) asBegun(ctx context.Context, begun *recipe.Recipe) (*recipe.Recipe, error) {
+	q := p.recipeRequest()
+	q.Begun, q.Out, q.Say = begun, p.Out, nil
+	q, err := job.Resolve(ctx, q)
+	return q.Recipe, err
 }
 
 // prepare agrees with the coordinators on the recipe, and reads the split of the output folder out. There is no job if nothing is
@@ -88,7 +109,11 @@ func (p *Process) findRecipe(ctx context.Context, client *api.Client) (*recipe.R
 	}
 	id := run.ID(p.Run)
 	spec := api.Spec{Run: id, MinWorkers: cmp.Or(p.MinWorkers, r.Workers), Out: rundir.Absolute(p.Out)}
-	return r, id, runspec.Join(ctx, client, r, spec, p.File, p.Set)
+	var again runspec.AsBegun
+	if p.File != "" {
+		again = func(begun *recipe.Recipe) (*recipe.Recipe, error) { return p.asBegun(ctx, begun) }
+	}
+	return r, id, runspec.Join(ctx, client, r, spec, again)
 }
 
 // rename gives the run another name if its own is taken by a run with another output folder.

@@ -59,6 +59,7 @@ type Process struct {
 	inside   bool // another program, whose signals and runtime settings stay its own
 	late     bool // the run had finished before this worker came
 	datasets *split.Opener
+	images   string // the dataset, if File stands for one or Data names it
 }
 
 // Work takes part in the run until that is over, or a signal comes.

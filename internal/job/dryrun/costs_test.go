@@ -50,5 +50,5 @@ func TestAdviceOnLongTailsAndManyClasses(t *testing.T) {
 	many := dataset.Count{Images: 200_000, Classes: 100_000}
 	require.Contains(t, advice(many, nil, "loss.form=arcface"), "loss.sample_rate")
 	require.Empty(t, advice(many, nil, "loss.form=arcface", "loss.sample_rate=0.1"))
-	require.Contains(t, advice(many, nil, "loss.form=arcface", "loss.sample_rate=0.1", "batch.shards=16"), "set loss.shards to 1")
+	require.Contains(t, advice(many, nil, "loss.form=arcface", "loss.sample_rate=0.1", "batch.shards=8"), "set loss.shards to 1")
 }

@@ -57,7 +57,8 @@ func (o Grid) completeAsBegun(ctx context.Context, rows []*report.Row, stored *r
 			continue
 		}
 		begun := o
-		begun.Begun = old
+		begun.Begun = new(*old)
+		begun.Begun.Engine.ISA = "auto" // each run fixes its own
 		if rows[i], err = begun.row(ctx, row.File, row.Point, stored); err != nil {
 			return err
 		}

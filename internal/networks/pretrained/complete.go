@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
@@ -18,19 +18,37 @@ import (
 
 // Recipe is that of the pretrained model, whose pooled features are the embedding.
 func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
-	r := recipe.Default()
-	r.Model.Pretrained = n.Name
-	settings, err := n.Settings(ctx, r, func(string) bool { return false })
+	m, err := n.Describe(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if len(m.Gaps) > 0 {
+		return nil, m.Gaps[0].Err
+	}
+	if _, err := m.Hash(); err != nil {
 		return nil, err
 	}
 	if n.export != nil {
 		return n.exportedRecipe()
 	}
+	settings := overrides(m.Settings)
+	if m.Guess != nil {
+		guessed, whose := m.Guess(n.spec.Arch)
+		settings = append(settings, overrides(guessed)...)
+		n.note("no file such as preprocessor_config.json says how to prepare its images; guessing as for %s: %s", whose, strings.Join(overrides(guessed), " "))
+	}
 	if arch, _ := model.Find(n.spec.Arch); arch.Patch == 0 && arch.Pool == nil { // as timm and transformers pool
 		settings = append(settings, "model.pool=mean")
 	}
 	return n.recipeOf(settings)
+}
+
+// overrides writes settings as key=value, in the order of their keys.
+func overrides(settings map[string]string) (all []string) {
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		all = append(all, key+"="+settings[key])
+	}
+	return all
 }
 
 // recipeOf is a recipe of the network with some settings.
@@ -41,93 +59,89 @@ func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	}, n.Name, []byte("{name: "+strconv.Quote(n.short())+", model: {head: none}}"), nil)
 }
 
-// Settings are what the network knows and a recipe that begins from it does not say: what it is, and the pixels that it was
-// trained with. A recipe that says either by itself overrides what would be refused.
-func (n *Network) Settings(ctx context.Context, r *recipe.Recipe, given func(key string) bool) (settings []string, err error) {
+// Describe returns what the network's files say: what it is, and the pixels that it was trained with. The weights of a model with gaps
+// are fetched only when their hash is asked for.
+func (n *Network) Describe(ctx context.Context) (*facts.Model[recipe.Recipe], error) {
 	if err := n.look(ctx); err != nil {
 		return nil, err
 	}
-	if n.export != nil {
-		return OwnSettings(r, n.export.recipe, given), nil
+	m := &facts.Model[recipe.Recipe]{Name: n.Name, Recipe: n.Exported(), Settings: map[string]string{}}
+	m.Hash = func() (string, error) {
+		err := n.fetch(ctx)
+		return n.SHA256, err
 	}
-	if err := n.accept(given); err != nil {
-		return nil, err
-	}
-	if err := n.fetch(ctx); err != nil {
-		return nil, err
-	}
-	if n.spec.Arch == "" && n.badModel == nil {
-		if n.spec, err = n.recognise(ctx); err != nil && !given("model.arch") {
-			return nil, err
-		}
-		if isCLIP(n.spec.Arch) && !given("model.arch") {
-			n.note("no file says which activation this CLIP has; guessing QuickGELU, as OpenAI's has (%s, not open%[1]s)", n.spec.Arch)
-		}
-	}
-	arch := r.Model.Arch
-	if spec := n.spec; spec.Arch != "" && (!given("model.arch") || arch == spec.Arch) {
-		arch = spec.Arch
-		settings = append(settings, "model.arch="+arch, "model.registers="+strconv.Itoa(spec.Registers), "model.positions="+n.interpolation(r, given))
-		if spec.Width > 0 {
-			settings = append(settings, "model.width="+strconv.Itoa(spec.Width))
-		}
-		if spec.Pool != "" {
-			settings = append(settings, "model.pool="+spec.Pool)
-		}
-	}
-	switch {
-	case n.badPixels != nil:
-		return settings, nil
-	case n.pixels != nil:
-		return append(settings, n.pixels.settings(r, given)...), nil
-	}
-	return append(settings, n.guessPixels(arch, r, given)...), nil
-}
-
-// interpolation is the default of model.pos_embed_interpolation: that of the model's library, unless the recipe asks for smaller images.
-// Without antialiasing, a small grid skips most of the position embeddings, which costs several points of Recall@1.
-func (n *Network) interpolation(r *recipe.Recipe, given func(key string) bool) string {
-	own := cmp.Or(n.pixels, &imageNet).size
-	if given("data.size") && r.Data.Size < own && !compat.Of(r).AliasedPositions {
-		return "antialiased"
-	}
-	return cmp.Or(n.positions, "antialiased")
-}
-
-// accept returns what is refused of the configuration, unless the recipe has taken charge of it.
-func (n *Network) accept(given func(key string) bool) error {
-	switch {
-	case n.badModel != nil && !given("model.arch"):
-		return fmt.Errorf("%s: %w (docs/weights.md lists the models that work)", n.Name, n.badModel)
-	case n.badPixels != nil && !(given("data.size") && given("data.mean") && given("data.std")):
-		return fmt.Errorf("%s: %w (docs/weights.md says how to set the preprocessing yourself)", n.Name, n.badPixels)
-	}
-	for _, err := range []error{n.badModel, n.badPixels} {
-		if err != nil {
-			n.note("%v. The recipe's own settings are used", err)
-		}
+	if m.Recipe != nil {
+		return m, nil
 	}
 	for _, text := range n.notes {
 		n.note("%s", text)
 	}
-	return nil
+	if n.badModel != nil {
+		m.Gaps = append(m.Gaps, n.gap(n.badModel, "docs/weights.md lists the models that work", "model.arch"))
+	}
+	if n.badPixels != nil {
+		m.Gaps = append(m.Gaps, n.gap(n.badPixels, "docs/weights.md says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
+	}
+	if n.spec.Arch == "" && n.badModel == nil {
+		if err := n.fetch(ctx); err != nil {
+			return nil, err
+		}
+		spec, err := n.recognise(ctx)
+		if err != nil {
+			m.Gaps = append(m.Gaps, facts.Gap{Keys: []string{"model.arch"}, Err: err})
+		}
+		n.spec = spec
+		if isCLIP(spec.Arch) {
+			n.note("no file says which activation this CLIP has; unless model.arch is set, guessing QuickGELU, as OpenAI's has (%s, not open%[1]s)", spec.Arch)
+		}
+	}
+	maps.Copy(m.Settings, n.trunkSettings())
+	if n.pixels != nil && n.badPixels == nil {
+		maps.Copy(m.Settings, n.pixels.settings())
+	} else if n.badPixels == nil {
+		m.Guess = n.guessPixels
+	}
+	return m, nil
 }
 
-// guessPixels returns the usual preprocessing of an architecture, and notes what the recipe takes of it.
-func (n *Network) guessPixels(arch string, r *recipe.Recipe, given func(key string) bool) (settings []string) {
-	p, whose := guess(arch, n.side)
-	all := p.settings(r, given)
-	if whose == "ImageNet" && n.modelType == "" { // the defaults of recipes are ImageNet's
-		all = slices.DeleteFunc(all, func(s string) bool { return !strings.HasPrefix(s, "data.mean") && !strings.HasPrefix(s, "data.std") })
+// gap is a part of the configuration that is refused, unless a recipe sets some keys in its place.
+func (n *Network) gap(refusal error, help string, keys ...string) facts.Gap {
+	return facts.Gap{
+		Keys: keys,
+		Err:  fmt.Errorf("%s: %w (%s)", n.Name, refusal, help),
+		Note: fmt.Sprintf("%s: %v. The recipe's own settings are used", n.Name, refusal),
 	}
-	settings = slices.DeleteFunc(all, func(s string) bool {
-		key, _, _ := strings.Cut(s, "=")
-		return given(key)
-	})
-	if len(settings) > 0 {
-		n.note("no file such as preprocessor_config.json says how to prepare its images; guessing as for %s: %s", whose, strings.Join(settings, " "))
+}
+
+// trunkSettings are the keys of model that the configuration gives.
+func (n *Network) trunkSettings() map[string]string {
+	spec := n.spec
+	if spec.Arch == "" {
+		return nil
+	}
+	settings := map[string]string{
+		"model.arch":      spec.Arch,
+		"model.registers": strconv.Itoa(spec.Registers),
+		"model.positions": cmp.Or(n.positions, "antialiased"),
+	}
+	if spec.Width > 0 {
+		settings["model.width"] = strconv.Itoa(spec.Width)
+	}
+	if spec.Pool != "" {
+		settings["model.pool"] = spec.Pool
 	}
 	return settings
+}
+
+// guessPixels implements facts.Model.Guess.
+func (n *Network) guessPixels(arch string) (settings map[string]string, whose string) {
+	p, whose := guess(arch, n.side)
+	settings = p.settings()
+	if whose == "ImageNet" && n.modelType == "" { // the defaults of recipes are ImageNet's
+		delete(settings, "data.mean")
+		delete(settings, "data.std")
+	}
+	return settings, whose
 }
 
 func (n *Network) note(format string, args ...any) {
@@ -136,14 +150,12 @@ func (n *Network) note(format string, args ...any) {
 	}
 }
 
-// settings writes the preprocessing as overrides of a recipe.
-func (p *pixels) settings(r *recipe.Recipe, given func(key string) bool) []string {
-	size, resize := p.size, p.resize
-	if given("data.size") { // the same part of the image
-		size, resize = r.Data.Size, int(math.Round(float64(p.resize*r.Data.Size)/float64(p.size)))
+// settings are the keys of data that give the preprocessing.
+func (p *pixels) settings() map[string]string {
+	return map[string]string{
+		"data.size": strconv.Itoa(p.size), "data.resize": strconv.Itoa(p.resize), "data.fit": p.fit, "data.filter": p.filter,
+		"data.mean": list(p.mean), "data.std": list(p.std),
 	}
-	return []string{"data.size=" + strconv.Itoa(size), "data.resize=" + strconv.Itoa(resize), "data.fit=" + p.fit, "data.filter=" + p.filter,
-		"data.mean=" + list(p.mean), "data.std=" + list(p.std)}
 }
 
 func list(x []float64) string { return strings.ReplaceAll(fmt.Sprint(x), " ", ", ") }

@@ -54,7 +54,7 @@ func parseExport(config []byte) (*Export, error) {
 	return e, nil
 }
 
-// Exported returns the recipe of the run that metrix has exported as this network, or nil. It is known once Settings, Recipe or Tensors has succeeded.
+// Exported returns the recipe of the run that metrix has exported as this network, or nil. It is known once Describe, Recipe or Tensors has succeeded.
 func (n *Network) Exported() *recipe.Recipe {
 	if n.export == nil {
 		return nil
@@ -90,25 +90,10 @@ func (n *Network) restore(tensors []checkpoint.Tensor) ([]checkpoint.Tensor, err
 // exportedRecipe is that of the pretrained model with its head. Its pixels are Pillow's, so that all who load the folder agree.
 func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 	begun := n.export.recipe
-	settings := append(OwnSettings(begun, begun, func(string) bool { return false }), begun.Settings("data.exif_rotation")...)
+	settings := begun.Settings("data.fit", "data.filter", "data.mean", "data.std", "data.size", "data.width", "data.resize", "data.exif_rotation",
+		"model.arch", "model.norm", "model.width", "model.pool", "model.registers", "model.dim", "model.head")
 	if begun.Data.Filter == dataset.FilterBilinear {
 		settings = append(settings, "data.filter="+dataset.FilterExact)
 	}
 	return n.recipeOf(append(settings, fmt.Sprint("eval.threshold=", n.export.Threshold)))
-}
-
-// OwnSettings are what a recipe that begins from a run of metrix has from that run, unless it says otherwise. A head of
-// another size is a new one.
-func OwnSettings(r, begun *recipe.Recipe, given func(key string) bool) []string {
-	keys := []string{"data.fit", "data.filter", "data.mean", "data.std"}
-	if !given("data.size") {
-		keys = append(keys, "data.size", "data.width", "data.resize")
-	}
-	if !given("model.arch") || r.Model.Arch == begun.Model.Arch {
-		keys = append(keys, "model.arch", "model.norm", "model.width", "model.pool", "model.registers")
-		if !given("model.dim") && !given("model.head") {
-			keys = append(keys, "model.dim", "model.head")
-		}
-	}
-	return begun.Settings(keys...)
 }

@@ -3,7 +3,7 @@
 //
 // What a network is comes from its own files: those of Hugging Face's transformers, of timm or of OpenCLIP. Every field of them
 // that affects the embedding is honoured or refused by name, and what they do not say is guessed with a note. It becomes keys of a
-// recipe (Network.Settings, Network.Recipe), so that nothing else needs to know where a network is from.
+// recipe (Network.Describe, Network.Recipe), so that nothing else needs to know where a network is from.
 package pretrained
 
 import (
@@ -25,7 +25,7 @@ import (
 // Network is a network that others have published.
 type Network struct {
 	Name   string // as recipes name it, with the commit if it has one
-	SHA256 string // of the weights; known at the latest when Settings or Recipe has succeeded
+	SHA256 string // of the weights; known at the latest when Recipe has succeeded
 
 	file     opener
 	client   *hub.Client // nil for files
@@ -93,7 +93,7 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 		return nil, err
 	}
 	if bucket.Is(text) {
-		_ = n.look(ctx) // while the store is open; Settings returns the error
+		_ = n.look(ctx) // while the store is open; Describe returns the error
 	}
 	return n, nil
 }

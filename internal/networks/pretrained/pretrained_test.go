@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/model"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // The files of published networks, without what says nothing of network and pixels.
@@ -135,23 +134,6 @@ func TestNetworksSayWhatTheyAreAndWant(t *testing.T) {
 		assert.Equal(t, "none", r.Model.Head)
 		assert.Equal(t, map[bool]string{true: "mean", false: "class"}[strings.Contains(name, "resnet")], r.Model.Pool)
 		assert.Equal(t, n.SHA256, r.Model.Parent)
-	}
-}
-
-func TestSmallerImagesGetAntialiasedPositions(t *testing.T) {
-	dino := described["facebook/dinov2-small"]
-	for _, c := range []struct {
-		size, version int
-		given         bool
-		want          string
-	}{{56, 4, true, "antialiased"}, {56, 3, true, "plain"}, {56, 4, false, "plain"}, {224, 4, true, "plain"}, {448, 4, true, "plain"}} {
-		n, err := Find(t.Context(), folder(t, dino.config, dino.processor), nil)
-		require.NoError(t, err)
-		r := recipe.Default()
-		r.Data.Size, r.Version = c.size, c.version
-		settings, err := n.Settings(t.Context(), r, func(key string) bool { return c.given && key == "data.size" })
-		require.NoError(t, err)
-		assert.Contains(t, settings, "model.positions="+c.want, c)
 	}
 }
 

@@ -9,12 +9,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// withWeightScale is a recipe.Completer that measures the pretrained weights, if a default asks for their scale.
-func withWeightScale(*recipe.Recipe, func(key string) bool) (recipe.Completion, error) {
-	return recipe.Completion{WeightScale: WeightScale}, nil
-}
-
-// WeightScale implements recipe.Completion.WeightScale. It is 0 for weights that cannot be read: Begin says why, before any training.
+// WeightScale measures facts.All.WeightScale. It is 0 for weights that cannot be read: Begin says why, before any training.
 func WeightScale(m recipe.Model) float64 {
 	_, files, err := readPretrained(m.Pretrained, m.Parent)
 	if err != nil {

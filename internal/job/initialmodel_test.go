@@ -1,4 +1,4 @@
-package trained
+package job
 
 import (
 	"os"
@@ -9,9 +9,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
+
+func load(t *testing.T, file string, set []string, from string) (*recipe.Recipe, error) {
+	q, err := Resolve(t.Context(), Request{File: file, Set: set, From: from, Datasets: new(split.Opener)})
+	return q.Recipe, err
+}
 
 // Here from the files of a published network.
 func TestRecipesGetWhatTheyDoNotSay(t *testing.T) {
@@ -22,19 +28,19 @@ func TestRecipesGetWhatTheyDoNotSay(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "r.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("model: {pretrained: "+dir+"}\ndata: {mean: [0.1, 0.2, 0.3]}"), 0o600))
-	r, err := Load(t.Context(), file, nil, "", nil)
+	r, err := load(t, file, nil, "")
 	require.NoError(t, err)
 	assert.Equal(t, []any{"resnet50", "residual", 2048, 224, 235, "bicubic", 0.1}, []any{r.Model.Arch, r.Model.Head, r.Model.Dim, r.Data.Size, r.Data.Resize, r.Data.Filter, r.Data.Mean[0]})
 	assert.Len(t, r.Model.Parent, 64)
 
-	r, err = Load(t.Context(), file, []string{"data.size=112", "data.filter=bilinear"}, "", nil)
+	r, err = load(t, file, []string{"data.size=112", "data.filter=bilinear"}, "")
 	require.NoError(t, err)
 	assert.Equal(t, []any{112, 118, "bilinear"}, []any{r.Data.Size, r.Data.Resize, r.Data.Filter}, "the same part of the image")
 
 	// Written out, it needs the files no more and means the same.
 	require.NoError(t, os.WriteFile(file, r.Canonical(), 0o600))
 	require.NoError(t, os.RemoveAll(dir))
-	again, err := Load(t.Context(), file, nil, "", nil)
+	again, err := load(t, file, nil, "")
 	require.NoError(t, err)
 	assert.Equal(t, r, again)
 }
@@ -47,7 +53,7 @@ func TestAFileIsNoPublishedNetwork(t *testing.T) {
 	r, err := recipe.Parse("r", []byte("model: {arch: resnet18, pretrained: weights/r18.safetensors}"), nil)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile("full.yaml", r.Canonical(), 0o600))
-	again, err := Load(t.Context(), "full.yaml", nil, "", nil)
+	again, err := load(t, "full.yaml", nil, "")
 	require.NoError(t, err)
 	assert.Equal(t, r.Hash(), again.Hash())
 }
@@ -68,15 +74,15 @@ func TestRecipesGetTheNetworkOfARun(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("train: {steps: 3}"), 0o600))
 	for _, r := range []func() (*recipe.Recipe, error){
 		func() (*recipe.Recipe, error) {
-			return Load(t.Context(), file, []string{"model.pretrained=" + filepath.Dir(path)}, "", nil)
+			return load(t, file, []string{"model.pretrained=" + filepath.Dir(path)}, "")
 		},
-		func() (*recipe.Recipe, error) { return Load(t.Context(), file, nil, path, nil) },
+		func() (*recipe.Recipe, error) { return load(t, file, nil, path) },
 	} {
 		r, err := r()
 		require.NoError(t, err)
 		assert.Equal(t, []any{8, 6, 32, "lanczos", path, hash}, []any{r.Model.Width, r.Model.Dim, r.Data.Size, r.Data.Filter, r.Model.Pretrained, r.Model.Parent})
 	}
-	r, err := Load(t.Context(), file, []string{"model.arch=resnet18", "data.size=64"}, path, nil)
+	r, err := load(t, file, []string{"model.arch=resnet18", "data.size=64"}, path)
 	require.NoError(t, err, "another architecture is refused only with its weights")
 	assert.Equal(t, []any{64, 128, 64}, []any{r.Model.Width, r.Model.Dim, r.Data.Size})
 }

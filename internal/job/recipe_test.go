@@ -43,7 +43,6 @@ func TestDefaultsThatAnOverrideMovesAreNamed(t *testing.T) {
 		"batch.micro=8":     "batch.shards is",
 		"loss.form=arcface": "optimizer.proxy_lr_scale is 1 instead of 10",
 		"loss.form=nca":     "mix.per is pair instead of step",
-		"model.pretrained=" + earlierRun(t, "model: {arch: conv4}"): "optimizer.trunk_lr_scale is 0.1 instead of 1",
 	} {
 		_, said := resolved(t, q, set)
 		require.Contains(t, said, want, set)
@@ -85,7 +84,7 @@ func TestAHighRateOfAPretrainedTrunkGetsAWarning(t *testing.T) {
 		require.NoError(t, err)
 		return newPreparation(Request{Recipe: r}).highTrunkRate()
 	}
-	text := []byte("model: {arch: vit_s14, pretrained: some/model}\ndata: {size: 56}\noptimizer: {lr: 5e-4}")
+	text := []byte("model: {arch: vit_s14, pretrained: some/model}\ndata: {size: 56}\noptimizer: {lr: 5e-4, trunk_lr_scale: 1}")
 	said := warning(recipe.Parse("r.yaml", text, nil))
 	require.Len(t, said, 1)
 	require.Contains(t, said[0], "50 times")

@@ -1,4 +1,4 @@
-package trained
+package job
 
 import (
 	"os"
@@ -25,7 +25,7 @@ func TestTheDefaultTrunkRateComesFromTheWeightsInTheFile(t *testing.T) {
 	require.NoError(t, file.Close())
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "config.json"), []byte(`{"architecture": "resnet18"}`), 0o600))
 
-	r, err := Load(t.Context(), "finetune", []string{"model.pretrained=" + folder}, "", nil)
+	r, err := load(t, "finetune", []string{"model.pretrained=" + folder}, "")
 	require.NoError(t, err)
 	require.Equal(t, 0.6, r.Optimizer.TrunkLRScale)
 }

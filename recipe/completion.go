@@ -1,8 +1,9 @@
 package recipe
 
 import (
-	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/facts"
 )
 
 // Completion is what belongs in a recipe beside what it says: because of the weights from which it begins, or because its
@@ -27,11 +28,11 @@ type Completer func(r *Recipe, given func(key string) bool) (Completion, error)
 // LoadWith is Load of a recipe that is completed. Of one that is written out in full, as Canonical does it, also by an
 // older version, every key counts as given: it keeps its meaning.
 func LoadWith(fill Completer, path string, set ...string) (*Recipe, error) {
-	layers, err := load(path)
+	files, err := load(path)
 	if err != nil {
 		return nil, err
 	}
-	return decode(layers, set, fill)
+	return input{files: files, set: set, fill: fill}.recipe()
 }
 
 // ParseWith is Parse of a recipe that is completed.
@@ -40,80 +41,61 @@ func ParseWith(fill Completer, file string, src []byte, set []string) (*Recipe, 
 	if err != nil {
 		return nil, err
 	}
-	return decode([]layer{{file: file, root: root}}, set, fill)
+	return input{files: []layer{{file: file, root: root, text: src}}, set: set, fill: fill}.recipe()
 }
 
 // LoadFor is Load for a run that has begun with the recipe begun: what the recipe does not set is as it was then, whatever
 // the defaults are by now.
 func LoadFor(begun *Recipe, path string, set ...string) (*Recipe, error) {
-	return LoadWith(func(*Recipe, func(string) bool) (Completion, error) {
-		return Completion{From: "the run " + begun.Name, Unset: settings(begun, "")}, nil
-	}, path, set...)
+	files, err := load(path)
+	if err != nil {
+		return nil, err
+	}
+	return input{files: files, set: set, facts: facts.All[Recipe]{Begun: begun}}.recipe()
 }
 
-// gives reports whether a layer has set a key.
-func (d *decoder) gives(key string) bool { return d.given[key] != "" }
-
-// complete puts what fill says into r. It returns the completion, with the functions of those in Also.
-func (d *decoder) complete(r *Recipe, fill Completer) (Completion, error) {
-	given := d.gives
-	if complete(r, "", given) {
-		given = func(string) bool { return true }
-	}
-	more, err := fill(r, given)
+func (in input) recipe() (*Recipe, error) {
+	s, err := in.resolve()
 	if err != nil {
-		return more, err
+		return nil, err
+	}
+	return s.Recipe, nil
+}
+
+// runCompleter turns the settings of a Completer into pins, and its functions into facts.
+func (s *resolution) runCompleter(fill Completer) error {
+	if fill == nil {
+		return nil
+	}
+	given := func(key string) bool { return s.writtenOut || s.stated(key) }
+	first, err := fill(s.Recipe, given)
+	if err != nil {
+		return err
 	}
 	var always, unset [][2]string // settings with their sources
-	for _, c := range append([]Completion{more}, more.Also...) {
-		for _, s := range c.Always {
-			always = append(always, [2]string{s, c.From})
+	for _, c := range append([]Completion{first}, first.Also...) {
+		for _, setting := range c.Always {
+			always = append(always, [2]string{setting, c.From})
 		}
-		for _, s := range c.Unset {
-			if key, _, _ := strings.Cut(s, "="); !given(key) {
-				unset = append(unset, [2]string{s, c.From})
+		for _, setting := range c.Unset {
+			if key, _, _ := strings.Cut(setting, "="); !given(key) {
+				unset = append(unset, [2]string{setting, c.From})
 			}
 		}
 		if c.GPU != nil {
-			more.GPU = c.GPU
+			s.facts.GPU = c.GPU
 		}
 		if c.WeightScale != nil {
-			more.WeightScale = c.WeightScale
+			s.facts.WeightScale = func(r *Recipe) float64 { return c.WeightScale(r.Model) }
 		}
 		if c.Explain != nil {
-			more.Explain = c.Explain
+			s.explain = c.Explain
 		}
 	}
-	for _, s := range append(always, unset...) {
-		l, err := override(s[0])
-		if err != nil {
-			return more, err
-		}
-		l.file = s[1]
-		if err := d.apply(r, l, fromCompletion); err != nil {
-			return more, err
+	for _, setting := range append(always, unset...) {
+		if err := s.pin(setting[0], setting[1]); err != nil {
+			return err
 		}
 	}
-	return more, nil
-}
-
-// Settings writes the values of some keys as overrides.
-func (r *Recipe) Settings(keys ...string) []string {
-	return slices.DeleteFunc(settings(r, ""), func(s string) bool {
-		key, _, _ := strings.Cut(s, "=")
-		return !slices.Contains(keys, key)
-	})
-}
-
-// settings writes every key of a section as an override.
-func settings(s section, path string) (all []string) {
-	for _, f := range s.fields() {
-		key := join(path, f.key)
-		if sub, ok := f.value.(section); ok {
-			all = append(all, settings(sub, key)...)
-		} else {
-			all = append(all, key+"="+encodeValue(f.value))
-		}
-	}
-	return all
+	return nil
 }

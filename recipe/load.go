@@ -24,7 +24,7 @@ func Parse(file string, src []byte, set []string) (*Recipe, error) {
 }
 
 // Load is Parse of the file at path. The file may extend another, "extends: ../base/sop.yaml", and then
-// changes its keys as overrides do; the path is relative to the file's own folder.
+// changes its keys as overrides do; the path is relative to the file's own folder. It may also extend a built-in recipe by its name.
 func Load(path string, set ...string) (*Recipe, error) {
 	return LoadWith(nil, path, set...)
 }
@@ -47,49 +47,9 @@ type layer struct {
 	file  string // or the override, as errors name it
 	root  *yaml.Node
 	whole string // path of a section that an override replaces: what it does not give has its default
-}
+	text  []byte // of a file
 
-// decode puts layers and then overrides one above the other. The last of layers is the file that was asked for.
-func decode(layers []layer, set []string, fill Completer) (*Recipe, error) {
-	file := layers[len(layers)-1].file
-	for _, s := range set {
-		l, err := override(s)
-		if err != nil {
-			return nil, err
-		}
-		layers = append(layers, l)
-	}
-	r := &Recipe{}
-	initialise(r)
-	d := decoder{given: map[string]string{}, history: history{statements: map[string]statement{}}}
-	for _, l := range layers {
-		from := fromFile
-		if isOverride(l.file) {
-			from = fromOverride
-		}
-		if err := d.apply(r, l, from); err != nil {
-			return nil, err
-		}
-		if from == fromFile {
-			d.given[lrInFile] = d.given["optimizer.lr"]
-		}
-	}
-	var more Completion
-	if fill != nil {
-		var err error
-		if more, err = d.complete(r, fill); err != nil {
-			return nil, err
-		}
-	}
-	f := &filling{Recipe: r, given: d.gives, gpu: more.GPU, weightScale: more.WeightScale, history: d.history}
-	applied := f.fill()
-	if more.Explain != nil {
-		more.Explain(origins(r, "", d.given, applied, f.notes()))
-	}
-	if p := r.problem(); p != nil {
-		return nil, fmt.Errorf("%s: %s", p.place(file, d.given), p.text)
-	}
-	return r, nil
+	ignored []string // keys that are passed over
 }
 
 // maxFiles is how many files make a recipe at most. It also ends circles.
@@ -112,7 +72,7 @@ func load(path string) (layers []layer, err error) {
 		if err != nil {
 			return nil, err
 		}
-		layers = slices.Insert(layers, 0, layer{file: path, root: root})
+		layers = slices.Insert(layers, 0, layer{file: path, root: root, text: src})
 		i := 0
 		for i < len(root.Content) && root.Content[i].Value != "extends" {
 			i += 2
@@ -124,12 +84,16 @@ func load(path string) (layers []layer, err error) {
 		root.Content = slices.Delete(root.Content, i, i+2)
 		place = at(path, base.Line)
 		if base.Kind != yaml.ScalarNode || base.Value == "" {
-			return nil, fmt.Errorf("%s: extends is %s; it must be the path of a recipe, relative to this file", place, show(base))
+			return nil, fmt.Errorf("%s: extends is %s; it must be the path of a recipe, relative to this file, or the name of a built-in one", place, show(base))
 		}
+		path = filepath.Join(filepath.Dir(path), base.Value)
 		if filepath.IsAbs(base.Value) {
 			path = base.Value
-		} else {
-			path = filepath.Join(filepath.Dir(path), base.Value)
+		}
+		file, _, builtIn := recipes.Find(base.Value)
+		byName := filepath.Ext(base.Value) == "" || strings.HasPrefix(base.Value, "recipes/")
+		if builtIn && byName && !isFile(path) {
+			path, read = file, readShipped
 		}
 	}
 	return nil, fmt.Errorf("%s: extends is circular, or chains more than %d files", place, maxFiles)

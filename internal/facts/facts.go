@@ -1,0 +1,70 @@
+// Package facts declares what the rules of a recipe may know about the world: the initial model, the images, the hardware, and the run
+// that is resumed. Package job measures them, and package recipe decides with them.
+//
+// Which facts are needed depends on the recipe, and some are costly, so most are functions. R is recipe.Recipe, whose package imports
+// this one.
+package facts
+
+// All are the facts of one run. What is nil or empty is unknown, and the rules that need it do not apply.
+type All[R any] struct {
+	From  string // the model that --from names
+	Begun *R     // the recipe of the run that is resumed
+
+	// Model describes the model of a name.
+	Model func(name string) (*Model[R], error)
+	// Settled reports whether a name needs no commit or has one. It goes with Model.
+	Settled func(name string) bool
+	// WeightScale is the median, over the convolutions of the initial model, of the root mean square of their weights.
+	WeightScale func(r *R) float64
+	// Parent returns the recipe of the run that From names, if the images are that run's.
+	Parent func(r *R) (*R, error)
+
+	// Images describes the dataset, as the recipe reads it.
+	Images func(r *R) (Images, error)
+	// AspectRatios returns the sorted ratios of width to height of a sample of the images.
+	AspectRatios func(r *R) []float64
+	// Classes counts the classes that the recipe trains on. It returns 0 if they cannot be counted.
+	Classes func(r *R) (int, error)
+
+	// Turbo reports whether libjpeg-turbo is installed.
+	Turbo func() bool
+	// GPU reports whether the recipe runs on GPUs, and whether those have bf16.
+	GPU func(r *R) (gpus, bf16 bool)
+}
+
+// Model is what an initial model is.
+type Model[R any] struct {
+	Name string // with its commit or step
+	// Hash returns that of its weights, which may have to be fetched for it.
+	Hash func() (string, error)
+
+	// Recipe is that of the run which trained the model. It is nil for a model that others have published.
+	Recipe *R
+	// Checkpoint distinguishes a run's own files from an export.
+	Checkpoint bool
+
+	// Settings are what the files of a published model say, as values by their keys.
+	Settings map[string]string
+	// Guess, if the files do not describe the preprocessing, returns the usual one of an architecture, and whose that is.
+	Guess func(arch string) (settings map[string]string, whose string)
+	// Gaps are the parts of its description that metrix cannot use.
+	Gaps []Gap
+}
+
+// Gap is a part of a model's description that a recipe has to replace.
+type Gap struct {
+	Keys []string // all of which the recipe must set
+	Err  error    // for a recipe that does not
+	Note string   // for one that does; may be empty
+}
+
+// Images is what a dataset is.
+type Images struct {
+	Path string // empty if there is no dataset
+
+	Readable bool // from this machine
+	JPEG     bool // it may have JPEG files
+
+	// Pack has how a raw pack was made, as values by their keys. It is nil for other datasets.
+	Pack map[string]string
+}

@@ -1,0 +1,177 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/facts"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// survey measures the facts of a job, each at most once. It decides nothing: that is for the rules of package recipe.
+type survey struct {
+	*preparation
+	ctx      context.Context
+	measured map[string]any // by the fact and all that it depends on
+}
+
+// facts returns those of the job.
+func (p *preparation) facts(ctx context.Context) facts.All[recipe.Recipe] {
+	s := &survey{p, ctx, map[string]any{}}
+	return facts.All[recipe.Recipe]{
+		From:         p.From,
+		Begun:        p.Begun,
+		Model:        s.model,
+		Settled:      trained.Settled,
+		WeightScale:  s.weightScale,
+		Parent:       s.parentOnImages,
+		Images:       s.images,
+		AspectRatios: s.aspectRatios,
+		Classes:      s.classes,
+		Turbo:        p.hasTurbo,
+		GPU:          p.Target,
+	}
+}
+
+// once returns a measurement, and makes it unless one with the same key has succeeded.
+func once[T any](s *survey, measure func() (T, error), key ...any) (T, error) {
+	id := fmt.Sprintf("%#v", key)
+	if value, known := s.measured[id]; known {
+		return value.(T), nil
+	}
+	value, err := measure()
+	if err == nil {
+		s.measured[id] = value
+	}
+	return value, err
+}
+
+func (s *survey) model(name string) (*facts.Model[recipe.Recipe], error) {
+	return once(s, func() (*facts.Model[recipe.Recipe], error) { return trained.Describe(s.ctx, name, s.Fetching) }, "model", name)
+}
+
+func (s *survey) weightScale(r *recipe.Recipe) float64 {
+	scale, _ := once(s, func() (float64, error) { return trained.WeightScale(r.Model), nil }, "weights", r.Model.Pretrained)
+	return scale
+}
+
+func (s *survey) path(r *recipe.Recipe) string { return cmp.Or(s.Data, r.Data.Path) }
+
+func (s *survey) parentOnImages(r *recipe.Recipe) (*recipe.Recipe, error) {
+	return once(s, func() (*recipe.Recipe, error) {
+		parent, err := s.source(r).Parent()
+		if parent == nil || !trained.OwnData(parent.Manifest, parent.Recipe, s.path(r), s.Datasets) {
+			return nil, err
+		}
+		return parent.Recipe, nil
+	}, "parent", s.path(r))
+}
+
+// later drops an error that the split will meet again, when the recipe is known to be valid. That of an object store may pass, and the
+// run would then have a recipe that was resolved without its facts.
+func (s *survey) later(err error) error {
+	if s.Purpose != Submit && errors.Is(err, bucket.ErrAway) {
+		return err
+	}
+	return s.ctx.Err()
+}
+
+func (s *survey) images(r *recipe.Recipe) (facts.Images, error) {
+	found := facts.Images{Path: s.path(r)}
+	if found.Path == "" {
+		return found, nil
+	}
+	return once(s, func() (facts.Images, error) {
+		set, err := s.Datasets.Whole(found.Path, r)
+		if err != nil {
+			return found, s.later(err)
+		}
+		found.Readable = true
+		found.JPEG = slices.ContainsFunc(set.Pool().Images, mayBeJPEG)
+		found.Pack = packSettings(set)
+		return found, nil
+	}, "images", found.Path, r.Data.Reading())
+}
+
+// mayBeJPEG reports whether the name of an image leaves that open. Images in tables and archives may have no extension.
+func mayBeJPEG(img dataset.Image) bool {
+	others := []string{".png", ".webp", ".bmp", ".gif", ".tif", ".tiff"}
+	return !slices.Contains(others, strings.ToLower(filepath.Ext(img.Path)))
+}
+
+// packSettings returns how a raw pack was made, or nil for another dataset. The rotation is left out if it is that of the default.
+func packSettings(set *dataset.Set) map[string]string {
+	made, packed := set.Packed()
+	if !packed {
+		return nil
+	}
+	settings := map[string]string{"data.store": strconv.Itoa(made.Store), "data.decoder": made.Decoder}
+	if _, err := set.With(dataset.Delivery{Store: made.Store, Decoder: made.Decoder, ExifRotation: "auto"}); err != nil {
+		settings["data.exif_rotation"] = strconv.Quote(made.ExifRotation)
+	}
+	return settings
+}
+
+func (s *survey) aspectRatios(r *recipe.Recipe) []float64 {
+	path, delivery := s.path(r), r.Data.Delivery(r.Seed)
+	if path == "" {
+		return nil
+	}
+	ratios, _ := once(s, func() ([]float64, error) {
+		set, err := s.Datasets.Whole(path, r)
+		if err == nil {
+			set, err = set.With(delivery)
+		}
+		if err != nil { // the split says so, unless only the workers of a cluster read the images
+			return nil, nil
+		}
+		return sampleAspectRatios(s.ctx, set.Pool()), nil
+	}, "aspect ratios", path, r.Data.Reading(), delivery)
+	return ratios
+}
+
+// sampleAspectRatios returns the sorted ratios of width to height of a few evenly spaced images. Those that cannot be read are left out.
+func sampleAspectRatios(ctx context.Context, s *dataset.Split) []float64 {
+	const sample = 31
+	all := make([]float64, min(sample, len(s.Images)))
+	_ = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(all), func(k int) error {
+		if img, err := s.Decode(k * len(s.Images) / len(all)); err == nil {
+			all[k] = float64(img.Rect.Dx()) / float64(img.Rect.Dy())
+		}
+		return nil
+	})
+	slices.Sort(all)
+	return slices.DeleteFunc(all, func(ratio float64) bool { return ratio == 0 })
+}
+
+// classes counts them in the split that the run would draw, or has stored.
+func (s *survey) classes(r *recipe.Recipe) (int, error) {
+	from := s.source(r)
+	if from.Data == "" {
+		return 0, nil
+	}
+	if s.Begun != nil {
+		from.Stored = s.storedSplit()
+	}
+	d := r.Data
+	return once(s, func() (int, error) {
+		set, plan, err := s.Datasets.Open(s.ctx, from, r)
+		if err != nil {
+			return 0, s.later(err)
+		}
+		return len(split.Trained(set, plan, r).Classes), nil
+	}, "classes", from.Data, d.Reading(), d.Delivery(r.Seed), d.Protocol, d.Validation, r.Searches(), compat.Of(r))
+}

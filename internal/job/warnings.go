@@ -1,0 +1,54 @@
+package job
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// highTrunkRate warns if Adam trains a pretrained trunk at ten times the default rate or more, before scaling to the batch size.
+func (p *preparation) highTrunkRate() []string {
+	r, o := p.Recipe, p.Recipe.Optimizer
+	if r.Model.Pretrained == "" || r.KeepsFeatures() || !trainsTrunk(r) || !strings.HasPrefix(o.Name, "adam") {
+		return nil
+	}
+	ownWeights := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
+		return recipe.Completion{WeightScale: func(recipe.Model) float64 { return trained.WeightScale(r.Model) }}, nil
+	}
+	usual, err := recipe.ParseWith(ownWeights, "defaults", []byte("model: {pretrained: any}"), r.Settings("model.arch", "data.size"))
+	if err != nil {
+		return nil
+	}
+	rate, want := o.LR*o.TrunkLRScale, usual.Optimizer.LR*usual.Optimizer.TrunkLRScale
+	if parent, _ := p.source(r).Parent(); rate < 9.99*want || parent != nil && parent.Recipe.Model.Pretrained == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("the learning rate of the pretrained trunk is %.3g, %.0f times the default, which can destroy its features; "+
+		"--set optimizer.trunk_lr_scale=%.3g gives it the default of %.3g", rate, rate/want, want/o.LR, want)}
+}
+
+// trainsTrunk reports whether any weight matrix of the trunk is trained, not counting LoRA adapters.
+func trainsTrunk(r *recipe.Recipe) bool {
+	network, err := r.NewNetwork()
+	rate, _ := r.NewRate() // of a valid recipe
+	return err == nil && r.Model.LoRA == 0 && slices.ContainsFunc(network.Params, func(p model.Param) bool {
+		return len(p.Shape) > 1 && !strings.HasPrefix(p.Name, "embedding") && (rate == nil || rate(p) > 0)
+	})
+}
+
+// repeatedImages says so where no class has as many images as a batch takes of one.
+func repeatedImages(images int, train *dataset.Split) string {
+	largest := 0
+	for _, class := range train.ByClass() {
+		largest = max(largest, len(class))
+	}
+	if images <= largest {
+		return ""
+	}
+	return fmt.Sprintf("batch.images is %d, but no class has more than %d training images, so every batch contains some images more than once.", images, largest)
+}

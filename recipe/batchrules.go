@@ -1,0 +1,294 @@
+package recipe
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// The rules about the size of the batch and its shards.
+
+// rows is the number of rows of the global batch.
+func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
+
+// trainingClasses is their number in the data. It is 0 if that is unknown, or too small to train on.
+func (s *resolution) trainingClasses() int {
+	if s.classes != nil {
+		return *s.classes
+	}
+	s.classes = new(0)
+	if s.facts.Classes != nil {
+		counted, err := s.facts.Classes(s.Recipe)
+		s.fail(err)
+		if counted >= 2 {
+			*s.classes = counted
+		}
+	}
+	return *s.classes
+}
+
+// cachedShards is into how many shards a batch of cached features is cut: each has its own forward pass, which takes longer than its
+// rows do, and no worker can have less.
+const cachedShards = 4
+
+// fittedBase is the batch of the first file, with no more classes than there are.
+func (s *resolution) fittedBase() Batch {
+	b, classes := s.base.Batch, s.trainingClasses()
+	if classes == 0 || classes >= b.Classes {
+		return b
+	}
+	if s.KeepsFeatures() && b.Shards == 0 && b.Micro == 0 {
+		classes -= classes % min(classes, cachedShards)
+	}
+	return smallerBatch(b, classes)
+}
+
+// smallerBatch is a batch with at most so many classes, in shards about as large as before. What it does not set is 0.
+func smallerBatch(b Batch, available int) Batch {
+	most := b.Classes // of a shard
+	switch {
+	case b.Micro > 0:
+		most = max(1, b.Micro/b.Images)
+	case b.Shards > 0:
+		most = max(1, b.Classes/b.Shards)
+	}
+	for classes := available; classes > 1; classes-- {
+		if b.SuperClasses > 0 && classes%b.SuperClasses != 0 {
+			continue
+		}
+		for part := min(most, classes); 2*part > min(most, classes); part-- {
+			if classes%part != 0 {
+				continue
+			}
+			b.Classes = classes
+			if b.Micro > 0 {
+				b.Micro = part * b.Images
+			}
+			if b.Shards > 0 {
+				b.Shards = classes / part
+			}
+			return b
+		}
+	}
+	return b
+}
+
+// baseRows is the size of fittedBase.
+func (s *resolution) baseRows() int {
+	b := s.fittedBase()
+	return b.Classes*b.Images + s.base.Semi.Unlabelled
+}
+
+// baseIsTooLarge reports whether the data has lowered the batch of the first file, and that has a value for a key.
+func (s *resolution) baseIsTooLarge(key string) bool {
+	return s.fittedBase().Classes < s.base.Batch.Classes && s.value(key) == s.base.value(key)
+}
+
+func (s *resolution) baseShardsShrink(key string) bool {
+	return s.inBase(key) && s.baseIsTooLarge(key)
+}
+
+func (s *resolution) fitBase(key string) {
+	b := s.fittedBase()
+	switch key {
+	case "batch.micro":
+		s.Batch.Micro = b.Micro
+	case "batch.shards":
+		s.Batch.Shards = b.Shards
+	default:
+		if s.inBase(key) {
+			s.remarks[key] = s.smallerThan(s.Batch.Classes)
+		}
+		s.Batch.Classes = b.Classes
+	}
+}
+
+func (s *resolution) tooFewClasses(string) bool {
+	return s.trainingClasses() > 0 && s.trainingClasses() < s.Batch.Classes
+}
+
+func (s *resolution) takeAllClasses(string) {
+	classes, supers := s.trainingClasses(), s.Batch.SuperClasses
+	if supers > 0 && classes >= supers {
+		classes -= classes % supers
+	}
+	s.Batch.Classes = classes
+}
+
+func (s *resolution) whyFewerClasses() string {
+	return fmt.Sprintf("there are %d classes to train on", s.trainingClasses())
+}
+
+func (s *resolution) smallerThan(classes int) string {
+	return fmt.Sprintf("%s, so batches are smaller than those of the recipe (%d classes)", s.whyFewerClasses(), classes)
+}
+
+// otherBatch reports whether the shards may have been chosen for another batch than the run has. If not, shards that do not divide it
+// are an error.
+func (s *resolution) otherBatch() bool {
+	b, base := s.Batch, s.base.Batch
+	limited := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
+	return b.Classes != base.Classes || b.Images != base.Images || limited
+}
+
+// divides reports whether the batch can be cut into so many shards.
+func (r *Recipe) divides(shards int) bool {
+	return r.Batch.Classes%shards == 0 && r.Semi.Unlabelled%shards == 0
+}
+
+func (r *Recipe) microFits() bool {
+	return r.Batch.Micro > 0 && r.rows()%r.Batch.Micro == 0 && r.divides(r.rows()/r.Batch.Micro)
+}
+
+func (s *resolution) microDoesNotFit(string) bool {
+	return s.Batch.Micro > 0 && !s.microFits() && s.otherBatch()
+}
+
+// fitMicro leaves a micro-batch that is smaller than any shard can be, for validation to refuse.
+func (s *resolution) fitMicro(string) {
+	for shards := 1; shards <= s.Batch.Classes; shards++ {
+		if s.divides(shards) && s.rows()/shards <= s.Batch.Micro {
+			s.Batch.Micro = s.rows() / shards
+			return
+		}
+	}
+}
+
+func (s *resolution) hasOwnMicro(string) bool {
+	return s.microFits() && (s.Batch.Micro != s.base.Batch.Micro || s.otherBatch())
+}
+
+func (s *resolution) shardsDoNotFit(string) bool {
+	return s.Batch.Micro == 0 && !s.divides(s.Batch.Shards) && s.otherBatch()
+}
+
+func (s *resolution) fitShards(string) { s.Batch.Shards = s.shardsOf(s.Batch.Shards, 1) }
+
+func (s *resolution) whyDivide() string {
+	return fmt.Sprintf("it must divide the batch of %d classes x %d images", s.Batch.Classes, s.Batch.Images)
+}
+
+// limitWorkers gives each worker a shard, and says what allows more of them.
+func (s *resolution) limitWorkers(key string) {
+	asked := s.Workers
+	s.Workers = s.Batch.Shards
+	s.remarks[key] = fmt.Sprintf("%d workers are started, not %d: each needs one of batch.shards. %s", s.Workers, asked, s.moreShards(asked))
+}
+
+// moreShards says what to set so that each of so many workers has a shard.
+func (s *resolution) moreShards(workers int) string {
+	switch {
+	case s.facts.Begun != nil:
+		return "A run that has begun keeps its shards"
+	case s.Batch.Micro > 0:
+		return "To use all, lower batch.micro or raise batch.classes"
+	case s.live():
+		return "Live batch norm uses per-shard statistics, so the shards must not be smaller. A larger batch.classes, or model.norm group, allows more workers"
+	}
+	for shards := workers; shards <= s.Batch.Classes; shards++ {
+		if s.divides(shards) {
+			return fmt.Sprintf("To use all, add --set batch.shards=%d, or raise batch.classes", shards)
+		}
+	}
+	return "To use all, raise batch.classes and set batch.shards, which must divide it"
+}
+
+// A shard costs several passes over all weights, whatever its size. By default, shards are therefore large. Their number must not depend on
+// that of the workers or GPUs, because the result depends on it.
+
+// The least number of images of a default shard.
+const (
+	gpuShardRows   = 64 // with fewer, the launches of kernels take longer than these run
+	cpuShardRows   = 32
+	smallShardRows = 64 // on CPUs, of images below smallImagePixels
+)
+
+const (
+	smallImagePixels = 128 * 128
+	manyParameters   = 4_000_000 // with fewer, a shard's fixed cost is small on CPUs
+)
+
+func (s *resolution) defaultShards() int {
+	shards, _ := s.usualShards()
+	return shards
+}
+
+func (s *resolution) shardsOrigin(string) string {
+	_, why := s.usualShards()
+	return "default: " + why
+}
+
+// usualShards returns the default of batch.shards, and the reason for it.
+func (s *resolution) usualShards() (shards int, why string) {
+	if s.KeepsFeatures() && !s.microFits() {
+		return s.shardsOf(cachedShards, 1), "a few, for cached features"
+	}
+	if shards, why := s.shardsForHardware(); why != "" {
+		return shards, why
+	}
+	if rows := s.cpuShardRows(); rows > 0 {
+		return s.shardsOf(s.Batch.Classes, rows), fmt.Sprintf("at least %d images each, for a large model on CPUs", rows)
+	}
+	return s.Batch.Classes, "one for each class"
+}
+
+// shardsForHardware returns the shards that memory, batch norm or GPUs ask for. If none of them does, the reason is empty.
+func (s *resolution) shardsForHardware() (shards int, why string) {
+	b := s.Batch
+	switch {
+	case b.Micro > 0 && s.rows()%b.Micro == 0:
+		return s.rows() / b.Micro, "the batch size divided by batch.micro"
+	case s.live():
+		trial := *s.Recipe
+		trial.Batch.Shards = b.Classes
+		for trial.normalisesLess(enough) {
+			trial.Batch.Shards--
+		}
+		return trial.Batch.Shards, "at least 8 classes and 32 images each, for live batch norm"
+	case b.GradientCache == "on" || b.Micro > 0:
+		return b.Classes, "one for each class, for the gradient cache"
+	case s.onGPUs():
+		return s.shardsOf(b.Classes, gpuShardRows), "at least 64 images each, for GPUs"
+	}
+	return b.Classes, ""
+}
+
+// cpuShardRows is the least number of images of a shard on CPUs, or 0 if small shards will do.
+func (s *resolution) cpuShardRows() int {
+	if s.KeepsFeatures() || s.Mix.Partners == "shard" { // larger shards would change what is mixed
+		return 0
+	}
+	network, err := s.NewNetwork() // validation reports the error
+	switch {
+	case err != nil || network.NumParams() < manyParameters:
+		return 0
+	case s.Data.Size*cmp.Or(s.Data.Width, s.Data.Size) < smallImagePixels:
+		return smallShardRows
+	}
+	return cpuShardRows
+}
+
+// shardsOf is the largest number of shards, up to most, that have so many images each, or else 1.
+func (r *Recipe) shardsOf(most, images int) int {
+	shards := most
+	for shards > 1 && (!r.divides(shards) || r.rows()/shards < images) {
+		shards--
+	}
+	return shards
+}
+
+func (s *resolution) gpus() (gpus, bf16 bool) {
+	if s.facts.GPU == nil {
+		return false, false
+	}
+	return s.facts.GPU(s.Recipe)
+}
+
+func (s *resolution) onGPUs() bool {
+	gpus, _ := s.gpus()
+	return gpus
+}
+
+func (s *resolution) hasBF16(string) bool {
+	gpus, bf16 := s.gpus()
+	return gpus && bf16
+}

@@ -1,0 +1,106 @@
+package recipe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// pinBegun makes the recipe that of the run which is resumed: every key that no layer sets has the value with which the run began. So
+// whatever differs from that run was written by the user, and takes effect or is refused by its own name.
+func (s *resolution) pinBegun() (err error) {
+	begun := s.facts.Begun
+	if begun == nil {
+		return nil
+	}
+	keys := s.decidedAtStart(begun)
+	eachKey(s.Recipe, "", func(key string, _ field) {
+		if !s.stated(key) {
+			keys = append(keys, key)
+		}
+		if isOverride(s.auto[key]) {
+			s.remarks[key] = fmt.Sprintf("%s stays %s, as it was chosen when the run began", key, begun.value(key))
+		}
+	})
+	if s.Batch.Micro > 0 && s.Batch.Micro != begun.Batch.Micro { // it turns the gradient cache on
+		keys = slices.DeleteFunc(keys, func(key string) bool { return key == "batch.gradient_cache" })
+	}
+	for _, key := range keys {
+		if err := s.pin(key+"="+begun.value(key), "the run "+begun.Name); err != nil {
+			return err
+		}
+	}
+	return s.err
+}
+
+// decidedAtStart lists stated keys whose values the facts at the start of the run have replaced. These are not measured again.
+func (s *resolution) decidedAtStart(begun *Recipe) (keys []string) {
+	inFile := func(key string) {
+		if s.statedBy(fromFile, key) {
+			keys = append(keys, key)
+		}
+	}
+	firstReleases := begun.Data.Protocol == ProtocolLegacy
+	otherName := s.statedBy(fromOverride, "model.pretrained") && !strings.HasPrefix(begun.Model.Pretrained, s.Model.Pretrained) // which may lack the commit or the step
+	otherWeights := s.Model.Parent != "" && begun.Model.Parent != "" && s.Model.Parent != begun.Model.Parent && s.facts.From == ""
+	if (begun.Model.Parent != "" || firstReleases) && !otherName && !otherWeights {
+		keys = append(keys, "model.pretrained", "model.parent")
+	}
+	s.facts.From, s.facts.Model = "", nil
+	if firstReleases {
+		inFile("model.search")
+	}
+	if s.Batch.Micro > 0 || begun.Batch.Micro > 0 { // a micro-batch replaces the shards of a file, but not those of the run
+		inFile("batch.shards")
+	}
+	if s.limitedByData(begun) {
+		inFile("batch.classes")
+		inFile("batch.shards")
+		inFile("batch.micro")
+	}
+	return keys
+}
+
+// limitedByData reports whether a layer asks for more classes than the run began with, and than its data has.
+func (s *resolution) limitedByData(begun *Recipe) bool {
+	asked := max(s.base.Batch.Classes, s.Batch.Classes)
+	s.classes = new(0)
+	if asked <= begun.Batch.Classes || s.facts.Classes == nil {
+		return false
+	}
+	counted, err := s.facts.Classes(begun)
+	s.fail(err)
+	*s.classes = counted
+	return counted < asked
+}
+
+// blameChange replaces the problem of a resumed run by the setting that has caused it. The usual remedy, to change a second key, would be
+// refused as well.
+func (s *resolution) blameChange(p *problem) *problem {
+	begun := s.facts.Begun
+	if begun == nil {
+		return p
+	}
+	const remedy = "start a new run, with --from to keep what this one has learned"
+	if b := s.Batch; b.Micro > 0 && b.Micro != begun.Batch.Micro && len(s.Hindrances(begun)) == 0 {
+		return refuse("batch.micro", "%s; or %s", microOfBegun(b.Micro, begun), remedy)
+	}
+	for _, source := range []layerKind{fromOverride, fromFile} {
+		for _, change := range s.Hindrances(begun) {
+			if key, _, _ := strings.Cut(change, " "); s.statedBy(source, key) && s.reasons[key] == "" {
+				return refuse(key, "%s, and cannot change in a run that has begun; %s", change, remedy)
+			}
+		}
+	}
+	return p
+}
+
+// microOfBegun says which micro-batch a run can go on with.
+func microOfBegun(micro int, begun *Recipe) string {
+	shards := begun.Batch.Shards
+	text := fmt.Sprintf("batch.micro is %d, but a micro-batch is a shard, and the result of this run depends on its batch.shards of %d", micro, shards)
+	if shards == 1 {
+		return text + "; leave batch.micro out"
+	}
+	return fmt.Sprintf("%s; resume with --set batch.micro=%d", text, begun.rows()/shards)
+}

@@ -1,0 +1,150 @@
+package recipe
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/facts"
+)
+
+// The rules about reading and preprocessing the images.
+
+// parent returns the recipe of the run of --from if that had the same images, or nil.
+func (s *resolution) parent() *Recipe {
+	if s.facts.From == "" || s.facts.Parent == nil {
+		return nil
+	}
+	parent, err := s.facts.Parent(s.Recipe)
+	s.fail(err)
+	return parent
+}
+
+// parentReads reports whether a key is taken from the parent run. The labels come from a pattern or from a column, so a recipe that has
+// another of the two takes neither, nor the layout.
+func (s *resolution) parentReads(key string) bool {
+	parent := s.parent()
+	switch {
+	case parent == nil:
+		return false
+	case key == "data.protocol":
+		return parent.Data.Protocol != ProtocolAll && parent.Data.Protocol != ProtocolTrain
+	}
+	return s.allows("data.pattern", parent.value("data.pattern")) && s.allows("data.label", parent.value("data.label"))
+}
+
+func (s *resolution) readAsParent(key string) {
+	s.assign(key, s.parent().value(key), s.parentOrigin(key))
+}
+
+func (s *resolution) parentOrigin(string) string { return "the run in " + s.facts.From }
+
+func (s *resolution) images() facts.Images {
+	if s.facts.Images == nil {
+		return facts.Images{}
+	}
+	images, err := s.facts.Images(s.Recipe)
+	s.fail(err)
+	return images
+}
+
+func (s *resolution) dataOrigin(string) string { return "the data in " + s.images().Path }
+
+func (s *resolution) packHas(key string) bool { return s.images().Pack[key] != "" }
+
+func (s *resolution) readAsPacked(key string) { s.assign(key, s.images().Pack[key], s.dataOrigin(key)) }
+
+// slowDecoder is the note of a run that would have used libjpeg-turbo.
+const slowDecoder = "libjpeg-turbo is not installed, so this run decodes JPEG files with data.decoder: go, which is several times slower. " +
+	"For new runs, install it (Debian and Ubuntu: apt-get install libturbojpeg0; macOS: brew install jpeg-turbo)"
+
+// wantsTurbo reports whether the run decodes JPEG files with libjpeg-turbo.
+//
+// Go's decoder stays for generated images, whose results must not depend on what is installed, and with data.store, which gives the
+// pixels of a raw pack. It also stays for data that cannot be read from here, which may be such a pack.
+func (s *resolution) wantsTurbo(key string) bool {
+	if s.facts.Turbo == nil || s.Data.Store > 0 {
+		return false
+	}
+	images := s.images()
+	if !images.JPEG || images.Pack != nil {
+		return false
+	}
+	installed := s.facts.Turbo()
+	if !installed {
+		s.remarks[key] = slowDecoder
+	}
+	return installed
+}
+
+func turboOrigin(*resolution, string) string { return "default if libjpeg-turbo is installed" }
+
+// elongated is the ratio of the longer to the shorter side from which images are squeezed. It lies between those of photographs (3:2)
+// and of video frames (16:9), and a centre crop keeps less than half of such an image.
+const elongated = 1.6
+
+func (s *resolution) aspectRatios() []float64 {
+	if s.facts.AspectRatios == nil {
+		return nil
+	}
+	return s.facts.AspectRatios(s.Recipe)
+}
+
+// squeezes decides data.fit auto, and says why. The model of an earlier run keeps its preprocessing.
+func (s *resolution) squeezes(key string) bool {
+	ofRun := s.initial != nil && s.initial.Checkpoint
+	if s.auto[key] == "" || s.Data.Fit == dataset.FitSqueeze || s.Data.Width > 0 || ofRun {
+		return false
+	}
+	var ratios []float64
+	for _, aspect := range s.aspectRatios() {
+		ratios = append(ratios, max(aspect, 1/aspect))
+	}
+	if len(ratios) == 0 {
+		if images := s.images(); images.Path != "" && !images.Readable {
+			s.remarks[key] = "not squeezed, as they cannot be read from here; for elongated ones, add --set data.fit=squeeze"
+		}
+		return false
+	}
+	slices.Sort(ratios)
+	median := ratios[len(ratios)/2]
+	if median < elongated {
+		s.remarks[key] = fmt.Sprintf("centre-cropped, as the median aspect ratio of %.2f is below %g", median, elongated)
+		return false
+	}
+	s.remarks[key] = fmt.Sprintf("squeezed to a square, as the median aspect ratio is %.2f; --set data.fit=crop crops the centre", median)
+	return true
+}
+
+// usualSize is the default of data.size.
+const usualSize = 224
+
+func (s *resolution) setUsualResize(string) { s.Data.Resize = (s.Data.Size*8 + 3) / 7 }
+
+// resizeAsModel keeps the part of the image that the initial model sees.
+func (s *resolution) resizeAsModel(key string) {
+	s.Data.Resize = int(math.Round(float64(s.modelNumber(key)*s.Data.Size) / float64(s.modelNumber("data.size"))))
+}
+
+func (s *resolution) newlySqueezed(string) bool {
+	return s.Data.Fit == dataset.FitSqueeze && !s.sameAsModel("data.fit")
+}
+
+func boundedRatio(ratio float64) float64 { return max(0.1, min(ratio, 10)) }
+
+func (s *resolution) cropLikeInput(string) {
+	aspect := float64(s.Data.Width) / float64(s.Data.Size)
+	s.Data.Augment.Ratio = []float64{boundedRatio(0.75 * aspect), boundedRatio(1.333 * aspect)}
+}
+
+func (s *resolution) cropsSqueezed(string) bool {
+	return s.Data.Fit == dataset.FitSqueeze && s.Data.Width == 0 && !s.KeepsFeatures() && len(s.aspectRatios()) > 0
+}
+
+// cropLikeImages makes the random crops of training as elongated as the images that evaluation squeezes.
+func (s *resolution) cropLikeImages(key string) {
+	aspects := s.aspectRatios()
+	lower, upper := aspects[len(aspects)/4], aspects[3*len(aspects)/4]
+	s.assign(key, fmt.Sprintf("[%.3f, %.3f]", boundedRatio(0.75*lower), boundedRatio(1.333*upper)), s.dataOrigin(key))
+}

@@ -1,0 +1,99 @@
+package recipe
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+
+	"github.com/metrixml/metrix/metrix"
+)
+
+// The rules about the loss and mixup.
+
+func (s *resolution) loss() metrix.Row {
+	row, _ := metrix.Find(s.Loss.Form)
+	return row
+}
+
+// tunesMultiSimilarity reports whether the hyperparameters were written for multi-similarity, as commands for earlier releases have them.
+func (s *resolution) tunesMultiSimilarity(key string) bool {
+	ownParams := s.inBase(key) && s.inBase("loss.params")
+	if s.Loss.Form != "supcon" || ownParams {
+		return false
+	}
+	_, asSupCon := metrix.NewForm("supcon", s.Loss.Params)
+	_, asMultiSimilarity := metrix.NewForm("multi_similarity", s.Loss.Params)
+	return asSupCon != nil && asMultiSimilarity == nil
+}
+
+func (s *resolution) takeMultiSimilarity(key string) {
+	s.Loss.Form = "multi_similarity"
+	s.remarks[key] = "loss.form is multi_similarity instead of supcon, which does not have these loss.params"
+}
+
+func (s *resolution) hasPreferredParams(string) bool {
+	return len(s.loss().Preferred) > 0 && !s.writtenOut
+}
+
+func (s *resolution) addPreferredParams(string) {
+	params := maps.Clone(s.loss().Preferred)
+	maps.Copy(params, s.Loss.Params)
+	s.Loss.Params = params
+}
+
+func (s *resolution) publishedProxyScale() float64 { return cmp.Or(s.loss().ProxyRate, 100) }
+
+// leastMix is metrix.Form.LeastMix of a recipe that mixes.
+func (s *resolution) leastMix() (per string, mixes int) {
+	if f, err := s.Loss.NewForm(); err == nil && s.Mix.Level != "none" {
+		return f.LeastMix()
+	}
+	return "step", 1
+}
+
+func (s *resolution) needsPairDraws(string) bool {
+	per, _ := s.leastMix()
+	return per != "step"
+}
+
+func (s *resolution) drawAsLossNeeds(string) { s.Mix.Per, _ = s.leastMix() }
+
+// levelKeys lists the keys of mix.input, mix.feature and mix.embed.
+func levelKeys() string {
+	var all []string
+	for _, level := range []string{metrix.LevelInput, metrix.LevelFeature, metrix.LevelEmbed} {
+		for _, f := range new(MixLevel).fields() {
+			all = append(all, "mix."+level+"."+f.key)
+		}
+	}
+	return strings.Join(all, " ")
+}
+
+// levelOf splits a key such as mix.embed.per.
+func levelOf(key string) (level, name string) {
+	level, name, _ = strings.Cut(strings.TrimPrefix(key, "mix."), ".")
+	return level, name
+}
+
+// takeFromMix gives a key of a level the value of mix. All negatives can be mixed only as embeddings, and as feature maps in a recipe that
+// is about these.
+func (s *resolution) takeFromMix(key string) {
+	level, name := levelOf(key)
+	s.copyValue(key, "mix."+name)
+	mixesAll := level == metrix.LevelEmbed || level == metrix.LevelFeature && s.Mix.Level == level
+	if name == "hardest" && !mixesAll {
+		s.mixSome(level)
+	}
+}
+
+// mixSome replaces all negatives by the fewest from which the loss learns.
+func (s *resolution) mixSome(level string) {
+	own := s.Mix.levels()[level]
+	if own.Hardest > 0 {
+		return
+	}
+	own.Hardest = 1
+	if s.Mix.mixesAt(level) {
+		_, own.Hardest = s.leastMix()
+	}
+}

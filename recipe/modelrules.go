@@ -1,0 +1,212 @@
+package recipe
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/model"
+)
+
+// The rules about the initial model, the trunk and the head.
+
+// findModel asks for the facts of the initial model, unless the first file is resolved for it already.
+func (s *resolution) findModel(string) {
+	from := s.facts.From
+	s.Model.Pretrained = cmp.Or(from, s.Model.Pretrained)
+	s.fineTunes = s.Model.Pretrained != ""
+	if !s.fineTunes || s.facts.Model == nil || from == "" && s.baseHasModel() {
+		return
+	}
+	m, err := s.facts.Model(s.Model.Pretrained)
+	if err == nil {
+		s.initial = m
+		err = s.closeGaps()
+	}
+	if err != nil && from != "" {
+		err = fmt.Errorf("--from: %w", err)
+	}
+	if err != nil {
+		s.fail(err)
+		return
+	}
+	s.Model.Pretrained = m.Name
+	s.fineTunes = from == "" || !m.Checkpoint || m.Recipe.Model.Pretrained != ""
+}
+
+// baseHasModel reports whether the first file identifies the initial model, so that its files are not needed to resolve the recipe.
+func (s *resolution) baseHasModel() bool {
+	m, base := s.Model, s.base.Model
+	return s.baseModel && s.facts.Settled(base.Pretrained) && s.facts.Settled(m.Pretrained) && (m.Parent != "" || m.Pretrained == base.Pretrained)
+}
+
+// closeGaps refuses a model that metrix cannot use as it is described, unless the recipe replaces that part of the description.
+func (s *resolution) closeGaps() error {
+	var notes []string
+	for _, gap := range s.initial.Gaps {
+		if slices.ContainsFunc(gap.Keys, func(key string) bool { return !s.stated(key) }) {
+			return gap.Err
+		}
+		if gap.Note != "" {
+			notes = append(notes, gap.Note)
+		}
+	}
+	s.remarks["model.pretrained"] = strings.Join(notes, ". ")
+	return nil
+}
+
+func (s *resolution) nameOrigin(string) string { return "--from" }
+
+func (s *resolution) lacksHash(string) bool {
+	return s.initial != nil && (s.facts.From != "" || s.Model.Parent == "")
+}
+
+func (s *resolution) setHash(string) {
+	hash, err := s.initial.Hash()
+	s.fail(err)
+	s.Model.Parent = hash
+}
+
+// modelValue returns the value that the initial model has for a key, or nothing.
+func (s *resolution) modelValue(key string) string {
+	m := s.initial
+	switch {
+	case m == nil:
+		return ""
+	case m.Recipe != nil:
+		return m.Recipe.value(key)
+	case m.Guess != nil && strings.HasPrefix(key, "data."):
+		guessed, _ := m.Guess(s.Model.Arch)
+		return guessed[key]
+	}
+	return m.Settings[key]
+}
+
+// modelNumber is modelValue of a whole number, or 0.
+func (s *resolution) modelNumber(key string) int {
+	n, _ := strconv.Atoi(s.modelValue(key))
+	return n
+}
+
+func (s *resolution) modelHas(key string) bool { return s.modelValue(key) != "" }
+
+func (s *resolution) takeFromModel(key string) { s.assign(key, s.modelValue(key), s.modelOrigin(key)) }
+
+func (s *resolution) modelOrigin(key string) string {
+	if m := s.initial; m.Guess != nil && strings.HasPrefix(key, "data.") {
+		_, whose := m.Guess(s.Model.Arch)
+		return "a guess, as for " + whose
+	}
+	return "the model in " + s.initial.Name
+}
+
+// guessNote says which keys of the preprocessing are guesses.
+func (s *resolution) guessNote() string {
+	if s.initial == nil || s.initial.Guess == nil {
+		return ""
+	}
+	guessed, whose := s.initial.Guess(s.Model.Arch)
+	var taken []string
+	for _, key := range slices.Sorted(maps.Keys(guessed)) {
+		if s.reasons[key] == s.modelOrigin(key) {
+			taken = append(taken, key+"="+s.value(key))
+		}
+	}
+	if len(taken) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s: no file such as preprocessor_config.json says how to prepare its images; guessing as for %s: %s", s.initial.Name, whose, strings.Join(taken, " "))
+}
+
+// sameAsModel reports whether a key has the value of the initial model.
+func (s *resolution) sameAsModel(key string) bool { return s.modelValue(key) == s.value(key) }
+
+func (s *resolution) trunkHas(key string) bool { return s.sameAsModel("model.arch") && s.modelHas(key) }
+
+func (s *resolution) inputHas(key string) bool { return s.sameAsModel("data.size") && s.modelHas(key) }
+
+// published reports whether the initial model is known, and metrix has not trained it.
+func (s *resolution) published() bool { return s.initial != nil && s.initial.Recipe == nil }
+
+// shrinksGrid reports whether a transformer has fewer patches than it was trained with. Without antialiasing, a small grid skips most of
+// the position embeddings, which costs several points of Recall@1.
+func (s *resolution) shrinksGrid(string) bool {
+	return s.published() && s.sameAsModel("model.arch") && s.Data.Size < cmp.Or(s.modelNumber("data.size"), usualSize)
+}
+
+func (s *resolution) arch() model.Architecture {
+	a, _ := model.Find(s.Model.Arch)
+	return a
+}
+
+func (s *resolution) takeFromArchitecture(key string) {
+	if key == "model.norm" {
+		s.Model.Norm = s.arch().Norm
+		return
+	}
+	s.Model.Width = s.arch().Width
+}
+
+// pretrained reports whether the run gets the defaults for fine-tuning. A run that goes on --from one that was trained from scratch does not.
+func (s *resolution) pretrained() bool { return s.fineTunes }
+
+func (s *resolution) fineTuned() bool { return s.fineTunes && !s.KeepsFeatures() }
+
+func (s *resolution) keepsPooled(string) bool {
+	return s.pretrained() && s.allows("model.dim", strconv.Itoa(s.spec().Pooled()))
+}
+
+func (s *resolution) keepsHead(key string) bool {
+	return s.trunkHas(key) && s.allows("model.dim", s.modelValue("model.dim"))
+}
+
+func (s *resolution) keepsDim(key string) bool { return s.trunkHas(key) && s.sameAsModel("model.head") }
+
+func (s *resolution) headKeepsSize(string) bool { return !strings.HasSuffix(s.Model.Head, "linear") }
+
+// whyLessSearch says why a run does less than model.search auto asks for.
+func (s *resolution) whyLessSearch() string {
+	switch {
+	case !s.canWhiten():
+		return "whitening needs model.head residual and all labels"
+	case s.live():
+		return "whitening does not go with live batch norm"
+	case s.Schedule.Name != "cosine":
+		return "the final whitening needs schedule.name cosine"
+	}
+	return "the final whitening needs a loss without proxies"
+}
+
+// Adam's steps have the size of the learning rate, whatever that of the weights, and batch norm hides the weights' scale from the loss.
+// Weights that are ten times as large therefore need ten times the rate to change as much. timm's ResNets of the recipe A1 have
+// such weights. Published rates for fine-tuning are for torchvision's.
+const (
+	usualWeightScale = 0.025
+	maxWeightFactor  = 10
+)
+
+// defaultTrunkScale is the default learning rate of a pretrained trunk, as a multiple of that of the head.
+func (s *resolution) defaultTrunkScale() float64 {
+	if s.arch().Patch > 0 {
+		return 0.01
+	}
+	return s.weightFactor() / 10
+}
+
+// weightFactor says how many times as large as usual the pretrained weights are, in whole numbers.
+func (s *resolution) weightFactor() float64 {
+	if s.facts.WeightScale == nil || s.Model.Norm != "batch" || s.KeepsFeatures() || !s.usesBetas() {
+		return 1
+	}
+	if s.weightScale == nil {
+		s.weightScale = new(s.facts.WeightScale(s.Recipe))
+	}
+	if measured := math.Round(*s.weightScale / usualWeightScale); measured > 1 {
+		return min(measured, maxWeightFactor)
+	}
+	return 1
+}

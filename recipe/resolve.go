@@ -1,0 +1,235 @@
+package recipe
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/facts"
+)
+
+// Resolve is Load for metrix's own commands, which know the facts of the run. It also returns the origin of each value, and notes for
+// the user about the recipe as a whole. Other programs call Load or LoadWith.
+func Resolve(path string, set []string, known facts.All[Recipe]) (r *Recipe, origins []Origin, notes []string, err error) {
+	files, err := load(path)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	in := input{path: path, files: files, set: set, facts: known}
+	s, err := in.resolve()
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	return s.Recipe, s.origins(), slices.Concat(in.movedByOverrides(s), in.changedSinceVersion4(s)), nil
+}
+
+// input is all that a resolved recipe depends on.
+type input struct {
+	path  string  // as the user has typed it; only version 4 and earlier look at it
+	files []layer // each extends the one before it
+	set   []string
+	facts facts.All[Recipe]
+	fill  Completer // may be nil
+}
+
+// resolve is the resolver: it stacks the layers, pins what a begun run or an earlier version has decided, and applies the rules. It reads
+// and writes nothing, so equal layers and equal facts give equal recipes.
+func (in input) resolve() (*resolution, error) {
+	s, err := in.stack(in.files)
+	if err != nil {
+		return nil, err
+	}
+	if s.Version < latestVersion {
+		if s, err = in.stack(asInVersion4(in.files)); err != nil {
+			return nil, err
+		}
+		s.pinEarlierVersion(in.path)
+	}
+	if err := s.pinBegun(); err != nil {
+		return nil, err
+	}
+	if err := s.runCompleter(in.fill); err != nil {
+		return nil, err
+	}
+	s.decide()
+	if s.err != nil {
+		return nil, s.err
+	}
+	if s.explain != nil {
+		s.explain(s.origins())
+	}
+	if p := s.problem(); p != nil {
+		p = s.blameChange(p)
+		return nil, fmt.Errorf("%s: %s", p.place(in.files[len(in.files)-1].file, s.given), p.text)
+	}
+	return s, nil
+}
+
+// stack puts the files and then the overrides one above the other, and settles the version.
+func (in input) stack(files []layer) (*resolution, error) {
+	s := newResolution(in.facts)
+	for i, l := range files {
+		if err := s.apply(l, fromFile); err != nil {
+			return nil, err
+		}
+		if i == 0 {
+			s.keepBase()
+		}
+		s.filesRows = s.rows()
+		s.given[lrInFile] = s.given["optimizer.lr"]
+	}
+	for _, setting := range in.set {
+		l, err := override(setting)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.apply(l, fromOverride); err != nil {
+			return nil, err
+		}
+	}
+	s.resized = s.rows() != s.filesRows
+	s.Loss.Params = s.mergeParams()
+	if err := s.pinWrittenOut(); err != nil {
+		return nil, err
+	}
+	if begun := s.facts.Begun; begun != nil && !s.stated("version") {
+		s.Version = begun.Version
+	}
+	return s, nil
+}
+
+// resolution is a recipe that is being resolved.
+type resolution struct {
+	*Recipe
+	decoder
+	facts facts.All[Recipe]
+	byKey map[string]field
+	err   error // the first that a fact or a rule has had
+
+	// What the layers have said.
+	layers     int
+	statements map[string]statement
+	params     []statedParams
+	base       Recipe // after the first file, without any rule
+	writtenOut bool   // the first file sets every key, as a run's recipe.yaml does
+	baseModel  bool   // it identifies its initial model
+	filesRows  int    // the batch size after the last file
+	resized    bool   // the overrides have changed that
+
+	fixed     map[string]bool      // keys that no rule may change
+	pins      []pin                // of an earlier version
+	chosenFor func(key string) int // the batch size for which the value of a key was chosen
+
+	// What the rules have found out.
+	initial     *facts.Model[Recipe] // nil if there is no initial model, or nothing is known about it
+	fineTunes   bool                 // the run begins from a pretrained model
+	classes     *int                 // nil until they are counted
+	weightScale *float64             // nil until it is measured
+
+	reasons map[string]string // for each key that a rule has set, its origin
+	remarks map[string]string // what the rules have to tell the user, by key
+	explain func([]Origin)    // of a Completer
+}
+
+func newResolution(known facts.All[Recipe]) *resolution {
+	s := &resolution{
+		Recipe:     &Recipe{},
+		decoder:    decoder{given: map[string]string{}, auto: map[string]string{}, cache: map[section][]field{}},
+		facts:      known,
+		byKey:      map[string]field{},
+		statements: map[string]statement{},
+		fixed:      map[string]bool{},
+		reasons:    map[string]string{},
+		remarks:    map[string]string{},
+	}
+	s.chosenFor = s.rowsOfLayer
+	initialise(s.Recipe)
+	eachKey(s.Recipe, "", func(key string, f field) { s.byKey[key] = f })
+	s.base = *s.Recipe
+	return s
+}
+
+// keepBase remembers the first file. The rules may look at it, since it is the same however a recipe is extended or overridden.
+func (s *resolution) keepBase() {
+	s.base = *s.Recipe
+	s.writtenOut = s.isComplete()
+	s.baseModel = s.writtenOut || s.stated("model.parent")
+	if s.writtenOut && s.possibleSearch() != s.Model.Search { // Parse must return what Canonical has written
+		s.fixed["model.search"] = true
+	}
+}
+
+// decide applies the rules from top to bottom. The pins of a key take the place of its defaults.
+func (s *resolution) decide() {
+	pinned := map[string]bool{}
+	s.fineTunes = s.Model.Pretrained != ""
+	for _, rule := range rules() {
+		for _, key := range rule.keys() {
+			if _, tried := pinned[key]; !tried {
+				pinned[key] = s.applyPin(key)
+			}
+			if s.err == nil && s.reaches(rule, key, pinned[key]) && (rule.applies == nil || rule.applies(s, key)) {
+				s.applyRule(rule, key)
+			}
+		}
+	}
+}
+
+// reaches reports whether a rule may set a key. This is the only place where it matters whether a key was written.
+func (s *resolution) reaches(r rule, key string, pinned bool) bool {
+	switch {
+	case s.fixed[key]:
+		return false
+	case r.reach == unstated:
+		return !s.stated(key) && !pinned
+	case r.reach == ofBase:
+		return !s.stated(key) || s.inBase(key) || s.chosenFor(key) != s.rows()
+	}
+	return true
+}
+
+// applyRule sets a key, and records why it has its value.
+func (s *resolution) applyRule(r rule, key string) {
+	before := s.value(key)
+	r.set(s, key)
+	after := s.value(key)
+	switch {
+	case !s.stated(key) && (r.reach == unstated || after != before):
+		s.reasons[key] = r.origin(s, key)
+	case after != before:
+		s.reasons[key] = s.given[key] + ", " + r.change
+		if r.reach == everyValue && r.because != nil {
+			s.remarks[key] = fmt.Sprintf("%s is %s instead of %s, since %s", key, after, before, r.because(s))
+		}
+	}
+}
+
+// value is Recipe.value, but faster.
+func (s *resolution) value(key string) string { return encodeValue(s.byKey[key].value) }
+
+// copyValue gives a key the value of another one of the same type.
+func (s *resolution) copyValue(to, from string) {
+	reflect.ValueOf(s.byKey[to].value).Elem().Set(reflect.ValueOf(s.byKey[from].value).Elem())
+}
+
+// fail keeps the first error.
+func (s *resolution) fail(err error) {
+	if s.err == nil {
+		s.err = err
+	}
+}
+
+// assign gives a key a value that is written as in an override. Errors name where as its origin.
+func (s *resolution) assign(key, value, where string) {
+	l, err := override(key + "=" + value)
+	if err == nil {
+		l.file = where
+		scratch := decoder{layer: l, given: map[string]string{}, auto: map[string]string{}, cache: s.cache}
+		err = scratch.section(s.Recipe, "", l.root)
+	}
+	s.fail(err)
+}
+
+// allows reports whether a key has a value or can still get it. Of two keys whose defaults depend on each other, the first asks this
+// about the second, whose default then follows.
+func (s *resolution) allows(key, value string) bool { return !s.stated(key) || s.value(key) == value }

@@ -1,0 +1,198 @@
+package recipe
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset"
+)
+
+// A key's constant default is declared with its field. Everything else that decides a value is a row of rules.
+//
+// A rule reads facts, the first file, and the values of keys that have no row below it. It never asks whether or where a key was
+// written. That is why stating a resolved value changes nothing, and why --set equals a file (docs/resolving.md).
+
+// reach says which values a rule may replace.
+type reach int
+
+const (
+	unstated   reach = iota // only a default
+	ofBase                  // also a value of the first file, which was chosen for that file's batch
+	everyValue              // any value: without the rule, the run could not do what its recipe says
+)
+
+// rule is a row of the table.
+type rule struct {
+	key, value, when string // as the documents say it; key may list several
+	reach            reach
+
+	applies func(s *resolution, key string) bool // nil for always
+	set     func(s *resolution, key string)
+
+	from    func(s *resolution, key string) string // names the fact from which the value comes; nil for none
+	change  string                                 // what the rule has done to a stated value
+	because func(s *resolution) string             // why, for a note
+}
+
+func (r rule) keys() []string { return strings.Fields(r.key) }
+
+// Conditions that several rules have.
+const (
+	always         = "always"
+	whenPretrained = "the run starts from a pretrained model"
+	whenFineTuned  = "a pretrained trunk is trained"
+	whenResized    = "the batch size differs from `optimizer.lr_batch_size`"
+	whenLarger     = "the batch size is above `optimizer.lr_batch_size`"
+	whenFewClasses = "the data has fewer training classes than a batch"
+	whenMicro      = "`batch.micro` is above 0"
+	whenIndivisive = "the batch differs from that of the first file, and the value no longer divides it"
+)
+
+// What rules do to stated values.
+const (
+	scaled = "scaled to the batch size"
+	fitted = "fitted to the data"
+)
+
+// rules lists them in the order in which they are applied. Of several for a key, the last that applies holds.
+func rules() []rule {
+	type R = *resolution
+	pretrained := func(s R, _ string) bool { return s.pretrained() }
+	micro := func(s R, _ string) bool { return s.Batch.Micro > 0 }
+	return []rule{
+		// The initial model.
+		{key: "model.pretrained", value: "that of `--from`, if given; with its commit or step", when: always, reach: everyValue,
+			set: R.findModel, from: R.nameOrigin, change: "as it was found"},
+		{key: "model.parent", value: "the hash of the weights", when: "there is an initial model", reach: everyValue,
+			applies: R.lacksHash, set: R.setHash, from: R.modelOrigin, change: "replaced by --from"},
+
+		// How the images are read.
+		{key: "data.pattern data.label data.layout data.protocol", value: "the parent run's", when: "`--from` names a run on the same images",
+			applies: R.parentReads, set: R.readAsParent, from: R.parentOrigin},
+		{key: "data.store data.decoder data.exif_rotation", value: "the pack's", when: "the data is a raw pack",
+			applies: R.packHas, set: R.readAsPacked, from: R.dataOrigin},
+		{key: "data.decoder", value: "`turbo`", when: "libjpeg-turbo is installed, the data has JPEG files that are not generated, and `data.store` is 0",
+			applies: R.wantsTurbo, set: to(dataset.DecoderTurbo), from: turboOrigin},
+
+		// The trunk and its input.
+		{key: "model.arch", value: "the initial model's", when: "it is known", applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "model.norm model.width", value: "the architecture's", when: always, set: R.takeFromArchitecture},
+		{key: "model.norm model.width model.pool model.registers model.positions", value: "the initial model's", when: "`model.arch` is that model's",
+			applies: R.trunkHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "data.size data.fit data.filter data.mean data.std", value: "the initial model's", when: "it is known",
+			applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "model.positions", value: "`antialiased`", when: "`data.size` is below that of a published model", applies: R.shrinksGrid, set: to("antialiased")},
+		{key: "data.width", value: "the initial model's", when: "`data.size` is that model's", applies: R.inputHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "data.fit", value: "`squeeze`", when: "it is `auto`, the median aspect ratio of the images is at least 1.6, `data.width` is 0, and the initial model is no run",
+			applies: R.squeezes, set: to(dataset.FitSqueeze), from: R.dataOrigin},
+		{key: "data.resize", value: "8/7 of `data.size`", when: always, set: R.setUsualResize},
+		{key: "data.resize", value: "the initial model's, in proportion to `data.size`", when: "it is known", applies: R.modelHas, set: R.resizeAsModel, from: R.modelOrigin},
+		{key: "data.resize", value: "`data.size`", when: "`data.fit` is `squeeze`, and the initial model's is not", applies: R.newlySqueezed,
+			set: func(s R, _ string) { s.Data.Resize = s.Data.Size }},
+		{key: "data.augment.scale", value: "[0.3, 1]", when: whenPretrained, applies: pretrained, set: to("[0.3, 1]")},
+		{key: "data.augment.ratio", value: "0.75 to 1.333 times the input's aspect ratio", when: "`data.width` is above 0",
+			applies: func(s R, _ string) bool { return s.Data.Width > 0 }, set: R.cropLikeInput},
+		{key: "data.augment.ratio", value: "0.75 to 1.333 times the quartiles of the images' aspect ratios", when: "`data.fit` is `squeeze`, `data.width` is 0, and the trunk is trained",
+			applies: R.cropsSqueezed, set: R.cropLikeImages, from: R.dataOrigin},
+		{key: "model.batchnorm", value: "`frozen`", when: whenPretrained + " with batch norm",
+			applies: func(s R, _ string) bool { return s.pretrained() && s.Model.Norm == "batch" }, set: to("frozen")},
+
+		// The head. The pooled features of a pretrained model are a good embedding already, so fine-tuning begins with them.
+		{key: "model.head", value: "`residual`", when: whenPretrained + ", and `model.dim` can be the number of pooled features", applies: R.keepsPooled, set: to("residual")},
+		{key: "model.head", value: "the initial model's", when: "metrix has trained it, and `model.dim` can be that model's", applies: R.keepsHead, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "model.dim", value: "the initial model's", when: "metrix has trained it, and `model.head` is that model's", applies: R.keepsDim, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "model.dim", value: "the number of pooled features", when: "`model.head` is `none` or `residual`", applies: R.headKeepsSize,
+			set: func(s R, _ string) { s.Model.Dim = s.spec().Pooled() }},
+
+		// The loss and the schedule.
+		{key: "loss.form", value: "`supcon`", when: whenFineTuned, applies: func(s R, _ string) bool { return s.fineTuned() }, set: to("supcon")},
+		{key: "loss.form", value: "`multi_similarity` in place of `supcon`", when: "`loss.params` fit only that loss", reach: ofBase,
+			applies: R.tunesMultiSimilarity, set: R.takeMultiSimilarity, change: "replaced to fit loss.params"},
+		{key: "loss.params", value: "as in [losses.md](losses.md), for each that is not set", when: "the first file is not a resolved recipe", reach: everyValue,
+			applies: R.hasPreferredParams, set: R.addPreferredParams, change: "with the loss's defaults"},
+		{key: "schedule.name", value: "`cosine`", when: whenPretrained, applies: pretrained, set: to("cosine")},
+		{key: "schedule.warmup_epochs", value: "1", when: whenPretrained, applies: pretrained, set: to("1")},
+		{key: "train.epochs", value: "10", when: whenPretrained, applies: pretrained, set: to("10")},
+		{key: "model.search", value: "`auto`", when: whenFineTuned + ", the head is `residual`, all images are labelled, and batch norm is not `live`",
+			applies: func(s R, _ string) bool { return s.fineTuned() && s.canWhiten() && !s.live() }, set: to("auto")},
+		{key: "model.search", value: "`whitening` or `none` in place of `auto`", when: "the run cannot whiten at its end, or not at all", reach: everyValue,
+			set: func(s R, _ string) { s.Model.Search = s.possibleSearch() }, change: "cut to what the run can do", because: R.whyLessSearch},
+
+		// The size of the batch.
+		{key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses, reach: ofBase,
+			applies: R.baseIsTooLarge, set: R.fitBase, from: R.dataOrigin, change: fitted},
+		{key: "batch.classes", value: "as many as there are", when: whenFewClasses, reach: everyValue,
+			applies: R.tooFewClasses, set: R.takeAllClasses, change: fitted, because: R.whyFewerClasses},
+		{key: "optimizer.lr_batch_size", value: "the batch size of the first file, as it fits the data", when: "the batch size differs from that, and the head is not searched",
+			applies: func(s R, _ string) bool { return s.rows() != s.baseRows() && !s.Searches() },
+			set:     func(s R, _ string) { s.Optimizer.LRBatchSize = s.baseRows() }},
+
+		// Its shards.
+		{key: "batch.micro", value: "lowered with the batch", when: whenFewClasses, reach: ofBase, applies: R.baseIsTooLarge, set: R.fitBase, change: fitted},
+		{key: "batch.micro", value: "the next lower one that does", when: whenIndivisive, reach: everyValue,
+			applies: R.microDoesNotFit, set: R.fitMicro, change: "lowered to divide the batch", because: R.whyDivide},
+		{key: "batch.gradient_cache", value: "`on`", when: whenMicro, applies: micro, set: to("on")},
+		{key: "batch.shards", value: "[as few as keep the hardware busy](resolving.md#the-default-shards)", when: always, set: func(s R, _ string) { s.Batch.Shards = s.defaultShards() }, from: R.shardsOrigin},
+		{key: "batch.shards", value: "lowered with the batch", when: whenFewClasses, reach: ofBase, applies: R.baseShardsShrink, set: R.fitBase, change: fitted},
+		{key: "batch.shards", value: "as many as keep at least the classes that a shard of the first file has", when: whenLarger, reach: ofBase,
+			applies: R.grows, set: R.scaleShards, change: scaled},
+		{key: "batch.shards", value: "the batch size divided by `batch.micro`", when: "`batch.micro` differs from that of the first file", reach: ofBase,
+			applies: R.hasOwnMicro, set: func(s R, _ string) { s.Batch.Shards = s.rows() / s.Batch.Micro }, change: "replaced by batch.micro"},
+		{key: "batch.shards", value: "the next lower one that does", when: whenIndivisive, reach: everyValue,
+			applies: R.shardsDoNotFit, set: R.fitShards, change: "lowered to divide the batch", because: R.whyDivide},
+		{key: "workers", value: "at most `batch.shards`", when: always, reach: everyValue,
+			applies: func(s R, _ string) bool { return s.Workers > s.Batch.Shards }, set: R.limitWorkers, change: "lowered to batch.shards"},
+		{key: "loss.shards", value: "one for every 256 images", when: "`batch.shards` has its default, `batch.micro` is 0, and there are more than 256 shards or images are compared with proxies",
+			applies: func(s R, _ string) bool { return s.wantsLossShards() }, set: func(s R, _ string) { s.Loss.Shards = s.largeLossShards() }},
+		{key: "engine.precision", value: "`bf16`", when: "the run is for GPUs that have it", applies: R.hasBF16, set: to("bf16")},
+
+		// The learning rates, and what follows the batch size.
+		{key: "optimizer.lr_scaling", value: "`auto`", when: always, set: to("auto")},
+		{key: "optimizer.proxy_lr_scale", value: "the published one, but at most 10, as the default learning rate is ten times the published one", when: always,
+			set: func(s R, _ string) { s.Optimizer.ProxyLRScale = min(s.publishedProxyScale(), 10) }},
+		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a trunk with batch norm and [large weights](finetune.md#the-trunks-learning-rate)",
+			when: whenPretrained, applies: pretrained, set: func(s R, _ string) { s.Optimizer.TrunkLRScale = s.defaultTrunkScale() }},
+		{key: "optimizer.trunk_lr_scale", value: "such that a pretrained trunk's learning rate does not grow beyond 4 times its default",
+			when: whenLarger + ", `optimizer.lr_scaling` is `auto`, and the optimizer is Adam", reach: ofBase, applies: R.limitsTrunkRate, set: R.limitTrunkRate, change: scaled},
+		{key: "optimizer.betas", value: "raised to the power of the batch size's growth, but at least 0.8 and 0.95", when: whenLarger, reach: ofBase,
+			applies: func(s R, key string) bool { return s.grows(key) && s.usesBetas() }, set: R.scaleBetas, change: scaled},
+		{key: "optimizer.average", value: "raised to the power of the batch size's growth", when: whenResized + ", and `train.steps` is 0", reach: ofBase,
+			applies: R.takesOtherSteps, set: R.scaleEMA, change: scaled},
+		{key: "memory.start_step", value: "divided by the batch size's growth", when: whenResized + ", and `train.steps` is 0", reach: ofBase,
+			applies: R.takesOtherSteps, set: R.scaleMemoryStart, change: scaled},
+		{key: "schedule.min_lr", value: "lowered with the learning rate", when: "the batch size is below `optimizer.lr_batch_size`", reach: ofBase,
+			applies: func(s R, key string) bool { return s.growth(key) < 1 }, set: R.scaleMinLR, change: scaled},
+		{key: "schedule.min_lr", value: "at most the scaled learning rate", when: "the batch size is below `optimizer.lr_batch_size`", reach: everyValue,
+			applies: R.minLRIsTooHigh, set: func(s R, _ string) { s.Schedule.MinLR = s.peakLR() }, change: "lowered to the learning rate",
+			because: func(R) string { return "that is the learning rate of this smaller batch" }},
+		{key: "schedule.warmup_steps", value: "100, but at most a fifth of `train.steps`", when: whenLarger, reach: ofBase, applies: R.wantsWarmupFloor, set: R.setWarmupFloor, change: scaled},
+		{key: "schedule.warmup_limit_epochs", value: "a fifth of `train.epochs`", when: whenLarger + ", `schedule.warmup_steps` is 100, and `train.steps` is 0", reach: ofBase,
+			applies: R.limitsWarmup, set: R.limitWarmup, change: scaled},
+
+		// Mixup.
+		{key: "mix.per", value: "`class` in place of `step`", when: whenLarger, reach: ofBase, applies: R.needsMoreDraws, set: to("class"), change: scaled},
+		{key: "mix.per", value: "`pair`", when: "the loss learns nothing from mixes with one lambda: `nca` and `proxy_nca`", applies: R.needsPairDraws, set: R.drawAsLossNeeds},
+		{key: "mix.hardest", value: "1, or 2 if the loss learns nothing from a single mix", when: "`mix.level` is `feature`",
+			applies: func(s R, _ string) bool { return s.Mix.Level == "feature" }, set: func(s R, _ string) { _, s.Mix.Hardest = s.leastMix() }},
+		{key: levelKeys(), value: "as in `mix`; but for images, and for feature maps unless `mix.level` is `feature`, `hardest` 0 becomes 1 or 2", when: always, set: R.takeFromMix},
+		{key: "mix.input.per mix.feature.per mix.embed.per", value: "`class` in place of `step`", when: whenLarger, reach: ofBase, applies: R.levelNeedsMoreDraws, set: to("class"), change: scaled},
+	}
+}
+
+// to returns what gives a key a constant value.
+func to(value string) func(*resolution, string) {
+	return func(s *resolution, key string) { s.assign(key, value, "a default") }
+}
+
+// origin says where a value that the rule has set came from.
+func (r rule) origin(s *resolution, key string) string {
+	plain := strings.NewReplacer("`", "")
+	origin := "default if " + plain.Replace(r.when)
+	if r.when == always {
+		origin = "default: " + plain.Replace(r.value)
+	}
+	if r.from != nil {
+		return cmp.Or(r.from(s, key), origin)
+	}
+	return origin
+}

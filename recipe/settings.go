@@ -1,0 +1,45 @@
+package recipe
+
+import (
+	"slices"
+	"strings"
+)
+
+// Settings writes the values of some keys as overrides.
+func (r *Recipe) Settings(keys ...string) []string {
+	return slices.DeleteFunc(settings(r, ""), func(s string) bool {
+		key, _, _ := strings.Cut(s, "=")
+		return !slices.Contains(keys, key)
+	})
+}
+
+// settings writes every key of a section as an override.
+func settings(s section, path string) (all []string) {
+	eachKey(s, path, func(key string, f field) { all = append(all, key+"="+encodeValue(f.value)) })
+	return all
+}
+
+// fieldAt returns the field at a path, which must exist.
+func fieldAt(s section, path string) field {
+	key, rest, nested := strings.Cut(path, ".")
+	fields := s.fields()
+	f := fields[slices.IndexFunc(fields, func(f field) bool { return f.key == key })]
+	if nested {
+		return fieldAt(f.value.(section), rest)
+	}
+	return f
+}
+
+// eachKey visits all keys of a section, in the order of Canonical.
+func eachKey(s section, path string, visit func(key string, f field)) {
+	for _, f := range s.fields() {
+		if sub, ok := f.value.(section); ok {
+			eachKey(sub, join(path, f.key), visit)
+			continue
+		}
+		visit(join(path, f.key), f)
+	}
+}
+
+// value returns that of a key, as a recipe writes it.
+func (r *Recipe) value(key string) string { return encodeValue(fieldAt(r, key).value) }

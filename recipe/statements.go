@@ -1,0 +1,115 @@
+package recipe
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// layerKind is the kind of layer that has set a key. No rule looks at it; notes and the pins of earlier versions do.
+type layerKind int
+
+const (
+	fromFile     layerKind = iota
+	fromOverride           // --set
+	fromPin                // the run that is resumed, a recipe that was written out by an earlier release, or a Completer
+)
+
+// statement is what is known about the layer that has set a key last.
+type statement struct {
+	source        layerKind
+	layer         int // 1 for the first file; a later layer has a higher number
+	rows, classes int // of the batch after that layer
+}
+
+// statedParams are the hyperparameters of the loss in one layer.
+type statedParams struct {
+	values   map[string]float64
+	form     string // the loss that the layer names beside them, or empty
+	override bool   // it is --set loss.params.NAME
+}
+
+// apply decodes a layer into the recipe, and records the keys that it sets.
+func (s *resolution) apply(l layer, from layerKind) error {
+	s.layer, s.touched = l, nil
+	if err := s.section(s.Recipe, "", l.root); err != nil {
+		return err
+	}
+	s.layers++
+	if from != fromPin || l.whole != "" { // pins are many, and remove no statement
+		maps.DeleteFunc(s.statements, func(key string, _ statement) bool { return !s.stated(key) })
+	}
+	for _, key := range s.touched {
+		s.statements[key] = statement{source: from, layer: s.layers, rows: s.rows(), classes: s.Batch.Classes}
+	}
+	if l.whole == "loss" {
+		s.params = nil
+	}
+	if slices.Contains(s.touched, "loss.params") {
+		p := statedParams{values: s.Loss.Params, override: from != fromFile && l.whole == ""}
+		if slices.Contains(s.touched, "loss.form") {
+			p.form = s.Loss.Form
+		}
+		s.params = append(s.params, p)
+	}
+	return nil
+}
+
+// mergeParams joins the hyperparameters of the loss of all layers, name by name. An empty mapping clears them. So does a layer that
+// names a new loss with its parameters. Those that stand beside the name of another loss are dropped.
+func (s *resolution) mergeParams() map[string]float64 {
+	merged, form := map[string]float64{}, ""
+	for _, p := range s.params {
+		if len(p.values) == 0 || p.form != "" && p.form != form {
+			clear(merged)
+		}
+		form = cmp.Or(p.form, form)
+		if p.form == "" || p.form == s.Loss.Form {
+			maps.Copy(merged, p.values)
+		}
+	}
+	return merged
+}
+
+// stated reports whether a layer has set a key.
+func (s *resolution) stated(key string) bool { return s.given[key] != "" }
+
+// statedBy reports whether a layer of some kind has set a key last.
+func (s *resolution) statedBy(kind layerKind, key string) bool {
+	statement, stated := s.statements[key]
+	return stated && statement.source == kind
+}
+
+// inBase reports whether the value of a key is that of the first file.
+func (s *resolution) inBase(key string) bool { return s.statements[key].layer == 1 }
+
+// pin sets a key as if a layer had done so, and keeps the rules from changing it. Errors name where as its origin.
+func (s *resolution) pin(setting, where string) error {
+	l, err := override(setting)
+	if err != nil {
+		return err
+	}
+	l.file = where
+	params := s.Loss.Params
+	if err := s.apply(l, fromPin); err != nil {
+		return err
+	}
+	for _, key := range s.touched {
+		s.fixed[key] = true
+	}
+	if slices.Contains(s.touched, "loss.params") && l.whole == "" { // one of them, beside the others
+		maps.Copy(params, s.Loss.Params)
+		s.Loss.Params = params
+		s.fixed["loss.params"] = false
+	}
+	return nil
+}
+
+// isComplete reports whether the layers so far set all keys that recipes have always had, as Canonical does.
+func (s *resolution) isComplete() bool {
+	complete := true
+	for key, f := range s.byKey {
+		complete = complete && (f.before != "" || s.stated(key))
+	}
+	return complete
+}

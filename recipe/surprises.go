@@ -1,0 +1,89 @@
+package recipe
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/recipes"
+)
+
+// The notes of this file come from resolving a recipe a second time, so they need no list of what depends on what.
+
+var (
+	// namesInput matches the overrides without which another model would be fetched, or other images read.
+	namesInput = regexp.MustCompile(`^\s*(name|seed|version|model|data|model\.(pretrained|parent)|data\.(path|layout|pattern|label|protocol|validation))\s*=`)
+	levelKey   = regexp.MustCompile(`^mix\.(input|feature|embed)\.`)
+)
+
+// movedByOverrides names the keys that no override sets, and that would have another value without the overrides.
+func (in input) movedByOverrides(s *resolution) []string {
+	plain := in
+	plain.set = slices.DeleteFunc(slices.Clone(in.set), func(setting string) bool { return !namesInput.MatchString(setting) })
+	if len(plain.set) == len(in.set) || in.facts.Begun != nil {
+		return nil
+	}
+	without, err := plain.resolve()
+	if err != nil { // the recipe may be valid only with its overrides
+		return nil
+	}
+	moved := s.changesFrom(without.Recipe, func(key string) bool { return s.statedBy(fromOverride, key) || s.remarks[key] != "" && s.stated(key) })
+	if len(moved) == 0 {
+		return nil
+	}
+	return []string{"the overrides also change keys that depend on them: " + strings.Join(moved, ", ")}
+}
+
+// changedSinceVersion4 names what a file of the user's that states no version gave in version 4, if that differs.
+func (in input) changedSinceVersion4(s *resolution) []string {
+	if s.stated("version") || in.facts.Begun != nil || !slices.ContainsFunc(in.files, isOwnFile) {
+		return nil
+	}
+	in.set = append(slices.Clone(in.set), "version=4")
+	earlier, err := in.resolve()
+	if err != nil {
+		return nil
+	}
+	groups := s.disabledKeys()
+	changed := s.changesFrom(earlier.Recipe, func(key string) bool {
+		unused := slices.ContainsFunc(groups, func(d disabled) bool { return d.has(key) })
+		sameMixes := key == "mix.hardest" || levelKey.MatchString(key) && !s.Mix.mixesAt(strings.Split(key, ".")[1])
+		sameSearch := key == "model.search" && s.Model.Search == earlier.possibleSearch()
+		return key == "version" || unused || sameMixes || sameSearch
+	})
+	if len(changed) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("this recipe resolves differently than in version 4: %s. State version: 4 in it for the earlier values, or version: %d for these",
+		strings.Join(changed, ", "), latestVersion)}
+}
+
+// isOwnFile reports whether a file is none of the built-in recipes.
+func isOwnFile(l layer) bool {
+	for name := l.file; ; {
+		if _, text, _ := recipes.Find(name); bytes.Equal(text, l.text) {
+			return false
+		}
+		_, rest, nested := strings.Cut(name, "/")
+		if !nested {
+			return true
+		}
+		name = rest
+	}
+}
+
+// changesFrom lists the keys in which the recipe differs from another, without some. A level's key is listed only if that of mix is not.
+func (s *resolution) changesFrom(other *Recipe, skip func(key string) bool) (changes []string) {
+	listed := map[string]bool{}
+	for _, row := range Differences(other, s.Recipe) {
+		key := row[0]
+		listed[key] = true
+		ofMix := levelKey.ReplaceAllString(key, "mix.")
+		if !skip(key) && (ofMix == key || !listed[ofMix]) {
+			changes = append(changes, fmt.Sprintf("%s is %s instead of %s", usualPath(s.Recipe, key), row[2], row[1]))
+		}
+	}
+	return changes
+}
