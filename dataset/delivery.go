@@ -87,7 +87,11 @@ func (d Delivery) decoder(layout string) (out decoder, err error) {
 // from files. The returned set shares the memory of s.
 func (s *Set) With(d Delivery) (*Set, error) {
 	if made, packed := s.Packed(); packed {
-		return s, cmp.Or(d.Validate(), made.agrees(s.Root, d.of(s.packedAs)))
+		asked := d.of(s.packedAs)
+		if asked.Decoder != made.Decoder && !s.mayHaveJPEG() {
+			asked.Decoder = made.Decoder
+		}
+		return s, cmp.Or(d.Validate(), made.agrees(s.Root, asked))
 	}
 	decoder, err := d.decoder(cmp.Or(s.packedAs, s.Layout))
 	if err != nil {
@@ -116,6 +120,14 @@ func (d Delivery) DecodeFunc() (func(data []byte) (*image.RGBA, error), error) {
 // Picture returns an image that a program has decoded itself as d delivers those of files: opaque, and stored at the side
 // that d says. Such an image has no EXIF data, so it is not turned.
 func (d Delivery) Picture(img image.Image) *image.RGBA { return fit(codec.ToRGBA(img), d.Store) }
+
+// mayHaveJPEG reports whether the names of the images leave open that one is a JPEG file.
+func (s *Set) mayHaveJPEG() bool {
+	return slices.ContainsFunc(s.Pool().Images, func(img Image) bool {
+		format := codec.Named(img.Path)
+		return format == nil || format.Name == "JPEG"
+	})
+}
 
 // agrees says why a pack made as m cannot deliver as d.
 func (m Delivery) agrees(root string, d Delivery) error {

@@ -57,7 +57,7 @@ func Layouts() []string {
 	for _, l := range (fileTree{}).layouts() {
 		names = append(names, l.Name)
 	}
-	return append(names, LayoutFolder, LayoutPack, LayoutNested, LayoutNames)
+	return append(names, LayoutFolder, LayoutPack, LayoutNested, LayoutNames, LayoutTable)
 }
 
 // labelsInPaths reports whether a layout has the classes in the names of folders or files.

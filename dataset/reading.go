@@ -55,9 +55,17 @@ func (r Reading) detects() bool {
 // within calls open with a new tree, which the set then owns.
 func (r Reading) within(open func(opener, string) (*Set, error), path string) (*Set, error) {
 	t := fileTree{new(archive.Tree)}
+	wantsTable := r.Layout == LayoutTable
+	if wantsTable { // a table is always found where there is one
+		r.Layout = LayoutAuto
+	}
 	set, err := open(opener{Reading: r, tree: t}, path)
 	if err != nil {
 		return nil, cmp.Or(err, t.Close())
+	}
+	if wantsTable && set.Layout != LayoutTable && set.Layout != LayoutPack {
+		err = fmt.Errorf("dataset: %s has the layout %s, and no table of labels; give the table's file, or leave the layout out", path, set.Layout)
+		return nil, cmp.Or(err, set.Close())
 	}
 	for _, split := range []*Split{set.Train, set.Test, set.Rest} {
 		if split != nil && split.origin == nil {

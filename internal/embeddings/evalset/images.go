@@ -59,7 +59,7 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 		}
 		set = all
 	}
-	if set, err = set.With(n.Recipe.Data.Delivery(n.Recipe.Seed)); err != nil {
+	if set, err = set.With(trained.Delivery(n.Recipe, set)); err != nil {
 		return nil, Images{}, err
 	}
 	var record *split.Record

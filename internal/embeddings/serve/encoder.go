@@ -50,7 +50,7 @@ func NewEncoder(n *trained.Network, engineName string, threads int) (_ *Encoder,
 // Deliver returns the set with its images as the network was trained on them. Here a broken image is left out, and none
 // takes its place.
 func (e *Encoder) Deliver(set *dataset.Set) (*dataset.Set, error) {
-	d := e.Recipe.Data.Delivery(e.Recipe.Seed)
+	d := trained.Delivery(e.Recipe, set)
 	d.ReplaceBroken = false
 	return set.With(d)
 }

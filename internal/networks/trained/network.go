@@ -81,3 +81,12 @@ func (n *Network) EmbedSplit(ctx context.Context, eng engine.Engine, split *data
 	rows := evaluate.RowsOf(split, e.Dim)
 	return rows, e.Embedders[0].Embed(ctx, rows.X, split, 0, len(split.Images))
 }
+
+// Delivery says how the images of a set are decoded for the network of a recipe. Those of a raw pack are decoded already, so any JPEG decoder will do.
+func Delivery(r *recipe.Recipe, set *dataset.Set) dataset.Delivery {
+	d := r.Data.Delivery(r.Seed)
+	if made, raw := set.Packed(); raw {
+		d.Decoder = made.Decoder
+	}
+	return d
+}
