@@ -3,7 +3,7 @@
 # the earlier commit, by default the previous release.
 set -eu
 cd "$(dirname "$0")/.."
-from=${FROM:-5a81cdebdbeb}
+from=${FROM:-721e107d}
 git cat-file -e "$from^{commit}" 2>/dev/null || {
     echo "upgrade-check: this clone has no commit $from; 'git fetch --unshallow' gets all" >&2
     exit 1

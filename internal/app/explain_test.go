@@ -19,7 +19,7 @@ func TestExplainABuiltInRecipe(t *testing.T) {
 	}
 	t.Chdir(w.dir)
 	byName := plan()
-	require.Regexp(t, `batch.classes +\d+ +the data in `, byName)
+	require.Regexp(t, `batch.classes +12 +recipes/oml.yaml:\d+, fitted to the data`, byName)
 	require.Regexp(t, `seed +42 +recipes/oml.yaml:\d+`, byName)
 	require.Regexp(t, `optimizer.ema_decay +0 +default`, byName)
 	file, text, _ := recipes.Find("oml")

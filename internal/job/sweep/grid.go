@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // Grid multiplies recipes. Out is the folder of all runs.
@@ -106,6 +107,18 @@ func (o Grid) refuseIgnored(point []report.Setting) error {
 	return nil
 }
 
+// refuseLowered refuses a point of the grid whose batch the resolver has had to lower, so that its row would not be what its name says.
+func refuseLowered(point []report.Setting, r *recipe.Recipe) error {
+	resolved := map[string]int{"batch.classes": r.Batch.Classes, "batch.shards": r.Batch.Shards, "batch.micro": r.Batch.Micro}
+	for _, s := range point {
+		asked, _ := strconv.Atoi(s.Value)
+		if got, isBatch := resolved[s.Key]; isBatch && got < asked {
+			return fmt.Errorf("--grid %s: %d does not fit the data or the batch, and would be lowered to %d; leave it out of the grid", s.Key, asked, got)
+		}
+	}
+	return nil
+}
+
 // row loads a recipe at a point of the grid once for every seed.
 func (o Grid) row(ctx context.Context, path string, point []report.Setting, stored *rundir.Mirror) (*report.Row, error) {
 	row := &report.Row{File: path, Point: point}
@@ -125,6 +138,9 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 		r := q.Recipe
 		if q.Data != "" && slices.ContainsFunc(point, func(s report.Setting) bool { return s.Key == "data.path" }) {
 			return nil, fmt.Errorf("--grid data.path: every row would be trained on %s; give a recipe, and leave out --data", q.Data)
+		}
+		if err := refuseLowered(point, r); err != nil {
+			return nil, err
 		}
 		row.Data = q.Data
 		row.Name = strings.Join(append([]string{r.Name}, set...), " ")
