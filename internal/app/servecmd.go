@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"sync"
 	"time"
 
@@ -72,6 +73,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, folder string) (err error) {
 		return err
 	}
 	defer e.Close()
+	cli.Announce("dimensions", strconv.Itoa(e.Dim))
 	cli.Announce(map[bool]string{false: "checkpoint", true: "pretrained"}[e.Published], e.Path)
 	var shelf *serve.Shelf
 	if index != nil {

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import io
 import os
+import struct
+import zlib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, Protocol, Union
@@ -21,11 +23,49 @@ class PillowImage(Protocol):
     def getexif(self) -> Any: ...
 
 
-Image = Union[str, "os.PathLike[str]", bytes, PillowImage]
+class ArrayImage(Protocol):
+    """A NumPy array of uint8: height x width, or height x width x channels (grey, RGB or RGBA)."""
+
+    @property
+    def shape(self) -> tuple[int, ...]: ...
+
+    @property
+    def dtype(self) -> Any: ...
+
+    def tobytes(self) -> bytes: ...
 
 
-def is_image(value: object) -> bool:
+Image = Union[str, "os.PathLike[str]", bytes, PillowImage, ArrayImage]
+
+
+def _is_array(value: object) -> bool:
+    return hasattr(value, "__array_interface__") and hasattr(value, "dtype")
+
+
+def is_image(value: Any) -> bool:
+    """Tells one image from several. An array of three dimensions is one image if the last can be its channels."""
+    if _is_array(value):
+        numbers = value.dtype.kind in "uifb"
+        return numbers and (value.ndim == 2 or value.ndim == 3 and value.shape[2] in (1, 3, 4))
     return isinstance(value, (str, os.PathLike, bytes)) or hasattr(value, "getexif")
+
+
+def _from_array(array: Any, name: str) -> bytes:
+    """Encodes an array without loss, and without Pillow."""
+    if array.dtype != "uint8":
+        raise TypeError(f"{name} is an array of {array.dtype}, whose range is unknown; scale it to 0..255 and convert it to uint8")
+    if not is_image(array) or array.size == 0:
+        raise ValueError(f"{name} has the shape {array.shape}; pass height x width x channels, with 1, 3 (RGB) or 4 (RGBA) channels")
+    height, width = array.shape[:2]
+    channels = array.size // (height * width)
+    if channels < 4:
+        return b"P%d %d %d 255\n" % (5 if channels == 1 else 6, width, height) + array.tobytes()
+    rows = b"".join(b"\0" + row.tobytes() for row in array)
+    chunks = {b"IHDR": struct.pack(">IIBBBBB", width, height, 8, 6, 0, 0, 0), b"IDAT": zlib.compress(rows, 1), b"IEND": b""}
+    file = b"\x89PNG\r\n\x1a\n"
+    for kind, data in chunks.items():
+        file += struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
+    return file
 
 
 def _lossless(image: Any) -> bytes:
@@ -53,6 +93,8 @@ def encode(image: Image, number: int) -> tuple[str, bytes]:
         name, content = os.fspath(image), Path(image).read_bytes()
     elif isinstance(image, bytes):
         content = image
+    elif _is_array(image):
+        content = _from_array(image, name)
     elif is_image(image):
         try:
             content = _lossless(image)
@@ -61,7 +103,7 @@ def encode(image: Image, number: int) -> tuple[str, bytes]:
             raise OSError(f"{file or name} cannot be decoded: {error}; repair it or leave it out") from error
     else:
         raise TypeError(
-            f"{name} is of type {type(image).__name__}; pass paths, bytes or PIL images (Image.fromarray converts arrays)"
+            f"{name} is of type {type(image).__name__}; pass paths, bytes, PIL images or NumPy arrays"
         )
     if len(content) > REQUEST_BYTES:
         raise ValueError(f"{name} has more than {REQUEST_BYTES >> 20} MiB; downscale it, or embed it with Model.index")

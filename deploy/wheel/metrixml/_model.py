@@ -85,7 +85,7 @@ class Model:
         return self._server
 
     def embed(self, images: Iterable[Image]) -> NDArray[numpy.float32]:
-        """Returns the L2-normalised embeddings of paths, bytes or PIL images, as an array of N x dim (0 x 0 for none)."""
+        """Returns the L2-normalised embeddings of paths, bytes, PIL images or uint8 arrays, as an array of N x dim."""
         import numpy  # here, so that the console scripts start without it
 
         if is_image(images):
@@ -111,7 +111,9 @@ class Model:
                 raise
             finally:
                 pool.shutdown(cancel_futures=True)
-        return numpy.stack(rows) if rows else numpy.empty((0, 0), numpy.float32)
+        if not rows:
+            return numpy.empty((0, int(server.process.facts["dimensions"])), numpy.float32)
+        return numpy.stack(rows)
 
     def index(
         self, images: str | os.PathLike[str] | DataFrame, out: str | os.PathLike[str], *, force: bool = False

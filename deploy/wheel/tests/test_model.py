@@ -34,7 +34,25 @@ def test_embeddings_are_those_of_the_command(run, model, command):
     assert got.dtype == numpy.float32 and got.tobytes() == numpy.tile(want, (11, 1)).tobytes()
     assert model.embed([files[5].read_bytes()]).tobytes() == want[5].tobytes()
     assert numpy.load(model.index("photos", "own.npy")).tobytes() == want.tobytes()
-    assert len(model.embed([])) == 0
+    assert model.embed([]).shape == (0, 16)
+
+
+def test_an_array_is_embedded_as_its_pil_image(model):
+    with Image.open("photos/café 0/c.png") as image:
+        image.load()
+    translucent = image.convert("RGBA")
+    translucent.putalpha(100)
+    for variant in [image.convert("RGB"), image.convert("L"), translucent]:
+        array = numpy.asarray(variant)
+        want = model.embed([variant])
+        assert model.embed([array]).tobytes() == want.tobytes()
+        assert model.embed([numpy.asfortranarray(array)]).tobytes() == want.tobytes()
+        assert model.embed(numpy.stack([array, array])).tobytes() == numpy.tile(want, (2, 1)).tobytes()
+    rgb = numpy.asarray(image.convert("RGB"))
+    with pytest.raises(TypeError, match="list of images"):
+        model.embed(rgb)
+    with pytest.raises(ValueError, match="height x width x channels"):
+        model.embed([rgb.transpose(2, 0, 1)])
 
 
 def test_a_pil_image_is_embedded_as_its_lossless_file(model):
@@ -74,7 +92,7 @@ def test_bad_input_is_named_and_leaves_the_model_usable(model):
         model.embed(["missing.jpg"])
     with pytest.raises(TypeError, match="list of images"):
         model.embed("photos")
-    with pytest.raises(TypeError, match="index 1 is of type ndarray"):
+    with pytest.raises(TypeError, match="index 1 is an array of float64"):
         model.embed([good, numpy.zeros((8, 8, 3))])
     assert model.embed([good]).shape == (1, 16)
     model.close()
