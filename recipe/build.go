@@ -58,6 +58,7 @@ func (r *Recipe) NewNetwork() (*model.Network, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.zeroShortHead(network)
 	// Cached features keep their bits in all versions, so that runs can share them.
 	network.BatchedKernels = !r.earlier().plainKernels && !r.KeepsFeatures()
 	return network, nil
@@ -68,9 +69,22 @@ func (r *Recipe) spec() model.Spec {
 	if r.KeepsFeatures() {
 		m.Cut = model.AfterPooling
 	}
-	return model.Spec{
+	spec := model.Spec{
 		Arch: m.Arch, Side: r.Data.Size, ImageWidth: r.Data.Width, Dim: m.Dim, Norm: m.Norm, Width: m.Width, Registers: m.Registers,
 		LoRA: m.LoRA, DropPath: m.DropPath, Pool: m.Pool, Head: m.Head, Cut: m.Cut,
+	}
+	if m.Head == "residual" && m.Dim < spec.Pooled() { // the head and its projection are one layer
+		spec.Head = "linear"
+	}
+	return spec
+}
+
+// zeroShortHead makes a residual head with a projection begin as zeros, by which the workers know that it has to be fitted.
+func (r *Recipe) zeroShortHead(n *model.Network) {
+	for i, p := range n.Params {
+		if r.Model.Head == "residual" && p.Name == "embedding.weight" {
+			n.Params[i].Start = model.Zero
+		}
 	}
 }
 

@@ -78,6 +78,11 @@ func (s *resolution) wantsTurbo(key string) bool {
 	return installed
 }
 
+func (s *resolution) decodesAsModel(key string) bool {
+	installed := s.modelValue(key) != dataset.DecoderTurbo || s.facts.Turbo != nil && s.facts.Turbo()
+	return s.modelHas(key) && installed && !s.packHas(key)
+}
+
 func turboOrigin(*resolution, string) string { return "default if libjpeg-turbo is installed" }
 
 // elongated is the ratio of the longer to the shorter side from which images are squeezed. It lies between those of photographs (3:2)
@@ -93,10 +98,15 @@ func (s *resolution) aspectRatios() []float64 {
 
 // squeezes decides data.fit auto, and says why. The model of an earlier run keeps its preprocessing.
 func (s *resolution) squeezes(key string) bool {
-	ofRun := s.initial != nil && s.initial.Checkpoint
-	if s.auto[key] == "" || s.Data.Fit == dataset.FitSqueeze || s.Data.Width > 0 || ofRun {
+	ofMetrix := s.initial != nil && !s.published()
+	if s.auto[key] == "" || s.Data.Fit == dataset.FitSqueeze || s.Data.Width > 0 || ofMetrix {
 		return false
 	}
+	return s.areElongated(key)
+}
+
+// areElongated reports whether most images are, and says so.
+func (s *resolution) areElongated(key string) bool {
 	var ratios []float64
 	for _, aspect := range s.aspectRatios() {
 		ratios = append(ratios, max(aspect, 1/aspect))
@@ -140,6 +150,10 @@ func (s *resolution) cropLikeInput(string) {
 
 func (s *resolution) cropsSqueezed(string) bool {
 	return s.Data.Fit == dataset.FitSqueeze && s.Data.Width == 0 && !s.KeepsFeatures() && len(s.aspectRatios()) > 0
+}
+
+func (s *resolution) cropsAsModel(key string) bool {
+	return s.modelHas(key) && !s.initial.Recipe.KeepsFeatures() && s.sameAsModel("data.fit") && s.sameAsModel("data.width")
 }
 
 // cropLikeImages makes the random crops of training as elongated as the images that evaluation squeezes.

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/recipes"
 )
 
@@ -119,6 +121,10 @@ func (s *resolution) applyPin(key string) bool {
 // pinEarlierVersion makes a recipe of version 4 or earlier resolve as it did then. path is what the user has typed.
 func (s *resolution) pinEarlierVersion(path string) {
 	s.chosenFor = s.rowsOfLastFile
+	s.notInherited = func(key string) bool {
+		inherited := "data.size data.width data.resize data.fit data.filter data.mean data.std model.arch model.norm model.width model.pool model.registers model.head model.dim"
+		return !s.published() && !slices.Contains(strings.Fields(inherited), key)
+	}
 	s.baseModel = s.baseModel || s.stated("model.parent")
 	s.Loss.Params = s.replacedParams()
 	s.base.Model.Pretrained = s.Model.Pretrained
@@ -198,7 +204,14 @@ func (s *resolution) earlierInput(forImages bool) []pin {
 			if legacy() {
 				delete(s.auto, "data.fit")
 			}
-			return false
+			if !ofMetrix() || s.initial.Checkpoint || s.auto["data.fit"] == "" {
+				return false
+			}
+			s.takeFromModel("data.fit") // an export was fitted to the images like a published model
+			if s.Data.Fit != dataset.FitSqueeze && s.modelNumber("data.width") == 0 && s.areElongated("data.fit") {
+				s.Data.Fit = dataset.FitSqueeze
+			}
+			return true
 		}},
 		{key: "data.resize", upTo: 4, when: true, decide: func() bool {
 			if s.auto["data.fit"] != "" && s.newlySqueezed("data.resize") {
@@ -212,7 +225,11 @@ func (s *resolution) earlierInput(forImages bool) []pin {
 		}},
 		{key: "data.augment.ratio", upTo: 4, when: true, decide: func() bool { return s.Data.Width == 0 && (!forImages || legacy()) }},
 		{key: "model.head", upTo: 4, when: stated("model.dim")},
-		{key: "model.dim", upTo: 4, when: stated("model.head"), decide: func() bool { return !s.headKeepsSize("model.dim") }},
+		{key: "model.dim", upTo: 4, when: stated("model.head"), decide: then(func() {
+			if s.headKeepsSize("model.dim") {
+				s.Model.Dim = s.spec().Pooled()
+			}
+		})},
 	}
 }
 

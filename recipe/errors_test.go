@@ -121,7 +121,7 @@ func TestOverrideSentences(t *testing.T) {
 		{"model.lora=4", "--set model.lora=4: model.lora is 4: conv4 has no tokens"},
 		{"model.norm=layer", "--set model.norm=layer: model.norm is layer: conv4 has no layer norm"},
 		{"model.drop_path=0.1", "--set model.drop_path=0.1: model.drop_path is 0.1: conv4 has no drop path"},
-		{"model={head: none, dim: 7}", "model.dim is 7: with the head \"none\" the embedding of conv4 has 128 values, not 7; set model.head to linear"},
+		{"model={head: none, dim: 7}", "model.dim is 7: with the head \"none\" the embedding of conv4 has 128 values, not 7; model.head linear can have any size"},
 		{"eval.recall=[1, x]", "--set eval.recall=[1, x]: eval.recall is [1, x]; it must be"},
 		{"eval.recall=[1", "--set eval.recall=[1: the recipe is not valid YAML"},
 		{"data=3", "--set data=3: data must be a mapping"},

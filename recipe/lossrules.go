@@ -86,6 +86,11 @@ func (s *resolution) takeFromMix(key string) {
 	}
 }
 
+func mixOrigin(_ *resolution, key string) string {
+	_, name := levelOf(key)
+	return "default: follows mix." + name
+}
+
 // mixSome replaces all negatives by the fewest from which the loss learns.
 func (s *resolution) mixSome(level string) {
 	own := s.Mix.levels()[level]

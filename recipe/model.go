@@ -10,7 +10,7 @@ import (
 // Model describes the trunk and the head.
 type Model struct {
 	Arch       string  // architecture of the trunk
-	Dim        int     // embedding dimension
+	Dim        int     // embedding dimension. With the head "residual", fewer than the trunk has features are a PCA projection (docs/finetune.md)
 	Norm       string  // normalisation layers of the trunk: "group" for conv4, "batch" for ResNets, "layer" for vision transformers and ConvNeXt
 	Width      int     // channels of the first block, or the hidden size of a transformer: 32 for conv4, 64 for ResNets, 384 for vit_s16, 768 for vit_b16
 	Pool       string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/weights.md)
@@ -107,7 +107,13 @@ func (r *Recipe) canWhiten() bool {
 }
 
 // NewHead builds the part of the network that follows the trunk, which is all that a run trains that keeps features.
-func (r *Recipe) NewHead() (*model.Network, error) { return model.BuildHead(r.spec()) }
+func (r *Recipe) NewHead() (*model.Network, error) {
+	head, err := model.BuildHead(r.spec())
+	if err == nil {
+		r.zeroShortHead(head)
+	}
+	return head, err
+}
 
 // featuresCanBeKept refuses what needs images in a step, or another trunk.
 func featuresCanBeKept(r *Recipe) *problem {

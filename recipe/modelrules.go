@@ -75,7 +75,7 @@ func (s *resolution) setHash(string) {
 func (s *resolution) modelValue(key string) string {
 	m := s.initial
 	switch {
-	case m == nil:
+	case m == nil, s.notInherited != nil && s.notInherited(key):
 		return ""
 	case m.Recipe != nil:
 		return m.Recipe.value(key)
@@ -135,7 +135,7 @@ func (s *resolution) published() bool { return s.initial != nil && s.initial.Rec
 // shrinksGrid reports whether a transformer has fewer patches than it was trained with. Without antialiasing, a small grid skips most of
 // the position embeddings, which costs several points of Recall@1.
 func (s *resolution) shrinksGrid(string) bool {
-	return s.published() && s.sameAsModel("model.arch") && s.Data.Size < cmp.Or(s.modelNumber("data.size"), usualSize)
+	return s.sameAsModel("model.arch") && s.Data.Size < cmp.Or(s.modelNumber("data.size"), usualSize)
 }
 
 func (s *resolution) arch() model.Architecture {
@@ -161,10 +161,20 @@ func (s *resolution) keepsPooled(string) bool {
 }
 
 func (s *resolution) keepsHead(key string) bool {
-	return s.trunkHas(key) && s.allows("model.dim", s.modelValue("model.dim"))
+	shortens := s.modelValue(key) == "residual" && s.Model.Dim <= s.spec().Pooled()
+	return s.trunkHas(key) && (s.allows("model.dim", s.modelValue("model.dim")) || shortens)
 }
 
-func (s *resolution) keepsDim(key string) bool { return s.trunkHas(key) && s.sameAsModel("model.head") }
+// keepsDim reports whether the head can go on with the weights of the initial model's.
+func (s *resolution) keepsDim(key string) bool {
+	if !s.trunkHas(key) {
+		return false
+	}
+	if s.Model.Head == "residual" {
+		return s.sameAsModel("model.pool") && s.modelNumber(key) <= s.spec().Pooled()
+	}
+	return s.Model.Head != "none" && s.sameAsModel("model.head")
+}
 
 func (s *resolution) headKeepsSize(string) bool { return !strings.HasSuffix(s.Model.Head, "linear") }
 

@@ -116,9 +116,10 @@ type resolution struct {
 	filesRows  int    // the batch size after the last file
 	resized    bool   // the overrides have changed that
 
-	fixed     map[string]bool      // keys that no rule may change
-	pins      []pin                // of an earlier version
-	chosenFor func(key string) int // the batch size for which the value of a key was chosen
+	fixed        map[string]bool       // keys that no rule may change
+	pins         []pin                 // of an earlier version
+	notInherited func(key string) bool // reports whether an earlier version did not take a key from the initial model; may be nil
+	chosenFor    func(key string) int  // the batch size for which the value of a key was chosen
 
 	// What the rules have found out.
 	initial     *facts.Model[Recipe] // nil if there is no initial model, or nothing is known about it

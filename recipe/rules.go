@@ -2,9 +2,11 @@ package recipe
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/facts"
 )
 
 // A key's constant default is declared with its field. Everything else that decides a value is a row of rules.
@@ -69,40 +71,44 @@ func rules() []rule {
 		// How the images are read.
 		{key: "data.pattern data.label data.layout data.protocol", value: "the parent run's", when: "`--from` names a run on the same images",
 			applies: R.parentReads, set: R.readAsParent, from: R.parentOrigin},
+		{key: "data.store data.exif_rotation", value: "the initial model's", when: "metrix has trained it", applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "data.store data.decoder data.exif_rotation", value: "the pack's", when: "the data is a raw pack",
 			applies: R.packHas, set: R.readAsPacked, from: R.dataOrigin},
 		{key: "data.decoder", value: "`turbo`", when: "libjpeg-turbo is installed, the data has JPEG files that are not generated, and `data.store` is 0",
 			applies: R.wantsTurbo, set: to(dataset.DecoderTurbo), from: turboOrigin},
+		{key: "data.decoder", value: "the initial model's", when: "metrix has trained it, its decoder is installed, and the data is no raw pack",
+			applies: R.decodesAsModel, set: R.takeFromModel, from: R.modelOrigin},
 
-		// The trunk and its input.
+		// The trunk and its input. Unless a row below has them, the keys that describe a model are those of the initial model.
 		{key: "model.arch", value: "the initial model's", when: "it is known", applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.norm model.width", value: "the architecture's", when: always, set: R.takeFromArchitecture},
-		{key: "model.norm model.width model.pool model.registers model.positions", value: "the initial model's", when: "`model.arch` is that model's",
-			applies: R.trunkHas, set: R.takeFromModel, from: R.modelOrigin},
-		{key: "data.size data.fit data.filter data.mean data.std", value: "the initial model's", when: "it is known",
-			applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
-		{key: "model.positions", value: "`antialiased`", when: "`data.size` is below that of a published model", applies: R.shrinksGrid, set: to("antialiased")},
+		{key: "data.augment.scale", value: "[0.3, 1]", when: whenPretrained, applies: pretrained, set: to("[0.3, 1]")},
+		{key: inheritedKeys("data"), value: "the initial model's", when: "it is known", applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: inheritedKeys("model"), value: "the initial model's", when: "`model.arch` is that model's", applies: R.trunkHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "model.positions", value: "`antialiased`", when: "`data.size` is below that of the initial model", applies: R.shrinksGrid, set: to("antialiased")},
 		{key: "data.width", value: "the initial model's", when: "`data.size` is that model's", applies: R.inputHas, set: R.takeFromModel, from: R.modelOrigin},
-		{key: "data.fit", value: "`squeeze`", when: "it is `auto`, the median aspect ratio of the images is at least 1.6, `data.width` is 0, and the initial model is no run",
+		{key: "data.fit", value: "`squeeze`", when: "it is `auto`, the median aspect ratio of the images is at least 1.6, `data.width` is 0, and metrix has not trained the initial model",
 			applies: R.squeezes, set: to(dataset.FitSqueeze), from: R.dataOrigin},
 		{key: "data.resize", value: "8/7 of `data.size`", when: always, set: R.setUsualResize},
 		{key: "data.resize", value: "the initial model's, in proportion to `data.size`", when: "it is known", applies: R.modelHas, set: R.resizeAsModel, from: R.modelOrigin},
 		{key: "data.resize", value: "`data.size`", when: "`data.fit` is `squeeze`, and the initial model's is not", applies: R.newlySqueezed,
 			set: func(s R, _ string) { s.Data.Resize = s.Data.Size }},
-		{key: "data.augment.scale", value: "[0.3, 1]", when: whenPretrained, applies: pretrained, set: to("[0.3, 1]")},
 		{key: "data.augment.ratio", value: "0.75 to 1.333 times the input's aspect ratio", when: "`data.width` is above 0",
 			applies: func(s R, _ string) bool { return s.Data.Width > 0 }, set: R.cropLikeInput},
 		{key: "data.augment.ratio", value: "0.75 to 1.333 times the quartiles of the images' aspect ratios", when: "`data.fit` is `squeeze`, `data.width` is 0, and the trunk is trained",
 			applies: R.cropsSqueezed, set: R.cropLikeImages, from: R.dataOrigin},
+		{key: "data.augment.ratio", value: "the initial model's", when: "metrix has trained its trunk on an input of the same shape", applies: R.cropsAsModel, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.batchnorm", value: "`frozen`", when: whenPretrained + " with batch norm",
 			applies: func(s R, _ string) bool { return s.pretrained() && s.Model.Norm == "batch" }, set: to("frozen")},
+		{key: "model.batchnorm model.lora model.drop_path", value: "the initial model's", when: "`model.arch` is that model's, and the trunk is trained",
+			applies: func(s R, key string) bool { return s.trunkHas(key) && !s.KeepsFeatures() }, set: R.takeFromModel, from: R.modelOrigin},
 
 		// The head. The pooled features of a pretrained model are a good embedding already, so fine-tuning begins with them.
 		{key: "model.head", value: "`residual`", when: whenPretrained + ", and `model.dim` can be the number of pooled features", applies: R.keepsPooled, set: to("residual")},
-		{key: "model.head", value: "the initial model's", when: "metrix has trained it, and `model.dim` can be that model's", applies: R.keepsHead, set: R.takeFromModel, from: R.modelOrigin},
-		{key: "model.dim", value: "the initial model's", when: "metrix has trained it, and `model.head` is that model's", applies: R.keepsDim, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "model.head", value: "the initial model's", when: "metrix has trained it, and that head can have `model.dim`", applies: R.keepsHead, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.dim", value: "the number of pooled features", when: "`model.head` is `none` or `residual`", applies: R.headKeepsSize,
 			set: func(s R, _ string) { s.Model.Dim = s.spec().Pooled() }},
+		{key: "model.dim", value: "the initial model's", when: "metrix has trained it, and `model.head` can hold its head", applies: R.keepsDim, set: R.takeFromModel, from: R.modelOrigin},
 
 		// The loss and the schedule.
 		{key: "loss.form", value: "`supcon`", when: whenFineTuned, applies: func(s R, _ string) bool { return s.fineTuned() }, set: to("supcon")},
@@ -148,7 +154,7 @@ func rules() []rule {
 
 		// The learning rates, and what follows the batch size.
 		{key: "optimizer.lr_scaling", value: "`auto`", when: always, set: to("auto")},
-		{key: "optimizer.proxy_lr_scale", value: "the published one, but at most 10, as the default learning rate is ten times the published one", when: always,
+		{key: "optimizer.proxy_lr_scale", value: "the published one, but at most 10", when: always,
 			set: func(s R, _ string) { s.Optimizer.ProxyLRScale = min(s.publishedProxyScale(), 10) }},
 		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a trunk with batch norm and [large weights](finetune.md#the-trunks-learning-rate)",
 			when: whenPretrained, applies: pretrained, set: func(s R, _ string) { s.Optimizer.TrunkLRScale = s.defaultTrunkScale() }},
@@ -174,9 +180,23 @@ func rules() []rule {
 		{key: "mix.per", value: "`pair`", when: "the loss learns nothing from mixes with one lambda: `nca` and `proxy_nca`", applies: R.needsPairDraws, set: R.drawAsLossNeeds},
 		{key: "mix.hardest", value: "1, or 2 if the loss learns nothing from a single mix", when: "`mix.level` is `feature`",
 			applies: func(s R, _ string) bool { return s.Mix.Level == "feature" }, set: func(s R, _ string) { _, s.Mix.Hardest = s.leastMix() }},
-		{key: levelKeys(), value: "as in `mix`; but for images, and for feature maps unless `mix.level` is `feature`, `hardest` 0 becomes 1 or 2", when: always, set: R.takeFromMix},
+		{key: levelKeys(), value: "as in `mix`; but for images, and for feature maps unless `mix.level` is `feature`, `hardest` 0 becomes 1 or 2", when: always, set: R.takeFromMix, from: mixOrigin},
 		{key: "mix.input.per mix.feature.per mix.embed.per", value: "`class` in place of `step`", when: whenLarger, reach: ofBase, applies: R.levelNeedsMoreDraws, set: to("class"), change: scaled},
 	}
+}
+
+// inheritedKeys lists the keys of a section that describe a model and have no rule of their own.
+func inheritedKeys(path string) string {
+	own := strings.Fields(`data.store data.decoder data.exif_rotation data.width data.resize data.augment.ratio
+		model.arch model.head model.dim model.batchnorm model.lora model.drop_path`)
+	var keys []string
+	r := new(Recipe)
+	eachKey(fieldAt(r, path).value.(section), path, func(key string, _ field) {
+		if facts.RoleOf(key) != facts.OfRun && !slices.Contains(own, key) {
+			keys = append(keys, key)
+		}
+	})
+	return strings.Join(keys, " ")
 }
 
 // to returns what gives a key a constant value.

@@ -40,7 +40,7 @@ type Train struct {
 	EvalEveryEpochs      int    // epochs between evaluations; 0 evaluates only at the end
 	EvalEverySteps       int64  // steps between additional evaluations; 0 makes none
 	CheckpointEverySteps int64  // steps between checkpoints; 0 writes them only with evaluations and at the end
-	Patience             int    // early stopping: the run ends after so many evaluations without a higher Recall@1; 0 for none
+	Patience             int    // early stopping: the run ends after so many evaluations without a better model; 0 for none
 	Keep                 int    // number of checkpoints to keep
 	Wire                 string // gradient compression: "short" rounds gradients to about 16 bits, which halves the traffic; the result differs from that of "exact", but is still independent of the number of workers
 }

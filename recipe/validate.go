@@ -176,5 +176,5 @@ func (r *Recipe) blameSpec(spec model.Spec, why string) *problem {
 			return refuse(step.key+" model.arch", "%s is %s: %s", step.key, r.value(step.key), why)
 		}
 	}
-	return refuse("model.dim model.head model.pool model.arch", "model.dim is %d: %s; set model.head to linear for another size", spec.Dim, why)
+	return refuse("model.dim model.head model.pool model.arch", "model.dim is %d: %s; model.head linear can have any size, and residual a smaller one", spec.Dim, why)
 }

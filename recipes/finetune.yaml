@@ -3,7 +3,7 @@
 #   made.
 # Reproduces: no result of the paper. docs/finetune.md explains it.
 # Score: depends on the images.
-# Time: minutes for some hundred images on two cores.
+# Time: about an hour for every 1 000 images on two cores, by estimate.
 # Command: metrix train recipes/finetune.yaml --data DIR
 name: finetune
 data: {fit: auto, augment: {scale: [0.3, 1]}} # elongated images are squeezed

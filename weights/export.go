@@ -29,7 +29,7 @@ type Model struct {
 	Network *model.Network
 	// Params and Buffers are the flat blocks, in the network's canonical order.
 	Params, Buffers []float32
-	// Metadata is written to an ONNX file's metadata_props.
+	// Metadata is written to an ONNX file's metadata_props, and to the header of a safetensors file.
 	Metadata map[string]string
 }
 
@@ -64,6 +64,9 @@ func write(w io.Writer, format Format, m Model) error {
 	}
 	if format == ONNX {
 		return writeONNX(w, m)
+	}
+	if len(m.Metadata) > 0 {
+		w = &withMetadata{w: w, metadata: m.Metadata}
 	}
 	return checkpoint.WriteTensors(w, Tensors(m.Network, m.Params, m.Buffers))
 }

@@ -22,6 +22,7 @@ const (
 	proxiesName    = trained.ProxiesName
 	proxyStateName = "sampled_proxies"
 	floorKey       = "initial_scores"
+	meritKey       = "best_merit"
 )
 
 // manifest is what a checkpoint of the state at hand says of it, with the scores of an evaluation, if there was one.
@@ -34,6 +35,9 @@ func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
 			"evaluated": strconv.FormatBool(s.evaluated), checkpoint.TrainedOn: s.classes.ClassDigest(),
 		},
 		Continues: func(begun string) bool { return continues(r, begun) },
+	}
+	if s.best.Merit != 0 {
+		m.Extra[meritKey] = strconv.FormatFloat(s.best.Merit, 'g', -1, 64)
 	}
 	s.noteEngine(&m)
 	var classes []string
@@ -152,6 +156,7 @@ func (s *state) load(path string) error {
 	if at, err := strconv.ParseInt(m.Extra["best_step"], 10, 64); err == nil {
 		s.best.BestAt = run.Step(at)
 	}
+	s.best.Merit, _ = strconv.ParseFloat(m.Extra[meritKey], 64)  // earlier versions have none
 	_ = json.Unmarshal([]byte(m.Extra[floorKey]), &s.best.Floor) // most runs have none
 	s.inherited = trained.ClassesOf(m)
 	if record := split.RecordOf(m, files[split.RecordFile]); record != nil {
@@ -185,7 +190,7 @@ func (s *state) loadPretrained() error {
 		return err
 	}
 	whole := s.whole(now)
-	start, err := trained.Begin(m, whole.Network, whole.Params, whole.Buffers, head)
+	start, err := trained.BeginRun(s.cfg.Recipe, m, whole.Network, whole.Params, whole.Buffers, head)
 	s.inherited, s.seenBefore = trained.ClassesOf(start.Manifest), start.Record.SeenWith(head)
 	s.earlierHead = head != "" && len(start.Heads) > 0
 	copy(now.Proxies, start.Proxies(s.cfg.Recipe, s.classes, len(now.Proxies)))

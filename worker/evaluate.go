@@ -12,6 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/headsearch"
+	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -44,10 +46,11 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 		sample = t.sample(ctx, test.split, test.rows, results)
 		t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.split, test.rows, results))
 	}
-	if err := t.method.calibrate(ctx, e, test); err != nil {
+	if err := t.method.calibrate(ctx, g, e, test); err != nil {
 		return nil, nil, fmt.Errorf("evaluation: %w", err)
 	}
-	if t.cfg.Recipe.Eval.Geometry == "yes" {
+	unfitted := t.step == 0 && headsearch.IsShort(t.cfg.Recipe)
+	if t.cfg.Recipe.Eval.Geometry == "yes" && !unfitted {
 		train, err := t.embedSplit(ctx, g, t.cfg.Data.Train, "training embeddings")
 		if err != nil {
 			return nil, nil, err
@@ -76,11 +79,16 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 
 // embedSplit embeds a split with all workers and gathers the rows.
 func (t *trainer) embedSplit(ctx context.Context, g *generation, split *dataset.Split, phase string) (retrieval.Rows, error) {
-	n, dim := len(split.Images), t.network.Dim
+	return t.embedWith(ctx, g, t.steps.Replica(), t.network, split, phase)
+}
+
+// embedWith is embedSplit with any network.
+func (t *trainer) embedWith(ctx context.Context, g *generation, replica engine.Replica, network *model.Network, split *dataset.Split, phase string) (retrieval.Rows, error) {
+	n, dim := len(split.Images), network.Dim
 	rows := evaluate.RowsOf(split, dim)
 	parts := g.dealImages(n)
 	lo, hi := parts[g.Rank].Lo, parts[g.Rank].Hi
-	e := evaluate.Embedder{Replica: t.steps.Replica(), Network: t.network, Transform: t.source.Transform, Threads: t.cfg.Threads}
+	e := evaluate.Embedder{Replica: replica, Network: network, Transform: t.source.Transform, Threads: t.cfg.Threads}
 	if err := t.trunk.embed(ctx, &e, rows.X[lo*dim:hi*dim], split, lo, hi); err != nil {
 		return rows, fmt.Errorf("evaluation: %w", err)
 	}

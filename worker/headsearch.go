@@ -31,7 +31,7 @@ type searching struct {
 func newSearching(t *trainer) *searching {
 	r := t.cfg.Recipe
 	s := &searching{trainer: t, search: headsearch.Search{
-		Plan: t.plan, Dim: t.network.Dim, Refits: split.HasStage(split.RefitStage, r, t.plan), Strict: compat.Of(r).StrictSelection,
+		Plan: t.plan, Dim: headsearch.FullSize(r).Model.Dim, Size: t.network.Dim, Refits: split.HasStage(split.RefitStage, r, t.plan), Strict: compat.Of(r).StrictSelection,
 	}}
 	times := t.times
 	times.total = run.Step(t.schedule.Total(int(times.epoch)))
@@ -93,7 +93,7 @@ func (s *searching) takeHead(ctx context.Context, g *generation) error {
 	if err != nil {
 		return err
 	}
-	copy(now.Params, s.found.Final.Residual(s.search.Dim))
+	copy(now.Params, s.found.Final.Parameters(s.search.Size, s.search.Dim))
 	s.steps.Written()
 	return s.afterStep(ctx, g, step.Outcome{})
 }
@@ -105,12 +105,16 @@ func (s *searching) embed(ctx context.Context, _ *generation) (embedded, error) 
 		head = s.found.Tested
 	}
 	rows, err := s.search.Embed(ctx, head, s.plan.Test)
+	if err == nil && s.step > 0 && s.search.Size < s.search.Dim {
+		rows = headsearch.Truncated(rows, s.search.Size)
+	}
 	return embedded{s.plan.Split(s.plan.Test), rows, s.plan.Test.Known}, err
 }
 
-func (s *searching) calibrate(_ context.Context, e *Evaluation, _ embedded) error {
+func (s *searching) calibrate(_ context.Context, _ *generation, e *Evaluation, _ embedded) error {
 	if s.step > 0 {
 		e.Candidates, e.Threshold, e.NoThreshold, e.TradeOff = s.found.Candidates, s.found.Threshold, s.found.NoThreshold, s.found.TradeOff
+		e.Sizes = s.found.Sizes
 	}
 	return nil
 }
@@ -127,7 +131,7 @@ func (s *searching) test(ctx context.Context, g *generation) (*evaluate.Findings
 
 func (s *searching) heads() (all []checkpoint.Tensor) {
 	add := func(name string, h headsearch.Head) {
-		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{s.search.Dim + 1, s.search.Dim}, Data: h.Residual(s.search.Dim)})
+		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{s.search.Dim + 1, s.search.Size}, Data: h.Parameters(s.search.Size, s.search.Dim)})
 	}
 	if s.found == nil || s.step == 0 {
 		return nil

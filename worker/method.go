@@ -18,7 +18,7 @@ type method interface {
 	// embed returns the images that the state at hand is evaluated on, with their embeddings.
 	embed(ctx context.Context, g *generation) (embedded, error)
 	// calibrate adds the threshold for "unknown" to their evaluation, and what else the method knows.
-	calibrate(ctx context.Context, e *Evaluation, of embedded) error
+	calibrate(ctx context.Context, g *generation, e *Evaluation, of embedded) error
 	// test scores the best model on the test images.
 	test(ctx context.Context, g *generation) (*evaluate.Findings, error)
 	// heads are the tensors that a checkpoint has beside the network.

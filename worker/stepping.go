@@ -25,6 +25,7 @@ import (
 type stepping struct {
 	*trainer
 	testSplit *dataset.Split // once it is needed
+	sampled   *dataset.Split // see trainingSample
 }
 
 func (s *stepping) begin(ctx context.Context, g *generation) (advance func() error, end func(), err error) {
@@ -68,20 +69,27 @@ func (s *stepping) update(ctx context.Context, g *generation, l *loader.Loader) 
 
 func (s *stepping) embed(ctx context.Context, g *generation) (embedded, error) {
 	data := s.cfg.Data
-	rows, err := s.embedSplit(ctx, g, data.Test, "test embeddings")
-	return embedded{data.Test, rows, evaluate.Known(data.Train, data.Test)}, err
+	test := embedded{split: data.Test, known: evaluate.Known(data.Train, data.Test)}
+	err := s.withInitialProjection(ctx, g, func() (err error) {
+		test.rows, err = s.embedSplit(ctx, g, data.Test, "test embeddings")
+		return err
+	})
+	return test, err
 }
 
-func (s *stepping) calibrate(ctx context.Context, e *Evaluation, of embedded) error {
-	if s.step == 0 && (s.inherits() || s.earlierHead && !compat.Of(s.cfg.Recipe).StrictSelection) {
+func (s *stepping) calibrate(ctx context.Context, g *generation, e *Evaluation, of embedded) (err error) {
+	if s.step == 0 && (s.inherits() || s.earlierHead && !compat.Of(s.cfg.Recipe).StrictSelection) && s.continuesParent() {
 		return s.defendParent(e)
+	}
+	if e.Sizes, err = s.scoreSizes(ctx, g, of); err != nil {
+		return err
 	}
 	if !s.cfg.Data.HeldOut {
 		return nil
 	}
 	var searches evaluate.Searches
 	queries, gallery := evaluate.Queries(of.split, of.rows)
-	err := searches.Add(ctx, queries, gallery, of.known, s.cfg.Threads)
+	err = searches.Add(ctx, queries, gallery, of.known, s.cfg.Threads)
 	e.Threshold, e.NoThreshold = searches.Calibrate(len(s.classes.Classes))
 	e.TradeOff = searches.TradeOff()
 	return err
@@ -89,6 +97,16 @@ func (s *stepping) calibrate(ctx context.Context, e *Evaluation, of embedded) er
 
 // inherits reports whether the run goes on from another one's model, with that run's split.
 func (s *stepping) inherits() bool { return s.plan != nil && s.plan.Inherited }
+
+// continuesParent reports whether the run begins with the embeddings of an earlier run. Only then may step 0 stand for that run.
+func (s *stepping) continuesParent() bool {
+	r := s.cfg.Recipe
+	parent, _ := split.FindParent(r.Model.Pretrained) // loading it says what is wrong
+	if compat.Of(r).AnyParentIsKept && !headsearch.IsShort(r) {
+		return parent != nil || s.inherits()
+	}
+	return parent != nil && len(trained.Compare(r, parent.Recipe).Embedding) == 0
+}
 
 // defendParent makes the model that the earlier run has delivered, with its threshold, the one that step 0 stands for. A later step
 // replaces it only if it leads by a standard error.
@@ -99,11 +117,16 @@ func (s *stepping) defendParent(e *Evaluation) error {
 	}
 	whole := s.whole(now)
 	params, buffers := slices.Clone(whole.Params), slices.Clone(whole.Buffers)
-	parent, err := trained.Begin(s.cfg.Recipe.Model, whole.Network, params, buffers, "")
+	parent, err := trained.BeginRun(s.cfg.Recipe, s.cfg.Recipe.Model, whole.Network, params, buffers, "")
 	if err != nil {
 		return err
 	}
-	if e.Margin, e.Threshold = e.Compared().Metrics.StandardError(), trained.ThresholdOf(parent.Manifest); e.Threshold == nil {
+	e.Margin = e.Compared().Scores().Margin()
+	if compat.Of(s.cfg.Recipe).SelectsByRecall {
+		e.Margin = e.Compared().Metrics.StandardError()
+	}
+	e.Threshold = trained.ThresholdOf(parent.Manifest)
+	if e.Threshold == nil {
 		e.NoThreshold = "the model of the earlier run, which is kept, has none"
 	}
 	s.standIn = &snapshot{manifest: parent.Manifest, tensors: append(weights.Tensors(whole.Network, params, buffers), parent.Heads...), record: parent.Record, copied: true}
@@ -129,6 +152,11 @@ func (s *stepping) test(ctx context.Context, g *generation) (*evaluate.Findings,
 	})
 	if err != nil || f.Untested != nil {
 		return f, err
+	}
+	if f.Validated && s.cfg.Recipe.Model.Pretrained != "" && s.best.BestAt > 0 {
+		if f.Initial, err = s.testInitial(ctx, g, test); err != nil {
+			return nil, err
+		}
 	}
 	return f, s.look(ctx, g, f, test)
 }
@@ -182,9 +210,9 @@ func (s *stepping) withBest(ctx context.Context, g *generation, missing *error, 
 
 // loadBest loads the best model as it is tested: that of the earlier run, if it is kept, from before its refit.
 func (s *stepping) loadBest(n *model.Network, params, buffers []float32) error {
-	if s.inherits() && s.best.BestAt == 0 {
+	if s.inherits() && s.best.BestAt == 0 && s.continuesParent() {
 		m, _ := split.Start(s.cfg.Recipe, s.plan, true)
-		_, err := trained.Begin(m, n, params, buffers, split.HeadBeforeRefit)
+		_, err := trained.BeginRun(s.cfg.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
 		return err
 	}
 	path, err := s.cfg.folder.FindBest(int64(s.best.BestAt))
@@ -205,7 +233,7 @@ func (s *stepping) fitted(sums []uint64) []uint64 { return sums[:len(s.cfg.Data.
 func (s *stepping) used(images []int, steps run.Step) []int {
 	seen := make([]bool, len(s.cfg.Data.Train.Images))
 	whitens, _ := s.cfg.Recipe.Whitening()
-	if whitens {
+	if whitens || headsearch.IsShort(s.cfg.Recipe) {
 		for _, i := range headsearch.WhiteningSample(s.classes.ByClass()) {
 			seen[i] = true
 		}

@@ -16,7 +16,7 @@ import (
 // and is undone if the step fails: step 0 is the pretrained model in every evaluation, checkpoint and worker that joins.
 func (s *stepping) withWhitenedHead(ctx context.Context, g *generation, update func() error) error {
 	first, _ := s.cfg.Recipe.Whitening()
-	if s.step > 0 || !first {
+	if s.step > 0 || !first && !headsearch.IsShort(s.cfg.Recipe) {
 		return update()
 	}
 	head, err := s.headParameters()
@@ -27,19 +27,28 @@ func (s *stepping) withWhitenedHead(ctx context.Context, g *generation, update f
 		return update()
 	}
 	untrained := slices.Clone(head)
-	whitened, err := s.fitWhitening(ctx, g)
+	fitted, err := s.fitInitialHead(ctx, g, first)
 	if err == nil {
-		err = s.setHead(whitened)
+		err = s.setHead(fitted)
 	}
 	if err != nil {
-		return fmt.Errorf("whitening the head: %w", err)
+		return fmt.Errorf("initialising the head: %w", err)
 	}
-	s.log.Info("the head is initialised with within-class whitening")
+	if first {
+		s.log.Info("the head is initialised with within-class whitening")
+	}
 	err = update()
 	if err != nil {
 		_ = s.setHead(untrained) // fails only after a divergence or the loss of the device, and then nobody takes this state
 	}
 	return err
+}
+
+func (s *stepping) fitInitialHead(ctx context.Context, g *generation, whiten bool) ([]float32, error) {
+	if headsearch.IsShort(s.cfg.Recipe) {
+		return s.fitShortHead(ctx, g, true, whiten)
+	}
+	return s.fitWhitening(ctx, g)
 }
 
 // withFinalWhitening calls update, and in the last step replaces the trained head by the whitening of the trained trunk. That is fitted
@@ -66,6 +75,9 @@ func (s *stepping) withFinalWhitening(ctx context.Context, g *generation, update
 
 // whitenTrunk is fitWhitening of the trunk's features. It leaves the head as it was.
 func (s *stepping) whitenTrunk(ctx context.Context, g *generation) ([]float32, error) {
+	if headsearch.IsShort(s.cfg.Recipe) {
+		return s.fitShortHead(ctx, g, false, true)
+	}
 	head, err := s.headParameters()
 	if err != nil {
 		return nil, err
@@ -81,7 +93,10 @@ func (s *stepping) whitenTrunk(ctx context.Context, g *generation) ([]float32, e
 // fitWhitening returns the parameters of the residual head that whitens the embeddings of a sample of the training images.
 func (s *stepping) fitWhitening(ctx context.Context, g *generation) ([]float32, error) {
 	ctx = phase.With(ctx, s.showPhases())
-	sample := s.classes.Select(headsearch.WhiteningSample(s.classes.ByClass()))
+	sample, err := s.trainingSample(ctx, g)
+	if err != nil {
+		return nil, err
+	}
 	rows, err := s.embedSplit(ctx, g, sample, "embeddings for whitening")
 	if err != nil {
 		return nil, err

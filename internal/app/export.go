@@ -30,7 +30,8 @@ func newExport() *cobra.Command {
 onnx         the whole model with head and L2 normalisation. The input is a batch of images (N x 3 x height x width,
              float32, RGB, normalised), the output their embeddings (N x dim; the dot product is the cosine
              similarity). The file's metadata describe the preprocessing.
-safetensors  the state dict: parameters and running statistics by name. ResNets use torchvision's names.
+safetensors  the state dict: parameters and running statistics by name. ResNets use torchvision's names. The
+             file's metadata describe the model, so metrix reads it back with its head.
 huggingface  a model folder that timm, transformers, sentence-transformers and metrix load, with preprocessing and a
              model card. The head is the classifier, so the normalised logits are the embeddings.
 

@@ -86,6 +86,13 @@ func (p *printer) summary(own job.Run, plan job.Outline, runs []report.Ran) (err
 	if err != nil {
 		return err
 	}
+	if caption, rows := report.SizeTable(own.Result); rows != nil {
+		p.line("\n%s\n", caption)
+		if err := report.Print(p.out, rows); err != nil {
+			return err
+		}
+		p.line("")
+	}
 	p.line("checkpoint  %s", own.Result.Checkpoint)
 	if own.Result.BestCheckpoint != "" {
 		p.line("best        %s", own.Result.BestCheckpoint)
@@ -159,12 +166,10 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 	case best != nil && best.Step == 0 && best.Margin > 0:
 		p.line("\nTraining did not help: no evaluation led the initial model by a standard error (%.1f), so the model of the earlier run is kept as it was delivered.", 100*best.Margin)
 		p.line("That model is not trained on any images or classes that you have added since. Search still finds them once they are in its index.")
-	case first != nil && best != nil && best.Compared().RecallAt1() <= first.RecallAt1():
-		kept := ""
-		if own.Recipe.Model.Pretrained != "" {
-			kept = ", which is kept as the best"
-		}
-		p.line("\nTraining did not help: no evaluation was better than that of the initial model%s.", kept)
+	case best != nil && best.Step == 0:
+		p.line("\nTraining did not help: no evaluation was clearly better than that of the initial model, which is kept as the best.")
+	case first != nil && best != nil && !improves(best, first):
+		p.line("\nTraining did not help: no evaluation was better than that of the initial model.")
 	}
 	_, whitensLast := own.Recipe.Whitening()
 	stoppedEarly := int64(own.Result.Steps) < own.Steps
@@ -174,14 +179,14 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		p.line("\nThe best model is that of the last step, which replaces the trained head by within-class whitening.")
 	case whitensLast && best.Step == own.Result.Steps-1 && !stoppedEarly:
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f. The last step tried within-class whitening, which did not help.", best.Step, 100*best.RecallAt1())
-	case best.Compared().RecallAt1() > final.Compared().RecallAt1():
-		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f.", best.Step, 100*best.RecallAt1())
+	case best.Step != final.Step:
+		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f and a MAP@R of %.1f.", best.Step, 100*best.RecallAt1(), 100*best.Metrics.MAPAtR)
 		if mixingMayHelp(own.Recipe, best.RecallAt1()-final.Compared().RecallAt1()) {
 			p.line("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
 	}
 	if stoppedEarly {
-		p.line("\nEarly stopping after %d of %d steps: Recall@1 did not improve in %d evaluations.", own.Result.Steps, own.Steps, own.Recipe.Train.Patience)
+		p.line("\nEarly stopping after %d of %d steps: the model did not improve in %d evaluations.", own.Result.Steps, own.Steps, own.Recipe.Train.Patience)
 	}
 	if test != nil {
 		p.line("\nThese are validation scores. Test scores of the best models:\n")
@@ -195,6 +200,12 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		p.line("%d images in the batches replaced corrupt ones; the logs name the files", n)
 	}
 	return nil
+}
+
+// improves reports whether an evaluation has a higher sum of Recall@1 and MAP@R than another.
+func improves(e, other *rundir.Evaluation) bool {
+	merit := func(e *rundir.Evaluation) float64 { return e.Compared().Scores().Merit(false, rundir.Jobs{}, false) }
+	return merit(e) > merit(other)
 }
 
 // mixingMayHelp says whether a head that was trained without mixing lost so much Recall@1 while training went on that it should:
@@ -211,7 +222,7 @@ func (p *printer) advise(own job.Run, j *job.Job) {
 	p.line("")
 	p.next("embed", out, images, "--out", job.RunName(images)+".npy")
 	if own.Recipe.KeepsFeatures() && !bucket.Is(j.Data) {
-		p.line("or train all layers, in minutes: metrix train %s --from %s", quote(images), quote(out))
+		p.line("or train all layers, which can take hours on a CPU: metrix train %s --from %s", quote(images), quote(out))
 	}
 }
 

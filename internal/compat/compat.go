@@ -15,17 +15,17 @@ type Options struct {
 	StrictSelection  bool // any loss against the initial model rejects a candidate
 	AlwaysRefitsHead bool // the head search ignores data.refit
 	FeaturesByBatch  bool // it computes features as a training step does, and caches whole batches
-	PublishedPixels  bool // metrix train FOLDER crops elongated images, too
 
 	RoundedValidation bool // data.validation is rounded to 1/n, and holds out that much of the classes and again of the other images
 	SeparateClasses   bool // a class is held out without those that share a group with it
-	OnlyWeightsFrom   bool // --from RUN draws new proxies, and turns off the defaults for pretrained models
+	OnlyWeightsFrom   bool // --from RUN draws new proxies
 
 	EmbeddingsAcrossShards bool // embedding mixup ignores mix.partners
 	ConstantEMADecay       bool // the EMA has no warm-up
-	GoDecoder              bool // data.decoder is go by default, also where libjpeg-turbo is installed
 	Float64Softmax         bool // arcface and cosface round as all other losses do
-	AliasedPositions       bool // position embeddings are interpolated as in the model's library, also for smaller images
+
+	SelectsByRecall bool // checkpoints are compared by Recall@1 alone
+	AnyParentIsKept bool // step 0 stands for the run of --from even if the model or its input differs, and a head is loaded as it is stored
 }
 
 // Of returns the options of a recipe.
@@ -34,10 +34,11 @@ func Of(r *recipe.Recipe) Options {
 	return Options{
 		Halves: legacy || r.Data.Protocol == recipe.ProtocolHalves, DisjointClasses: legacy, FeaturesBySplit: legacy && !r.Searches(), FirstDefaults: legacy,
 		Ungrouped: legacy || first, StrictSelection: legacy || first, AlwaysRefitsHead: first,
-		FeaturesByBatch: legacy || first, PublishedPixels: legacy || first,
+		FeaturesByBatch:   legacy || first,
 		RoundedValidation: legacy || r.Version < 3, SeparateClasses: r.Version < 3, OnlyWeightsFrom: r.Version < 3,
-		EmbeddingsAcrossShards: r.Version < 4, ConstantEMADecay: r.Version < 4, GoDecoder: legacy || r.Version < 4,
-		Float64Softmax: r.Version < 4, AliasedPositions: legacy || r.Version < 4,
+		EmbeddingsAcrossShards: r.Version < 4, ConstantEMADecay: r.Version < 4,
+		Float64Softmax:  r.Version < 4,
+		SelectsByRecall: r.Version < 5, AnyParentIsKept: r.Version < 5,
 	}
 }
 

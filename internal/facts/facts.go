@@ -45,6 +45,8 @@ type Model[R any] struct {
 
 	// Settings are what the files of a published model say, as values by their keys.
 	Settings map[string]string
+	// OwnPool, if not empty, is the pooling of the model's library, which commands without a recipe use.
+	OwnPool string
 	// Guess, if the files do not describe the preprocessing, returns the usual one of an architecture, and whose that is.
 	Guess func(arch string) (settings map[string]string, whose string)
 	// Gaps are the parts of its description that metrix cannot use.

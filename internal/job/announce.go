@@ -66,6 +66,7 @@ func (p *preparation) announce(context.Context) error {
 		}
 		p.Say("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
 		p.each("Note:", seenByParent(r, plan, start, head)...)
+		p.each("Note:", p.seenByExport(begun.Manifest))
 	}
 	return usererror.Mark(err)
 }
@@ -111,6 +112,14 @@ func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head s
 		leaks = append(leaks, text)
 	}
 	return leaks
+}
+
+// seenByExport says so if the run begins from an export that may have been trained on what is tested.
+func (p *preparation) seenByExport(m checkpoint.Manifest) string {
+	if p.initial == nil || p.initial.Recipe == nil || p.initial.Checkpoint || p.Recipe.Data.Protocol == recipe.ProtocolAll {
+		return ""
+	}
+	return cmp.Or(trainedClasses(p.Recipe, m, nil, p.Split), "an export does not record its training images; if some are tested here, the scores are too high")
 }
 
 // trainedClasses says so if the model of a checkpoint was trained on classes that are tested.

@@ -60,7 +60,9 @@ func once[T any](s *survey, measure func() (T, error), key ...any) (T, error) {
 }
 
 func (s *survey) model(name string) (*facts.Model[recipe.Recipe], error) {
-	return once(s, func() (*facts.Model[recipe.Recipe], error) { return trained.Describe(s.ctx, name, s.Fetching) }, "model", name)
+	m, err := once(s, func() (*facts.Model[recipe.Recipe], error) { return trained.Describe(s.ctx, name, s.Fetching) }, "model", name)
+	s.initial = cmp.Or(s.initial, m)
+	return m, err
 }
 
 func (s *survey) weightScale(r *recipe.Recipe) float64 {

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -64,6 +65,7 @@ type preparation struct {
 	Job
 	parent  func() (*split.Parent, error) // resolves --from or model.pretrained once; nil until the recipe is read
 	origins []recipe.Origin
+	initial *facts.Model[recipe.Recipe] // nil if the resolver has not asked for it
 
 	hasTurbo func() bool // whether this machine has libjpeg-turbo
 }

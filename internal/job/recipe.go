@@ -49,7 +49,7 @@ func (p *preparation) resolve(ctx context.Context) error {
 		return usererror.Mark(err)
 	}
 	p.Recipe, p.origins = r, origins
-	p.sayNotes(notes)
+	p.sayNotes(append(notes, p.differencesFromInitial()...))
 	return nil
 }
 

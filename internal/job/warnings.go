@@ -52,3 +52,30 @@ func repeatedImages(images int, train *dataset.Split) string {
 	}
 	return fmt.Sprintf("batch.images is %d, but no class has more than %d training images, so every batch contains some images more than once.", images, largest)
 }
+
+// differencesFromInitial says in what the run differs from the model that it starts from.
+func (p *preparation) differencesFromInitial() (notes []string) {
+	r, m := p.Recipe, p.initial
+	if m == nil {
+		return nil
+	}
+	if m.Recipe == nil {
+		if m.OwnPool != "" && r.Model.Pool == "class" {
+			notes = append(notes, fmt.Sprintf("this run adds max pooling to the average pooling of %s, so its zero-shot scores differ from those of metrix eval; "+
+				"--set model.pool=%s pools alike", m.Name, m.OwnPool))
+		}
+		return notes
+	}
+	d := trained.Compare(r, m.Recipe)
+	if len(d.Embedding) > 0 {
+		notes = append(notes, fmt.Sprintf("this run does not begin with the embeddings of %s, since %s", m.Name, strings.Join(d.Embedding, ", ")))
+	}
+	if len(d.Training) > 0 {
+		notes = append(notes, fmt.Sprintf("this run trains differently than %s: %s", m.Name, strings.Join(d.Training, ", ")))
+	}
+	was, now := m.Recipe.Data, r.Data
+	if m.Checkpoint && p.From != "" && was.Label+was.Pattern != "" && (was.Label != now.Label || was.Pattern != now.Pattern) {
+		notes = append(notes, "the labels are not read with the --label or --pattern of the earlier run")
+	}
+	return notes
+}

@@ -80,10 +80,8 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 
 // write writes all files to an empty folder.
 func write(ctx context.Context, folder string, n *trained.Network, t *timmModel, cfg map[string]any) (err error) {
-	own := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Converted: t.converted}
-	if threshold := n.Threshold(); threshold != nil {
-		own.Threshold = *threshold
-	}
+	own := n.Description()
+	own.Converted = t.converted
 	if own.Weights, err = writeTensors(filepath.Join(folder, weightsFile), t.tensors); err != nil {
 		return err
 	}

@@ -162,7 +162,7 @@ func (t *timmModel) foldHead(r recipe.Model, dim int) {
 			w[i] = float64(v)
 		}
 	}
-	if r.Head == "none" || r.Head == "residual" {
+	if r.Head == "none" || r.Head == "residual" && in == dim { // a shorter one is a linear layer
 		for i := range dim {
 			w[i*dim+i]++
 		}

@@ -37,8 +37,12 @@ func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 		settings = append(settings, overrides(guessed)...)
 		n.note("no file such as preprocessor_config.json says how to prepare its images; guessing as for %s: %s", whose, strings.Join(overrides(guessed), " "))
 	}
-	if arch, _ := model.Find(n.spec.Arch); arch.Patch == 0 && arch.Pool == nil { // as timm and transformers pool
-		settings = append(settings, "model.pool=mean")
+	if m.OwnPool != "" {
+		settings = append(settings, "model.pool="+m.OwnPool)
+	}
+	if n.hasHead {
+		n.note("it has a trained head (embedding.weight), but does not say how that pools; the head is not used, so these are not the embeddings of its run. " +
+			"Export the run again, or give its folder")
 	}
 	return n.recipeOf(settings)
 }
@@ -96,6 +100,9 @@ func (n *Network) Describe(ctx context.Context) (*facts.Model[recipe.Recipe], er
 		}
 	}
 	maps.Copy(m.Settings, n.trunkSettings())
+	if arch, known := model.Find(n.spec.Arch); known && arch.Patch == 0 && arch.Pool == nil { // as timm and transformers pool
+		m.OwnPool = "mean"
+	}
 	if n.pixels != nil && n.badPixels == nil {
 		maps.Copy(m.Settings, n.pixels.settings())
 	} else if n.badPixels == nil {
@@ -166,6 +173,7 @@ func (n *Network) recognise(ctx context.Context) (model.Spec, error) {
 	if err != nil {
 		return model.Spec{}, err
 	}
+	n.hasHead = slices.ContainsFunc(tensors, func(t checkpoint.Tensor) bool { return t.Name == "embedding.weight" })
 	for _, arch := range model.Architectures() {
 		for _, registers := range []int{0, 4} {
 			spec := model.Spec{Arch: arch, Side: 224, Dim: 2, Registers: registers}

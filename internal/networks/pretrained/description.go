@@ -27,9 +27,12 @@ type description struct {
 func (n *Network) look(ctx context.Context) error {
 	if !n.looked {
 		n.looked = true
-		if n.description, n.err = n.describe(ctx); n.err == nil && n.export != nil {
+		n.description, n.err = n.describe(ctx)
+		switch {
+		case n.err != nil, n.OwnPixels():
+		case n.export != nil:
 			n.originals, n.err = n.findOriginals(ctx)
-		} else if n.err == nil && n.pixels == nil && n.badPixels == nil {
+		case n.pixels == nil && n.badPixels == nil:
 			n.err = n.readProcessor(ctx)
 		}
 	}
@@ -53,6 +56,13 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	described := false
 	if config != nil {
 		d, described = describeConfig(config)
+	}
+	if n.single != "" || config == nil && n.client == nil { // the config.json of a folder has the last word
+		export, err := n.fileExport(ctx)
+		if err != nil || export != nil {
+			n.export = export
+			return description{}, err
+		}
 	}
 	if !described || d.badModel != nil || strings.HasPrefix(n.single, "open_clip") {
 		switch text, other := n.read(ctx, n.file, "open_clip_config.json"); {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
@@ -22,16 +23,21 @@ const (
 	ExportFormat  = 1
 )
 
-// Export says how metrix loads a folder that it has exported.
+// Export is the description of a model that every export of metrix carries: in config.json of a folder, or in the metadata of a file.
 type Export struct {
-	Format    int      `json:"format"`
-	Recipe    string   `json:"recipe"`
-	Threshold float64  `json:"threshold,omitempty"`
+	Format    int     `json:"format"`
+	Recipe    string  `json:"recipe"` // has the architecture, the head and the preprocessing
+	Threshold float64 `json:"threshold,omitempty"`
+	// Classes are those that it was trained on, as a checkpoint's manifest has them; nil if that is unknown.
+	Classes *string `json:"class_hashes,omitempty"`
+
+	// These are of a folder.
 	Weights   string   `json:"weights_sha256"`
 	Originals string   `json:"originals_sha256"`
 	Converted []string `json:"converted"` // tensors of model.safetensors in whose place those of OriginalsFile count
 
 	recipe *recipe.Recipe
+	inFile bool // it comes from the metadata of the weights
 }
 
 // parseExport returns nil for a config.json that metrix has not written.
@@ -40,8 +46,13 @@ func parseExport(config []byte) (*Export, error) {
 	if json.Unmarshal(config, &keys) != nil || keys[ExportKey] == nil {
 		return nil, nil
 	}
+	return decodeExport(keys[ExportKey], "config.json")
+}
+
+// decodeExport reads the value of ExportKey in some place.
+func decodeExport(text []byte, place string) (*Export, error) {
 	e := new(Export)
-	err := json.Unmarshal(keys[ExportKey], e)
+	err := json.Unmarshal(text, e)
 	if e.Format > ExportFormat {
 		return nil, fmt.Errorf("a newer metrix has exported it: it has format %d, and this version reads up to %d", e.Format, ExportFormat)
 	}
@@ -49,10 +60,14 @@ func parseExport(config []byte) (*Export, error) {
 		e.recipe, err = recipe.Parse("its recipe", []byte(e.Recipe), nil)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the key %s of config.json cannot be read: %w; export the run again", ExportKey, err)
+		return nil, fmt.Errorf("the key %s of %s cannot be read: %w; export the run again", ExportKey, place, err)
 	}
+	e.recipe.Model.LoRA = 0 // the adapters are merged
 	return e, nil
 }
+
+// Export returns what the network says of itself if metrix has exported it, or nil. It is known when Exported is.
+func (n *Network) Export() *Export { return n.export }
 
 // Exported returns the recipe of the run that metrix has exported as this network, or nil. It is known once Describe, Recipe or Tensors has succeeded.
 func (n *Network) Exported() *recipe.Recipe {
@@ -87,13 +102,24 @@ func (n *Network) restore(tensors []checkpoint.Tensor) ([]checkpoint.Tensor, err
 	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(n.export.Converted, t.Name) }), originals...), err
 }
 
-// exportedRecipe is that of the pretrained model with its head. Its pixels are Pillow's, so that all who load the folder agree.
+// exportedRecipe is that of the pretrained model with its head. A folder has Pillow's pixels, so that all who load it agree.
 func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 	begun := n.export.recipe
-	settings := begun.Settings("data.fit", "data.filter", "data.mean", "data.std", "data.size", "data.width", "data.resize", "data.exif_rotation",
-		"model.arch", "model.norm", "model.width", "model.pool", "model.registers", "model.dim", "model.head")
-	if begun.Data.Filter == dataset.FilterBilinear {
+	var keys []string
+	for _, section := range recipe.Reference() {
+		for _, key := range section.Keys {
+			keys = append(keys, key.Path)
+		}
+	}
+	settings := begun.Settings(slices.DeleteFunc(keys, func(key string) bool { return facts.RoleOf(key) != facts.Embedding })...)
+	if !n.export.inFile {
+		settings = append(settings, "data.store=0", "data.decoder="+dataset.DecoderGo)
+	}
+	if !n.export.inFile && begun.Data.Filter == dataset.FilterBilinear {
 		settings = append(settings, "data.filter="+dataset.FilterExact)
 	}
 	return n.recipeOf(append(settings, fmt.Sprint("eval.threshold=", n.export.Threshold)))
 }
+
+// OwnPixels reports whether the network is a file that metrix has exported, whose recipe names the decoder of its run.
+func (n *Network) OwnPixels() bool { return n.export != nil && n.export.inFile }

@@ -38,6 +38,7 @@ type Network struct {
 	looked    bool
 	err       error
 	export    *Export // nil unless metrix has exported it
+	hasHead   bool    // its weights have an embedding layer, and nothing describes them
 	originals string  // the path of its OriginalsFile
 	description
 }

@@ -141,6 +141,7 @@ func readPretrained(path, parent string) (m checkpoint.Manifest, files map[strin
 		tensors, err := n.Tensors(context.Background(), parent)
 		if n.Exported() != nil {
 			m.Recipe = string(n.Exported().Canonical())
+			m.Extra = provenanceOf(n.Export())
 		}
 		return m, map[string][]checkpoint.Tensor{rundir.ModelFile: tensors}, err
 	}

@@ -1,12 +1,14 @@
 package trained
 
 import (
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
@@ -25,6 +27,11 @@ func (n *Network) Exported() (m weights.Model, err error) {
 	if t := n.Threshold(); t != nil {
 		m.Metadata["threshold"] = strconv.FormatFloat(*t, 'f', 4, 64)
 	}
+	description, err := json.Marshal(n.Description())
+	if err != nil {
+		return m, err
+	}
+	m.Metadata[pretrained.ExportKey] = string(description)
 	if err := n.Fill(network, m.Params, m.Buffers); err != nil {
 		return m, err
 	}

@@ -18,8 +18,9 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Network is a network with the recipe that says what it is and which pixels it wants. That of a published network
-// leaves it untouched: its features are the embedding.
+// Network describes a model, whether it is a checkpoint, an export or a published one. Recipe has its architecture, its head and its
+// preprocessing (facts.RoleOf), Threshold its threshold, and ClassesOf(Manifest) what it was trained on. The recipe of a published
+// network leaves it untouched: its features are the embedding.
 type Network struct {
 	Path     string // of the checkpoint on this machine, or the name of the published network with its commit
 	Manifest checkpoint.Manifest
@@ -51,13 +52,17 @@ func (n *Network) describe(ctx context.Context, found *pretrained.Network) (err 
 	if n.Recipe, err = found.Recipe(ctx); err != nil {
 		return fmt.Errorf("no checkpoint, and no pretrained model that metrix can use: %w", err)
 	}
-	if dataset.HasTurbo() { // the pixels with which it was trained; no run depends on them
+	switch {
+	case !dataset.HasTurbo():
+		n.Recipe.Data.Decoder = dataset.DecoderGo
+	case !found.OwnPixels(): // the pixels with which it was trained; no run depends on them
 		n.Recipe.Data.Decoder = dataset.DecoderTurbo
 	}
 	n.Path, n.FromExport = found.Name, found.Exported() != nil
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
 		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: found.SHA256}},
+		Extra: provenanceOf(found.Export()),
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -48,6 +49,26 @@ func ClassesOf(m checkpoint.Manifest) Classes {
 		c[[classHashBytes]byte(hash)] = true
 	}
 	return c
+}
+
+// provenanceOf returns what the manifest of an export's checkpoint said of its training, or nil.
+func provenanceOf(e *pretrained.Export) map[string]string {
+	if e == nil || e.Classes == nil {
+		return nil
+	}
+	return map[string]string{classesKey: *e.Classes}
+}
+
+// Description is what an export carries of the network.
+func (n *Network) Description() pretrained.Export {
+	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical())}
+	if threshold := n.Threshold(); threshold != nil {
+		e.Threshold = *threshold
+	}
+	if classes, known := n.Manifest.Extra[classesKey]; known {
+		e.Classes = &classes
+	}
+	return e
 }
 
 // Write records the classes, and more by their names, in a manifest.
@@ -122,7 +143,7 @@ func OwnData(m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *spl
 		return false
 	}
 	if classes := ClassesOf(m); classes != nil {
-		return len(classes.Among(set.Pool().Classes)) > 0
+		return m.Step == 0 || len(classes.Among(set.Pool().Classes)) > 0 // the initial model of a run has seen none of its classes
 	}
 	return len(set.ClassesInBoth()) == 0
 }

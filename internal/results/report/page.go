@@ -107,6 +107,7 @@ func (r *Ran) show() (*watch.Run, error) {
 		return nil, err
 	}
 	out := &watch.Run{Name: r.Name, History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
+	out.SizesCaption, out.Sizes = SizeTable(r.result)
 	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)
 	switch n, err := rundir.ReadNeighbours(r.out); {
 	case err == nil:

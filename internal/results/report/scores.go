@@ -66,6 +66,9 @@ func TestTable(runs []Ran) (rows [][]string) {
 			if rows == nil {
 				rows = append(rows, Header(test.Metrics))
 			}
+			if initial := r.result.Tested.Initial; initial != nil && len(rows) == 1 {
+				rows = append(rows, Rows(r.initial(), initial)...)
+			}
 			name := r.Name
 			if best := r.result.Best; best != nil && best.Step == 0 && len(runs) == 1 && !r.Recipe.DeliversLast() {
 				name = r.initial()
@@ -163,6 +166,37 @@ func CandidateTable(all []rundir.Candidate) [][]string {
 		rows = append(rows, row)
 	}
 	return rows
+}
+
+// SizeTable is the scores of a run's last model with fewer dimensions, and what they are of; nil if it has none.
+func SizeTable(r *rundir.Result) (caption string, rows [][]string) {
+	if r.Final == nil || len(r.Final.Sizes) == 0 {
+		return "", nil
+	}
+	rows = [][]string{{"dimensions"}}
+	for _, size := range r.Final.Sizes {
+		row := []string{strconv.Itoa(size.Dim)}
+		both := size.Known.Queries > 0 && size.New.Queries > 0
+		for i, t := range []rundir.Tally{size.Known, size.New} {
+			if t.Queries == 0 {
+				continue
+			}
+			kind := ""
+			if both {
+				kind = []string{"known ", "new "}[i]
+			}
+			if len(rows) == 1 {
+				rows[0] = append(rows[0], kind+"R@1", kind+"MAP@R")
+			}
+			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))
+		}
+		rows = append(rows, row)
+	}
+	of := "Validation scores"
+	if r.Final.Chosen() == nil && (r.Tested == nil || !r.Tested.Validated) {
+		of = "Test scores"
+	}
+	return of + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
 }
 
 // Print aligns columns, the first to the left.

@@ -37,6 +37,30 @@ func tally(m *retrieval.Metrics) Tally {
 	return Tally{m.Queries, recall, m.MAPAtR}
 }
 
+// Size is the scores that a model has in validation if its embeddings are projected to fewer dimensions.
+type Size struct {
+	Dim int `json:"dim"`
+	Jobs
+}
+
+// Merit is the figure by which checkpoints and heads are selected: the sum of Recall@1 and MAP@R, of known and of new classes. The best of
+// many trained models looks better than it is, so these lose Margin. A model that is Worse than the initial one is below all others.
+func (j Jobs) Merit(trained bool, initial Jobs, strict bool) float64 {
+	merit := j.Known.RecallAt1 + j.Known.MAPAtR + j.New.RecallAt1 + j.New.MAPAtR
+	if trained {
+		merit -= j.Margin()
+	}
+	if j.Worse(initial, strict) {
+		merit -= 4
+	}
+	return merit
+}
+
+// Margin is the largest standard error that a recall of so many queries has.
+func (j Jobs) Margin() float64 {
+	return 0.5 / math.Sqrt(float64(max(j.Known.Queries+j.New.Queries, 1)))
+}
+
 // Worse reports whether Recall@1 or MAP@R, of known or of new classes, is below that of another model: at all if strict, and otherwise
 // by more than a standard error and one query.
 func (j Jobs) Worse(other Jobs, strict bool) bool {

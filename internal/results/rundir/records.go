@@ -2,6 +2,7 @@ package rundir
 
 import (
 	"cmp"
+
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -33,10 +34,12 @@ type Evaluation struct {
 	NoThreshold string `json:"no_threshold,omitempty"`
 	// TradeOff is what other thresholds do in validation.
 	TradeOff []Effect `json:"trade_off,omitempty"`
-	// Margin, in the evaluation of step 0, is the Recall@1 by which a later model must lead to replace the initial one.
+	// Margin is above 0 in the evaluation of step 0 if that stands for the model of an earlier run. A later one must lead by so much.
 	Margin float64 `json:"margin,omitempty"`
 	// Candidates are the best of each kind of head that model.search has validated.
 	Candidates []Candidate `json:"candidates,omitempty"`
+	// Sizes, in the last evaluation, are the scores with fewer dimensions.
+	Sizes []Size `json:"sizes,omitempty"`
 }
 
 // Jobs returns the scores of known classes and of new ones; zeros unless there are both.
@@ -47,10 +50,13 @@ func (e *Evaluation) Jobs() (scores Jobs) {
 	return scores
 }
 
+// Scores is Jobs, or the scores of all queries if they are of one kind.
+func (e *Evaluation) Scores() Jobs { return cmp.Or(e.Jobs(), Jobs{Known: tally(&e.Metrics)}) }
+
 // Compared returns the scores by which the evaluations of a run are compared: those of the queries that all of them took.
 func (e *Evaluation) Compared() *Evaluation { return cmp.Or(e.Sample, e) }
 
-// RecallAt1 is the figure by which evaluations are compared, in [0, 1].
+// RecallAt1 is in [0, 1].
 func (e *Evaluation) RecallAt1() float64 {
 	r, _ := e.Metrics.RecallAt(1)
 	return r

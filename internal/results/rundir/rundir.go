@@ -31,7 +31,7 @@ const (
 	checkpointsName = "checkpoints"
 	twinName        = "plain" // the folder of the run without mixing that a recipe with compare asks for
 	refitName       = "refit" // that of the run on all images, after one that held some out
-	bestName        = "best"  // the checkpoint with the best Recall@1
+	bestName        = "best"  // the checkpoint that Selection has chosen
 	coordinatorName = "coordinator"
 	logsName        = "logs" // of the workers that metrix train has started
 )

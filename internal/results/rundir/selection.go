@@ -8,14 +8,40 @@ import (
 
 // Selection is the best of the evaluations so far. Workers, results and reports all choose with it.
 type Selection struct {
-	Best   float64 // the Recall@1 to beat; -1 if no model is the best yet
+	Best   float64 // the Recall@1 of the best model; -1 if no model is the best yet
 	BestAt run.Step
-	Floor  Jobs `json:",omitzero"` // the scores of step 0
+	Merit  float64 `json:",omitzero"` // to beat
+	Floor  Jobs    `json:",omitzero"` // the scores of step 0
 }
 
-// Offer reports whether an evaluation is the best so far: by Recall@1, and without a loss against a pretrained model on known or new classes. The
-// best one is the best again if it is repeated, as after the loss of rank 0.
+// Offer reports whether an evaluation is the best so far, by the rule of Jobs.Merit. The best one is the best again if it is repeated, as
+// after the loss of rank 0.
 func (s *Selection) Offer(r *recipe.Recipe, e *Evaluation) bool {
+	if compat.Of(r).SelectsByRecall {
+		return s.offerByRecall(r, e)
+	}
+	e = e.Compared()
+	scores := e.Scores()
+	merit := scores.Merit(e.Step > 0, s.Floor, compat.Of(r).StrictSelection)
+	switch {
+	case e.Step == 0:
+		if r.Model.Pretrained == "" { // random weights are nothing to fall back on, so they veto nothing
+			return false
+		}
+		s.Floor = scores
+		if r.DeliversLast() && !r.Searches() {
+			return false
+		}
+	case r.DeliversLast(), s.Best < 0:
+	case merit < s.Merit, merit == s.Merit && e.Step != s.BestAt:
+		return false
+	}
+	s.Best, s.BestAt, s.Merit = e.RecallAt1(), e.Step, merit
+	return true
+}
+
+// offerByRecall is Offer up to version 4: by Recall@1, and without a loss against a pretrained model on known or new classes.
+func (s *Selection) offerByRecall(r *recipe.Recipe, e *Evaluation) bool {
 	margin := e.Margin
 	e = e.Compared()
 	recall, scores := e.RecallAt1(), e.Jobs()

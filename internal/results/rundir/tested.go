@@ -14,6 +14,8 @@ type Tested struct {
 	Step        run.Step `json:"step"` // of the model
 	// Validated says that the evaluations of the run are of validation images. Otherwise they are of the test images.
 	Validated bool `json:"validated"`
+	// Initial has the test scores of the pretrained model, or of the earlier run, if the evaluations are of validation images.
+	Initial *Evaluation `json:"initial,omitempty"`
 	// Related is the number of test queries with a related or near-identical training image.
 	Related int `json:"queries_with_related_training_image"`
 	// Threshold is what the threshold for "unknown" does to the test images. NoThreshold says why validation has stored none.

@@ -40,6 +40,8 @@ type Run struct {
 
 	TradeOff        [][]string // thresholds for "unknown"; the first row has the names of the columns
 	TradeOffCaption string
+	Sizes           [][]string // scores by the size of the embedding, in the same form
+	SizesCaption    string
 }
 
 // Sample is sample neighbours and where the page gets their picture, "" for the page itself.
@@ -147,7 +149,7 @@ func (r *Run) Verdict() string {
 		return ""
 	}
 	for _, s := range scores[1:] {
-		if s.RecallAt1 > scores[0].RecallAt1 {
+		if s.RecallAt1+s.MAPAtR > scores[0].RecallAt1+scores[0].MAPAtR || s.RecallAt1 > scores[0].RecallAt1 {
 			return ""
 		}
 	}

@@ -15,6 +15,7 @@ import (
 // Findings are what the test stage has found.
 type Findings struct {
 	Scores    *rundir.Evaluation // nil if they are those of the best evaluation
+	Initial   *rundir.Evaluation // see rundir.Tested
 	Validated bool               // see rundir.Tested
 	Searches  Searches
 	Related   Related    // among the images that were embedded
@@ -55,7 +56,7 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 		result.Pending = split.RefitStage
 	}
 	best := cmp.Or(result.Best, result.Final, &rundir.Evaluation{})
-	t := &rundir.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Grouped: plan.Grouped}
+	t := &rundir.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Initial: f.Initial, Grouped: plan.Grouped}
 	result.Tested = t
 	if f.Untested != nil {
 		t.Warnings = []string{"the best model could not be tested: " + f.Untested.Error()}

@@ -2,7 +2,6 @@ package headsearch
 
 import (
 	"context"
-	"math"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
@@ -35,10 +34,15 @@ func (s *Search) score(ctx context.Context, dst []float32, h Head, f split.Fold)
 	if err != nil {
 		return err
 	}
+	return scoreRows(ctx, dst, queries, gallery, f.Known)
+}
+
+// scoreRows writes the sums of some queries to dst. The first known are of known classes.
+func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Rows, known int) error {
 	results, err := retrieval.Evaluate(ctx, queries, gallery, 0, queries.Len(), oneThread)
 	for q, r := range results {
 		sums := dst
-		if q >= f.Known {
+		if q >= known {
 			sums = dst[sumWidth/2:]
 		}
 		if r.Valid {
@@ -64,20 +68,9 @@ func tally(all []rundir.Candidate, sums []float32) {
 	}
 }
 
-// best returns the candidate with the highest sum of Recall@1 and MAP@R, among those that are not worse than the pretrained model,
-// beyond noise, if there are any. Of equals it is the first, which is the simplest. The best of many trained heads looks better than it is, so it must
-// win by the largest standard error that a recall of so many queries has.
+// best returns the candidate with the highest merit. Of equals it is the first, which is the simplest.
 func (s *Search) best(all []rundir.Candidate, base rundir.Candidate) (at int) {
-	merit := func(c rundir.Candidate) float64 {
-		m := c.Known.RecallAt1 + c.Known.MAPAtR + c.New.RecallAt1 + c.New.MAPAtR
-		if c.Steps > 0 {
-			m -= 0.5 / math.Sqrt(float64(max(c.Known.Queries+c.New.Queries, 1)))
-		}
-		if c.Worse(base.Jobs, s.Strict) {
-			m -= 4 // below all others
-		}
-		return m
-	}
+	merit := func(c rundir.Candidate) float64 { return c.Merit(c.Steps > 0, base.Jobs, s.Strict) }
 	for i, c := range all {
 		if merit(c) > merit(all[at]) {
 			at = i

@@ -25,11 +25,15 @@ import (
 // shrinkages are those that whitening is tried with, the most cautious first.
 var shrinkages = []float64{0.9, 0.7, 0.5, 0.3, 0.15, 0.05}
 
+// enoughQueries give Recall@1 a standard error below a point.
+const enoughQueries = 3000
+
 // Search is one search for a head.
 type Search struct {
 	Plan     *split.Plan
 	Features []float32 // Dim values for each image of the pool; zeros for a broken one
 	Dim      int
+	Size     int  // of the embeddings, at most Dim; 0 for Dim
 	Refits   bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
 	Strict   bool // see rundir.Jobs.Worse
 
@@ -47,6 +51,7 @@ type Search struct {
 // Result is what a search has found.
 type Result struct {
 	Candidates []rundir.Candidate // the best of each kind, the pretrained model first
+	Sizes      []rundir.Size      // of the chosen one, in validation
 	Validated  Head               // the chosen one, fitted on the first fold of validation; nil without one
 	Tested     Head               // fitted on Plan.Test.Train
 	Final      Head               // the one that is delivered
@@ -81,16 +86,13 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 
 // affordable returns as many folds as give enough queries, or as wide features allow, each with a limited number of queries.
 func (s *Search) affordable(all []split.Fold) (folds []split.Fold) {
-	const (
-		enough = 3000 // queries: Recall@1 then has a standard error below a point
-		usual  = 768  // features
-	)
+	const usual = 768 // features
 	queries := 0
 	for _, f := range all {
-		if len(folds) > 0 && (queries >= enough || len(folds)*s.Dim*s.Dim >= 2*usual*usual) {
+		if len(folds) > 0 && (queries >= enoughQueries || len(folds)*s.Dim*s.Dim >= 2*usual*usual) {
 			break
 		}
-		if every := 2 * len(f.Queries) / enough; every > 1 {
+		if every := 2 * len(f.Queries) / enoughQueries; every > 1 {
 			var some []int
 			for i := 0; i < len(f.Queries); i += every {
 				some = append(some, f.Queries[i])
@@ -226,6 +228,9 @@ func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []spl
 		return err
 	}
 	head := func(i int) Head { return all[i*width:][:width] }
+	if r.Sizes, err = s.project(ctx, all, heads, len(folds), len(validation)); err != nil {
+		return err
+	}
 	r.Tested, r.Final = head(0), head(len(folds)-1)
 	var searches evaluate.Searches
 	for i, f := range validation {

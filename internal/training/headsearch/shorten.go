@@ -1,0 +1,223 @@
+package headsearch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"gonum.org/v1/gonum/mat"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// A residual head with fewer dimensions than there are features is a linear layer: a head of the full size, followed by a projection on
+// the principal axes of its embeddings of the training images (PCA). The embeddings are not centred, so the projection keeps their dot
+// products as well as any can, and it commutes with the L2 norm.
+
+// FullSize returns a recipe with the residual head that has as many dimensions as the trunk has features.
+func FullSize(r *recipe.Recipe) *recipe.Recipe {
+	full, m := *r, r.Model
+	spec := model.Spec{Arch: m.Arch, Side: r.Data.Size, ImageWidth: r.Data.Width, Norm: m.Norm, Width: m.Width, Registers: m.Registers, Pool: m.Pool}
+	full.Model.Head = "residual"
+	full.Model.Dim = spec.Pooled()
+	return &full
+}
+
+// IsShort reports whether the head of a recipe ends in a projection.
+func IsShort(r *recipe.Recipe) bool {
+	return r.Model.Head == "residual" && r.Model.Dim < FullSize(r).Model.Dim
+}
+
+// PrincipalAxes returns the rotation after which the first values of the embeddings that h gives rows x have the largest mean squares.
+func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, error) {
+	const block = 1024 // rows whose products are summed in float32
+	moments, products := make([]float64, dim*dim), make([]float32, dim*dim)
+	for rows := range slices.Chunk(x, block*dim) {
+		y, err := h.Apply(ctx, rows, dim)
+		if err != nil {
+			return nil, err
+		}
+		unit := make([]float32, len(y))
+		metrix.Normalize(unit, y, dim)
+		columns := retrieval.Rows{X: transpose(unit, dim), Dim: len(unit) / dim}
+		if err := retrieval.Products(ctx, products, columns, columns, oneThread); err != nil {
+			return nil, err
+		}
+		for i, v := range products {
+			moments[i] += float64(v)
+		}
+	}
+	var eigen mat.EigenSym
+	if !eigen.Factorize(mat.NewSymDense(dim, moments), true) {
+		return nil, errors.New("the principal axes of the embeddings cannot be computed; the features may have diverged")
+	}
+	var vectors mat.Dense // a column for each eigenvalue, the smallest first
+	eigen.VectorsTo(&vectors)
+	axes := make(Head, dim*dim+dim)
+	for i := range dim {
+		for j := range dim {
+			axes[i*dim+j] = float32(vectors.At(j, dim-1-i))
+		}
+	}
+	return axes, nil
+}
+
+// rotated returns h followed by its principal axes. It gives the same similarities.
+func (h Head) rotated(ctx context.Context, x []float32, dim int) (Head, error) {
+	axes, err := PrincipalAxes(ctx, h, x, dim)
+	if err != nil {
+		return nil, err
+	}
+	return axes.after(ctx, h, dim)
+}
+
+// cut returns the head whose values after the first size are 0.
+func (h Head) cut(size, dim int) Head {
+	short := slices.Clone(h)
+	clear(short[size*dim : dim*dim])
+	clear(short[dim*dim+size:])
+	return short
+}
+
+// Parameters returns those of a network's head that computes the first size values of h.
+func (h Head) Parameters(size, dim int) []float32 {
+	if size == dim {
+		return h.Residual(dim)
+	}
+	return slices.Concat(h[:size*dim], h[dim*dim:][:size])
+}
+
+// Shorten returns the parameters of a head of size values. x are the embeddings that a residual head with the parameters full gives a
+// sample of the training images, and white, if not nil, is applied to them before the projection.
+func Shorten(ctx context.Context, full []float32, white Head, x []float32, size, dim int) ([]float32, error) {
+	h, err := white.rotated(ctx, x, dim)
+	if err != nil {
+		return nil, err
+	}
+	if h, err = h.after(ctx, fromResidual(full, dim), dim); err != nil {
+		return nil, err
+	}
+	return h.Parameters(size, dim), nil
+}
+
+// sizesOf lists the embedding sizes that are compared: the usual ones below dim, the run's own, and dim. It is empty if there is only one.
+func sizesOf(own, dim int) []int {
+	sizes := slices.DeleteFunc([]int{32, 64, 128, 256, 512, own, dim}, func(size int) bool { return size > dim })
+	slices.Sort(sizes)
+	sizes = slices.Compact(sizes)
+	if len(sizes) < 2 {
+		return nil
+	}
+	return sizes
+}
+
+// Truncated returns the first size values of each row, normalised.
+func Truncated(rows retrieval.Rows, size int) retrieval.Rows {
+	short := make([]float32, 0, rows.Len()*size)
+	for row := range slices.Chunk(rows.X, rows.Dim) {
+		short = append(short, row[:size]...)
+	}
+	rows.X, rows.Dim = make([]float32, len(short)), size
+	metrix.Normalize(rows.X, short, size)
+	return rows
+}
+
+// tallySizes gives sizes their scores, from the sums of one fold after the other.
+func tallySizes(sizes []int, sums []float32) (all []rundir.Size) {
+	scores := make([]rundir.Candidate, len(sizes))
+	tally(scores, sums)
+	for i, size := range sizes {
+		all = append(all, rundir.Size{Dim: size, Jobs: scores[i].Jobs})
+	}
+	return all
+}
+
+// ScoreSizes returns the scores that the embeddings of a split would have with fewer dimensions. The first known of its queries are of
+// known classes. The projection is fitted on the embeddings of some training images.
+func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.Split, known int, seed uint64) ([]rundir.Size, error) {
+	sizes := sizesOf(rows.Dim, rows.Dim)
+	if sizes == nil {
+		return nil, nil
+	}
+	axes, err := PrincipalAxes(ctx, nil, train.X, train.Dim)
+	if err != nil {
+		return nil, err
+	}
+	if rows.X, err = axes.Apply(ctx, rows.X, rows.Dim); err != nil {
+		return nil, err
+	}
+	sums := make([]float32, len(sizes)*sumWidth)
+	for i, size := range sizes {
+		queries, gallery := evaluate.Queries(split, Truncated(rows, size))
+		chosen := evaluate.SampleQueries(seed, queries.Len(), min(queries.Len(), enoughQueries))
+		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
+		if err := scoreRows(ctx, sums[i*sumWidth:], queries.Select(chosen), gallery, knownChosen); err != nil {
+			return nil, err
+		}
+	}
+	return tallySizes(sizes, sums), nil
+}
+
+// project scores the sizes on the folds of validation, which are count of folds from first on. If the search is for short embeddings, it
+// also cuts the head of each fold to that size, in place.
+func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fold, first, count int) ([]rundir.Size, error) {
+	own := cmp.Or(s.Size, s.Dim)
+	sizes := sizesOf(own, s.Dim)
+	lo, hi := first, first+count
+	if own < s.Dim {
+		lo, hi = 0, len(folds)
+	}
+	if sizes == nil || lo == hi {
+		return nil, nil
+	}
+	width, scored := s.Dim*s.Dim+s.Dim, len(sizes)*sumWidth
+	validates := func(fold int) bool { return fold >= first && fold < first+count }
+	all, err := s.Share(ctx, "projection", hi-lo, width+scored, func(ctx context.Context, i int, dst []float32) error {
+		fold := folds[lo+i]
+		rotated, err := Head(heads[(lo+i)*width:][:width]).rotated(ctx, s.rows(fold.Train), s.Dim)
+		if err != nil {
+			return err
+		}
+		copy(dst, rotated.cut(own, s.Dim))
+		if !validates(lo + i) {
+			return nil
+		}
+		return s.scoreSizes(ctx, dst[width:], rotated, fold, sizes)
+	})
+	if err != nil {
+		return nil, err
+	}
+	var sums []float32
+	for fold := lo; fold < hi; fold++ {
+		result := all[(fold-lo)*(width+scored):][:width+scored]
+		if own < s.Dim {
+			copy(heads[fold*width:], result[:width])
+		}
+		if validates(fold) {
+			sums = append(sums, result[width:]...)
+		}
+	}
+	if count == 0 {
+		return nil, nil
+	}
+	return tallySizes(sizes, sums), nil
+}
+
+// scoreSizes writes the sums of the first values of a head on a fold to dst, for each size.
+func (s *Search) scoreSizes(ctx context.Context, dst []float32, h Head, f split.Fold, sizes []int) error {
+	rows, err := s.Embed(ctx, h, f)
+	images := s.Plan.Split(f)
+	for i := 0; i < len(sizes) && err == nil; i++ {
+		queries, gallery := evaluate.Queries(images, Truncated(rows, sizes[i]))
+		err = scoreRows(ctx, dst[i*sumWidth:], queries, gallery, f.Known)
+	}
+	return err
+}

@@ -1,0 +1,49 @@
+package weights
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"io"
+	"maps"
+)
+
+// lengthBytes is the size of the number with which a safetensors file begins: the length of its header.
+const lengthBytes = 8
+
+// withMetadata passes a safetensors file on, and adds metadata to its header.
+type withMetadata struct {
+	w        io.Writer
+	metadata map[string]string
+	start    []byte // of the file, until it has the whole header
+	passed   bool   // the header is written
+}
+
+func (m *withMetadata) Write(p []byte) (int, error) {
+	if m.passed {
+		return m.w.Write(p)
+	}
+	m.start = append(m.start, p...)
+	if len(m.start) < lengthBytes {
+		return len(p), nil
+	}
+	end := lengthBytes + int(binary.LittleEndian.Uint64(m.start))
+	if len(m.start) < end {
+		return len(p), nil
+	}
+	metadata := maps.Clone(m.metadata)
+	metadata["format"] = "pt" // transformers refuses metadata without it
+	text, err := json.Marshal(metadata)
+	if err != nil {
+		return 0, err
+	}
+	header := append([]byte(`{"__metadata__":`), text...)
+	header = append(append(header, ','), bytes.TrimPrefix(m.start[lengthBytes:end], []byte("{"))...)
+	for len(header)%8 != 0 {
+		header = append(header, ' ')
+	}
+	file := append(binary.LittleEndian.AppendUint64(nil, uint64(len(header))), header...)
+	m.passed = true
+	_, err = m.w.Write(append(file, m.start[end:]...))
+	return len(p), err
+}
