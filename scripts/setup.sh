@@ -18,11 +18,21 @@ has_library() {
 
 has_onednn() { echo '#include <dnnl.h>' | ${CC:-gcc} -E -x c - >/dev/null 2>&1; }
 
+# package prints Debian's or Ubuntu's name of a package: the one that the package lists have, or else that of this distribution.
+# Ubuntu up to 24.04 has libturbojpeg, where Debian has libturbojpeg0.
+package() {
+    local debian=$1 ubuntu=$2 name
+    for name in "$debian" "$ubuntu"; do
+        apt-cache policy "$name" 2>/dev/null | grep -q 'Candidate: [^(]' && { echo "$name"; return; }
+    done
+    if grep -qs '^ID\(_LIKE\)\?=.*ubuntu' /etc/os-release; then echo "$ubuntu"; else echo "$debian"; fi
+}
+
 wanted=()
 has_compiler || wanted+=(gcc libc6-dev)
 has_onednn || wanted+=(libdnnl-dev)
 has_library libopenblas.so.0 || wanted+=(libopenblas0-pthread)
-has_library libturbojpeg.so.0 || wanted+=(libturbojpeg0)
+has_library libturbojpeg.so.0 || wanted+=("$(package libturbojpeg0 libturbojpeg)")
 # METRIX_TEST_ALL=yes says that the CUDA engine and the pages in a browser are to be tested too (scripts/test.sh).
 if [ -n "${METRIX_TEST_ALL:-}" ]; then
     command -v g++ >/dev/null || wanted+=(g++)

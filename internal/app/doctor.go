@@ -166,7 +166,7 @@ func printDoctor(out io.Writer, r *engines.Report) error {
 	if r.JPEGTurbo {
 		line("libjpeg-turbo", "found")
 	} else {
-		line("libjpeg-turbo", "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (apt-get install libturbojpeg0)")
+		line("libjpeg-turbo", "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (Debian: apt-get install libturbojpeg0; Ubuntu: libturbojpeg)")
 	}
 	fmt.Fprintln(w)
 	for _, e := range r.Engines {
