@@ -14,11 +14,16 @@ else
     exit 1
 fi
 [ -z "${PLATFORM:-}" ] || set -- --platform "$PLATFORM" "$@"
+built=()
 for image in ${IMAGES:-coordinator worker}; do
     file=deploy/docker/$image.Dockerfile
     [ "${build[0]}" = docker ] || set -- --ignorefile "$file.dockerignore" "$@"
     name=$(scripts/version.sh image "metrix-$image")
     "${build[@]}" "$@" --build-arg "LDFLAGS=$(scripts/version.sh ldflags)" -f "$file" -t "$name" .
+    built+=("$name")
+done
+# A build that fails must not leave some images of a release published.
+for name in "${built[@]}"; do
     [ "${PUSH:-}" != yes ] || "${build[0]}" push "$name"
 done
 "${images[@]}" | grep -E "REPOSITORY|metrix-"
