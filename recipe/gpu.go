@@ -16,7 +16,8 @@ func (r *Recipe) GPUAdvice(gpus int) (found []string) {
 	}
 	switch {
 	case shards < gpus:
-		found = append(found, fmt.Sprintf("%d of %d GPUs are idle, because batch.shards is %d and a worker opens at most one GPU for each shard; raise it, and the batch with it so that shards stay large", gpus-shards, gpus, shards))
+		found = append(found, fmt.Sprintf("%d of %d GPUs are idle, because batch.shards is %d and a worker opens at most one GPU for each shard; %s gives each a shard of the same size",
+			gpus-shards, gpus, shards, r.shardForEach(gpus)))
 	case shards%gpus != 0:
 		found = append(found, fmt.Sprintf("some GPUs are idle for a part of each step, because batch.shards (%d) is no multiple of their number (%d)", shards, gpus))
 	case rows < tinyShardRows && shards > gpus:
@@ -27,4 +28,14 @@ func (r *Recipe) GPUAdvice(gpus int) (found []string) {
 		found = append(found, fmt.Sprintf("shards of %d images are too small to keep a GPU busy; %s, which changes the result", rows, key))
 	}
 	return found
+}
+
+// shardForEach returns the overrides that enlarge the batch to so many shards.
+func (r *Recipe) shardForEach(gpus int) string {
+	b := r.Batch
+	classes := fmt.Sprint("--set batch.classes=", b.Classes/b.Shards*gpus)
+	if b.Micro > 0 || r.rows()/b.Shards == gpuShardRows && !r.live() { // the shards follow
+		return classes
+	}
+	return fmt.Sprint(classes, " --set batch.shards=", gpus)
 }

@@ -131,7 +131,9 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 func (t *trainer) train(ctx context.Context, g *generation) error {
 	t.generations++
 	if g.World != t.world && t.source.Accelerated {
-		for _, advice := range t.cfg.Recipe.GPUAdvice(g.World * engine.Devices(t.steps.Replica())) {
+		shards := *t.cfg.Recipe
+		shards.Engine.Precision = "bf16" // only the command knows whether the GPUs have it, and advises on it
+		for _, advice := range shards.GPUAdvice(g.World * engine.Devices(t.steps.Replica())) {
 			t.log.Warn(advice)
 		}
 	}

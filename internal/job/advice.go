@@ -37,7 +37,7 @@ type Machine struct {
 // Advice names what keeps the GPUs of a job waiting, or that it exceeds the memory of a machine without any.
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
-	gpus, _ := j.Target(r)
+	gpus, bf16 := j.Target(r)
 	if xla := gpus || r.Engine.Name == "xla"; xla && j.Resume {
 		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && earlierXLA.MatchString(m.Extra[checkpoint.Engine]) {
 			all = []string{checkpoint.OtherEngine}
@@ -56,7 +56,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if !gpus {
 		return all
 	}
-	g := dryrun.GPUs{Visible: engines.Visible(), Used: j.workers() * on.Devices.GPUs(), Cores: cmp.Or(on.Cores, runtime.GOMAXPROCS(0))}
+	g := dryrun.GPUs{Visible: engines.Visible(), Used: j.workers() * on.Devices.GPUs(), Cores: cmp.Or(on.Cores, runtime.GOMAXPROCS(0)), NoBF16: !bf16}
 	if g.Here = min(here*on.Devices.GPUs(), cmp.Or(g.Visible, g.Used)); on.Tasks {
 		g.Used, g.Here = r.Batch.Shards, g.Visible
 	}

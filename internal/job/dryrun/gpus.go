@@ -18,11 +18,16 @@ type GPUs struct {
 	Used    int // by all workers, here and elsewhere
 	Here    int // of them
 	Cores   int
+	NoBF16  bool // they have no tensor cores for it
 }
 
 // Advice names what keeps the GPUs waiting. It measures the data loader on the training images of set, if that is not nil.
 func (g GPUs) Advice(ctx context.Context, r *recipe.Recipe, set *dataset.Set) []string {
-	found := r.GPUAdvice(g.Used)
+	advised := *r
+	if g.NoBF16 { // so there is nothing to say about the precision
+		advised.Engine.Precision = "bf16"
+	}
+	found := advised.GPUAdvice(g.Used)
 	if r.KeepsFeatures() {
 		return found
 	}
