@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	phase "github.com/metrixml/metrix/internal/progress"
@@ -115,46 +117,81 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 	return nil
 }
 
-// computeByImage is compute with the cache that embed, eval and audit share. Several blocks go through the trunk in one call, so that a GPU
-// computes one while the next is decoded.
+// computeByImage is compute with the cache that embed, eval and audit share, on all devices of the worker. Several blocks go through the
+// trunk in one call, so that a GPU computes one while the next is decoded.
 func (t *trunk) computeByImage(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) error {
-	replica, err := t.open(false)
-	if err != nil {
-		return err
-	}
-	defer replica.Close()
-	r := t.cfg.Recipe
-	e := evaluate.Embedder{Replica: replica, Network: t.network, Transform: r.Data.Transform(), Threads: t.cfg.Threads, Features: true}
-	e.Cache = featurecache.OpenRows(t.cfg.Features, r, t.network, t.blocks, t.cfg.Engine)
-	cached := phase.Begin(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
-	for b := p.Lo; b < p.Hi; {
-		var images []int
-		first := b
-		for ; b < p.Hi && len(images)+len(k.blocks[b]) <= evaluate.CachedRows; b++ {
-			if k.done[b] {
-				cached(len(k.blocks[b]))
-			} else {
-				images = append(images, k.blocks[b]...)
+	images := len(slices.Concat(k.blocks[p.Lo:p.Hi]...))
+	cached := phase.Begin(ctx, "images with cached features", images)
+	devices := multidevice.Devices(t.cfg.Engine)
+	calls := k.missing(p, min(evaluate.CachedRows, images/len(devices)), cached)
+	devices = devices[:min(len(devices), len(calls))]
+	var next atomic.Int64
+	var changed atomic.Bool
+	err := parallel.Each(ctx, len(devices), len(devices), func(device int) error {
+		replica, err := devices[device].Open(engine.Config{Network: t.network, Blocks: t.blocks, Threads: t.cfg.Threads})
+		if err != nil {
+			return err
+		}
+		defer replica.Close()
+		r := t.cfg.Recipe
+		e := evaluate.Embedder{Replica: replica, Network: t.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
+		e.Cache = featurecache.OpenRows(t.cfg.Features, r, t.network, t.blocks, t.cfg.Engine)
+		for call := device; call < len(calls); call = len(devices) + int(next.Add(1)) - 1 {
+			images := k.imagesOf(calls[call])
+			rows := make([]float32, len(images)*e.Width())
+			if err := e.EmbedImages(ctx, rows, split, images); err != nil {
+				return err
 			}
+			if err := unchanged(ctx, split, images, k.sumsOf(images)); err != nil {
+				changed.Store(true)
+				return err
+			}
+			k.put(images, rows)
+			for _, block := range calls[call] {
+				k.done[block] = true
+			}
+			cached(len(images))
 		}
-		rows, sums := make([]float32, len(images)*e.Width()), make([]string, len(images))
-		for at, i := range images {
-			sums[at] = k.sums[i]
-		}
-		if err := e.EmbedImages(ctx, rows, split, images); err != nil {
-			return err
-		}
-		if err := unchanged(ctx, split, images, sums); err != nil {
-			k.blocks = nil
-			return err
-		}
-		k.put(images, rows)
-		for ; first < b; first++ {
-			k.done[first] = true
-		}
-		cached(len(images))
+		return nil
+	})
+	if changed.Load() {
+		k.blocks = nil
 	}
-	return nil
+	return err
+}
+
+// missing groups those of some blocks that this worker lacks, with at most so many images in a group of several. It counts the others as done.
+func (k *featureRows) missing(p engine.Part, most int, done func(images int)) (groups [][]int) {
+	images := 0 // of the last group
+	for b := p.Lo; b < p.Hi; b++ {
+		size := len(k.blocks[b])
+		if k.done[b] {
+			done(size)
+			continue
+		}
+		if groups == nil || images+size > most {
+			groups = append(groups, nil)
+			images = 0
+		}
+		groups[len(groups)-1] = append(groups[len(groups)-1], b)
+		images += size
+	}
+	return groups
+}
+
+func (k *featureRows) imagesOf(blocks []int) (images []int) {
+	for _, b := range blocks {
+		images = append(images, k.blocks[b]...)
+	}
+	return images
+}
+
+func (k *featureRows) sumsOf(images []int) []string {
+	sums := make([]string, len(images))
+	for at, i := range images {
+		sums[at] = k.sums[i]
+	}
+	return sums
 }
 
 // open opens a replica that gives features: frozen, as one that trains does.

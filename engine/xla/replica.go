@@ -1,6 +1,7 @@
 package xla
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,6 +21,8 @@ type replica struct {
 	threads   int
 	loss      *loss // nil where the host evaluates it
 	stages    map[key]*stage
+
+	leader *engine.Blocks // if not nil, the weights and moments are uploaded from these in place of its own
 
 	weights, buffers handle   // as of version
 	moments          []handle // of the optimizer; none where the host updates the weights
@@ -63,6 +66,14 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 	return r, err
 }
 
+// Follow implements multidevice.Follower.
+func (r *replica) Follow(leader *engine.Blocks) bool {
+	if host.Moves(r.training) {
+		r.leader = leader
+	}
+	return r.leader != nil
+}
+
 // take brings what the caller has written to the device.
 func (r *replica) take() (err error) {
 	b := r.blocks
@@ -79,16 +90,17 @@ func (r *replica) take() (err error) {
 		}
 		return sent
 	}
+	large := cmp.Or(r.leader, b)
 	r.buffers = send(b.Buffers)
 	if host.Moves(r.training) {
-		for state := range slices.Chunk(host.Moments(b), len(b.Weights)) {
+		for state := range slices.Chunk(host.Moments(large), len(b.Weights)) {
 			r.moments = append(r.moments, send(state))
 		}
 	}
 	if len(b.Averages) > 0 {
 		r.averages = send(b.Averages)
 	}
-	r.weights = send(b.Weights)
+	r.weights = send(large.Weights)
 	r.version, r.ahead = b.Version, false
 	return err
 }

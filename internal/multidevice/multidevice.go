@@ -14,8 +14,10 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/engine/host"
 	"github.com/metrixml/metrix/optim"
 )
 
@@ -29,6 +31,14 @@ type several struct {
 
 // EarlierDescriptions is for engine.Descriptions.
 func (e several) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
+
+// Devices returns an engine for each device of one that Of has made, and any other engine by itself.
+func Devices(e engine.Engine) []engine.Engine {
+	if all, ok := e.(several); ok {
+		return all.devices
+	}
+	return []engine.Engine{e}
+}
 
 // Close gives the devices back, if their engines are closed: the first one for all.
 func (e several) Close() error {
@@ -57,7 +67,11 @@ func (e several) Open(c engine.Config) (engine.Replica, error) {
 		if err != nil {
 			return nil, errors.Join(err, r.Close())
 		}
-		r.members = append(r.members, &member{Replica: one, blocks: c.Blocks})
+		m := &member{Replica: one, blocks: c.Blocks}
+		if follower, ok := one.(Follower); ok && i > 0 {
+			m.follows = follower.Follow(r.blocks)
+		}
+		r.members = append(r.members, m)
 	}
 	r.join()
 	return r, nil
@@ -83,9 +97,17 @@ func (r *replica) join() {
 // member is a device with its copy of what is trained. The first one works on the caller's.
 type member struct {
 	engine.Replica
-	blocks *engine.Blocks
-	own    int // shards of the step
-	left   int // of them that have not gone backward
+	blocks  *engine.Blocks
+	own     int  // shards of the step
+	left    int  // of them that have not gone backward
+	follows bool // see Follower
+}
+
+// Follower is a replica that updates the weights on its device, and so needs no copy of them on the host.
+type Follower interface {
+	// Follow makes it upload the weights and moments of other blocks when its own get a new version, and reports whether it can. Its own
+	// then need only the proxies, the buffers and the optimizer's counts, so most of their memory is never touched.
+	Follow(leader *engine.Blocks) bool
 }
 
 // replica implements engine.Several.
@@ -98,6 +120,9 @@ type replica struct {
 	seen  uint64              // Version of blocks that all members have
 	busy  int                 // devices that have shards of the step
 	ready map[engine.Part]int // how many of them have completed gradients of the trunk
+
+	launched map[engine.Part]chan struct{} // closed when the sum of a part is launched
+	apart    bool                          // a device has stopped waiting for that in this step
 
 	joint   Joint // the first device, if they sum among themselves
 	counted bool  // the first one has the figures of all in this step
@@ -139,9 +164,13 @@ func (r *replica) take() {
 		return
 	}
 	for _, m := range r.members[1:] {
-		copy(m.blocks.Weights, r.blocks.Weights)
+		weights, state := 0, 0 // from where on they are copied
+		if m.follows {
+			weights, state = r.blocks.Proxies.Lo, len(host.Moments(r.blocks))
+		}
+		copy(m.blocks.Weights[weights:], r.blocks.Weights[weights:])
 		copy(m.blocks.Buffers, r.blocks.Buffers)
-		copy(m.blocks.Optimizer.Block(), r.blocks.Optimizer.Block())
+		copy(m.blocks.Optimizer.Block()[state:], r.blocks.Optimizer.Block()[state:])
 		m.blocks.Version++
 	}
 	r.seen = r.blocks.Version
@@ -150,6 +179,7 @@ func (r *replica) take() {
 // Begin implements engine.Replica.
 func (r *replica) Begin(own int) error {
 	r.ready, r.counted = map[engine.Part]int{}, false
+	r.launched, r.apart = map[engine.Part]chan struct{}{}, false
 	r.busy = min(own, len(r.members))
 	for i, m := range r.members {
 		m.own = (own - i + len(r.members) - 1) / len(r.members)
@@ -189,7 +219,13 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	opt.Ready = nil
 	if opt.Whole && opt.Stages != engine.HeadOnly {
 		if own.of.left--; own.of.left == 0 {
-			opt.Ready = func(lo, hi int) { failed = errors.Join(failed, r.complete(engine.Part{Lo: lo, Hi: hi}, ready)) }
+			opt.Ready = func(lo, hi int) {
+				part := engine.Part{Lo: lo, Hi: hi}
+				failed = errors.Join(failed, r.complete(part, ready))
+				if ready != nil && r.joint != nil { // the other devices are in their last pass, or through it
+					r.awaitLaunch(part)
+				}
+			}
 		}
 	}
 	dMaps, err := own.of.Backward(own.Tape, dOut, opt)
@@ -204,6 +240,9 @@ func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
 	if r.ready[part] < r.busy {
 		return nil
 	}
+	if r.ready[part] == r.busy {
+		defer close(r.launchOf(part))
+	}
 	if r.joint != nil {
 		if err := r.joint.Total(); err != nil {
 			return err
@@ -213,6 +252,35 @@ func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
 		ready(part.Lo, part.Hi)
 	}
 	return nil
+}
+
+// launchOf returns the channel of a part in launched. The caller holds mu.
+func (r *replica) launchOf(part engine.Part) chan struct{} {
+	if r.launched[part] == nil {
+		r.launched[part] = make(chan struct{})
+	}
+	return r.launched[part]
+}
+
+// launchPatience bounds the wait for a device that compiles its programs, or has failed.
+const launchPatience = time.Second
+
+// awaitLaunch holds a device's thread until the sum of a part is in the queues of all devices. A device runs its programs in order, so
+// the others would otherwise wait in that sum for whatever this one has queued meanwhile. The result does not depend on it.
+func (r *replica) awaitLaunch(part engine.Part) {
+	r.mu.Lock()
+	launched, apart := r.launchOf(part), r.apart
+	r.mu.Unlock()
+	if apart {
+		return
+	}
+	select {
+	case <-launched:
+	case <-time.After(launchPatience):
+		r.mu.Lock()
+		r.apart = true
+		r.mu.Unlock()
+	}
 }
 
 // Joint is a replica of a device that sums gradients with others of its kind.
