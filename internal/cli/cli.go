@@ -132,12 +132,18 @@ func Interrupts(parent context.Context) (ctx context.Context, stop <-chan struct
 	}
 }
 
-// Interruptible runs a command with a context that the first signal ends; the next one ends the process.
+// Interruptible runs a command with a context that the first signal ends; the next one ends the process. SIGHUP counts as a
+// first signal unless it is ignored, as under nohup. It never counts as the next, since a terminal that is closed may send it twice.
 func Interruptible(run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		ctx, release := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer release()
 		context.AfterFunc(ctx, release)
+		if !signal.Ignored(syscall.SIGHUP) {
+			var releaseHangUp context.CancelFunc
+			ctx, releaseHangUp = signal.NotifyContext(ctx, syscall.SIGHUP)
+			defer releaseHangUp()
+		}
 		cmd.SetContext(ctx)
 		err := run(cmd, args)
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
