@@ -25,12 +25,12 @@ func newFetch() *cobra.Command {
 runs/NAME-2 and so on if that is taken. It writes report.html there. All other commands can then use the folder like that
 of a run of this machine, also 'metrix train --resume'.
 
-The run need not be finished. The folder appears when everything has been copied; if something fails, nothing is left
-behind. URL can also be a folder of several runs, such as a sweep. Access is configured by the variables of the AWS
-tools, such as AWS_ACCESS_KEY_ID (docs/data.md). Without an endpoint there, s3://metrix is the small object store of
-the Kubernetes cluster, to which kubectl forwards a port.
+The run need not be finished. The folder appears when everything has been copied. URL can also be a folder of several
+runs, such as a sweep. Access is configured by the variables of the AWS tools, such as AWS_ACCESS_KEY_ID (docs/data.md).
+Without an endpoint there, s3://metrix is the small object store of the Kubernetes cluster, to which kubectl forwards a port.
 
-With --volume, a path on a PersistentVolumeClaim takes the place of URL. A temporary pod reads it.`,
+With --volume, a path on a PersistentVolumeClaim takes the place of URL. A temporary pod reads it, and a repeated
+command continues a copy that was interrupted.`,
 		Example: `  metrix fetch s3://BUCKET/runs/icons
   metrix fetch s3://BUCKET/sweep results/sweep
   metrix fetch /runs/icons --volume runs:/runs --image IMAGE`,
@@ -63,6 +63,9 @@ With --volume, a path on a PersistentVolumeClaim takes the place of URL. A tempo
 
 // fetch copies a folder from a volume or an object store, and returns the folders of the runs in it.
 func fetch(cmd *cobra.Command, pods kube.Pods, from, to string) ([]string, error) {
+	if pods.Mounted(from) || kube.InSmallStore(from) {
+		cmd.SetContext(kube.Pin(cmd.Context()))
+	}
 	if pods.Mounted(from) {
 		pods.Namespace = findNamespace(cmd.Context(), pods.Namespace)
 		pods.Image = cmp.Or(pods.Image, os.Getenv("METRIX_IMAGE"))

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"errors"
 	"io"
 	"time"
 
@@ -33,7 +34,8 @@ It needs kubectl and an image of the workers, and nothing installed in the clust
 
 With --wait, it makes the Jobs and reports their status until all have ended: which step they have reached, or why they do
 not start, and then the summary of metrix train. Data, models and --out can then be on this machine: they are copied through
-a claim, which is deleted once the runs have been fetched. Ctrl-C ends only this command, and repeating it attaches again.
+a claim, which is deleted once the runs have been fetched. For pods on several nodes, give it a --storage-class with
+ReadWriteMany. However this command ends, repeating it continues: it resumes a copy, or attaches to the Jobs again.
 Without --wait, it prints a manifest for kubectl apply, and all files must be in object storage or on a --volume.
 
 As with metrix train FOLDER, IMAGES stands for choosing a head for a pretrained model, or with --from for fine-tuning all
@@ -44,6 +46,7 @@ If the namespace has the control plane of deploy/k8s, and no file is on this mac
 A recipe with compare: without_mixing then becomes two Jobs, which write to the folders NAME and NAME/plain.
 All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
 		Example: `  metrix job photos --image IMAGE --wait
+  metrix job recipe.yaml --data photos --image IMAGE --workers 8 --gpu --storage-class nfs --wait
   metrix job paper/sop --data DOWNLOAD --image IMAGE --gpu --wait
   metrix job recipes/demo.yaml --out s3://BUCKET/runs | kubectl apply -f -
   metrix job s3://BUCKET/photos --out s3://BUCKET/runs --wait
@@ -92,6 +95,7 @@ All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
 	f.BoolVar(&o.Wait, "wait", false, "make the Jobs with kubectl, and wait for them to end")
 	f.DurationVar(&o.Timeout, "timeout", podTimeout, "how long to wait while no pod runs; the Jobs remain. 0 is no limit, and the default with --queue is a week")
 	f.Func("volume", "mount a PersistentVolumeClaim, `CLAIM:PATH`, so that paths below PATH can take the place of URLs; may be repeated", o.Mount)
+	f.StringVar(&o.StorageClass, "storage-class", "", "storage `class` of the claim for files of this machine; if it offers ReadWriteMany, pods can run on several nodes (default: the cluster's, on one node)")
 	f.Func("patch", "YAML `file` that is merged into the pod template: tolerations, service account, labels and so on", o.Patch.Read)
 	f.StringVar(&o.Image, "image", "", "image of the workers (default: the one that the chart has recorded, or else the one that was built with this program)")
 	f.BoolVar(&o.AnyUser, "any-user", false, "let the cluster assign the user id, as OpenShift requires")
@@ -102,9 +106,13 @@ All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
 
 // submit prints the Jobs, or makes and follows them.
 func (o *jobOptions) submit(cmd *cobra.Command) error {
+	pinned, err := o.Begin(cmd.Context())
+	if err != nil {
+		return err
+	}
+	cmd.SetContext(pinned)
 	ctx := watching(cmd)
-	defer o.Close()
-	err := o.Locate(ctx)
+	err = o.Locate(ctx)
 	if err == nil {
 		err = o.Plan(ctx, func() ([]kube.Planned, error) { return o.planHere(cmd) })
 	}
@@ -125,8 +133,9 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 	say := newPrinter(cmd, false)
 	if err == nil {
 		err = o.conclude(cmd, say)
+		err = errors.Join(err, o.Release(ctx))
 	}
-	if left := o.Left(); left != "" {
+	if left := o.Left(ctx); left != "" {
 		say.line("%s", left)
 	} else if err == nil && len(o.Jobs) > 0 {
 		say.line("Nothing is left in the cluster.")

@@ -2,8 +2,7 @@ package app
 
 import (
 	"cmp"
-	"encoding/json"
-	"io"
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,43 +11,31 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // answerInPod does the part of metrix job that needs the volumes.
-func answerInPod(cmd *cobra.Command) (err error) {
-	var q kube.Question
-	in := json.NewDecoder(cmd.InOrStdin())
-	if err := in.Decode(&q); err != nil {
-		return err
-	}
-	var a kube.Answer
+func answerInPod(cmd *cobra.Command) error {
+	return kube.Serve(cmd.InOrStdin(), usertext.Raw(cmd.OutOrStdout()), func(q kube.Question) (kube.Answer, error) {
+		return planOrSummary(cmd.Context(), q)
+	})
+}
+
+// planOrSummary answers the questions whose answers have text for the user.
+func planOrSummary(ctx context.Context, q kube.Question) (a kube.Answer, err error) {
 	var text strings.Builder
 	say := &printer{out: &text}
-	switch {
-	case q.Get != "":
-		return kube.Send(q.Get, usertext.Raw(cmd.OutOrStdout()))
-	case q.Put != "":
-		err = kube.Receive(q.Put, io.MultiReader(in.Buffered(), cmd.InOrStdin()))
-	case q.List != "":
-		a.Entries, err = kube.Entries(q.List)
-	case q.Volume != nil:
-		a.Permissions, err = q.Volume.Permissions(q.Order.Out)
-	case q.Ended != nil:
-		err = say.results(cmd.Context(), q.Order.Out, q.Ended)
-	default:
+	if q.Ended != nil {
+		err = say.results(ctx, q.Order.Out, q.Ended)
+	} else {
 		err = q.Order.Unpack(filepath.Join(os.TempDir(), "recipes"))
 		if err == nil {
-			a.Runs, err = q.Order.Plan(cmd.Context(), job.Request{Say: say.once()})
+			a.Runs, err = q.Order.Plan(ctx, job.Request{Say: say.once()})
 		}
 	}
 	a.Text = text.String()
-	if err != nil {
-		a.Error = usererror.Sentence(err)
-	}
 	for _, r := range a.Runs { // the workers could not read it either
 		a.Error = cmp.Or(a.Error, r.Unreadable)
 	}
-	return printJSON(cmd.OutOrStdout(), a)
+	return a, err
 }

@@ -1,81 +1,168 @@
 package app
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// emptyNamespace is a kubectl whose namespace has no control plane. The folder "claim" is the command's claim, and the file "job" its one
-// Job, whose pod runs when it is applied. While the file "cut" exists, long answers of the temporary pod end early without an error.
+// emptyNamespace is a kubectl whose namespace has no control plane. The folder "claim" is the command's claim, the file "pod" its temporary
+// pod, and the file "job" its one Job, whose pod runs when it is applied. As in Kubernetes, a claim with a pod or a Job is not deleted.
+//
+// The file "calls" counts the calls. In the one that $FATAL names, the client gets $SIGNAL: a call has its effect first, and a copy carries
+// $BYTES bytes. Calls take turns, so that none of a killed client overtakes one of the next.
 const emptyNamespace = `#!/bin/sh
 export LC_ALL=C
+[ -n "$LOCKED" ] || LOCKED=$PPID exec flock lock "$0" "$@"
+[ "$3" != config ] || exec echo first
+[ "$3" = --context=first ] || exit 1
+shift 3
+echo >>calls
+limit=cat
+if [ "$(wc -l <calls)" = "$FATAL" ]; then
+	trap 'kill -$SIGNAL $LOCKED' EXIT
+	limit="dd bs=1 count=$BYTES"
+fi
 mount="s#/mnt/metrix#$PWD/claim#"
 variable() { sed -n "$mount; s/.*name: $1, value: \"\(.*\)\"}/\1/p" job; }
-case "$3 $4" in
+refuse() { echo "Error from server $1" >&2; exit 1; }
+case "$1 $2" in
 "get pvc") [ ! -d claim ] || echo '{"status": {"phase": "Bound"}}' ;;
 "get jobs" | "get jobs,pods")
-	[ -f job ] || exec echo '{"items": []}'
+	[ -f job ] || { echo '{"items": []}'; exit; }
 	echo '{"items": [{"kind": "Job", "metadata": {"name": "tiny", "annotations": {'$(sed -n 's#^    \(metrix.dev/.*\): \(".*"\)#"\1": \2,#p' job)' "": ""}},
 		"spec": {"completions": 1, "template": {"metadata": {"labels": {"metrix.dev/run": "tiny"}},
 			"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": '$(sed -n 's/.*claimName: \(".*"\).*/\1/p' job)'}}]}}},
 		"status": {"conditions": [{"type": "Complete", "status": "True"}]}}]}' ;;
-"create -f") ! grep -q '"kind":"PersistentVolumeClaim"' || mkdir claim ;;
+"create -f") if grep -q '"kind":"PersistentVolumeClaim"'; then mkdir claim; else [ ! -f pod ] && touch pod; fi || refuse '(AlreadyExists)' ;;
 "apply -f")
-	[ ! -f job ] || exec cat >/dev/null
+	[ ! -f job ] || { cat >/dev/null; exit; }
 	cat >job
 	sed -n "$mount; /^ *metrix.dev\/recipe: /,/^    spec/s/^          //p" job >pod.yaml
 	METRIX_DATA=$(variable METRIX_DATA) METRIX_OUT=$(variable METRIX_OUT) $POD train --in-pod pod.yaml >>pod.log ;;
-"exec -i") shift 9; sed "1$mount" | $POD "$@" | if [ -f cut ]; then head -c 5000; else cat; fi ;;
-"delete job") rm job ;;
-"delete pvc") [ ! -f job ] && rm -r claim ;;
+"exec -i")
+	[ -f pod ] || refuse '(NotFound)'
+	shift 7
+	read -r question
+	case $limit in dd*) [ "${question#*'"Pieces":['}" != "$question" ] || exit ;; esac
+	{ printf '%s\n' "$question" | sed "$mount"; [ "$limit" != cat ] && [ "${question#*'"Get":"/'}" != "$question" ] || $limit; } | $POD "$@" | $limit ;;
+"delete pod") rm -f pod ;;
+"delete job") rm -f job ;;
+"delete pvc") [ ! -f job ] && [ ! -f pod ] && [ ! -f stuck ] || refuse '(Timeout)'; rm -rf claim ;;
 esac`
 
-// Local images become a local run with the parameters of metrix train. The claim stays until that has arrived whole.
-func TestAJobWithNothingInstalled(t *testing.T) {
+// localJob enters a folder with an emptyNamespace, and with the run "here" that metrix train makes of a local model. It returns the
+// arguments of metrix job for the same run, and those that metrix train shares.
+func localJob(t *testing.T) (job, shared []string) {
+	t.Helper()
 	trains(t)
+	if _, err := exec.LookPath("flock"); err != nil {
+		t.Skip("the stand-in for kubectl needs flock")
+	}
 	w := newWorkspace(t)
 	exe, err := os.Executable()
 	require.NoError(t, err)
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("kubectl", []byte(emptyNamespace), 0o755))
-	require.NoError(t, os.WriteFile("cut", nil, 0o644))
 	t.Setenv("PATH", rundir.Absolute(".")+":"+os.Getenv("PATH"))
 	t.Setenv("POD", "env "+asProgram+"=metrix "+exe)
-	submit := func(flags ...string) (string, int, error) {
-		out, _, code, err := execute(NewMetrix(), append([]string{"job", w.recipe, "--data", w.data, "--workers=1", "--image=worker", "--wait"}, flags...)...)
-		return out, code, err
+	t.Setenv("XDG_CACHE_HOME", rundir.Absolute("cache"))
+	shared = []string{w.recipe, "--data", w.data, "--workers=1", "--set=train.steps=2", "--set=schedule.name=constant"}
+	says(t, append([]string{"train", "--out=start"}, shared...)...)
+	shared = append(shared, "--from=start")
+	says(t, append([]string{"train", "--out=here"}, shared...)...)
+	return append([]string{"job", "--image=worker", "--wait"}, shared...), shared
+}
+
+// requireArrived checks that a command has ended with the run "here", and has left nothing else.
+func requireArrived(t *testing.T, out string) {
+	t.Helper()
+	require.Contains(t, out, "report      runs/tiny/report.html\n")
+	requireSameParameters(t, "here", "runs/tiny")
+	for _, pattern := range []string{"claim", "pod", "job", "runs/.*", "cache/metrix/*"} {
+		left, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		require.Empty(t, left)
 	}
+}
 
-	out, _, err := submit()
-	require.ErrorContains(t, err, "unexpected EOF")
-	require.Contains(t, out, "delete job/tiny pvc/metrix-tiny-")
-	require.FileExists(t, "claim/runs/tiny/result.json")
-	require.True(t, rundir.Vacant("runs"))
+func requireSameParameters(t *testing.T, want, got string) {
+	t.Helper()
+	a, err := rundir.ReadResult(want)
+	require.NoError(t, err)
+	b, err := rundir.ReadResult(got)
+	require.NoError(t, err)
+	require.Equal(t, a.ParameterHash, b.ParameterHash)
+}
 
-	require.NoError(t, os.Remove("cut"))
-	out, _, err = submit()
-	require.NoError(t, err)
-	require.Contains(t, out, "report      runs/tiny/report.html\nNothing is left")
-	require.NoDirExists(t, "claim")
-	require.NoFileExists(t, "job")
-	says(t, "train", w.recipe, "--data", w.data, "--out", "here")
-	want, err := rundir.ReadResult("here")
-	require.NoError(t, err)
-	got, err := rundir.ReadResult(filepath.Join("runs", "tiny"))
-	require.NoError(t, err)
-	require.Equal(t, want.ParameterHash, got.ParameterHash)
+// Local images and a local model become a run like that of metrix train, whose summary does not depend on the cleanup.
+func TestAJobWithNothingInstalled(t *testing.T) {
+	job, shared := localJob(t)
+	require.NoError(t, os.WriteFile("stuck", nil, 0o644))
+	out, _, _, err := execute(NewMetrix(), job...)
+	require.ErrorContains(t, err, "the results are safe")
+	require.Contains(t, out, "report      runs/tiny/report.html\nleft ")
+	require.Contains(t, out, "kubectl --context first -n default delete pvc/metrix-tiny-")
 
-	out, _, err = submit()
+	require.NoError(t, os.Remove("stuck"))
+	out, _, _, err = execute(NewMetrix(), job...)
 	require.NoError(t, err)
 	require.Contains(t, out, "Nothing was trained")
-	_, code, err := submit("--set=optimizer.lr=0.5")
+	requireArrived(t, out)
+	_, _, code, err := execute(NewMetrix(), append(job, "--set=optimizer.lr=0.5")...)
 	require.ErrorContains(t, err, "runs/tiny contains a run of another recipe: optimizer.lr")
 	require.Equal(t, cli.ExitUsage, code)
 	require.NoDirExists(t, "claim")
+
+	_, want, _, err := rundir.Checkpoint("here")
+	require.NoError(t, err)
+	_, got, _, err := rundir.Checkpoint("runs/tiny")
+	require.NoError(t, err)
+	require.Equal(t, want.Recipe, got.Recipe, "which a model card quotes")
+	require.Equal(t, want.RecipeHash, got.RecipeHash)
+	for _, run := range []string{"here", "runs/tiny"} {
+		says(t, append(append([]string{"train", "--resume", "--out", run}, shared...), "--set=train.steps=4")...)
+	}
+	requireSameParameters(t, "here", "runs/tiny")
+}
+
+// The client dies in a random call of kubectl, in each round in another part of its course.
+func TestAKilledJobIsFinishedByItsRepetition(t *testing.T) {
+	job, _ := localJob(t)
+	finish := func(t *testing.T) {
+		out, err := program(t, "metrix", job...).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		requireArrived(t, string(out))
+		require.NoError(t, os.RemoveAll("runs"))
+	}
+	finish(t)
+	calls, err := os.ReadFile("calls")
+	require.NoError(t, err)
+
+	const rounds = 6
+	draw := random.Of(1, 0)
+	for round := range rounds {
+		fatal := 1 + (round*len(calls)+draw.IntN(len(calls)))/rounds
+		signal := []string{"KILL", "KILL", "HUP"}[draw.IntN(3)]
+		bytes := draw.IntN(20_000)
+		t.Run(fmt.Sprint("SIG", signal, " in call ", fatal), func(t *testing.T) {
+			require.NoError(t, os.Remove("calls"))
+			killed := program(t, "metrix", job...)
+			killed.Env = append(killed.Env, fmt.Sprint("FATAL=", fatal), "SIGNAL="+signal, fmt.Sprint("BYTES=", bytes))
+			out, err := killed.CombinedOutput()
+			if signal == "HUP" && err != nil { // after the last call, the command may be quicker than the signal
+				require.NotEqual(t, -1, killed.ProcessState.ExitCode(), "SIGHUP is caught: %s", out)
+				require.NoFileExists(t, "pod")
+			}
+			finish(t)
+		})
+	}
 }

@@ -61,7 +61,7 @@ func (o *jobOptions) advise(say *printer) {
 			next = append(next, "--volume", v.Claim+":"+v.Path, "--image", o.Image)
 		}
 	}
-	if (kube.InSmallStore(from) || o.Mounted(from)) && o.Namespace != kube.DefaultNamespace {
+	if o.Mounted(from) || kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace { // the default is metrix only if the chart is there
 		next = append(next, "--namespace", o.Namespace)
 	}
 	say.line("")
@@ -81,9 +81,7 @@ func (o *jobOptions) summarize(cmd *cobra.Command, say *printer) error {
 			return nil
 		}
 	}
-	text, err := o.Summarize(ctx)
-	fmt.Fprint(say.out, text)
-	return err
+	return o.Summarize(ctx, say.out)
 }
 
 // results prints the table of the runs of a sweep, which it also writes to their folder, and the summaries of other runs.

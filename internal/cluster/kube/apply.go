@@ -33,7 +33,7 @@ func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) err
 	if len(others) == 0 {
 		return nil
 	}
-	return otherSettings(f.Namespace, others)
+	return otherSettings(ctx, f.Namespace, others)
 }
 
 // scale changes only the number of workers of a Job that was made with the same settings. Kueue adds tolerations to its pods, which

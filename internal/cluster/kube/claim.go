@@ -8,11 +8,13 @@ import (
 	"path"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // A command whose output is on this machine, or whose local inputs have no other volume to go to, makes a claim of its own. That is
-// ReadWriteOnce, which every storage class offers.
+// ReadWriteMany if --storage-class names a class that offers it, and otherwise ReadWriteOnce. The default class is not asked for
+// ReadWriteMany, because some of those for single nodes accept it and share nothing.
 const (
 	ownMount  = "/mnt/metrix"
 	ownInputs = ownMount + "/inputs"
@@ -20,7 +22,7 @@ const (
 )
 
 // addClaim mounts the command's own claim. It is named after the output: the folder of a single run, or else --out.
-func (s *Submission) addClaim() error {
+func (s *Submission) addClaim(ctx context.Context) error {
 	output := s.Order.Out
 	if own := s.own(); len(own) == 1 && own[0].Row == nil {
 		output = own[0].Out
@@ -30,8 +32,34 @@ func (s *Submission) addClaim() error {
 	if err := s.Mount(s.claim + ":" + ownMount); err != nil {
 		return fmt.Errorf("%s is where pods have the files of this machine; give each --volume another path", ownMount)
 	}
-	s.volumeOf(ownMount).OneNode = true
+	s.volumeOf(ownMount).OneNode = s.StorageClass == ""
 	s.Unused = true
+	if !s.configured {
+		return nil
+	}
+	found, err := getClaim(ctx, s.Namespace, s.claim)
+	if err != nil || !s.inUse(found) {
+		return err
+	}
+	return s.adopt(ctx, found)
+}
+
+// inUse reports whether a claim has a volume or a Job. Any other claim is empty, and is made anew with the flags of this command.
+func (s *Submission) inUse(claim *object) bool {
+	if claim == nil || claim.Metadata.DeletionTimestamp != "" {
+		return false
+	}
+	return claim.bound() || slices.ContainsFunc(s.existing, func(o object) bool { return o.mounts(s.claim) })
+}
+
+// adopt continues with the claim of an earlier command, whose class and access mode cannot change.
+func (s *Submission) adopt(ctx context.Context, claim *object) error {
+	s.claimed = true
+	s.volumeOf(ownMount).OneNode = !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
+	if class := claim.Spec.StorageClassName; s.StorageClass != "" && s.StorageClass != class {
+		return cli.Usage(fmt.Errorf("the claim %s has the storage class %q, which cannot be changed; leave out --storage-class to continue on it, "+
+			"or discard it with the runs that have not been fetched: %s", s.claim, class, deletion(ctx, s.Namespace, s.objects(false))))
+	}
 	return nil
 }
 
@@ -41,22 +69,32 @@ func (s *Submission) findClaim(ctx context.Context) (*object, error) {
 	if err != nil || found == nil || found.Metadata.DeletionTimestamp == "" {
 		return found, err
 	}
-	if err := remove(ctx, s.Namespace, "pvc", s.claim); err != nil {
-		return nil, fmt.Errorf("the claim %s is being deleted, but a Job still mounts it; delete that Job too: %w", s.claim, err)
-	}
-	return nil, nil
+	return nil, s.removeClaim(ctx)
 }
 
-// createClaim makes a claim for the inputs, and for what the runs, their twins and their refits write.
-func (s *Submission) createClaim(ctx context.Context) error {
+// removeClaim deletes the command's own claim. A temporary pod that a killed command has left would prevent that, even after its end.
+func (s *Submission) removeClaim(ctx context.Context) error {
+	if err := remove(ctx, s.Namespace, "pod", temporaryName(s.key())); err != nil {
+		return err
+	}
+	if err := remove(ctx, s.Namespace, "pvc", s.claim); err != nil {
+		return fmt.Errorf("the claim %s cannot be deleted (%w); delete the Jobs and pods that '%s' lists under Used By",
+			s.claim, err, advice(ctx, s.Namespace, "describe", "pvc", s.claim))
+	}
+	s.claimed = false
+	return nil
+}
+
+// claimSize is room for the inputs, and for what the runs, their twins and their refits write.
+func (s *Submission) claimSize(ctx context.Context) (string, error) {
 	var bytes int64
 	for _, in := range s.inputs {
-		if err := in.pack(ctx); err != nil {
-			return err
+		if err := in.pack(ctx, packFolder(s.key())); err != nil {
+			return "", err
 		}
 		size, err := in.files.bytes()
 		if err != nil {
-			return err
+			return "", err
 		}
 		bytes += size
 	}
@@ -65,7 +103,23 @@ func (s *Submission) createClaim(ctx context.Context) error {
 			bytes += 2 * r.Needs.Disk
 		}
 	}
-	size := fmt.Sprint(gib(bytes*5/4)+1, "Gi")
+	return fmt.Sprint(gib(bytes*5/4)+1, "Gi"), nil
+}
+
+// createClaim makes the command's own claim, with the access mode of its Volume.
+func (s *Submission) createClaim(ctx context.Context) error {
+	size, err := s.claimSize(ctx)
+	if err != nil {
+		return err
+	}
+	mode := "ReadWriteMany"
+	if s.volumeOf(ownMount).OneNode {
+		mode = "ReadWriteOnce"
+	}
+	spec := fields{"accessModes": []string{mode}, "resources": fields{"requests": fields{"storage": size}}}
+	if s.StorageClass != "" {
+		spec["storageClassName"] = s.StorageClass
+	}
 	manifest, _ := json.Marshal(fields{ // of texts
 		"apiVersion": "v1", "kind": "PersistentVolumeClaim",
 		"metadata": fields{
@@ -73,107 +127,13 @@ func (s *Submission) createClaim(ctx context.Context) error {
 			"labels":      fields{"app.kubernetes.io/name": "metrix", "app.kubernetes.io/part-of": "metrix"},
 			"annotations": fields{"metrix.dev/output": s.output},
 		},
-		"spec": fields{"accessModes": []string{"ReadWriteOnce"}, "resources": fields{"requests": fields{"storage": size}}},
+		"spec": spec,
 	})
-	if _, err := kubectl(ctx, s.Namespace, string(manifest), "create", "-f", "-"); err != nil {
-		return fmt.Errorf("a claim of %s cannot be made in the namespace %s; choose another --namespace, or put --out on a --volume: %w", size, s.Namespace, err)
-	}
-	s.Say("claim       %s, %s", s.claim, size)
-	return nil
-}
-
-// copyIn makes the command's own claim if it needs one, and copies the inputs that the volume lacks.
-func (s *Submission) copyIn(ctx context.Context) error {
-	visit := Visit{Writes: s.inputFolder()}
-	fresh := false // the output is on a new claim
-	if s.claim != "" {
-		found, err := s.findClaim(ctx)
-		if err == nil && found == nil {
-			err = s.createClaim(ctx)
-		}
-		if err != nil {
-			return err
-		}
-		s.claimed, fresh = true, found == nil && s.fetches
-		// A new volume is made in the zone or on the node of its first pod, which must therefore have GPUs. A queue would not count these.
-		visit.GPUs = s.Queue == "" && (found == nil || found.Status.Phase != "Bound")
-	}
-	if len(s.inputs) == 0 {
-		return nil
-	}
-	if !fresh { // a run that has begun there leaves out images that were added
-		for i := range s.Runs {
-			s.Runs[i].Outline.All = "all"
-		}
-	}
-	pod, err := s.Start(ctx, visit)
+	_, err = kubectl(ctx, s.Namespace, string(manifest), "create", "-f", "-")
+	s.claimed = err == nil || ctx.Err() != nil // an interrupted request may have arrived
 	if err != nil {
-		return err
+		return fmt.Errorf("a claim of %s cannot be made in the namespace %s; choose another --storage-class or --namespace, or put --out on a --volume: %w", size, s.Namespace, err)
 	}
-	defer pod.Delete(ctx)
-	there, err := pod.entries(ctx, visit.Writes)
-	if err != nil {
-		return err
-	}
-	for _, in := range s.inputs {
-		if _, copied := there[in.name]; !copied {
-			s.Say("Copying %s to the cluster.", in.source)
-			err = in.pack(ctx)
-			if err == nil {
-				err = pod.put(ctx, in.files, path.Join(visit.Writes, in.name))
-			}
-		}
-		if err != nil {
-			return err
-		}
-		s.copied = true
-	}
-	return nil
-}
-
-// inputFolder is where pods find the copies of local inputs.
-func (s *Submission) inputFolder() string {
-	if s.claim != "" {
-		return ownInputs
-	}
-	return path.Join(s.Order.Out, ".inputs")
-}
-
-// release deletes the Jobs of a command whose results are all safe, and its own claim unless that has other runs or Jobs. runs are the
-// folders on the claim.
-func (s *Submission) release(ctx context.Context, runs map[string]Entry) error {
-	jobs, err := list(ctx, s.Namespace, "jobs")
-	if err != nil {
-		return err
-	}
-	var done []string
-	needed := false
-	for _, o := range jobs {
-		ended, _ := o.outcome()
-		switch {
-		case !o.mounts(s.claim):
-		case ended && slices.ContainsFunc(s.all, o.writes):
-			done = append(done, o.Metadata.Name)
-		default:
-			needed = true
-		}
-	}
-	if len(done) > 0 {
-		if err := remove(ctx, s.Namespace, "job", done...); err != nil {
-			return err
-		}
-	}
-	s.applied = false
-	for name, run := range runs {
-		needed = needed || run.Hash == "" || run.Hash != finishedHash(path.Join(s.Order.Out, name))
-	}
-	if needed {
-		s.Say("Note: the claim %s stays, because it has runs that this command has not fetched.", s.claim)
-		return nil
-	}
-	if err := remove(ctx, s.Namespace, "pvc", s.claim); err != nil {
-		return err
-	}
-	s.claimed = false
+	s.Say("claim       %s, %s, %s", s.claim, size, mode)
 	return nil
 }

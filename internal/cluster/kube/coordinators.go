@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // ask returns the runs that the coordinators know. Kubernetes chooses one that is ready.
@@ -30,7 +29,7 @@ func (f *Follower) unready(ctx context.Context) string {
 		pods, _ := f.list(ctx, "pods", component) // then nothing is known
 		for _, o := range pods {
 			if _, ready := o.condition("Ready", "True"); !ready {
-				return fmt.Sprintf(": %s is not ready; 'kubectl -n %s describe pod %[1]s' says why", o.Metadata.Name, usertext.Quote(f.Namespace))
+				return fmt.Sprintf(": %s is not ready; '%s' says why", o.Metadata.Name, advice(ctx, f.Namespace, "describe", "pod", o.Metadata.Name))
 			}
 		}
 	}

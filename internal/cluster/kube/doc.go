@@ -5,4 +5,7 @@
 //
 // What this machine cannot see on a volume, a Temporary pod does for it: planning, copying, and reading results. Files of this machine go
 // through a claim that the command makes. That is deleted only when every run on it has been fetched.
+//
+// The command may die at any moment, and its connection may break. All that it makes has a name that the repeated command derives again,
+// and every step either finds its work done or continues it.
 package kube

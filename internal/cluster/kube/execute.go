@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
+	"regexp"
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Execute copies local inputs to the cluster, makes the Jobs or attaches to them, and follows them to their end. It then fetches the runs
@@ -22,16 +20,30 @@ func (s *Submission) Execute(ctx context.Context, out io.Writer) error {
 		}
 	}
 	if len(s.Jobs) > 0 {
+		s.saveBookmark(ctx)
 		if err := s.train(ctx, out); err != nil {
 			return err
 		}
 	}
 	err := s.collect(ctx)
 	for _, j := range s.Jobs {
-		i := slices.IndexFunc(s.Runs, func(r Planned) bool { return r.Folder == j.Folder })
-		s.Runs[i].Failure = j.Failure
+		s.runOf(j).Failure = j.Failure
+		s.sayRemedy(ctx, j.Failure)
 	}
 	return err
+}
+
+// otherRun finds the failure of a Job whose output folder holds a run of another recipe, or of other images.
+var otherRun = regexp.MustCompile(`a run of another recipe|is not the one with which the run`)
+
+// sayRemedy adds to the failure of a Job what its pods cannot know.
+func (s *Submission) sayRemedy(ctx context.Context, failure string) {
+	if _, missing := missingModel(failure); missing {
+		s.Say("Note: %s.", hubRemedy)
+	}
+	if s.fetches && otherRun.MatchString(failure) {
+		s.Say("Note: that run is on the claim %s, from an earlier command; %s", s.claim, s.anotherRun(ctx))
+	}
 }
 
 func (s *Submission) train(ctx context.Context, out io.Writer) error {
@@ -51,69 +63,37 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 	} else if err := s.copyIn(ctx); err != nil {
 		return err
 	}
-	s.Close() // the packs are large, and the wait is long
 	manifests, err := Manifests(s.Jobs)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	f := Follower{Namespace: s.Namespace, Every: 3 * time.Second, Timeout: s.Timeout, Out: out}
-	if err := f.apply(ctx, manifests, s.Jobs); err != nil {
+	err = f.apply(ctx, manifests, s.Jobs)
+	s.applied = err == nil || ctx.Err() != nil // an interrupted request may have arrived
+	if err != nil {
 		return err
 	}
-	s.applied = true
 	return f.Follow(ctx, s.Jobs)
 }
 
-// Summarize has a temporary pod read the results, and write the table of a sweep. It returns what metrix job prints of them.
-func (s *Submission) Summarize(ctx context.Context) (string, error) {
-	pods, visit := s.Pods, Visit{Small: InSmallStore(s.Order.Out)}
-	pods.Volumes = nil // the command's own claim may be gone
+// Summarize has a temporary pod read the results, and write the table of a sweep. It prints them as metrix job does.
+func (s *Submission) Summarize(ctx context.Context, out io.Writer) error {
+	pods, visit := s.Pods, Visit{Small: InSmallStore(s.Order.Out), Computes: true}
+	pods.Volumes = nil // only that of the output is needed
 	if v := s.volumeOf(s.Order.Out); v != nil {
 		pods.Volumes = []Volume{*v}
 	}
 	if s.Order.Sweeps() {
 		visit.Writes = s.Order.Out
 	}
-	pod, err := pods.Start(ctx, visit)
+	end, err := s.takeTurn(ctx, s.Caller)
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer pod.Delete(ctx)
-	a, err := pod.Ask(ctx, Question{Order: Order{Out: s.Order.Out}, Ended: s.Runs})
-	return a.Text, err
-}
-
-// Close deletes the temporary files of this machine.
-func (s *Submission) Close() {
-	for _, in := range s.inputs {
-		in.close()
-	}
-}
-
-// Left names what Execute has left in the cluster, and the command that deletes it. It is empty if there is nothing.
-func (s *Submission) Left() string {
-	var objects, sentences []string
-	for _, j := range s.Jobs {
-		if s.applied {
-			objects = append(objects, "job/"+j.Name)
-		}
-	}
-	if len(objects) > 0 {
-		sentences = append(sentences, fmt.Sprintf("%d Job(s), which Kubernetes deletes a day after their end", len(objects)))
-	}
-	if s.claimed {
-		objects = append(objects, "pvc/"+s.claim)
-		sentences = append(sentences, "the claim "+s.claim+", from which a repeated command continues")
-	}
-	if s.copied && s.claim == "" {
-		sentences = append(sentences, "the copies of local files in "+s.inputFolder())
-	}
-	if len(sentences) == 0 {
-		return ""
-	}
-	text := fmt.Sprintf("left        in the namespace %s: %s", s.Namespace, strings.Join(sentences, "; "))
-	if len(objects) > 0 {
-		text += fmt.Sprintf("\nto delete   kubectl -n %s delete %s", usertext.Quote(s.Namespace), strings.Join(objects, " "))
-	}
-	return text
+	defer end()
+	return pods.visit(ctx, s.Caller, visit, func(pod *Temporary) error {
+		a, err := pod.Ask(ctx, Question{Order: Order{Out: s.Order.Out}, Ended: s.Runs})
+		fmt.Fprint(out, a.Text)
+		return err
+	})
 }

@@ -1,127 +1,156 @@
 package kube
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// collect fetches the runs that are complete from the command's own claim, and then deletes what is no longer needed.
+// collect fetches the runs that are complete from the command's own claim.
 func (s *Submission) collect(ctx context.Context) error {
 	if s.claim == "" {
 		return nil
 	}
+	end, err := s.takeTurn(ctx, s.key())
+	if err != nil {
+		return err
+	}
+	defer end()
 	found, err := s.findClaim(ctx)
 	if err != nil {
 		return err
 	}
 	s.claimed = found != nil
-	var there map[string]Entry
-	if s.fetches {
-		there, err = s.fetch(ctx)
-	}
-	if err != nil || slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure != "" }) {
-		return err
-	}
-	if !s.claimed {
-		s.applied = false
+	if !s.fetches {
 		return nil
 	}
-	return s.release(ctx, there)
-}
-
-// fetch copies the run of each Job that has not failed to its folder, and returns what the claim holds.
-func (s *Submission) fetch(ctx context.Context) (there map[string]Entry, err error) {
-	var pod *Temporary
-	if s.claimed && (len(s.Jobs) == 0 || slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure == "" })) {
-		pod, err = s.Start(ctx, Visit{})
-		if err != nil {
-			return nil, err
-		}
-		defer pod.Delete(ctx)
-		there, err = pod.entries(ctx, ownRuns)
-		if err != nil {
-			return nil, err
+	for _, j := range s.all {
+		if to := filepath.Join(s.Order.Out, j.Folder); finishedHash(to) != "" {
+			_ = os.RemoveAll(stagingOf(to)) // a command was killed just after the run had arrived
 		}
 	}
+	allFailed := len(s.Jobs) > 0 && !slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure == "" })
+	if !s.claimed || allFailed {
+		return s.fetch(ctx, nil)
+	}
+	pod := s.temporary(ctx, s.key(), Visit{})
+	err = pod.start(ctx)
+	if err == nil {
+		s.stored, err = pod.entries(ctx, ownRuns)
+	}
+	if err == nil {
+		err = s.fetch(ctx, pod)
+	}
+	if err != nil {
+		pod.delete(ctx)
+		return err
+	}
+	s.fetcher = pod
+	return nil
+}
+
+// fetch copies the stored run of each Job that has not failed to its folder. pod is nil if none is stored.
+func (s *Submission) fetch(ctx context.Context, pod *Temporary) (err error) {
 	for _, j := range s.Jobs {
-		run, to := there[j.Folder], filepath.Join(s.Order.Out, j.Folder)
+		run, to := s.stored[j.Folder], filepath.Join(s.Order.Out, j.Folder)
 		switch here := finishedHash(to); {
 		case here != "" && (here == run.Hash || !s.claimed): // the same command in another terminal was quicker
 			j.Failure = ""
 		case j.Failure != "":
 		case run.Hash == "":
-			err = fmt.Errorf("the Job %s is complete, but the claim %s lacks its result; delete the Job, and repeat the command", j.Name, s.claim)
+			err = fmt.Errorf("the Job %s is complete, but the claim %s lacks its result; run '%s', and repeat the command", j.Name, s.claim, advice(ctx, s.Namespace, "delete", "job", j.Name))
 		case !rundir.Vacant(to):
 			err = fmt.Errorf("%s was filled while the Job %s ran; move that folder, and repeat the command to fetch the run", to, j.Name)
 		default:
-			_, err = report.FetchWith(ctx, j.Out, to, func(copied string) error {
-				if err := pod.get(ctx, j.Out, run.Bytes, copied); err != nil {
-					return err
-				}
-				return movePaths(copied, j.Out, to)
-			})
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return there, nil
-}
-
-// movePaths makes the results in a folder name their files by the place to which the folder moves.
-func movePaths(folder, from, to string) error {
-	prefix := func(folder string) []byte {
-		text, _ := json.Marshal(folder + "/") // it is a text
-		return text[:len(text)-1]
-	}
-	return filepath.WalkDir(folder, func(out string, d fs.DirEntry, err error) error {
-		if err != nil || !d.IsDir() {
-			return err
-		}
-		text, err := os.ReadFile(rundir.ResultFile(out))
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
+			_, err = pod.fetch(ctx, move{from: j.Out, to: to, model: j.Pretrained, localModel: s.runOf(j).Pretrained})
 		}
 		if err != nil {
 			return err
 		}
-		return disk.WriteFile(rundir.ResultFile(out), bytes.ReplaceAll(text, prefix(from), prefix(to)))
-	})
+	}
+	return nil
 }
 
-// Fetch is report.Fetch for a folder on one of the volumes.
-func (p Pods) Fetch(ctx context.Context, from, to string) ([]string, error) {
+// Fetch is report.Fetch for a folder on one of the volumes. It continues a copy to the same folder that was interrupted.
+func (p Pods) Fetch(ctx context.Context, from, to string) (runs []string, err error) {
+	p.sayCluster(ctx)
 	if err := p.findVolumes(ctx, from); err != nil {
 		return nil, err
 	}
-	from = path.Clean(from)
-	pod, err := p.startReader(ctx, from, Visit{}, p.readFrom)
-	if err != nil {
+	from, to = path.Clean(from), filepath.Clean(to)
+	p.Identify(rundir.Absolute(to))
+	err = p.read(ctx, from, Visit{}, p.readFrom, func(pod *Temporary) error {
+		there, err := pod.entries(ctx, from)
+		if err != nil {
+			return err
+		}
+		if len(there) == 0 {
+			return fmt.Errorf("%s is empty or does not exist on the claim %s", from, p.volumeOf(from).Claim)
+		}
+		runs, err = pod.fetch(ctx, move{from: from, to: to})
+		return err
+	})
+	return runs, err
+}
+
+// stagingOf is the hidden folder beside a run's in which that arrives. It outlasts a command that is interrupted or killed.
+func stagingOf(to string) string {
+	return filepath.Join(filepath.Dir(to), ".fetching-"+keyOf(filepath.Base(to)))
+}
+
+// fetch copies a folder of runs to this machine, where it appears when it is complete, and returns the folders of the runs in it.
+func (t *Temporary) fetch(ctx context.Context, m move) ([]string, error) {
+	staging := stagingOf(m.to)
+	partial, ready := filepath.Join(staging, "partial"), filepath.Join(staging, "ready")
+	if err := rundir.Make(staging); err != nil {
 		return nil, err
 	}
-	defer pod.Delete(ctx)
-	there, err := pod.entries(ctx, from)
-	if err != nil {
+	if err := salvage(staging, partial); err != nil {
 		return nil, err
 	}
-	if len(there) == 0 {
-		return nil, fmt.Errorf("%s is empty or does not exist on the claim %s", from, p.volumeOf(from).Claim)
+	if err := t.get(ctx, m.from, partial); err != nil {
+		return nil, fmt.Errorf("fetching %s to %s: %w", m.from, m.to, err)
 	}
-	var size int64
-	for _, e := range there {
-		size += e.Bytes
+	runs, err := report.FetchWith(context.WithoutCancel(ctx), m.from, ready, func(copied string) error { // which deletes the copy if it fails
+		if err := m.apply(partial); err != nil {
+			return err
+		}
+		return os.Rename(partial, copied)
+	})
+	if err != nil {
+		_ = os.Remove(staging) // unless it has the copy
+		return nil, err
 	}
-	return report.FetchWith(ctx, from, to, func(copied string) error { return pod.get(ctx, from, size, copied) })
+	if err := syscall.Rename(ready, m.to); err != nil { // unlike os.Rename, it takes the place of an empty folder
+		return nil, fmt.Errorf("moving the copy to %s: %w", m.to, err)
+	}
+	return runs, errors.Join(os.RemoveAll(staging), disk.Sync(filepath.Dir(m.to)))
+}
+
+// salvage makes the copy partial again if a command was killed while it completed that. Files that it has changed fail their checksums.
+func salvage(staging, partial string) error {
+	found, err := os.ReadDir(staging)
+	for _, e := range found {
+		folder := filepath.Join(staging, e.Name())
+		if folder == partial {
+			continue
+		}
+		copied := folder
+		if strings.HasPrefix(e.Name(), ".") { // the temporary folder of report.FetchWith
+			copied = filepath.Join(folder, "copy")
+		}
+		_ = os.Rename(copied, partial) // or else it is fetched again
+		err = errors.Join(err, os.RemoveAll(folder))
+	}
+	return err
 }

@@ -25,6 +25,7 @@ type Follower struct {
 	saidAt  map[string]time.Time
 	noted   map[string]bool // what is said only once
 	stories map[*Job]story
+	rolls   map[*Job]*roll
 
 	// These ask at most once in a look.
 	runs     func() ([]api.RunStatus, error)
@@ -61,6 +62,7 @@ func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 func (f *Follower) reset() {
 	f.last, f.saidAt = map[string]string{}, map[string]time.Time{}
 	f.noted, f.stories = map[string]bool{}, map[*Job]story{}
+	f.rolls = map[*Job]*roll{}
 }
 
 // look tells how the Jobs stand. It returns those that are not over, and whether the workers of one run.
@@ -174,7 +176,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 	}
 	switch {
 	case phases["Running"] > 0 && job.SelfContained:
-		return f.logged(ctx, job, phases["Running"])
+		return f.logged(ctx, job, slices.DeleteFunc(pods, func(o object) bool { return o.Status.Phase != "Running" }))
 	case phases["Running"] > 0:
 		return f.progress(ctx, job, started)
 	case phases["Succeeded"] > 0:

@@ -30,7 +30,6 @@ type input struct {
 	name    string          // of the copy's folder
 	inside  string          // the path that pods use, below that folder
 	files   tree            // has no root until a dataset that is no pack has been packed
-	packed  bool            // files.root is a temporary pack
 }
 
 // localData and localModel report whether pods cannot read the data or the initial model of a run as they are.
@@ -66,6 +65,13 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		r.Pretrained = path.Join(folder, in.name, in.inside)
 		r.Recipe, err = setPretrained(r, full)
 		return r, err
+	}
+	if name, named := hubName(r); named && (!s.plannedInPod || len(s.lent) > 0) { // otherwise the pods have shown that they can download it
+		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, full.Model.Parent) })
+		if err != nil {
+			return r, err
+		}
+		r.HubCache = path.Join(folder, in.name)
 	}
 	return r, nil
 }
@@ -110,7 +116,7 @@ func (in *input) findData(ctx context.Context) error {
 	}
 	in.name = fmt.Sprintf("data-%.8x", h.Sum(nil))
 	if set.Layout == dataset.LayoutPack {
-		in.files = tree{set.Root, []string{"."}}
+		in.files = tree{root: set.Root, names: []string{"."}}
 	}
 	return nil
 }
@@ -125,10 +131,10 @@ func (in *input) findModel(m recipe.Model) error {
 	if err != nil {
 		return err
 	}
-	in.files = tree{filepath.Dir(source), []string{filepath.Base(source)}}
+	in.files = tree{root: filepath.Dir(source), names: []string{filepath.Base(source)}}
 	if tested := rundir.BeforeRefit(source); tested != source { // a run that inherits the split starts from that one
 		run := filepath.Dir(tested)
-		in.files = tree{run, []string{strings.TrimPrefix(source, run+"/"), filepath.Base(tested)}}
+		in.files = tree{root: run, names: []string{strings.TrimPrefix(source, run+"/"), filepath.Base(tested)}}
 	} else if !info.IsDir() {
 		in.files.names = append(in.files.names, companions(source)...)
 	}
@@ -150,8 +156,8 @@ func companions(file string) (names []string) {
 	return names
 }
 
-// pack packs a dataset into the user's cache, unless the input has its files. close deletes the pack.
-func (in *input) pack(ctx context.Context) error {
+// pack packs a dataset below a folder, unless the input has its files. The same images give the same bytes, so a copy can continue.
+func (in *input) pack(ctx context.Context, folder string) error {
 	if in.files.root != "" {
 		return nil
 	}
@@ -160,21 +166,18 @@ func (in *input) pack(ctx context.Context) error {
 		return err
 	}
 	defer set.Close()
-	temp, err := os.MkdirTemp(bucket.Cache(), "pack-")
+	if err := os.MkdirAll(folder, 0o700); err != nil {
+		return err
+	}
+	temp, err := os.MkdirTemp(folder, "")
 	if err != nil {
 		return err
 	}
-	in.files, in.packed = tree{temp, []string{"."}}, true
+	in.files = tree{root: temp, names: []string{"."}}
 	count := progress.Begin(ctx, "images packed", len(set.Train.Images)+len(set.Test.Images))
 	err = dataset.Pack(ctx, temp, set, dataset.PackOptions{Encoded: true, Progress: func(int, int) { count(1) }})
 	if dataset.Unusable(err) {
 		return fmt.Errorf("%w; only intact images can be copied to a cluster: `metrix data verify %s` lists all such files", err, usertext.Quote(in.source))
 	}
 	return err
-}
-
-func (in *input) close() {
-	if in.packed {
-		_ = os.RemoveAll(in.files.root) // it is in a cache
-	}
 }

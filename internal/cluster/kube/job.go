@@ -43,9 +43,15 @@ type Pods struct {
 	Timeout            time.Duration // how long a command waits while no pod runs; 0 for no limit
 	Owner              *User         // as whom pods run, if the default user cannot write to the output volume
 	Unused             bool          // the output volume has no files of others, so Kubernetes may give it to the pods' group
+	Caller             string        // the same in a repeated command, and in no other; see Identify
 
 	Say func(format string, args ...any) `json:"-"` // takes notes for people
+
+	haste time.Duration // shortens interval in tests
 }
+
+// interval is the time between two looks at a claim, and before the second try of an exchange.
+func (p *Pods) interval() time.Duration { return cmp.Or(p.haste, time.Second) }
 
 // Validate refuses what the API server would, without saying which flag it was.
 func (p *Pods) Validate() error {
@@ -72,6 +78,7 @@ type Job struct {
 	Small             bool // it needs the object store of deploy/k8s/s3
 	SmallKey          bool // and the key of that store, whatever the Secret storage holds
 	Idle              bool // its pod goes where workers may, but takes no GPU
+	Kept              bool // it stays after its end until its run has been fetched, however long the user's machine is away
 }
 
 // Devices is the number of GPUs that a pod requests.
@@ -109,10 +116,11 @@ func (p Pods) Job(ctx context.Context, r Planned) (*Job, error) {
 // TmpGiB is the most that a worker may write to its disk.
 func (j *Job) TmpGiB() int { return max(100, j.DiskGiB) }
 
-// Settings is a hash of all that a Job has been made with but the number of its workers.
+// Settings is a hash of all that a Job has been made with but what can change: the number of its workers, and how long it stays.
 func (j *Job) Settings() string {
 	same := *j
 	same.Workers = 0
+	same.Kept = false
 	text, _ := same.render("") // manifest reports the error
 	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }

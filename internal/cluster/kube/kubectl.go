@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -20,7 +19,9 @@ const longestError = 1500
 // kubectl runs it in a namespace. What it printed is returned also with an error.
 func kubectl(ctx context.Context, namespace, in string, args ...string) (string, error) {
 	var out strings.Builder
-	err := stream(ctx, namespace, strings.NewReader(in), &out, args...)
+	cmd, explain := command(ctx, namespace, args...)
+	cmd.Stdin, cmd.Stdout = strings.NewReader(in), &out
+	err := explain(cmd.Run())
 	return out.String(), err
 }
 
@@ -34,26 +35,34 @@ func query(ctx context.Context, namespace string, args ...string) (string, error
 	return kubectl(ctx, namespace, "", args...)
 }
 
-// stream is kubectl with input and output of any size.
-func stream(ctx context.Context, namespace string, in io.Reader, out io.Writer, args ...string) error {
-	var said strings.Builder
-	cmd := exec.CommandContext(ctx, "kubectl", append([]string{"--namespace", namespace}, args...)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, out, &said
-	cmd.WaitDelay = 5 * time.Second
-	err := cmd.Run()
-	switch text := strings.TrimSpace(said.String()); {
-	case errors.Is(err, exec.ErrNotFound):
-		return cli.Usage(errors.New("--wait needs kubectl; install it, or leave out --wait and take what is printed to where it is"))
-	case err != nil && ctx.Err() != nil:
-		return fmt.Errorf("kubectl %s: %w", args[0], ctx.Err())
-	case err != nil && text != "":
-		return refusal(text)
+// command prepares kubectl for a namespace of the pinned cluster. explain turns an error of running it into one for people.
+func command(ctx context.Context, namespace string, args ...string) (cmd *exec.Cmd, explain func(error) error) {
+	place := []string{"--namespace", namespace}
+	if name := pinned(ctx); name != "" {
+		place = append(place, "--context="+name)
 	}
-	return err
+	var said strings.Builder
+	cmd = exec.CommandContext(ctx, "kubectl", append(place, args...)...)
+	cmd.Stderr = &said
+	cmd.WaitDelay = 5 * time.Second
+	return cmd, func(err error) error {
+		switch text := strings.TrimSpace(said.String()); {
+		case errors.Is(err, exec.ErrNotFound):
+			return cli.Usage(errors.New("--wait needs kubectl; install it, or leave out --wait and take what is printed to where it is"))
+		case err != nil && ctx.Err() != nil:
+			return fmt.Errorf("kubectl %s: %w", args[0], ctx.Err())
+		case err != nil && text != "":
+			return refusal(text)
+		}
+		return err
+	}
 }
 
 // Configured reports whether there is a kubectl that knows a cluster.
 func Configured(ctx context.Context) bool {
+	if pinned(ctx) != "" {
+		return true
+	}
 	_, err := kubectl(ctx, "", "", "config", "current-context")
 	return err == nil || errors.As(err, new(refusal)) && os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // A run is identified by its output folder. Its Job has the name of the run, unless a Job with another output has that already.
@@ -18,14 +18,7 @@ func (o *object) writes(j *Job) bool {
 	if output, ok := o.Metadata.Annotations["metrix.dev/output"]; ok {
 		return output == j.Output
 	}
-	for _, c := range o.Spec.Template.Spec.Containers {
-		for _, e := range c.Env {
-			if e.Name == "METRIX_OUT" && e.Value == j.Out && o.run() != "" {
-				return true
-			}
-		}
-	}
-	return false
+	return o.variable("METRIX_OUT") == j.Out && o.run() != ""
 }
 
 // run is the name by which the coordinators know the run of a Job.
@@ -70,11 +63,14 @@ func (s *Submission) renew(ctx context.Context) (attached bool, err error) {
 		case ended:
 			j.Workers = old.Spec.Completions
 		case !same:
+			if why := s.hindrance(old, j); why != "" {
+				return false, cli.Usage(fmt.Errorf("the Job %s trains a run that this command cannot continue: %s; %s", j.Name, why, s.anotherRun(ctx)))
+			}
 			others = append(others, j.Name)
 		}
 	}
 	if len(others) > 0 {
-		return false, otherSettings(s.Namespace, others)
+		return false, otherSettings(ctx, s.Namespace, others)
 	}
 	if len(stale) == 0 {
 		return attached, nil
@@ -83,9 +79,35 @@ func (s *Submission) renew(ctx context.Context) (attached bool, err error) {
 	return false, remove(ctx, s.Namespace, "job", stale...)
 }
 
-func otherSettings(namespace string, jobs []string) error {
-	return cli.Usage(fmt.Errorf("there is a Job with other settings, which cannot be changed: 'kubectl -n %s delete job %s' stops it, and this command then makes it again",
-		usertext.Quote(namespace), strings.Join(jobs, " ")))
+// hindrance says why j could not resume the run of an existing Job, or is empty. Deleting that Job would then not be enough.
+func (s *Submission) hindrance(old *object, j *Job) string {
+	if strings.HasPrefix(j.Data, s.inputFolder()) && old.variable("METRIX_DATA") != j.Data {
+		return "the images have changed"
+	}
+	begun, err := recipe.Parse(j.ID, []byte(old.Spec.Template.Metadata.Annotations["metrix.dev/recipe"]), nil)
+	if err != nil {
+		return ""
+	}
+	r, err := j.recipe()
+	if err != nil {
+		return ""
+	}
+	changes := r.Hindrances(begun)
+	return strings.Join(changes[:min(3, len(changes))], ", ")
+}
+
+// anotherRun is the remedy for an output folder in the cluster that holds another run.
+func (s *Submission) anotherRun(ctx context.Context) string {
+	const remedy = "choose another folder with --out, or another name with --set name=NAME"
+	if !s.fetches {
+		return remedy
+	}
+	return remedy + ", or discard the claim with the runs that have not been fetched: " + deletion(ctx, s.Namespace, s.objects(false))
+}
+
+func otherSettings(ctx context.Context, namespace string, jobs []string) error {
+	return cli.Usage(fmt.Errorf("there is a Job with other settings, which cannot be changed: '%s' stops it, and this command then makes it again",
+		advice(ctx, namespace, append([]string{"delete", "job"}, jobs...)...)))
 }
 
 // remove deletes objects, and waits until they and their pods are gone.

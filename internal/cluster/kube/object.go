@@ -17,10 +17,12 @@ type object struct {
 		Labels, Annotations map[string]string
 	}
 	Spec struct {
-		AccessModes []string // of a claim
-		Completions int
-		Template    struct {
-			Metadata struct{ Labels map[string]string }
+		AccessModes      []string // of a claim
+		StorageClassName string   // likewise
+		Hostname         string   // of a pod
+		Completions      int
+		Template         struct {
+			Metadata struct{ Labels, Annotations map[string]string }
 			Spec     struct {
 				Containers []struct {
 					Env []struct{ Name, Value string }
@@ -46,7 +48,7 @@ type object struct {
 	}
 
 	// These belong to an event.
-	InvolvedObject  struct{ Kind, Name string }
+	InvolvedObject  struct{ Kind, Name, UID string }
 	Reason, Message string
 	LastTimestamp   string
 }
@@ -94,6 +96,21 @@ func (o *object) outcome() (ended bool, failure string) {
 		return true, cmp.Or(why, "the Job has failed")
 	}
 	return complete || failed, ""
+}
+
+// bound reports whether a claim has a volume.
+func (o *object) bound() bool { return o.Status.Phase == "Bound" }
+
+// variable is the value of an environment variable in the pods of a Job.
+func (o *object) variable(name string) string {
+	for _, c := range o.Spec.Template.Spec.Containers {
+		for _, e := range c.Env {
+			if e.Name == name {
+				return e.Value
+			}
+		}
+	}
+	return ""
 }
 
 // podOf reports whether the object is a pod of a Job.

@@ -49,8 +49,7 @@ func TestTheTemporaryPodOnlyReads(t *testing.T) {
 	made := filepath.Join(t.TempDir(), "pod.json")
 	scripted(t, `[ $1 != create ] || cat >`+made)
 	p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}, Unused: true, GPUs: 2, Say: t.Logf}
-	_, err := p.Start(t.Context(), Visit{})
-	require.NoError(t, err)
+	require.NoError(t, p.temporary(t.Context(), "key", Visit{}).start(t.Context()))
 	pod, err := os.ReadFile(made)
 	require.NoError(t, err)
 	for _, unwanted := range []string{`"fsGroup"`, `"readOnly":false`, `"nvidia.com/gpu":`} {

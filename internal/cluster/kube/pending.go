@@ -38,7 +38,7 @@ func whyPending(pod *object, volumes []Volume, warnings func() []object) (why st
 	case !unscheduled:
 		return "", placed
 	case strings.Contains(why, "unbound immediate PersistentVolumeClaims"):
-		return "its claim has no volume yet; if the cluster has no default storage class, put --out on a --volume: " + why, false
+		return "its claim has no volume yet; a cluster without a default storage class needs --storage-class, or for a --volume a claim that names one: " + why, false
 	}
 	return "no node has room: " + why, false
 }

@@ -23,6 +23,7 @@ type Planned struct {
 	ID, Title, Recipe     string
 	Data, Pretrained, Out string
 	Folder                string // Out, below the folder of all runs
+	HubCache              string // the folder in which pods find a copy of Pretrained, if that is a model of huggingface.co
 	Twin                  bool   // it is the run without mixing that precedes another
 	Row                   *Row   // nil unless it belongs to a sweep
 	Workers               int

@@ -47,7 +47,7 @@ func (s *story) read(log, id string) {
 }
 
 // logged says how a self-contained Job with some running pods stands. Its coordinator answers only inside the Job, so the logs tell.
-func (f *Follower) logged(ctx context.Context, job *Job, pods int) jobState {
+func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState {
 	log, _ := query(ctx, f.Namespace, "logs", "-l", "batch.kubernetes.io/job-name="+job.Name, "-c", "worker", "--tail=50", "--timestamps", "--ignore-errors") // the next look may tell
 	s := f.stories[job]
 	s.read(log, job.ID)
@@ -59,8 +59,15 @@ func (f *Follower) logged(ctx context.Context, job *Job, pods int) jobState {
 			f.once(job.Name+": ", text)
 		}
 	}
-	if s.stage == "" {
+	text := s.stage
+	joined := f.joined(ctx, job, pods)
+	switch {
+	case s.stage == "":
 		return jobState{text: "workers are getting ready", running: true}
+	case joined >= len(pods):
+		text += fmt.Sprintf(" on %d pod(s)", joined)
+	case joined > 0:
+		text += fmt.Sprintf(" on %d of %d pods", joined, len(pods))
 	}
-	return jobState{text: fmt.Sprintf("%s on %d pod(s)", s.stage, pods), figures: s.figures, running: true}
+	return jobState{text: text, figures: s.figures, running: true}
 }

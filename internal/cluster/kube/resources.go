@@ -12,6 +12,9 @@ import (
 // gpuRuntimeGiB is an allowance for the host memory of CUDA and XLA's compiler, for each GPU. It is not measured.
 const gpuRuntimeGiB = 4
 
+// leastMemoryGiB is the smallest default of a worker's memory.
+const leastMemoryGiB = 2
+
 func gib(bytes int64) int { return int((bytes + 1<<30 - 1) >> 30) }
 
 // amount is the value of a quantity of Kubernetes, or 0 if it is none.
@@ -27,7 +30,7 @@ func amount(text string) float64 {
 // size decides the resources that no flag gives. They do not depend on the number of workers, since the pods of a Job cannot change.
 func (j *Job) size() error {
 	needs := j.Needs
-	enough := fmt.Sprint(max(2, gib(needs.Alone*5/4+1<<29))+gpuRuntimeGiB*j.GPUs, "Gi")
+	enough := fmt.Sprint(max(leastMemoryGiB, gib(needs.Alone*5/4+1<<29))+gpuRuntimeGiB*j.GPUs, "Gi")
 	j.CPULimit = cmp.Or(j.CPU, fmt.Sprint(max(needs.Cores, needs.MostCores)))
 	j.CPU, j.Memory = cmp.Or(j.CPU, fmt.Sprint(needs.Cores)), cmp.Or(j.Memory, enough)
 	switch memory := amount(j.Memory); {

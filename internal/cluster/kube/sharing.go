@@ -45,26 +45,36 @@ func (s *Submission) chooseKind(ctx context.Context, local bool) error {
 
 // share makes sure that the pods of some runs can share their storage, and says where that limits them.
 func (s *Submission) share(runs []Planned) error {
-	pods := 0
 	for i, r := range runs {
 		if s.SelfContained && bucket.Is(r.Out) && r.Workers > 1 {
 			s.Say("Note: a run has one pod instead of %d, because pods without a control plane cannot share a bucket; the result is the same.", r.Workers)
 			runs[i].Workers = 1
 		}
-		pods += runs[i].Workers
+		s.pods += runs[i].Workers
 	}
 	for _, v := range s.Volumes {
 		switch {
-		case pods == 1 || !v.OneNode:
+		case s.pods == 1 || !v.OneNode:
 		case v.OnePod && slices.ContainsFunc(runs, func(r Planned) bool { return r.Workers > 1 }):
 			return fmt.Errorf("the claim %s is ReadWriteOncePod, so the pods of a run cannot share it; give --workers 1, or a claim with ReadWriteMany", v.Claim)
 		case v.OnePod:
 			s.Say("Note: the claim %s is ReadWriteOncePod, so the runs train one after the other.", v.Claim)
 		default:
-			s.Say("Note: the claim %s is ReadWriteOnce, so all %d pods run on one node, as far as it has room. For several nodes, use a --volume with ReadWriteMany.", v.Claim, pods)
+			s.sayOneNode(v)
 		}
 	}
 	return nil
+}
+
+// sayOneNode says that a ReadWriteOnce claim keeps the pods on one node, if there are several, and what to do.
+func (s *Submission) sayOneNode(v Volume) {
+	remedy := "use a --volume with ReadWriteMany"
+	if v.Claim == s.claim {
+		remedy = "give --storage-class a class that offers ReadWriteMany, such as one of NFS, EFS, Filestore or Azure Files"
+	}
+	if s.pods > 1 {
+		s.Say("Note: the claim %s is ReadWriteOnce, so all %d pods run on one node, as far as it has room. For several nodes, %s.", v.Claim, s.pods, remedy)
+	}
 }
 
 // findVolumes finds out how far pods can share the volumes, of which they write only to that of a folder.
@@ -75,7 +85,7 @@ func (p *Pods) findVolumes(ctx context.Context, out string) error {
 			return err
 		}
 		if claim == nil {
-			return fmt.Errorf("the namespace %s has no PersistentVolumeClaim %s; 'kubectl get pvc' lists those of yours, and --namespace names another", p.Namespace, v.Claim)
+			return fmt.Errorf("the namespace %s has no PersistentVolumeClaim %s; '%s' lists its claims, and --namespace names another", p.Namespace, v.Claim, advice(ctx, p.Namespace, "get", "pvc"))
 		}
 		has := func(mode string) bool { return slices.Contains(claim.Spec.AccessModes, mode) }
 		shared := has("ReadWriteMany") || has("ReadOnlyMany") && !v.Holds(out)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -72,7 +71,7 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		return nil, nil, ErrNoStore
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	cmd := exec.CommandContext(ctx, "kubectl", "--namespace", namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
+	cmd, _ := command(ctx, namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
 	var said strings.Builder
 	cmd.Stderr, cmd.WaitDelay = &said, time.Second
 	out, err := cmd.StdoutPipe()

@@ -9,16 +9,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// Submission is the course of one metrix job: Locate, Plan and Prepare decide on the Jobs, and Execute makes them and waits. Nothing but a
-// temporary pod that reads is created before Execute. Close must be called.
+// Submission is the course of one metrix job: Begin, Locate, Plan and Prepare decide on the Jobs, Execute makes them and waits, and Release
+// cleans up. Nothing but a temporary pod that reads is created before Execute.
 type Submission struct {
 	Pods
-	Order Order
-	Wait  bool // Execute will be called
+	Order        Order
+	Wait         bool   // Execute will be called
+	StorageClass string // of the command's own claim; empty for the cluster's default
 
 	Runs []Planned // with the paths that the user has given
 	Jobs []*Job    // that are to run
@@ -29,9 +31,14 @@ type Submission struct {
 	plane      presence
 	existing   []object // the Jobs of the namespace
 	all        []*Job   // also those of runs that have finished
+	pods       int      // of all runs together
 
+	plannedInPod  bool
+	lent          []hub.Name // the models that the pod could not download
 	inputs        []*input
-	claim, output string // the command's own claim, if it needs one, and the output that it is named after
+	stored        map[string]Entry // the runs on the command's own claim, after the Jobs have ended
+	fetcher       *Temporary       // that has fetched them; Release deletes it, after the summary
+	claim, output string           // the command's own claim, if it needs one, and the output that it is named after
 
 	applied, claimed, copied bool // what is in the cluster: the Jobs, the own claim, inputs
 }
@@ -39,7 +46,7 @@ type Submission struct {
 // Fetches reports whether the output is a folder of this machine. It is known after Locate.
 func (s *Submission) Fetches() bool { return s.fetches }
 
-// Locate checks the flags, and finds the namespace, the image and the claims.
+// Locate checks the flags, and finds the image and the claims.
 func (s *Submission) Locate(ctx context.Context) error {
 	if s.Order.Out == "" && s.Wait {
 		s.Order.Out = "runs"
@@ -54,10 +61,7 @@ func (s *Submission) Locate(ctx context.Context) error {
 	if err := errors.Join(s.Validate(), s.Order.ReadFiles()); err != nil {
 		return err
 	}
-	s.configured, s.named = Configured(ctx), s.Namespace != ""
-	if !s.named {
-		s.Namespace = FindNamespace(ctx)
-	}
+	s.configured = Configured(ctx)
 	s.FindImage(ctx)
 	if !s.configured {
 		if s.Mounted(s.Order.Out) && s.choosesUser() {
@@ -71,17 +75,19 @@ func (s *Submission) Locate(ctx context.Context) error {
 
 // Plan completes the recipes where their inputs can be read: in a temporary pod, or else by calling here.
 func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (err error) {
-	inPod := len(s.Volumes) > 0 && s.configured && !s.namesLocalInput()
-	if inPod || s.configured && s.Mounted(s.Order.Out) {
+	s.plannedInPod = len(s.Volumes) > 0 && s.configured && !s.namesLocalInput()
+	if s.plannedInPod || s.configured && s.Mounted(s.Order.Out) {
 		s.Say("Reading the volumes in a temporary pod.")
-		pod, err := s.startReader(ctx, s.Order.Out, Visit{Small: s.Order.ReadsSmallStore() || InSmallStore(s.Order.Out)}, s.writeTo)
-		if err != nil {
-			return err
-		}
-		defer pod.Delete(ctx)
-		if inPod {
+		visit := Visit{Small: s.Order.ReadsSmallStore() || InSmallStore(s.Order.Out), Computes: s.plannedInPod}
+		err = s.read(ctx, s.Order.Out, visit, s.writeTo, func(pod *Temporary) error {
+			if !s.plannedInPod {
+				return nil
+			}
 			return s.planIn(ctx, pod)
-		}
+		})
+	}
+	if err != nil || s.plannedInPod {
+		return err
 	}
 	s.Runs, err = here()
 	return err
@@ -101,9 +107,9 @@ func (s *Submission) planIn(ctx context.Context, pod *Temporary) error {
 	if s.fetches {
 		order.Out = order.relative(order.Out)
 	}
-	a, err := pod.Ask(ctx, Question{Order: order})
+	a, err := s.askForPlan(ctx, pod, order)
 	if err == nil && s.fetches && order.addRecords(a.Runs) {
-		a, err = pod.Ask(ctx, Question{Order: order})
+		a, err = s.askForPlan(ctx, pod, order)
 	}
 	if text := strings.TrimSpace(a.Text); text != "" {
 		s.Say("%s", text)
@@ -120,16 +126,26 @@ func (s *Submission) own() []Planned {
 	return slices.DeleteFunc(slices.Clone(s.Runs), func(r Planned) bool { return r.Twin })
 }
 
+// runOf returns the run of a Job, with the paths that the user has given.
+func (s *Submission) runOf(j *Job) *Planned {
+	return &s.Runs[slices.IndexFunc(s.Runs, func(r Planned) bool { return r.Folder == j.Folder })]
+}
+
 // Prepare makes the Jobs of the runs.
 func (s *Submission) Prepare(ctx context.Context) error {
-	local := s.fetches || s.Wait && slices.ContainsFunc(s.Runs, func(r Planned) bool { return s.localData(r) || s.localModel(r) })
+	local := s.fetches || len(s.lent) > 0 || s.Wait && slices.ContainsFunc(s.Runs, func(r Planned) bool { return s.localData(r) || s.localModel(r) })
 	if err := s.chooseKind(ctx, local); err != nil {
 		return err
 	}
+	if s.configured {
+		s.existing, _ = list(ctx, s.Namespace, "jobs") // applying them says what is wrong
+	}
 	if local && !s.Mounted(s.Order.Out) {
-		if err := s.addClaim(); err != nil {
+		if err := s.addClaim(ctx); err != nil {
 			return err
 		}
+	} else if s.StorageClass != "" {
+		s.Say("Note: --storage-class has no effect, because this command makes no claim.")
 	}
 	for i, r := range s.Runs {
 		if s.SelfContained && r.Unchecked { // metrix train may continue it
@@ -142,9 +158,6 @@ func (s *Submission) Prepare(ctx context.Context) error {
 	}
 	if err := s.share(runs); err != nil {
 		return err
-	}
-	if s.configured {
-		s.existing, _ = list(ctx, s.Namespace, "jobs") // applying them says what is wrong
 	}
 	for _, r := range runs {
 		j, err := s.job(ctx, r, local)
@@ -182,6 +195,7 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 		return nil, err
 	}
 	j.Output = output
+	j.Kept = s.fetches
 	j.name(s.existing)
 	return j, nil
 }

@@ -36,7 +36,7 @@ func prepared(t *testing.T, s *Submission, installed bool, jobs ...fields) (_ *S
 	scripted(t, fmt.Sprintf(`case "$1 $2" in
 "get statefulsets") ! %t || echo coordinator ;;
 "get jobs") cat %s ;;
-"get pvc") echo '{"spec": {"accessModes": ["'${3#claim-}'"]}}' | sed 's/rwop/ReadWriteOncePod/; s/rwo/ReadWriteOnce/; s/rwx/ReadWriteMany/' ;;
+"get pvc") [ $3 = ${3#claim-} ] || echo '{"spec": {"accessModes": ["'${3#claim-}'"]}}' | sed 's/rwop/ReadWriteOncePod/; s/rwo/ReadWriteOnce/; s/rwx/ReadWriteMany/' ;;
 "delete job") echo "$@" >deleted ;;
 "config "*) ;;
 *) exit 1 ;;
@@ -61,15 +61,17 @@ func TestWhichJobsAreSelfContained(t *testing.T) {
 		has, lacks, says string // in the manifests, and in the notes or the error
 		refused          bool
 	}{
-		"a control plane is used": {s: Submission{Order: Order{Out: "s3://b"}}, installed: true, has: "METRIX_NATS", lacks: "--in-pod"},
-		"but not for a local run": {s: Submission{Wait: true}, installed: true, has: "claim.metrix.dev/metrix-demo-", lacks: "worker-tls", says: "all 2 pods run on one node"},
-		"a bucket takes one pod":  {s: Submission{Order: Order{Out: "s3://b"}}, has: "parallelism: 1", lacks: "METRIX_NATS", says: "one pod instead of 2"},
-		"and refuses more":        {s: Submission{Wait: true, Order: Order{Out: "s3://b", Workers: 2}}, says: "--workers 1", refused: true},
-		"unless a chart may come": {s: Submission{Order: Order{Out: "s3://b", Workers: 2}}, has: "METRIX_NATS", lacks: "--in-pod", says: "wait for a control plane"},
-		"no small store":          {s: Submission{Wait: true, Order: Order{Out: "s3://metrix/runs"}}, says: "not installed", refused: true},
-		"a shared claim":          {s: Submission{Pods: volume("rwx"), Order: Order{Out: "/v"}}, has: "parallelism: 2", lacks: "requiredDuring"},
-		"a claim of one node":     {s: Submission{Pods: volume("rwo"), Order: Order{Out: "/v"}}, installed: true, has: "requiredDuring", lacks: "--in-pod", says: "ReadWriteMany"},
-		"a claim of only one pod": {s: Submission{Pods: volume("rwop"), Order: Order{Out: "/v"}}, says: "--workers 1", refused: true},
+		"a control plane is used":    {s: Submission{Order: Order{Out: "s3://b"}}, installed: true, has: "METRIX_NATS", lacks: "--in-pod"},
+		"but not for a local run":    {s: Submission{Wait: true}, installed: true, has: "claim.metrix.dev/metrix-demo-", lacks: "worker-tls", says: "all 2 pods run on one node, as far as it has room. For several nodes, give --storage-class"},
+		"which a class can share":    {s: Submission{Wait: true, StorageClass: "nfs"}, has: "topologySpread", lacks: "requiredDuring"},
+		"and which awaits its fetch": {s: Submission{Wait: true}, has: "--in-pod", lacks: "ttlSecondsAfterFinished"},
+		"a bucket takes one pod":     {s: Submission{Order: Order{Out: "s3://b"}}, has: "parallelism: 1", lacks: "METRIX_NATS", says: "one pod instead of 2"},
+		"and refuses more":           {s: Submission{Wait: true, Order: Order{Out: "s3://b", Workers: 2}}, says: "--workers 1", refused: true},
+		"unless a chart may come":    {s: Submission{Order: Order{Out: "s3://b", Workers: 2}}, has: "METRIX_NATS", lacks: "--in-pod", says: "wait for a control plane"},
+		"no small store":             {s: Submission{Wait: true, Order: Order{Out: "s3://metrix/runs"}}, says: "not installed", refused: true},
+		"a shared claim":             {s: Submission{Pods: volume("rwx"), Order: Order{Out: "/v"}}, has: "parallelism: 2", lacks: "requiredDuring"},
+		"a claim of one node":        {s: Submission{Pods: volume("rwo"), Order: Order{Out: "/v"}}, installed: true, has: "requiredDuring", lacks: "--in-pod", says: "ReadWriteMany"},
+		"a claim of only one pod":    {s: Submission{Pods: volume("rwop"), Order: Order{Out: "/v"}}, says: "--workers 1", refused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, notes, err := prepared(t, &test.s, test.installed)
@@ -120,5 +122,9 @@ func TestARunIsIdentifiedByItsOutput(t *testing.T) {
 	require.True(t, strings.HasSuffix(string(deleted), " "+real.Jobs[0].Name+"\n"))
 
 	_, err = submit("real", 200, existing(real, "")).renew(t.Context())
-	require.ErrorContains(t, err, "a Job with other settings")
+	require.ErrorContains(t, err, "train.steps is 200 instead of 100; choose another folder with --out")
+	larger := submit("real", 100, existing(real, ""))
+	larger.Jobs[0].Memory = "64Gi"
+	_, err = larger.renew(t.Context())
+	require.ErrorContains(t, err, "a Job with other settings", "whose run can resume")
 }

@@ -1,0 +1,113 @@
+package kube
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// bookmark says where a command has made some objects, which are written KIND/NAME. It leads the repeated command to them.
+type bookmark struct {
+	Context, Namespace string
+	Objects            []string
+}
+
+func parseBookmark(text []byte) (b bookmark, err error) {
+	if err := json.Unmarshal(text, &b); err != nil {
+		return b, err
+	}
+	invalid := func(object string) bool { return !strings.Contains(object, "/") || strings.HasPrefix(object, "-") }
+	if b.Context == "" || b.Namespace == "" || len(b.Objects) == 0 || slices.ContainsFunc(b.Objects, invalid) {
+		return b, errors.New("the file is damaged")
+	}
+	return b, nil
+}
+
+func (s *Submission) bookmarkFile() string {
+	return filepath.Join(bucket.Cache(), "job-"+s.Caller+".json")
+}
+
+// Begin identifies the command, and returns the context for the other methods. That is pinned to kubectl's current cluster, unless the
+// same command has left objects in another cluster or namespace.
+func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
+	o := &s.Order
+	s.named = s.Namespace != ""
+	s.Identify(o.Paths, o.Set, o.Grid, o.Seeds, o.Data, o.From, o.Out, s.More, s.Namespace)
+	ctx = Pin(ctx)
+	if !s.named {
+		s.Namespace = FindNamespace(ctx)
+	}
+	if !s.Wait {
+		return ctx, nil
+	}
+	begun, err := s.followBookmark(ctx)
+	if err != nil {
+		return ctx, fmt.Errorf("the cluster in which this command began cannot be asked (%w); repeat the command when it can, or delete %s to begin anew in the current one", err, s.bookmarkFile())
+	}
+	s.sayCluster(begun)
+	return begun, nil
+}
+
+// followBookmark moves the command to the place of its bookmark, if any of the objects are still there.
+func (s *Submission) followBookmark(ctx context.Context) (context.Context, error) {
+	text, err := os.ReadFile(s.bookmarkFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return ctx, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	b, err := parseBookmark(text)
+	if err != nil || b.Context == pinned(ctx) && b.Namespace == s.Namespace {
+		return ctx, err
+	}
+	begun := context.WithValue(ctx, contextKey{}, b.Context)
+	found, err := query(begun, b.Namespace, slices.Concat([]string{"get"}, b.Objects, []string{"--ignore-not-found", "-o", "name"})...)
+	if err != nil {
+		return nil, fmt.Errorf("context %s: %w", b.Context, err)
+	}
+	if strings.TrimSpace(found) == "" {
+		return ctx, nil
+	}
+	s.Namespace = b.Namespace
+	s.Say("Note: this command continues where it began, not in kubectl's current context. To begin anew there instead, first run: %s", deletion(begun, b.Namespace, b.Objects))
+	return begun, nil
+}
+
+// saveBookmark records the objects that the command is about to make.
+func (s *Submission) saveBookmark(ctx context.Context) {
+	b := bookmark{pinned(ctx), s.Namespace, s.objects(true)}
+	if b.Context == "" || len(b.Objects) == 0 {
+		return
+	}
+	text, _ := json.Marshal(b) // of texts
+	if err := disk.WriteFile(s.bookmarkFile(), text); err != nil {
+		s.Say("Warning: a repeated command will use kubectl's current context, since this one cannot be recorded: %v", err)
+	}
+}
+
+// dropBookmark deletes that of the command and, if its claim is gone, those of other commands with that claim. One that stays does no harm.
+func (s *Submission) dropBookmark(ctx context.Context) {
+	_ = os.Remove(s.bookmarkFile())
+	if s.claim == "" || s.claimed {
+		return
+	}
+	names, _ := fs.Glob(os.DirFS(bucket.Cache()), "job-*.json") // the pattern is valid
+	for _, name := range names {
+		file := filepath.Join(bucket.Cache(), name)
+		text, _ := os.ReadFile(file) // then it is not parsed
+		b, err := parseBookmark(text)
+		if err == nil && b.Context == pinned(ctx) && b.Namespace == s.Namespace && slices.Contains(b.Objects, "pvc/"+s.claim) {
+			_ = os.Remove(file)
+		}
+	}
+}

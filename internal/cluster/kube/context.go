@@ -1,0 +1,45 @@
+package kube
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// kubectl reads its current context anew in every call, and the user may change that in another terminal. A command therefore reads it
+// once, and passes it on in its context.Context.
+
+type contextKey struct{}
+
+// Pin returns a context in which kubectl stays with the cluster that is current now. In a pod, kubectl has no contexts, and needs no pin.
+func Pin(ctx context.Context) context.Context {
+	name, err := query(ctx, "", "config", "current-context")
+	if err != nil {
+		return ctx
+	}
+	return context.WithValue(ctx, contextKey{}, strings.TrimSpace(name))
+}
+
+// pinned is the name of kubectl's context, or empty if none is pinned.
+func pinned(ctx context.Context) string {
+	name, _ := ctx.Value(contextKey{}).(string)
+	return name
+}
+
+// sayCluster names the pinned context.
+func (p *Pods) sayCluster(ctx context.Context) {
+	if name := pinned(ctx); name != "" {
+		p.Say("cluster     %s", name)
+	}
+}
+
+// advice is a command of kubectl for the user to paste, whichever context is current then.
+func advice(ctx context.Context, namespace string, args ...string) string {
+	words := []string{"kubectl"}
+	if name := pinned(ctx); name != "" {
+		words = append(words, "--context", usertext.Quote(name))
+	}
+	return strings.Join(slices.Concat(words, []string{"-n", usertext.Quote(namespace)}, args), " ")
+}

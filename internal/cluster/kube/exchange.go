@@ -1,0 +1,151 @@
+package kube
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// longestSilence is how long nothing may arrive from a pod. After a laptop has slept, its connections are dead without an error.
+	longestSilence = time.Minute
+	// linkTries is how often in a row an exchange is tried without progress. With the pauses between, that outlasts an outage of two minutes.
+	linkTries = 9
+	// podTries is that number if the pod was reached and has failed, or if the user may not reach it.
+	podTries = 3
+)
+
+var errSilent = fmt.Errorf("nothing has arrived for %v", longestSilence)
+
+// final is an error that another try would repeat.
+type final struct{ error }
+
+func (f final) Unwrap() error { return f.error }
+
+// Ask has a question answered. An answer with an error may have a text, too.
+func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
+	err = t.persist(ctx, func() (bool, error) {
+		a, err = t.ask(ctx, q, nil)
+		return false, err
+	})
+	return a, err
+}
+
+// ask asks once. body, if not nil, writes what follows the question.
+func (t *Temporary) ask(ctx context.Context, q Question, body func(io.Writer) error) (a Answer, err error) {
+	err = t.exchange(ctx, q, body, func(r io.Reader) error { return json.NewDecoder(r).Decode(&a) })
+	if err == nil && a.Error != "" {
+		err = final{errors.New(a.Error)}
+	}
+	return a, err
+}
+
+// persist repeats an attempt until it succeeds, and replaces a pod that was lost. An attempt that has advanced does not count as a try.
+func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, err error)) error {
+	for tries := 1; ; tries++ {
+		advanced, err := attempt()
+		if err == nil || errors.As(err, new(final)) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		reached := strings.Contains(err.Error(), "command terminated with exit code")
+		switch {
+		case advanced:
+			tries = 0
+		case tries >= podTries && reached:
+			return fmt.Errorf("the temporary pod has failed; it needs an image of this version of metrix, and enough --memory: %w", err)
+		case tries >= podTries && strings.Contains(err.Error(), "(Forbidden)"):
+			return fmt.Errorf("metrix needs the right to exec into pods, which the role edit has: %w", err)
+		case tries >= linkTries:
+			return fmt.Errorf("the connection to the cluster has failed %d times in a row (%w); repeat the command to continue", tries, err)
+		default:
+			t.job.Say("The temporary pod does not answer; trying again.")
+			if err := pause(ctx, t.job.interval()*time.Duration(min(1<<(tries-1), 30))); err != nil {
+				return err
+			}
+		}
+		if err := t.revive(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// exchange runs Serve in the pod. It closes the pod's input only when read has all of the reply, and ends kubectl if the pod is silent.
+func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Writer) error, read func(io.Reader) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watchdog := time.AfterFunc(t.silence, func() { cancel(errSilent) })
+	defer watchdog.Stop()
+	cmd, explain := command(ctx, t.job.Namespace, "exec", "-i", t.name, "-c", "worker", "--", "metrix", "job", "--in-pod", "-")
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return final{explain(err)}
+	}
+	defer context.AfterFunc(ctx, func() { _ = out.Close() })() // a child of kubectl may keep the pipe open
+
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		sent := &watched{pipe: in, alive: func() { watchdog.Reset(t.silence) }}
+		err := json.NewEncoder(sent).Encode(q)
+		if err == nil && body != nil {
+			err = body(sent)
+		}
+		if err != nil && !sent.broken {
+			cancel(final{err})
+		}
+	})
+	reply := &watched{source: out, alive: func() { watchdog.Reset(t.silence) }}
+	err = read(reply)
+	if err != nil && !reply.broken {
+		cancel(final{unreadable(err)})
+	}
+	_ = in.Close() // which also ends the writer
+	writer.Wait()
+	exit := explain(cmd.Wait())
+	if err == nil { // the reply is complete, however kubectl has ended
+		return nil
+	}
+	return cmp.Or(context.Cause(ctx), exit, errors.New("the reply has ended early"))
+}
+
+// unreadable explains an error of reading a reply, unless it is one of this machine's disk.
+func unreadable(err error) error {
+	if errors.As(err, new(*fs.PathError)) {
+		return err
+	}
+	return fmt.Errorf("the reply of the temporary pod cannot be read; it needs an image of this version of metrix: %w", err)
+}
+
+// watched is one direction of the connection to a pod: a pipe to write, or a source to read. It reports every sign of life.
+type watched struct {
+	pipe   io.Writer
+	source io.Reader
+	alive  func()
+	broken bool // an error has come from the connection, and not from what uses it
+}
+
+func (w *watched) Write(p []byte) (int, error) { return w.note(w.pipe.Write(p)) }
+
+func (w *watched) Read(p []byte) (int, error) { return w.note(w.source.Read(p)) }
+
+func (w *watched) note(n int, err error) (int, error) {
+	w.broken = w.broken || err != nil
+	w.alive()
+	return n, err
+}

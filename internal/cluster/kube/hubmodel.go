@@ -1,0 +1,153 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
+)
+
+// A model of huggingface.co travels as a part of Hugging Face's cache, which the pods then read offline. It so keeps its name in the recipe,
+// in the checkpoints and in the model card.
+
+// podHubCache is Hugging Face's cache in a pod, whose home is /tmp.
+const podHubCache = "/tmp/.cache/huggingface/hub"
+
+// hubRemedy follows the error of a pod that cannot download a model.
+const hubRemedy = "pods without internet get a model from this machine only with --wait, and with a dataset on this machine or on a --volume; " +
+	"otherwise put the folder that 'hf download NAME --local-dir FOLDER' makes in the bucket, and give its URL with --set model.pretrained=URL"
+
+// notDownloaded finds the name of the model in the errors of package hub.
+var notDownloaded = regexp.MustCompile(`(\S+) is not on this machine, and `)
+
+// missingModel returns the model that a pod says it cannot download.
+func missingModel(complaint string) (hub.Name, bool) {
+	m := notDownloaded.FindStringSubmatch(complaint)
+	if m == nil {
+		return hub.Name{}, false
+	}
+	return hub.Parse(m[1])
+}
+
+// hubName returns the name of a run's initial model, if that is one of huggingface.co.
+func hubName(r Planned) (hub.Name, bool) {
+	name, named := hub.Parse(r.Pretrained)
+	return name, named && pretrained.Shared(r.Pretrained)
+}
+
+// cachedModel returns what pods need of a model in this machine's cache, below the model's folder there. Of the files of weights, that
+// is the one with a hash, or else the shards. Without a hash, it is all.
+func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) {
+	client := hub.New(name, nil)
+	config, err := client.File(ctx, "config.json")
+	if err != nil {
+		config, err = client.File(ctx, "open_clip_config.json")
+	}
+	if err != nil {
+		return tree{}, err
+	}
+	snapshot := filepath.Dir(config)
+	commit := filepath.Base(snapshot)
+	t := tree{root: filepath.Dir(filepath.Dir(snapshot))}
+	found, err := os.ReadDir(snapshot)
+	if err != nil {
+		return t, err
+	}
+	for _, e := range found {
+		file := path.Join("snapshots", commit, e.Name())
+		if neededOfModel(t.root, file, hash) {
+			t.names = append(t.names, file)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(t.root, "refs")); err == nil { // which commit a branch is
+		t.names = append(t.names, "refs")
+	}
+	// This machine has done without the optional files that it lacks. An offline pod must be told that it can, too.
+	for _, optional := range []string{"config.json", "open_clip_config.json", "processor_config.json", "preprocessor_config.json", pretrained.OriginalsFile} {
+		if !slices.Contains(t.names, path.Join("snapshots", commit, optional)) {
+			t.blank = append(t.blank, path.Join(".no_exist", commit, optional))
+		}
+	}
+	return t, nil
+}
+
+// neededOfModel reports whether a file below a root describes a model, or has the weights with a hash.
+func neededOfModel(root, file, hash string) bool {
+	name := path.Base(file)
+	info, err := os.Stat(filepath.Join(root, file))
+	switch {
+	case err != nil || info.IsDir():
+		return false
+	case path.Ext(name) == ".json" || name == pretrained.OriginalsFile:
+		return true
+	case path.Ext(name) != ".safetensors" && path.Ext(name) != ".bin":
+		return false
+	case strings.Contains(name, "-of-") || hash == "":
+		return true
+	}
+	sum, err := checksum(root, file, info.Size())
+	return err != nil || sum == hash // copying reports the error
+}
+
+// findHubModel makes the input a cache with one model.
+func (in *input) findHubModel(ctx context.Context, name hub.Name, hash string) error {
+	model, err := cachedModel(ctx, name, hash)
+	if err != nil {
+		return err
+	}
+	inCache := func(files []string) (all []string) {
+		for _, file := range files {
+			all = append(all, path.Join(filepath.Base(model.root), file))
+		}
+		return all
+	}
+	in.files = tree{filepath.Dir(model.root), inCache(model.names), inCache(model.blank)}
+	in.name = "hub-" + keyOf(name.String(), hash)
+	return nil
+}
+
+// mostModels bounds how many models the runs of one command begin from.
+const mostModels = 32
+
+// askForPlan has a pod plan an order. It lends the pod each model of this machine that the pod cannot download.
+func (s *Submission) askForPlan(ctx context.Context, pod *Temporary, order Order) (Answer, error) {
+	for {
+		a, err := pod.Ask(ctx, Question{Order: order})
+		name, missing := missingModel(a.Error)
+		if !missing {
+			return a, err
+		}
+		if !s.Wait || slices.Contains(s.lent, name) || len(s.lent) >= mostModels {
+			return a, fmt.Errorf("in the cluster, %w; %s", err, hubRemedy)
+		}
+		s.lent = append(s.lent, name)
+		if failed := s.lend(ctx, pod, name); failed != nil {
+			return a, fmt.Errorf("the pods cannot download %s, and it cannot be copied from this machine: %w", name, failed)
+		}
+	}
+}
+
+// lend copies a model to the cache of a temporary pod.
+func (s *Submission) lend(ctx context.Context, pod *Temporary, name hub.Name) error {
+	s.Say("The pods cannot download %s, so they get it from this machine.", name)
+	n, err := pretrained.Find(ctx, name.String(), nil)
+	if err != nil {
+		return err
+	}
+	if n == nil {
+		return errors.New("a folder of that name is in the way; run the command in another directory")
+	}
+	model, err := cachedModel(ctx, name, n.SHA256)
+	if err != nil {
+		return err
+	}
+	return pod.put(ctx, model, path.Join(podHubCache, filepath.Base(model.root)))
+}

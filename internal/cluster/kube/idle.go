@@ -1,0 +1,74 @@
+package kube
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+)
+
+// idlePatch turns a worker's pod into one that sleeps. It ends by itself if the command that waits for it is killed and never repeated.
+const idlePatch = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {kueue.x-k8s.io/queue-name: null}}, spec: {terminationGracePeriodSeconds: 1,
+  containers: [{name: worker, command: null, args: null, resources: {requests: {ephemeral-storage: null}}}]}}`
+
+// resources returns the cores and the memory of the pod, given those of the flags. They are at most a worker's, which a LimitRange admits.
+func (v Visit) resources(cpu, memory string) (string, string) {
+	if v.Computes {
+		return least(cmp.Or(cpu, "1"), "2"), cmp.Or(memory, fmt.Sprint(leastMemoryGiB, "Gi"))
+	}
+	return least("500m", cpu), least("1Gi", memory)
+}
+
+// least returns the smallest of some quantities. Of the others, those that are not valid are left out.
+func least(first string, others ...string) string {
+	for _, text := range others {
+		if n := amount(text); n > 0 && n < amount(first) {
+			first = text
+		}
+	}
+	return first
+}
+
+func (t *Temporary) manifest() (string, error) {
+	text, err := t.job.manifest()
+	var job struct{ Spec struct{ Template fields } }
+	var patch fields
+	if err := errors.Join(err, yaml.Unmarshal(text, &job), yaml.Unmarshal(fmt.Appendf(nil, idlePatch, t.name), &patch)); err != nil {
+		return "", err
+	}
+	pod, _ := merge(job.Spec.Template, patch).(fields)
+	spec, _ := pod["spec"].(fields)
+	containers, _ := spec["containers"].([]any)
+	for _, c := range containers {
+		if worker, _ := c.(fields); nameOf(worker) == "worker" {
+			t.idle(worker)
+		}
+	}
+	text, _ = json.Marshal(pod) // it was JSON
+	return string(text), nil
+}
+
+// idle gives the container its command, and requests that equal its limits. A patch of the workers' resources can only lower those.
+func (t *Temporary) idle(container fields) {
+	container["command"] = []string{"sleep", "6h"}
+	if t.visit.Binds {
+		container["command"] = []string{"sleep", "0"}
+	}
+	resources, _ := container["resources"].(fields)
+	requests, _ := resources["requests"].(fields)
+	limits, _ := resources["limits"].(fields)
+	own := fields{}
+	for name, text := range map[string]string{"cpu": t.job.CPU, "memory": t.job.Memory} {
+		own[name] = least(text, fmt.Sprint(requests[name]), fmt.Sprint(limits[name]))
+	}
+	if t.job.Idle {
+		device := func(name string, _ any) bool { return strings.Contains(name, "/") }
+		maps.DeleteFunc(requests, device)
+		maps.DeleteFunc(limits, device)
+	}
+	container["resources"] = fields{"requests": merge(requests, own), "limits": merge(limits, own)}
+}

@@ -1,0 +1,179 @@
+package kube
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usererror"
+)
+
+// Question is what metrix job --in-pod is asked, in one line of JSON: by default, the plan of an order.
+type Question struct {
+	Order  Order
+	Ended  []Planned // asks for the summary of these runs
+	Volume *Volume   // asks for the permissions of Order.Out on it
+
+	List     string // asks for the entries of this folder
+	Describe string // asks for the files below this folder
+	Get      string // asks for the bytes of Pieces of this folder, in place of an Answer
+	Put      string // is the folder for Files, of which the bytes of Pieces follow the question
+	Files    []File
+	Pieces   []Piece
+}
+
+// Answer is the reply.
+type Answer struct {
+	Protocol    int // copyProtocol of the pod
+	Runs        []Planned
+	Permissions Permissions
+	Entries     map[string]Entry
+	Files       []File
+	Lacking     []Piece // of the folder Put
+	Text, Error string
+}
+
+// copyProtocol is the version of how files are copied. Images of release 0.2.0 answer 0.
+const copyProtocol = 1
+
+// Entry is a file or folder on a volume.
+type Entry struct {
+	Hash string // of the parameters, if it holds a finished run
+}
+
+// Serve is the pod's side of one question. Those for a plan or a summary are left to other.
+//
+// It returns only when the client closes its input. Kubernetes drops what is still on its way to the client once the process has ended,
+// which on a slow link is the end of every long reply (kubernetes/kubernetes#60140).
+func Serve(input io.Reader, out io.Writer, other func(Question) (Answer, error)) error {
+	in := bufio.NewReader(input)
+	line, err := in.ReadBytes('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	var q Question
+	if err := json.Unmarshal(line, &q); err != nil {
+		return fmt.Errorf("the question cannot be read: %w", err)
+	}
+	if q.Get != "" {
+		err = send(out, q.Get, q.Pieces)
+	} else {
+		stop := heartbeat(out)
+		a, refused := q.answer(in, other)
+		stop()
+		a.Protocol = copyProtocol
+		if refused != nil {
+			a.Error = usererror.Sentence(refused)
+		}
+		err = json.NewEncoder(out).Encode(a)
+	}
+	if err == nil {
+		_, err = io.Copy(io.Discard, in)
+	}
+	return err
+}
+
+// heartbeat writes white space until stop is called, by which the client tells long work from a dead connection.
+func heartbeat(out io.Writer) (stop func()) {
+	quit := make(chan struct{})
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for {
+			select {
+			case <-quit:
+				return
+			case <-time.After(longestSilence / 12):
+				_, _ = io.WriteString(out, "\n") // writing the answer reports the error
+			}
+		}
+	}()
+	return func() {
+		close(quit)
+		<-ended
+	}
+}
+
+func (q Question) answer(in io.Reader, other func(Question) (Answer, error)) (a Answer, err error) {
+	switch {
+	case q.Put != "":
+		a.Lacking, err = accept(q.Put, q.Files, q.Pieces, in)
+	case q.Describe != "":
+		a.Files, err = describe(q.Describe)
+	case q.List != "":
+		a.Entries, err = entries(q.List)
+	case q.Volume != nil:
+		a.Permissions, err = q.Volume.Permissions(q.Order.Out)
+	default:
+		return other(q)
+	}
+	return a, err
+}
+
+// entries lists a folder. One that does not exist is empty.
+func entries(folder string) (map[string]Entry, error) {
+	found, err := os.ReadDir(folder)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	all := map[string]Entry{}
+	for _, e := range found {
+		all[e.Name()] = Entry{finishedHash(filepath.Join(folder, e.Name()))}
+	}
+	return all, err
+}
+
+// finishedHash is the hash of the parameters of the run in a folder, or empty unless that has finished.
+func finishedHash(out string) string {
+	result, err := rundir.ReadResult(out)
+	if err != nil || !result.Finished {
+		return ""
+	}
+	return result.ParameterHash
+}
+
+// describe lists the files below a folder. It begins again if one vanishes, since a run that goes on deletes old checkpoints.
+func describe(folder string) (files []File, err error) {
+	for range 3 {
+		files, err = tree{root: folder, names: []string{"."}}.list()
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return files, err
+}
+
+// accept adds pieces to a hidden copy of some files, and returns those that it still lacks. The complete copy becomes the folder.
+func accept(folder string, files []File, pieces []Piece, from io.Reader) ([]Piece, error) {
+	if _, err := os.Stat(folder); err == nil { // the same contents have the same name
+		return nil, nil
+	}
+	parent := path.Dir(folder)
+	prefix := "." + path.Base(folder) + "-"
+	partial := path.Join(parent, prefix+keyOf(files))
+	err := receive(partial, pieces, from)
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) { // the next round makes up for these
+		return nil, err
+	}
+	pieces, err = lacking(partial, files)
+	if err != nil || len(pieces) > 0 {
+		return pieces, err
+	}
+	if err := os.Rename(partial, folder); err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
+	}
+	earlier, _ := fs.Glob(os.DirFS(parent), prefix+"*") // the pattern is valid
+	for _, name := range earlier {
+		_ = os.RemoveAll(path.Join(parent, name)) // it only takes room
+	}
+	return nil, disk.Sync(parent)
+}

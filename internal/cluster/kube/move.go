@@ -1,0 +1,101 @@
+package kube
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// move says how the paths that a run has in its pods become those of this machine.
+type move struct {
+	from, to          string // the run's folder
+	model, localModel string // its initial model
+}
+
+// apply makes the runs in a folder those that this machine would have written. The weights stay as they are.
+func (m move) apply(folder string) error {
+	return filepath.WalkDir(folder, func(out string, d fs.DirEntry, err error) error {
+		if err != nil || !d.IsDir() {
+			return err
+		}
+		if rundir.Holds(out) {
+			err = m.applyToRun(out)
+		}
+		if _, isCheckpoint := checkpoint.StepOf(d.Name()); isCheckpoint && m.model != m.localModel {
+			err = errors.Join(err, m.applyToCheckpoint(out))
+		}
+		return err
+	})
+}
+
+func (m move) applyToRun(out string) error {
+	if err := os.RemoveAll(rundir.Coordinator(out)); err != nil { // its log has the pods' recipe and paths, and a resumed run needs none
+		return err
+	}
+	r, err := rundir.Begun(out)
+	if r != nil && m.model != m.localModel {
+		r, err = m.recipe(r.Canonical())
+		if err == nil {
+			err = rundir.WriteRecipe(out, r)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return rewrite(rundir.ResultFile(out), func(text []byte) ([]byte, error) {
+		return bytes.ReplaceAll(text, jsonPrefix(m.from), jsonPrefix(m.to)), nil
+	})
+}
+
+// jsonPrefix is how the paths below a folder begin in JSON.
+func jsonPrefix(folder string) []byte {
+	text, _ := json.Marshal(folder + "/") // it is a text
+	return text[:len(text)-1]
+}
+
+// applyToCheckpoint rewrites the recipe in a manifest, from which a run resumes and a model card is made.
+func (m move) applyToCheckpoint(folder string) error {
+	return rewrite(filepath.Join(folder, "manifest.json"), func(text []byte) ([]byte, error) {
+		var manifest checkpoint.Manifest
+		if json.Unmarshal(text, &manifest) != nil { // a damaged checkpoint, which readers skip, must not keep the run from arriving
+			return text, nil
+		}
+		r, err := m.recipe([]byte(manifest.Recipe))
+		if err != nil {
+			return nil, err
+		}
+		manifest.Recipe, manifest.RecipeHash = string(r.Canonical()), r.Hash()
+		text, err = json.MarshalIndent(manifest, "", "  ")
+		return append(text, '\n'), err
+	})
+}
+
+// recipe reads one of the run, with the initial model of this machine.
+func (m move) recipe(text []byte) (*recipe.Recipe, error) {
+	return recipe.Parse("the recipe of "+m.from, text, []string{"model.pretrained=" + strconv.Quote(m.localModel)})
+}
+
+// rewrite changes a file, if there is one.
+func rewrite(file string, change func([]byte) ([]byte, error)) error {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		text, err = change(text)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return disk.WriteFile(file, text)
+}

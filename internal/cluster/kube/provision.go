@@ -1,0 +1,154 @@
+package kube
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/metrixml/metrix/internal/cli"
+)
+
+// The role edit cannot read storage classes, and a class does not say which access modes it offers. The command therefore makes its claim,
+// and learns from what becomes of that.
+
+// classlessLooks is how often a claim without a class is looked at. Only a volume that exists can be bound to it, and that takes a moment.
+const classlessLooks = 5
+
+var (
+	// missingClass and stillProvisioning find messages of the event ProvisioningFailed. The second has gRPC's codes for a call that goes on.
+	missingClass      = regexp.MustCompile(`storageclass\.storage\.k8s\.io ".*" not found`)
+	stillProvisioning = regexp.MustCompile(`DeadlineExceeded|deadline exceeded|Aborted|Unavailable|Canceled`)
+)
+
+// errNoClass says that a claim can never get a volume.
+var errNoClass = errors.New("name a storage class with --storage-class; 'kubectl get storageclass' lists them, or the cluster's administrator knows them")
+
+// unshared is why a class gives no ReadWriteMany volume.
+type unshared string
+
+func (u unshared) Error() string { return string(u) }
+
+// provideClaim makes the command's own claim unless that is in use, and reports whether it has.
+func (s *Submission) provideClaim(ctx context.Context) (created bool, err error) {
+	found, err := s.findClaim(ctx)
+	if err != nil {
+		return false, err
+	}
+	if s.inUse(found) {
+		return false, s.adopt(ctx, found)
+	}
+	err = s.provision(ctx, found != nil)
+	var why unshared
+	if errors.As(err, &why) {
+		s.Say("Note: the storage class %s gives no ReadWriteMany volume: %s", s.StorageClass, why)
+		own := s.volumeOf(ownMount)
+		own.OneNode = true // also for the Jobs, which share the slice
+		s.sayOneNode(*own)
+		err = s.provision(ctx, true)
+	}
+	if errors.Is(err, errNoClass) {
+		err = errors.Join(cli.Usage(err), s.removeClaim(ctx))
+		s.dropBookmark(ctx)
+	}
+	return true, err
+}
+
+// provision makes the claim, if need be in place of an empty one, and finds out whether it gets a volume.
+func (s *Submission) provision(ctx context.Context, replace bool) error {
+	if replace {
+		if err := s.removeClaim(ctx); err != nil {
+			return err
+		}
+	}
+	if err := s.createClaim(ctx); err != nil {
+		return err
+	}
+	for range classlessLooks {
+		claim, err := getClaim(ctx, s.Namespace, s.claim)
+		switch {
+		case err != nil:
+			return err
+		case claim == nil:
+			return s.claimDeleted()
+		case claim.bound():
+			return nil
+		case claim.Spec.StorageClassName != "":
+			return s.bind(ctx)
+		}
+		if err := pause(ctx, s.interval()); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("the cluster has no default storage class, so the claim %s gets no volume; %w", s.claim, errNoClass)
+}
+
+func (s *Submission) claimDeleted() error {
+	return fmt.Errorf("the claim %s was deleted; repeat the command", s.claim)
+}
+
+// bind waits until the claim has a volume, if its access mode is in doubt or its place matters. Most classes make the volume only for the
+// first pod, in its zone or on its node. That pod therefore asks for a worker's GPUs, and gives them back at once.
+func (s *Submission) bind(ctx context.Context) error {
+	if s.StorageClass == "" && (s.GPUs == 0 || s.Queue != "" || len(s.inputs) == 0) {
+		return nil
+	}
+	t := s.temporary(ctx, s.key(), Visit{Writes: ownMount, Binds: true})
+	defer t.delete(ctx)
+	if err := t.create(ctx); err != nil {
+		return t.cannotStart(err)
+	}
+	why := "it is being provisioned"
+	for began := time.Now(); s.Timeout == 0 || time.Since(began) < s.Timeout; {
+		if err := pause(ctx, s.interval()); err != nil {
+			return err
+		}
+		claim, err := getClaim(ctx, s.Namespace, s.claim)
+		switch {
+		case err != nil: // the next look may tell
+			why = err.Error()
+			continue
+		case claim == nil:
+			return s.claimDeleted()
+		case claim.bound():
+			return nil
+		}
+		pod, _ := t.look(ctx) // the events may tell
+		events := warnings(ctx, s.Namespace)
+		events = slices.DeleteFunc(events, func(e object) bool { return e.InvolvedObject.UID != claim.Metadata.UID }) // an earlier claim had the same name
+		if err := refusalOf(claim, pod, events); err != nil {
+			return err
+		}
+		if pod != nil {
+			reason, _ := whyPending(pod, s.Volumes, func() []object { return events })
+			why = cmp.Or(reason, why)
+		}
+		s.Say("%s: %s", s.claim, why)
+	}
+	return fmt.Errorf("the claim %s has had no volume for %v (--timeout): %s", s.claim, s.Timeout, why)
+}
+
+// refusalOf is errNoClass or unshared if the warnings about a claim, or its first pod, show that waiting is of no use. pod may be nil.
+func refusalOf(claim, pod *object, events []object) error {
+	shared := slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
+	for _, e := range events {
+		switch {
+		case e.Reason != "ProvisioningFailed":
+		case missingClass.MatchString(e.Message):
+			return fmt.Errorf("the cluster has no storage class %s; %w", claim.Spec.StorageClassName, errNoClass)
+		case shared && !stillProvisioning.MatchString(e.Message):
+			return unshared(e.Message)
+		}
+	}
+	if pod == nil || !shared {
+		return nil
+	}
+	if why, _ := pod.condition("PodScheduled", "False"); strings.Contains(why, "didn't find available persistent volumes") {
+		return unshared("it has no free one")
+	}
+	return nil
+}

@@ -1,0 +1,130 @@
+package kube
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Release ends a command whose Execute has succeeded. Unless a Job has failed, it deletes the Jobs on the command's own claim, and the
+// claim unless that has other runs or Jobs.
+func (s *Submission) Release(ctx context.Context) error {
+	if s.claim != "" {
+		if err := s.releaseClaim(ctx); err != nil {
+			return fmt.Errorf("the results are safe, but cleaning up the cluster has failed: %w", err)
+		}
+	}
+	if !s.failed() {
+		s.dropBookmark(ctx)
+	}
+	return nil
+}
+
+// failed reports whether any Job has.
+func (s *Submission) failed() bool {
+	return slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure != "" })
+}
+
+func (s *Submission) releaseClaim(ctx context.Context) error {
+	end, err := s.takeTurn(ctx, s.key())
+	if err != nil {
+		return err
+	}
+	defer end()
+	if s.fetcher != nil {
+		s.fetcher.delete(ctx)
+	}
+	if s.failed() {
+		return nil
+	}
+	jobs, err := list(ctx, s.Namespace, "jobs")
+	if err != nil {
+		return err
+	}
+	var done []string
+	var others []object
+	for _, o := range jobs {
+		ended, _ := o.outcome()
+		switch {
+		case !o.mounts(s.claim):
+		case ended && slices.ContainsFunc(s.all, o.writes):
+			done = append(done, o.Metadata.Name)
+		default:
+			others = append(others, o)
+		}
+	}
+	if len(done) > 0 {
+		if err := remove(ctx, s.Namespace, "job", done...); err != nil {
+			return err
+		}
+	}
+	s.applied, s.existing = false, others
+	if !s.claimed {
+		return nil
+	}
+	needed := len(others) > 0
+	for name, run := range s.stored {
+		needed = needed || run.Hash == "" || run.Hash != finishedHash(path.Join(s.Order.Out, name))
+	}
+	if needed {
+		s.Say("Note: the claim %s stays, because it has runs that this command has not fetched.", s.claim)
+		return nil
+	}
+	return s.removeClaim(ctx)
+}
+
+// jobsLeft names the Jobs that the command has made or, if planned, will make, and all others that keep its claim from being deleted.
+func (s *Submission) jobsLeft(planned bool) (names []string) {
+	for _, j := range s.Jobs {
+		if planned || s.applied {
+			names = append(names, "job/"+j.Name)
+		}
+	}
+	for _, o := range s.existing {
+		name := "job/" + o.Metadata.Name
+		if s.claimed && o.mounts(s.claim) && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// objects is jobsLeft with the command's own claim and its temporary pod.
+func (s *Submission) objects(planned bool) []string {
+	if s.claimed || planned && s.claim != "" {
+		return append(s.jobsLeft(planned), "pvc/"+s.claim, "pod/"+temporaryName(s.key()))
+	}
+	return s.jobsLeft(planned)
+}
+
+// deletion is the command that deletes those of some objects that exist.
+func deletion(ctx context.Context, namespace string, objects []string) string {
+	return advice(ctx, namespace, slices.Concat([]string{"delete"}, objects, []string{"--ignore-not-found"})...)
+}
+
+// Left names what the command has left in the cluster, and how to delete it. It is empty if there is nothing.
+func (s *Submission) Left(ctx context.Context) string {
+	var sentences []string
+	switch jobs := len(s.jobsLeft(false)); {
+	case jobs > 0 && s.fetches:
+		sentences = append(sentences, fmt.Sprintf("%d Job(s)", jobs))
+	case jobs > 0:
+		sentences = append(sentences, fmt.Sprintf("%d Job(s), which Kubernetes deletes a day after their end", jobs))
+	}
+	if s.claimed {
+		sentences = append(sentences, "the claim "+s.claim+", from which a repeated command continues")
+	}
+	if s.copied && s.claim == "" {
+		sentences = append(sentences, "the copies of local files in "+s.inputFolder())
+	}
+	if len(sentences) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("left        in the namespace %s: %s", s.Namespace, strings.Join(sentences, "; "))
+	if objects := s.objects(false); len(objects) > 0 {
+		text += "\nto delete   " + deletion(ctx, s.Namespace, objects)
+	}
+	return text
+}

@@ -1,0 +1,131 @@
+package kube
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+)
+
+// A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. metrix status
+// in a pod tells both: who has joined, or that this pod cannot reach the leader.
+const (
+	looksPerCall     = 1 // between two roll calls while a pod is missing
+	looksPerFullCall = 5 // and while none is
+	looksOfGrace     = 5 // for which a pod may be missing before it is asked itself
+	probesToReport   = 2 // that it must fail; one may be due to a change of the leader
+)
+
+// roll is what is known of the pods of a self-contained Job.
+type roll struct {
+	joined int // workers at the last answer; 0 before
+	called time.Time
+	pods   map[string]*attendance // by their names
+	probed bool                   // the last call went to a pod that is overdue
+	cutOff string                 // the first pod that cannot reach the leader
+}
+
+// attendance is how one pod stands with the leader.
+type attendance struct {
+	missing  time.Time // since when it is not known to be in contact; zero if it is
+	probes   int       // that it has failed since it became overdue
+	failures int       // of all calls since its last answer
+}
+
+func (a *attendance) miss() { a.missing = cmp.Or(a.missing, time.Now()) }
+
+// fail notes that a pod could not reach the leader.
+func (r *roll) fail(name string) {
+	a := r.pods[name]
+	a.miss()
+	a.failures++
+	if r.probed {
+		a.probes++
+	}
+	if a.probes >= probesToReport {
+		r.cutOff = name
+	}
+}
+
+// joined returns how many workers take part in the run of a Job with some running pods, or 0 if that is not known.
+func (f *Follower) joined(ctx context.Context, job *Job, pods []object) int {
+	if len(pods) == 1 && job.More == "" { // it leads
+		return 1
+	}
+	r := cmp.Or(f.rolls[job], &roll{pods: map[string]*attendance{}})
+	f.rolls[job] = r
+	interval := looksPerFullCall * f.Every
+	for _, o := range pods {
+		a := cmp.Or(r.pods[o.Metadata.Name], &attendance{missing: time.Now()})
+		r.pods[o.Metadata.Name] = a
+		if !a.missing.IsZero() || r.joined != len(pods) {
+			interval = looksPerCall * f.Every
+		}
+	}
+	if time.Since(r.called) >= interval {
+		f.callRoll(ctx, job, r, pods)
+		r.called = time.Now()
+	}
+	if r.cutOff != "" {
+		f.once(job.Name+": ", fmt.Sprintf("the pod %s cannot reach the leader, so it does not train. Network policies must allow TCP between "+
+			"the Job's pods on the ports 32768 to 60999. Or repeat the command with --workers 1.", r.cutOff))
+	}
+	return r.joined
+}
+
+// choose returns the pod to ask: by turns the one that is most likely to answer, and one that has been missing for longer than grace. A
+// worker that trains over an old connection may be unable to open a new one, and the answer in between clears it.
+func (r *roll) choose(pods []object, grace time.Duration) string {
+	overdue := slices.IndexFunc(pods, func(o object) bool {
+		since := r.pods[o.Metadata.Name].missing
+		return !since.IsZero() && time.Since(since) >= grace
+	})
+	r.probed = overdue >= 0 && !r.probed && r.cutOff == ""
+	if r.probed {
+		return pods[overdue].Metadata.Name
+	}
+	fewerFailures := func(a, b object) int { return r.pods[a.Metadata.Name].failures - r.pods[b.Metadata.Name].failures }
+	return slices.MinFunc(pods, fewerFailures).Metadata.Name
+}
+
+// callRoll asks one pod who has joined.
+func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []object) {
+	name := r.choose(pods, looksOfGrace*f.Every)
+	text, err := query(ctx, f.Namespace, "exec", name, "-c", "worker", "--", "metrix", "status", job.Out, "--json")
+	if err != nil && strings.Contains(err.Error(), "does not answer here") {
+		r.fail(name)
+	}
+	var status api.Status
+	if err != nil || json.Unmarshal([]byte(text), &status) != nil {
+		return
+	}
+	members := trainers(status)
+	r.joined = cmp.Or(len(members), r.joined) // between two stages there are none
+	for _, o := range pods {
+		own := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, o.Spec.Hostname+"-") }
+		a := r.pods[o.Metadata.Name]
+		switch {
+		case o.Metadata.Name == name:
+			*a = attendance{}
+		case slices.ContainsFunc(members, own):
+			*a = attendance{failures: a.failures}
+		default:
+			a.miss()
+		}
+	}
+}
+
+// trainers returns the members of the run that trains: the twin, the run itself or its refit.
+func trainers(s api.Status) []api.MemberStatus {
+	for _, r := range s.Runs {
+		if r.Phase == api.Running {
+			return r.Members
+		}
+	}
+	return nil
+}

@@ -1,0 +1,79 @@
+package kube
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// A command can be killed at any moment. Its temporary pod and its packs therefore have names that follow from a key, which the repeated
+// command has too. Commands with one key take turns, by a file lock that ends with its process. Whoever has the turn knows that a pod or
+// a pack of that name was abandoned.
+
+// packPrefix begins the name of the folder of packs in the user's cache, before the key.
+const packPrefix = "pack-for-"
+
+func keyOf(facts ...any) string {
+	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%#v", facts)))
+}
+
+// Identify sets Caller by the machine, the user, the working directory and the arguments that a repeated command has too.
+func (p *Pods) Identify(arguments ...any) {
+	host, _ := os.Hostname() // the other facts remain
+	p.Caller = keyOf(host, os.Getuid(), rundir.Absolute("."), arguments)
+}
+
+// packFolder has the packs of the command that has the turn of a key.
+func packFolder(key string) string { return filepath.Join(bucket.Cache(), packPrefix+key) }
+
+// takeTurn waits for up to Timeout until no other command has the key. end deletes the packs, and lets the next command go on.
+func (p *Pods) takeTurn(ctx context.Context, key string) (end func(), err error) {
+	removeAbandonedPacks()
+	for began := time.Now(); p.Timeout == 0 || time.Since(began) < p.Timeout; {
+		unlock, busy := disk.Claim(packFolder(key))
+		if busy == nil {
+			return func() {
+				_ = os.RemoveAll(packFolder(key)) // or else the next command does
+				unlock()
+			}, nil
+		}
+		p.Say("Waiting for another command of this machine, which works on the same files in the cluster.")
+		if err := pause(ctx, 200*time.Millisecond); err != nil {
+			return nil, err
+		}
+	}
+	return nil, fmt.Errorf("another command has worked on the same files in the cluster for %v (--timeout); repeat this one when that has ended", p.Timeout)
+}
+
+// removeAbandonedPacks deletes the packs of all commands that were killed. Without file locks, they look like those of live ones.
+func removeAbandonedPacks() {
+	cache := bucket.Cache()
+	entries, _ := os.ReadDir(cache) // then it has none
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), packPrefix) || !disk.Lockable(cache) {
+			continue
+		}
+		folder := filepath.Join(cache, e.Name())
+		if unlock, busy := disk.Claim(folder); busy == nil {
+			_ = os.RemoveAll(folder) // or else the next command does
+			unlock()
+		}
+	}
+}
+
+// pause waits for a time, or returns the error of a context that ends before.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,69 @@
+package kube
+
+import (
+	"context"
+	"fmt"
+	"path"
+)
+
+// key is that of the temporary pod which copies. All commands with the same claim have the same one, whatever their recipes are.
+func (s *Submission) key() string {
+	if s.claim != "" {
+		return keyOf(s.claim)
+	}
+	return s.Caller
+}
+
+// inputFolder is where pods find the copies of local inputs.
+func (s *Submission) inputFolder() string {
+	if s.claim != "" {
+		return ownInputs
+	}
+	return path.Join(s.Order.Out, ".inputs")
+}
+
+// copyIn makes the command's own claim if it needs one, and copies the inputs that the volume lacks.
+func (s *Submission) copyIn(ctx context.Context) error {
+	if s.claim == "" && len(s.inputs) == 0 {
+		return nil
+	}
+	end, err := s.takeTurn(ctx, s.key())
+	if err != nil {
+		return err
+	}
+	defer end()
+	created := false
+	if s.claim != "" {
+		created, err = s.provideClaim(ctx)
+	}
+	if err != nil || len(s.inputs) == 0 {
+		return err
+	}
+	if !created || !s.fetches { // a run that has begun there leaves out images that were added
+		for i := range s.Runs {
+			s.Runs[i].Outline.All = "all"
+		}
+	}
+	return s.visit(ctx, s.key(), Visit{Writes: s.inputFolder()}, func(pod *Temporary) error { return s.upload(ctx, pod) })
+}
+
+func (s *Submission) upload(ctx context.Context, pod *Temporary) error {
+	there, err := pod.entries(ctx, s.inputFolder())
+	if err != nil {
+		return err
+	}
+	s.copied = true
+	for _, in := range s.inputs {
+		if _, copied := there[in.name]; copied {
+			continue
+		}
+		s.Say("Copying %s to the cluster.", in.source)
+		if err := in.pack(ctx, packFolder(s.key())); err != nil {
+			return err
+		}
+		if err := pod.put(ctx, in.files, path.Join(s.inputFolder(), in.name)); err != nil {
+			return fmt.Errorf("copying %s to the cluster: %w", in.source, err)
+		}
+	}
+	return nil
+}
