@@ -118,6 +118,7 @@ kube-check: ## check the manifests with a real Kubernetes API server, built from
 
 kube-test: ## train on the cluster of the kubectl context CONTEXT while pods and a node fail; same result as on this machine
 	@scripts/kube-test-empty.sh $(CONTEXT)
+	@scripts/kube-test-kill.sh $(CONTEXT)
 	@scripts/kube-test.sh $(CONTEXT)
 
 upgrade-check: ## replace the coordinators of the previous release (or of the commit FROM) by these while a run goes on

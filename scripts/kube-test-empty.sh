@@ -9,40 +9,9 @@
 # metrix-worker:dev.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-context=${1:-}
-[ -n "$context" ] || { echo "usage: make kube-test CONTEXT=NAME; kubectl config get-contexts lists the names" >&2; exit 64; }
-checkout=$PWD namespace=${NAMESPACE:-metrix-test}-empty image=${METRIX_IMAGE:-metrix-worker:dev}
-unset METRIX_IMAGE METRIX_NAMESPACE
-PATH=$checkout/bin:$PATH
-tmp=$(mktemp -d)
-say() { printf '%s  %s\n' "$(date +%T)" "$*" >&2; }
-fail() { echo "kube-test: $*" >&2; exit 1; }
-admin() { kubectl --kubeconfig "$tmp/admin" -n "$namespace" "$@"; }
-kubectl config view --context "$context" --minify --flatten --raw >"$tmp/admin"
-admin create namespace "$namespace" >&2 || fail "delete that namespace first, or name another one with NAMESPACE"
+suffix=empty
+. scripts/kube-test-namespace.sh
 
-finish() {
-    code=$?
-    trap '' INT TERM
-    [ $code = 0 ] || admin get pods,pvc,events >&2 || true
-    jobs -p | xargs -r kill 2>/dev/null || true
-    admin delete job --all --timeout=2m >&2 || true # before the namespace (docs/kubernetes.md)
-    admin delete namespace "$namespace" --timeout=5m >&2 || true
-    rm -rf "$tmp"
-}
-trap finish EXIT
-trap 'exit 130' INT TERM
-
-say "an empty namespace with restricted pods, and a user with the role edit"
-admin label namespace "$namespace" pod-security.kubernetes.io/enforce=restricted >&2
-admin create serviceaccount researcher >&2
-admin create rolebinding researcher --clusterrole edit --serviceaccount "$namespace:researcher" >&2
-cp "$tmp/admin" "$tmp/user"
-export KUBECONFIG=$tmp/user # no command below can reach another cluster
-kubectl config set-credentials researcher --token "$(admin create token researcher --duration 2h)" >&2
-kubectl config set-context --current --user researcher --namespace "$namespace" >&2
-
-cd "$tmp"
 metrix data synth sop --classes 24 --images 10 --side 32 >&2
 tail -n +2 sop/Ebay_train.txt | while read -r _ class _ file; do
     mkdir -p "photos/$class"
@@ -54,14 +23,6 @@ metrix train start.yaml --data sop --out start >log
 isa=(--set engine.isa=avx2)
 pods=(--image "$image" --cpu 500m --memory 1Gi --timeout 10m --wait)
 
-# same HERE THERE compares the parameters and test scores of a run of this machine and one of the cluster, and of their refits.
-same() {
-    local facts='[.finished, .parameter_hash, .test, .refit.parameter_hash]'
-    diff <(jq "$facts" "$1/result.json") <(jq "$facts" "$2/result.json") >&2 || fail "$2 differs from the run of this machine"
-    [ -s "$2/report.html" ] || fail "$2 has no report"
-    say "$2 has the parameters of this machine: $(jq -r '.parameter_hash[:16]' "$2/result.json")"
-}
-empty() { [ -z "$(kubectl get jobs,pods,pvc -o name)" ] || fail "something is left in the cluster"; }
 # await PATTERN waits until the command in the background has printed it.
 await() {
     local end=$((SECONDS + 600))
