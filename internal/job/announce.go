@@ -3,11 +3,13 @@ package job
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
@@ -67,6 +69,9 @@ func (p *preparation) announce(context.Context) error {
 		p.Say("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
 		p.each("Note:", seenByParent(r, plan, start, head)...)
 		p.each("Note:", p.seenByExport(begun.Manifest))
+	}
+	if errors.Is(err, hub.ErrAway) { // a Job may try again
+		return err
 	}
 	return usererror.Mark(err)
 }
