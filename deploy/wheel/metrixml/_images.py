@@ -39,7 +39,7 @@ Image = Union[str, "os.PathLike[str]", bytes, PillowImage, ArrayImage]
 
 
 def _is_array(value: object) -> bool:
-    return hasattr(value, "__array_interface__") and hasattr(value, "dtype")
+    return hasattr(value, "dtype") and hasattr(value, "__array_interface__")  # the second would load a PIL image
 
 
 def is_image(value: Any) -> bool:
