@@ -1,9 +1,9 @@
 """Prepares a dataset for short fine-tuning runs: a table of small PNG files, whose test classes are not among the training classes.
 
-    python3 bench/real/small_tables.py cars|grocery|market CLONE OUT [--train IMAGES] [--test IMAGES]
+    python3 bench/real/small_tables.py cars|cub|grocery|market CLONE OUT [--train IMAGES] [--test IMAGES]
 
-CLONE is a clone of github.com/fmejbah/car_dataset1, github.com/marcusklasson/GroceryStoreDataset or github.com/sybernix/market1501.
-Needs Pillow.
+CLONE is a clone of github.com/fmejbah/car_dataset1, github.com/vuniem131104/Fine-grained-Recognition-with-ViT (commit cee5248),
+github.com/marcusklasson/GroceryStoreDataset or github.com/sybernix/market1501. Needs Pillow.
 """
 
 import argparse
@@ -29,6 +29,12 @@ def cars(clone: Path) -> list[Row]:
     ]
 
 
+def cub(clone: Path) -> list[Row]:
+    """Trains on the species 1 to 25 and tests on 26 to 50."""
+    labelled = [(path, int(path.parent.name[:3])) for path in sorted(clone.glob("data/CUB_200_2011/images/*/*.jpg"))]
+    return [(path, label, "train" if label <= 25 else "test") for path, label in labelled if label <= 50]
+
+
 def grocery(clone: Path) -> list[Row]:
     """Trains on the products with even numbers, and tests on the others."""
     root = clone / "dataset"
@@ -44,7 +50,7 @@ def market(clone: Path) -> list[Row]:
     return [(path, n, "test" if n % 2 else "train") for path, n in ranked if n < 200]
 
 
-READERS: dict[str, Callable[[Path], list[Row]]] = {"cars": cars, "grocery": grocery, "market": market}
+READERS: dict[str, Callable[[Path], list[Row]]] = {"cars": cars, "cub": cub, "grocery": grocery, "market": market}
 
 
 def sample(rows: list[Row], limits: dict[str, int]) -> list[Row]:

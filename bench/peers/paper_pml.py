@@ -1,0 +1,147 @@
+"""Trains the multi-similarity baseline of the paper's SOP table with PyTorch and pytorch-metric-learning, for bench/products.
+
+    python bench/peers/paper_pml.py TABLE OUT [--pixels 48] [--seed 1]
+
+The settings are those of recipes/sop/multi_similarity_baseline.yaml, with microsoft/resnet-18 as the trunk. It runs on one thread, saves a
+checkpoint in OUT after each epoch, and continues from it. OUT/scores.json gets the scores of the last step.
+"""
+
+import argparse
+import csv
+import json
+import random
+from collections.abc import Iterator
+from pathlib import Path
+
+import torch
+from pytorch_metric_learning import losses, miners
+from torchvision.io import decode_image
+from torchvision.transforms import v2
+from transformers import ResNetModel
+
+CLASSES, IMAGES, SHARDS, EPOCHS, DIMENSIONS = 20, 5, 4, 60, 512
+RATE, WEIGHT_DECAY, CLIP, DECAY_EPOCHS, DECAY, HEAD_ONLY_EPOCHS = 6e-4, 1e-4, 10, 20, 0.25, 1
+NORMALISE = v2.Normalize([0.485, 0.456, 0.406], [0.229, 0.224, 0.225])
+
+Classes = list[list[torch.Tensor]]
+
+
+class Network(torch.nn.Module):
+    """A ResNet with the sum of average and max pooling, and a linear head."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.trunk = ResNetModel.from_pretrained("microsoft/resnet-18")
+        self.head = torch.nn.Linear(self.trunk.config.hidden_sizes[-1], DIMENSIONS)
+        torch.nn.init.kaiming_normal_(self.head.weight, mode="fan_out")
+        torch.nn.init.zeros_(self.head.bias)
+
+    def forward(self, images: torch.Tensor) -> torch.Tensor:
+        pixels = NORMALISE(images / 255).contiguous(memory_format=torch.channels_last)
+        features = self.trunk(pixels).last_hidden_state
+        return torch.nn.functional.normalize(self.head(features.mean((2, 3)) + features.amax((2, 3))))
+
+
+def read(table: Path, split: str) -> Classes:
+    classes: dict[str, list[torch.Tensor]] = {}
+    with table.open(newline="") as file:
+        for row in csv.DictReader(file):
+            if row["split"] == split:
+                classes.setdefault(row["label"], []).append(decode_image(str(table.parent / row["path"])))
+    return list(classes.values())
+
+
+def draw(members: list[torch.Tensor]) -> list[torch.Tensor]:
+    """Takes every image of a class once before it takes any twice."""
+    shuffled = random.sample(members, len(members))
+    return [shuffled[i % len(shuffled)] for i in range(IMAGES)]
+
+
+def batches(train: Classes, steps: int) -> Iterator[list[int]]:
+    """Yields the classes of each step, from passes over all classes."""
+    order: list[int] = []
+    for _ in range(steps):
+        if len(order) < CLASSES:
+            order = random.sample(range(len(train)), len(train))
+        yield order[:CLASSES]
+        order = order[CLASSES:]
+
+
+@torch.no_grad()
+def score(model: Network, test: Classes, pixels: int) -> dict[str, float]:
+    """Searches each test image among the others. The standard error is clustered by class."""
+    model.eval()
+    centre = v2.Compose([v2.Resize(round(pixels * 256 / 224)), v2.CenterCrop(pixels)])
+    images = torch.stack([centre(image) for members in test for image in members])
+    x = torch.cat([model(part) for part in images.split(64)])
+    y = torch.tensor([label for label, members in enumerate(test) for _ in members])
+    sizes = torch.bincount(y)
+    most = max(10, int(sizes.max()))
+    hits = (y[(x @ x.T).fill_diagonal_(-2).topk(most).indices] == y[:, None]).float()
+    rank = torch.arange(1, most + 1)
+    relevant = (sizes[y] - 1)[:, None]
+    recall = hits[:, 0].mean()
+    residuals = torch.zeros(len(test)).index_add(0, y, hits[:, 0] - recall)
+    return {
+        "recall_at_1": recall.item(),
+        "recall_at_1_standard_error": (residuals.norm() / len(y)).item(),
+        "map_at_r": (hits * hits.cumsum(1) / rank * (rank <= relevant) / relevant).sum(1).mean().item(),
+    }
+
+
+def train_epoch(model: Network, optimizer: torch.optim.Optimizer, train: Classes, pixels: int, epoch: int) -> None:
+    augment = v2.Compose([v2.RandomResizedCrop(pixels), v2.RandomHorizontalFlip()])
+    loss = losses.MultiSimilarityLoss(alpha=17.97, beta=75.66, base=0.77)
+    miner = miners.MultiSimilarityMiner(epsilon=0.39)
+    model.train(epoch >= HEAD_ONLY_EPOCHS)
+    model.trunk.requires_grad_(epoch >= HEAD_ONLY_EPOCHS)
+    for group in optimizer.param_groups:
+        group["lr"] = RATE * DECAY ** (epoch // DECAY_EPOCHS)
+    for chosen in batches(train, sum(map(len, train)) // (CLASSES * IMAGES)):
+        images = torch.stack([augment(image) for c in chosen for image in draw(train[c])])
+        labels = torch.tensor(chosen).repeat_interleave(IMAGES)
+        embeddings = torch.cat([model(shard) for shard in images.chunk(SHARDS)])  # batch norm sees one shard
+        optimizer.zero_grad()
+        loss(embeddings, labels, miner(embeddings, labels)).backward()
+        torch.nn.utils.clip_grad_value_(model.parameters(), CLIP)
+        optimizer.step()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("table", type=Path)
+    parser.add_argument("out", type=Path)
+    parser.add_argument("--pixels", type=int, default=48)
+    parser.add_argument("--seed", type=int, default=1)
+    options = parser.parse_args()
+    torch.set_num_threads(1)
+    torch.set_flush_denormal(True)
+    torch.manual_seed(options.seed)
+
+    model = Network().to(memory_format=torch.channels_last)
+    matrices = [p for p in model.parameters() if p.dim() > 1]
+    vectors = [p for p in model.parameters() if p.dim() == 1]
+    optimizer = torch.optim.Adam([{"params": matrices, "weight_decay": WEIGHT_DECAY}, {"params": vectors}], fused=True)
+    options.out.mkdir(parents=True, exist_ok=True)
+    checkpoint = options.out / "checkpoint.pt"
+    done = 0
+    if checkpoint.is_file():
+        state = torch.load(checkpoint)
+        model.load_state_dict(state["model"])
+        optimizer.load_state_dict(state["optimizer"])
+        done = state["epochs"]
+
+    train = read(options.table, "train")
+    for epoch in range(done, EPOCHS):
+        torch.manual_seed(options.seed * EPOCHS + epoch)
+        random.seed(options.seed * EPOCHS + epoch)
+        train_epoch(model, optimizer, train, options.pixels, epoch)
+        draft = checkpoint.with_suffix(".new")
+        torch.save({"model": model.state_dict(), "optimizer": optimizer.state_dict(), "epochs": epoch + 1}, draft)
+        draft.replace(checkpoint)
+        print("epoch", epoch + 1, flush=True)
+    (options.out / "scores.json").write_text(json.dumps(score(model, read(options.table, "test"), options.pixels)))
+
+
+if __name__ == "__main__":
+    main()
