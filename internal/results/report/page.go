@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"strings"
 	"time"
 
@@ -39,25 +38,6 @@ func (r Ran) TestWarnings() []string {
 		return nil
 	}
 	return r.result.Tested.Warnings
-}
-
-// Differences is a table of the data and of the keys of the recipe in which runs differ, with corner in its header; nil if there are none.
-func Differences(corner string, runs []Ran) [][]string {
-	var recipes []*recipe.Recipe
-	header, data := []string{corner}, []string{"dataset"}
-	for _, r := range runs {
-		recipes = append(recipes, r.Recipe)
-		header = append(header, r.Name)
-		data = append(data, r.Data)
-	}
-	rows := recipe.Differences(recipes...)
-	if slices.ContainsFunc(runs, func(r Ran) bool { return r.Data != runs[0].Data }) {
-		rows = append([][]string{data}, rows...)
-	}
-	if rows == nil {
-		return nil
-	}
-	return append([][]string{header}, rows...)
 }
 
 // Read reads what an output folder tells of its run.

@@ -1,0 +1,57 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Differences is a table of the data and of the keys of the recipe in which runs differ, with corner in its header; nil if there are none.
+func Differences(corner string, runs []Ran) [][]string {
+	var recipes []*recipe.Recipe
+	header, data := []string{corner}, []string{"dataset"}
+	for _, r := range runs {
+		recipes = append(recipes, r.Recipe)
+		header = append(header, r.Name)
+		data = append(data, r.Data)
+	}
+	rows := append(recipe.Differences(recipes...), dataDifferences(runs)...)
+	if slices.ContainsFunc(runs, func(r Ran) bool { return r.Data != runs[0].Data }) {
+		rows = append([][]string{data}, rows...)
+	}
+	if rows == nil {
+		return nil
+	}
+	return append([][]string{header}, rows...)
+}
+
+// dataDifferences returns the rows of the keys that change the final model but not the recipe's hash: they decide the labels, and whether
+// a refit follows. The twin without mixup is never refitted, which is no choice of the user.
+func dataDifferences(runs []Ran) (rows [][]string) {
+	label := []string{"data.label"}
+	pattern := []string{"data.pattern"}
+	refit := []string{"data.refit"}
+	for _, r := range runs {
+		label = append(label, cmp.Or(r.Recipe.Data.Label, `""`))
+		pattern = append(pattern, cmp.Or(r.Recipe.Data.Pattern, `""`))
+		refit = append(refit, refitOf(r, runs))
+	}
+	for _, row := range [][]string{label, pattern, refit} {
+		if slices.ContainsFunc(row[1:], func(value string) bool { return value != row[1] }) {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// refitOf returns data.refit of r, or of the run whose twin r is.
+func refitOf(r Ran, runs []Ran) string {
+	for _, own := range runs {
+		if rundir.Twin(own.out) == r.out {
+			return own.Recipe.Data.Refit
+		}
+	}
+	return r.Recipe.Data.Refit
+}
