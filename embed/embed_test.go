@@ -124,7 +124,8 @@ func TestNotesSayWhatWasGuessed(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, content.Bytes(), 0o600))
 	e, err := embed.Open(t.Context(), file)
 	require.NoError(t, err)
-	require.Len(t, e.Notes(), 1)
+	require.Len(t, e.Notes(), 2)
 	assert.Contains(t, e.Notes()[0], "guessing as for ImageNet")
+	assert.Contains(t, e.Notes()[1], "the head is not used")
 	require.NoError(t, e.Close())
 }
