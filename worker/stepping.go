@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
@@ -121,7 +122,7 @@ func (s *stepping) defendParent(e *Evaluation) error {
 	if err != nil {
 		return err
 	}
-	e.Margin = e.Compared().Scores().Margin()
+	e.Margin = rundir.ScoresOf(e.Compared()).Margin()
 	if compat.Of(s.cfg.Recipe).SelectsByRecall {
 		e.Margin = e.Compared().Metrics.StandardError()
 	}

@@ -204,7 +204,9 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 
 // improves reports whether an evaluation has a higher sum of Recall@1 and MAP@R than another.
 func improves(e, other *rundir.Evaluation) bool {
-	merit := func(e *rundir.Evaluation) float64 { return e.Compared().Scores().Merit(false, rundir.Jobs{}, false) }
+	merit := func(e *rundir.Evaluation) float64 {
+		return rundir.ScoresOf(e.Compared()).Merit(false, rundir.Jobs{}, false)
+	}
 	return merit(e) > merit(other)
 }
 

@@ -50,8 +50,8 @@ func (e *Evaluation) Jobs() (scores Jobs) {
 	return scores
 }
 
-// Scores is Jobs, or the scores of all queries if they are of one kind.
-func (e *Evaluation) Scores() Jobs { return cmp.Or(e.Jobs(), Jobs{Known: tally(&e.Metrics)}) }
+// ScoresOf is e.Jobs, or the scores of all queries if they are of one kind.
+func ScoresOf(e *Evaluation) Jobs { return cmp.Or(e.Jobs(), Jobs{Known: tally(&e.Metrics)}) }
 
 // Compared returns the scores by which the evaluations of a run are compared: those of the queries that all of them took.
 func (e *Evaluation) Compared() *Evaluation { return cmp.Or(e.Sample, e) }

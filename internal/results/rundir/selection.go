@@ -21,7 +21,7 @@ func (s *Selection) Offer(r *recipe.Recipe, e *Evaluation) bool {
 		return s.offerByRecall(r, e)
 	}
 	e = e.Compared()
-	scores := e.Scores()
+	scores := ScoresOf(e)
 	merit := scores.Merit(e.Step > 0, s.Floor, compat.Of(r).StrictSelection)
 	switch {
 	case e.Step == 0:
