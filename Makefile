@@ -15,7 +15,7 @@ CHECKED_PYTHON = bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
-.PHONY: workflow-check release-all arm-check release-check publish
+.PHONY: workflow-check release-all arm-check release-check runner-space publish
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
@@ -139,6 +139,9 @@ arm-check: ## build the archive and the wheel for linux/arm64, and train with th
 	@scripts/arm-check.sh
 
 release-check: huggingface-check upgrade-check arm-check ## run what a release needs besides CI: the comparison with timm, the rolling upgrade, and arm64
+
+runner-space: ## on a runner that GitHub hosts, delete unused SDKs to make room for the GPU image; elsewhere, do nothing
+	@if [ "$${RUNNER_ENVIRONMENT:-}" = github-hosted ]; then sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/ghc; fi
 
 publish: ## push the images and the chart of a tag to REGISTRY, and the files of release-all to GitHub
 	@scripts/publish.sh

@@ -50,8 +50,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
-      - name: Free the disk for the GPU image
-        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/ghc
+      - run: make runner-space
       - uses: actions/download-artifact@v4
         with:
           name: release
