@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,10 +10,11 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
 )
 
-// With all negatives nothing is mined, so accelerators can compute head, mixup and loss without the host (mixpool.Device). Whether they do
-// follows from the recipe and the batch alone, because it changes the rounding.
+// Where nothing is mined, accelerators can compute head, mixup and loss without the host (mixpool.Device). With feature mixup of all negatives,
+// whether they do follows from the recipe and the batch alone, because it changes the rounding. Without mixed images or feature maps it does not.
 
 // fuser returns the accelerator that fuses steps with all negatives, if there is one, and the bytes that it needs for that.
 func (t *Trainer) fuser() (d mixpool.Device, workspace int64) {
@@ -59,29 +61,57 @@ func (s *step) fuses() bool {
 	return d != nil && k > 0 && k < s.partners() && s.place.shardRows%k == 0
 }
 
-// fuse takes the place of the stages from gather to scatter, and of the backward pass through the head.
-func (s *step) fuse(ctx context.Context) (finish func() error, err error) {
-	defer s.cfg.Phase("loss")
-	g := s.place
-	f := mixpool.Step{
-		Comparison: engine.Comparison{Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(g.Own.First), Count: g.Own.Count, Rows: s.exact},
-		Devices:    s.devices, Maps: s.maps, ClassRows: classRows(s.batch.Labels), WithinShards: s.cfg.Mix.WithinShards, BFloat16: s.cfg.Mix.Wire == allreduce.BFloat16,
+// fusesLoss reports whether the accelerators fuse this step, which mixes no images or feature maps.
+func (s *step) fusesLoss() bool {
+	liveHead := s.mode == engine.Train && len(s.blocks.Live[model.Head]) > 0 // its statistics are counted with those of the trunk
+	if !s.onDevice || s.cache || len(s.trained) == 0 || liveHead {
+		return false
+	}
+	d, ok := s.devices[0].(mixpool.Device)
+	return ok && d.FusesLoss(s.comparison(context.Background()))
+}
+
+// fuseMixup is path.loss of a fused step with all negatives.
+func (s *step) fuseMixup(ctx context.Context) (finish func() error, err error) {
+	return s.fuse(ctx, mixpool.Step{
+		ClassRows: classRows(s.batch.Labels), WithinShards: s.cfg.Mix.WithinShards, BFloat16: s.cfg.Mix.Wire == allreduce.BFloat16,
 		Pairs: func() *metrix.MixedRows {
 			m := s.mixed
 			_ = m.pairAll(ctx) // fuses has seen that there are negatives
 			return &metrix.MixedRows{First: m.first, Second: m.second, Lambda: m.lambda}
 		},
-	}
+	})
+}
+
+// fuseLoss is path.loss of a fused step that mixes no images or feature maps.
+func (s *step) fuseLoss(ctx context.Context) (finish func() error, err error) {
+	loss, err := s.fuse(ctx, mixpool.Step{Head: func(i int) engine.Forward {
+		return engine.Forward{Shard: i, Stages: engine.HeadOnly, Mode: s.mode, Keep: s.keepShard(i)}
+	}})
+	return func() error {
+		err := loss()
+		return cmp.Or(s.inspectRows(), err)
+	}, err
+}
+
+// fuse takes the place of the stages from gather to scatter, and of the backward pass through the head.
+func (s *step) fuse(ctx context.Context, f mixpool.Step) (finish func() error, err error) {
+	defer s.cfg.Phase("loss")
+	g := s.place
+	f.Comparison, f.Devices, f.Maps = s.comparison(ctx), s.devices, s.maps
 	if g.World > 1 {
 		f.Gather = func(what string, x []float32, width int) error {
-			return g.Ring.AllGather(ctx, s.batch.Step, what, x, g.batchParts(width))
+			err := g.Ring.AllGather(ctx, s.batch.Step, what, x, g.batchParts(width))
+			if err == nil && f.Head != nil && !allFinite(s.cfg.Threads, x) { // also for workers without a shard of the loss
+				return ErrDiverged
+			}
+			return err
 		}
 		f.Scatter = func(what string, x []int64, width int) error {
 			return g.Ring.ReduceScatterInt64(ctx, s.batch.Step, what, x, g.batchParts(width))
 		}
 	}
-	d, _ := s.fuser()
-	dMaps, loss, err := d.Fuse(f)
+	dMaps, loss, err := s.devices[0].(mixpool.Device).Fuse(f)
 	s.dMaps = dMaps
 	return func() error { return s.addLoss(loss()) }, errors.Join(err, s.addReplaced())
 }

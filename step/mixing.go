@@ -23,17 +23,20 @@ type path struct {
 
 type stage func(context.Context) error
 
-// choosePath decides between mixup with all negatives and with the hardest, each on the host or on the accelerators.
+// choosePath decides whether the step is fused, and between mixup with all negatives and with the hardest, each on the host or on the accelerators.
 func (s *step) choosePath() {
 	s.path = path{loss: s.lossGradient, deviceMaps: s.onDevice}
 	if !s.mixes(metrix.LevelInput) && !s.mixes(metrix.LevelFeature) {
+		if s.fusesLoss() {
+			s.path = path{stages: engine.TrunkOnly, deviceMaps: true, loss: s.fuseLoss, mapGradient: s.fusedMapGradient}
+		}
 		return
 	}
 	s.mixed = &mixing{step: s, mixedRows: &s.mixedRows, k: s.mix.Hardest}
 	p, m, all := &s.path, s.mixed, s.mixes(metrix.LevelFeature) && s.mix.Hardest == 0
 	switch {
 	case all && s.fuses():
-		*p = path{stages: engine.TrunkOnly, deviceMaps: true, loss: m.fuse, mapGradient: m.fusedMapGradient}
+		*p = path{stages: engine.TrunkOnly, deviceMaps: true, loss: m.fuseMixup, mapGradient: m.fusedMapGradient}
 	case all:
 		s.onDevice, p.deviceMaps = false, false
 		p.mix = []stage{m.pairAll, m.gatherPacked, m.embedAll, m.gatherMixes}

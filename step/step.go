@@ -138,10 +138,9 @@ func (s *step) lossGradient(ctx context.Context) (finish func() error, err error
 	if err := s.place.Ring.AllGather(ctx, s.batch.Step, "embeddings", s.rows, s.place.batchParts(s.dim)); err != nil {
 		return nil, err
 	}
-	if !allFinite(s.cfg.Threads, s.rows) {
-		return nil, ErrDiverged
+	if err := s.inspectRows(); err != nil {
+		return nil, err
 	}
-	s.similarity = meanSimilarity(s.rows, s.batch.Labels, s.dim)
 	s.cfg.Phase("gather")
 	for _, stage := range s.path.mix {
 		if err := stage(ctx); err != nil {
@@ -158,6 +157,15 @@ func (s *step) lossGradient(ctx context.Context) (finish func() error, err error
 	}
 	s.cfg.Phase("scatter")
 	return func() error { return nil }, nil
+}
+
+// inspectRows measures the similarity of the batch's embeddings, and refuses them if they are not finite.
+func (s *step) inspectRows() error {
+	if !allFinite(s.cfg.Threads, s.rows) {
+		return ErrDiverged
+	}
+	s.similarity = meanSimilarity(s.rows, s.batch.Labels, s.dim)
+	return nil
 }
 
 // outcome reads what the step has summed beside gradients.
@@ -228,7 +236,7 @@ func (s *step) embed(ctx context.Context) error {
 			return err
 		}
 		opt := s.cleanForward(i)
-		if s.path.deviceMaps && s.keepsMaps() {
+		if s.path.deviceMaps && (s.keepsMaps() || s.path.stages == engine.TrunkOnly) {
 			opt.DeviceMaps = &s.maps[i]
 		}
 		s.clean[i], err = s.replica.Forward(images[i], n, opt)
@@ -255,6 +263,14 @@ func (s *step) lossBatch() metrix.Batch {
 	return b
 }
 
+// comparison is the loss of own shards, without mixed images or feature maps.
+func (s *step) comparison(ctx context.Context) engine.Comparison {
+	return engine.Comparison{
+		Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exact,
+		Enqueued: int64(s.batch.Step) * int64(s.cfg.Rows),
+	}
+}
+
 // compare evaluates the loss of own anchors against the whole batch, shard by shard.
 func (s *step) compare(ctx context.Context) ([]engine.Value, error) {
 	if s.semi != nil {
@@ -263,8 +279,7 @@ func (s *step) compare(ctx context.Context) ([]engine.Value, error) {
 		}
 	}
 	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
-	c := engine.Comparison{Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exact}
-	c.Enqueued = int64(s.batch.Step) * int64(s.cfg.Rows)
+	c := s.comparison(ctx)
 	if m := s.mixed; m != nil {
 		c.Mix.Rows = &metrix.MixedRows{Embeddings: m.rows, First: m.first, Second: m.second, Lambda: m.lambda}
 		c.Mixed = m.exact

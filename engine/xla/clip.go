@@ -5,7 +5,6 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/exact"
-	"github.com/metrixml/metrix/optim"
 )
 
 // clipFactor returns what clipping by norm multiplies the active gradients by, as optim.ClipNormOf does. The norm is one program of
@@ -24,9 +23,12 @@ func (r *replica) clipFactor(active engine.Part) (float32, error) {
 		r.given = results[0]
 	}
 	v := newInvocation(r.client)
-	gradients, sum := v.argument("f32", active.Len(), r.given), v.number(tensor{kind: "f64"}, 0)
-	for _, p := range optim.Trained(r.training.Groups, active) {
-		x := v.as("f64", v.narrow(gradients, 0, p.Lo-active.Lo, p.Hi-active.Lo))
+	trained := trainedIn(r.training, active)
+	gradients, sum := v.argument("f32", trained.size(), r.given), v.number(tensor{kind: "f64"}, 0)
+	at := 0
+	for _, p := range trained {
+		x := v.as("f64", v.narrow(gradients, 0, at, at+p.Len()))
+		at += p.Len()
 		sum = v.do("add", sum, v.sum(v.do("multiply", x, x), 0))
 	}
 	results, err := v.run(sum)

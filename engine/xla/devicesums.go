@@ -12,7 +12,8 @@ import (
 
 // The devices of a worker add gradients up among themselves. Each of D devices keeps its share of a sum of n gradients: n/D
 // of them, and all have the rest of less than D. They bring these home, or take them from there, each over its own way, and
-// give them to each other for the update.
+// give them to each other for the update. A worker without others sums all gradients in one all-reduce after the backward pass
+// instead: a device runs its programs in order, so a collective overlaps with nothing, and each costs a launch.
 
 // Join implements several.Joint. It tries what it needs, because plugins may lack it.
 func (g *gradients) Join(all []engine.Replica) error {
@@ -21,8 +22,8 @@ func (g *gradients) Join(all []engine.Replica) error {
 		g.all = append(g.all, one.(*replica))
 	}
 	for _, x := range g.sums {
-		if x.part.Len() < len(all) {
-			return fmt.Errorf("xla: %d gradients cannot be shared by %d devices", x.part.Len(), len(all))
+		if x.size() < len(all) {
+			return fmt.Errorf("xla: %d gradients cannot be shared by %d devices", x.size(), len(all))
 		}
 	}
 	sums := make([][]handle, len(all))
@@ -34,7 +35,7 @@ func (g *gradients) Join(all []engine.Replica) error {
 		defer g.free(none...)
 		sums[i] = none
 	}
-	results, err := g.together(scatter(len(all), len(all), false, false), sums)
+	results, err := g.together(scatter(summand{n: len(all)}, len(all)), sums)
 	for i, one := range g.all {
 		if err == nil {
 			one.joined = true
@@ -51,6 +52,13 @@ func (g *gradients) together(p program, arguments [][]handle) ([][]handle, error
 	return joint.execute(p, nil, arguments...)
 }
 
+// Shares implements multidevice.Joint.
+func (g *gradients) Shares() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.asked || g.wanted
+}
+
 // Total implements several.Joint: it adds up what is complete on all devices. Sums of integers have no order.
 func (g *gradients) Total() (err error) {
 	g.mu.Lock()
@@ -58,17 +66,22 @@ func (g *gradients) Total() (err error) {
 	for i := range g.sums {
 		x := &g.sums[i]
 		if !x.total && g.complete(i) {
-			all := make([]*sum, len(g.all))
-			for d, one := range g.all {
-				all[d] = &one.sums[i]
-			}
-			err = errors.Join(err, g.add(all))
+			err = errors.Join(err, g.add(g.ofAll(i), g.training.Short))
 		}
 		if x.total && g.asked {
 			err = errors.Join(err, g.leave(x))
 		}
 	}
 	return err
+}
+
+// ofAll returns sum i of each device.
+func (g *gradients) ofAll(i int) []*sum {
+	all := make([]*sum, len(g.all))
+	for d, one := range g.all {
+		all[d] = &one.sums[i]
+	}
+	return all
 }
 
 // complete reports whether all devices have what they add to a sum.
@@ -88,14 +101,13 @@ func (g *gradients) complete(i int) bool {
 	return true
 }
 
-// add makes what each device has of a sum its share of that over all devices.
-func (g *gradients) add(all []*sum) error {
-	n, short := all[0].part.Len(), g.training.Short
-	own, floats, err := g.summands(all, short)
+// add makes what each device has of a sum its share of that over all devices. Gradients that are still floats are rounded if short is set.
+func (g *gradients) add(all []*sum, short bool) error {
+	own, s, err := g.summands(all, short)
 	if err != nil {
 		return err
 	}
-	results, err := g.together(g.once(purpose{"scatter", [4]int{n, len(all)}, [2]bool{floats, short}}, func() program { return scatter(n, len(all), floats, short) }), own)
+	results, err := g.together(g.once(purpose{"scatter", [4]int{len(all)}, fmt.Sprint(s)}, func() program { return scatter(s, len(all)) }), own)
 	if err != nil {
 		return err
 	}
@@ -110,8 +122,8 @@ func (g *gradients) add(all []*sum) error {
 }
 
 // summands returns what each device adds to a sum, as builder.summand takes it: floats, if each has a single shard that is not converted yet.
-func (g *gradients) summands(all []*sum, short bool) (own [][]handle, floats bool, err error) {
-	floats = !slices.ContainsFunc(all, func(x *sum) bool { return x.shard == nil || x.whole != nil })
+func (g *gradients) summands(all []*sum, short bool) (own [][]handle, s summand, err error) {
+	floats := !slices.ContainsFunc(all, func(x *sum) bool { return x.shard == nil || x.whole != nil })
 	for d, x := range all {
 		var none []handle
 		switch {
@@ -121,15 +133,15 @@ func (g *gradients) summands(all []*sum, short bool) (own [][]handle, floats boo
 		case x.shard != nil:
 			err = g.all[d].settle(x, short)
 		case x.whole == nil: // it had no shard
-			if none, err = g.all[d].run(nothing(x.part.Len())); err == nil {
+			if none, err = g.all[d].run(nothing(x.size())); err == nil {
 				x.whole, x.largest = none[0], none[1]
 			}
 		}
 		if own = append(own, []handle{x.whole, x.largest}); err != nil {
-			return nil, false, err
+			return nil, s, err
 		}
 	}
-	return own, floats, nil
+	return own, all[0].summand(floats, short), nil
 }
 
 // nothing is what a device without a shard adds to a sum of n gradients.
@@ -138,11 +150,12 @@ func nothing(n int) program {
 	return b.program(b.fill(tensor{kind: "i64", dims: []int{n}}, "0"), b.fill(tensor{kind: "i32"}, "0"))
 }
 
-// scatter is the program that adds up n integers of each device and returns a device's share, the largest magnitude of all,
+// scatter is the program that adds up the summands of all devices and returns a device's share, the largest magnitude of all,
 // and the rest if there is one.
-func scatter(n, devices int, floats, short bool) program {
+func scatter(s summand, devices int) program {
 	b := &builder{function: &function{}}
-	x, largest := b.summand(n, floats, short)
+	x, largest := b.summand(s)
+	n := x.size()
 	share := n / devices
 	results := []tensor{
 		b.op("reduce_scatter", region("add", x.kind)+fmt.Sprintf(" {scatter_dimension = 0 : i64, %s}", everyone(devices)), x.kind, []int{share}, b.part(x, engine.Part{Hi: share * devices})),
@@ -152,6 +165,58 @@ func scatter(n, devices int, floats, short bool) program {
 		results = append(results, b.allReduce("add", rest, devices))
 	}
 	return b.program(results...)
+}
+
+// allReduce is the program that gives every device some sums over all, and then the largest magnitude among their summands.
+func allReduce(devices int, summands ...summand) program {
+	b := &builder{function: &function{}}
+	var results []tensor
+	var largest tensor
+	for i, s := range summands {
+		x, top := b.summand(s)
+		if i > 0 {
+			top = b.do("maximum", largest, top)
+		}
+		results, largest = append(results, b.allReduce("add", x, devices)), top
+	}
+	return b.program(append(results, b.allReduce("maximum", largest, devices))...)
+}
+
+// sumEverywhere gives every device the complete sums that have not been added up yet, in one collective.
+func (g *gradients) sumEverywhere() error {
+	var open []int
+	var summands []summand
+	arguments := make([][]handle, len(g.all))
+	for i, x := range g.sums {
+		if x.total || !g.complete(i) {
+			continue
+		}
+		own, s, err := g.summands(g.ofAll(i), g.training.Short)
+		if err != nil {
+			return err
+		}
+		open, summands = append(open, i), append(summands, s)
+		for d := range own {
+			arguments[d] = append(arguments[d], own[d]...)
+		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	key := purpose{"all-reduce", [4]int{len(g.all)}, fmt.Sprint(summands)}
+	results, err := g.together(g.once(key, func() program { return allReduce(len(g.all), summands...) }), arguments)
+	if err != nil {
+		return err
+	}
+	for d, one := range g.all {
+		g.free(arguments[d]...)
+		for k, i := range open {
+			x := &one.sums[i]
+			x.shard, x.whole, x.largest = nil, results[d][k], nil
+		}
+		one.sums[open[0]].largest = results[d][len(open)]
+	}
+	return nil
 }
 
 func (b *builder) allReduce(operation string, x tensor, devices int) tensor {
@@ -182,13 +247,17 @@ func (g *gradients) Spread(headOnly bool) error {
 		return nil
 	}
 	if !g.alone {
-		all, err := g.send(active.Of(b.Sums))
+		moving := packed(trainedIn(t, active), active.Of(b.Sums))
+		if len(moving) == 0 {
+			return nil
+		}
+		all, err := g.send(moving)
 		for d := range all {
 			g.all[d].given = all[d][0]
 		}
 		return err
 	}
-	if err := errors.Join(g.Total(), g.checkAll()); err != nil {
+	if err := errors.Join(g.sumEverywhere(), g.checkAll()); err != nil {
 		return err
 	}
 	for _, one := range g.all {
@@ -200,7 +269,7 @@ func (g *gradients) Spread(headOnly bool) error {
 	shares := make([][]handle, len(g.all))
 	for i, x := range g.sums {
 		if x.total {
-			trained, sizes = append(trained, i), append(sizes, x.part.Len())
+			trained, sizes = append(trained, i), append(sizes, x.size())
 			for d, one := range g.all {
 				shares[d] = append(shares[d], one.sums[i].own()...)
 			}
@@ -242,14 +311,15 @@ func (g *gradients) send(x []float32) (all [][]handle, err error) {
 			if len(part) == 0 {
 				continue
 			}
-			sent, err := g.lend(one.client, part)
+			sent, err := lendForStep(g, one.client, part)
 			if err != nil {
 				return nil, err
 			}
 			shares[d] = append(shares[d], sent)
 		}
 	}
-	return g.together(gather("f32", len(g.all), len(x)), shares)
+	key := purpose{name: "gather floats", sizes: [4]int{len(g.all), len(x)}}
+	return g.together(g.once(key, func() program { return gather("f32", len(g.all), len(x)) }), shares)
 }
 
 // gather is the program that gives every device whole vectors of some sizes, of which each has a share and the rest.

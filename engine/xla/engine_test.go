@@ -210,7 +210,7 @@ func TestDevicesSumAmongThemselves(t *testing.T) {
 			require.NoError(t, err)
 			own = append(own, []handle{sent, largest})
 		}
-		shares, err := joint.execute(scatter(n, 3, false, false), nil, own...)
+		shares, err := joint.execute(scatter(summand{n: n}, 3), nil, own...)
 		require.NoError(t, err)
 		for i, c := range clients {
 			got, largest := make([]int64, n/3), make([]int32, 1)

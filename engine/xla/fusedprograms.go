@@ -231,10 +231,3 @@ func gatherShards(size, turns, devices int) program {
 	}
 	return b.program(b.reshape(x, x.size()))
 }
-
-// allReduce is the program that gives every device the sum of n gradients of each, and their largest magnitude.
-func allReduce(n, devices int, floats bool) program {
-	b := &builder{function: &function{}}
-	x, largest := b.summand(n, floats, false)
-	return b.program(b.allReduce("add", x, devices), b.allReduce("maximum", largest, devices))
-}

@@ -57,7 +57,7 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 		}
 	}
 	if r.ahead && b.Proxies.Len() > 0 {
-		if err := r.bringProxies(c.Batch.Proxies, r.weights); err != nil {
+		if err := r.bringProxies(r.proxyBlocks()[0]); err != nil {
 			return nil, fmt.Errorf("xla: reading the proxies: %w", err)
 		}
 	}
@@ -255,7 +255,7 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 			all[d] = c.sums[i]
 		}
 		if err == nil && x.joined {
-			err = x.add(all)
+			err = x.add(all, false)
 		}
 		switch {
 		case err != nil || all[0].whole == nil:

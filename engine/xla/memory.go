@@ -25,9 +25,12 @@ func memoryFraction() (float32, error) {
 	return float32(share), nil
 }
 
-// bytesPerWeight is what training keeps on the device for a weight during an update: the weight, two moments and the EMA, old and
-// new, the gradient as a float and as two integers, and the number of its group.
-const bytesPerWeight = 2*4*4 + 4 + 2*8 + 4
+// What training keeps on the device for a weight during an update. A frozen one is there twice, old and new. A trained one has two moments
+// and the EMA as well, the gradient as a float and as two integers, and the number of its group.
+const (
+	frozenWeightBytes  = 2 * 4
+	trainedWeightBytes = 2*4*4 + 4 + 2*8 + 4
+)
 
 // Memory returns the bytes that a forward pass of so many rows saves for the backward pass, those of the weights with their optimizer
 // state and gradients, and those that the device has. All are 0 if it does not say.
@@ -42,7 +45,9 @@ func (a accelerator) Memory(rows int) (pass, fixed, limit int64) {
 		}
 		pass += programs.saved
 	}
-	return pass, bytesPerWeight * int64(len(a.blocks.Weights)), limit
+	all := len(a.blocks.Weights)
+	trained := trainedIn(a.training, engine.Part{Hi: all}).size()
+	return pass, int64(trainedWeightBytes*trained + frozenWeightBytes*(all-trained)), limit
 }
 
 // Reserve implements engine.Accelerator. It allocates the memory once, because others may be using the GPU; the allocator then keeps it

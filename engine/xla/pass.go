@@ -21,6 +21,9 @@ type tape struct {
 	hostMaps bool      // it took feature maps from the host, or gave them to it
 	stages   [2]passed // by model.Stage
 	out      [2][]float32
+
+	fused      bool   // the embeddings stay on the device
+	embeddings handle // then: the caller frees them
 }
 
 // passed is what a forward through a stage has left besides its output; stage is nil where there is nothing.
@@ -129,7 +132,9 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 			t.stages[s].counted, results = results[1], results[1:]
 		}
 		keepAs(t.stages[s].values, p.left, results[1:])
-		if s == model.Head || opt.Maps {
+		if t.fused {
+			t.embeddings, temporary = values, nil
+		} else if s == model.Head || opt.Maps {
 			t.out[s] = make([]float32, t.rows*t.network.StageOutput(s).Size())
 			if err := download(t.client, t.out[s], values); err != nil {
 				return err

@@ -4,12 +4,16 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
 )
 
 // adoptProxies makes the gradient of the proxies, which the loss has summed on the device, one of the sums of the step. It then goes to
 // the host as those of the network do: if other workers need it, and during the backward pass.
 func (g *gradients) adoptProxies(x *sum) {
+	if len(trainedIn(g.training, g.blocks.Proxies)) == 0 {
+		return
+	}
 	x.part = g.blocks.Proxies
 	g.sums = slices.Insert(g.sums, 0, *x)
 	*x = sum{}
@@ -23,14 +27,24 @@ func (g *gradients) onDevice() int {
 	return g.blocks.Proxies.Lo
 }
 
-// proxyBlocks are the vectors of the device with a part for the proxies, and those parts on the host.
-func (r *replica) proxyBlocks() (device []*handle, home [][]float32) {
+// proxyBlock is a vector of the device that ends with a part for the proxies, and that part on the host.
+type proxyBlock struct {
+	device *handle
+	size   int
+	home   []float32
+}
+
+// proxyBlocks are the weights, and the moments if the proxies have any.
+func (r *replica) proxyBlocks() []proxyBlock {
 	b := r.blocks
-	device, home = []*handle{&r.weights}, [][]float32{b.Proxies.Of(b.Weights)}
-	for i := range r.moments {
-		device, home = append(device, &r.moments[i]), append(home, b.Proxies.Of(host.Moments(b)[i*len(b.Weights):]))
+	blocks := []proxyBlock{{&r.weights, len(b.Weights), b.Proxies.Of(b.Weights)}}
+	if len(trainedIn(r.training, b.Proxies)) == 0 {
+		return blocks
 	}
-	return device, home
+	for i := range r.moments {
+		blocks = append(blocks, proxyBlock{&r.moments[i], r.trained.size(), b.Proxies.Of(host.Moments(b)[i*len(b.Weights):])})
+	}
+	return blocks
 }
 
 // FetchProxies implements engine.ProxyHolder.
@@ -38,23 +52,22 @@ func (r *replica) FetchProxies() (err error) {
 	if !r.ahead || r.proxiesFetched || r.version != r.blocks.Version {
 		return nil
 	}
-	device, home := r.proxyBlocks()
-	for i := range device {
-		err = errors.Join(err, r.bringProxies(home[i], *device[i]))
+	for _, block := range r.proxyBlocks() {
+		err = errors.Join(err, r.bringProxies(block))
 	}
 	r.proxiesFetched = err == nil
 	return err
 }
 
-// bringProxies copies the proxies' part of a vector like the weights to the host.
-func (r *replica) bringProxies(dst []float32, from handle) error {
+// bringProxies copies the proxies' part of a vector to the host.
+func (r *replica) bringProxies(x proxyBlock) error {
 	p := &builder{function: &function{}}
-	part, err := r.one(p.program(p.part(p.input("f32", len(r.blocks.Weights)), r.blocks.Proxies)), from)
+	part, err := r.one(p.program(p.part(p.input("f32", x.size), engine.Part{Lo: x.size - len(x.home), Hi: x.size})), *x.device)
 	if err != nil {
 		return err
 	}
 	defer r.free(part)
-	return download(r.client, dst, part)
+	return download(r.client, x.home, part)
 }
 
 // SendProxies implements engine.ProxyHolder.
@@ -62,16 +75,15 @@ func (r *replica) SendProxies() error {
 	if r.weights == nil || r.version != r.blocks.Version {
 		return nil // take brings everything
 	}
-	device, home := r.proxyBlocks()
-	for i, block := range device {
+	for _, x := range r.proxyBlocks() {
 		v := newInvocation(r.client)
-		network := v.part(v.argument("f32", len(r.blocks.Weights), *block), r.blocks.Params())
-		results, err := v.run(v.join(0, network, send(v, home[i])))
+		network := v.part(v.argument("f32", x.size, *x.device), engine.Part{Hi: x.size - len(x.home)})
+		results, err := v.run(v.join(0, network, send(v, x.home)))
 		if err != nil {
 			return err
 		}
-		r.free(*block)
-		*block = results[0]
+		r.free(*x.device)
+		*x.device = results[0]
 	}
 	return nil
 }

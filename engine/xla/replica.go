@@ -25,7 +25,8 @@ type replica struct {
 	leader *engine.Blocks // if not nil, the weights and moments are uploaded from these in place of its own
 
 	weights, buffers handle   // as of version
-	moments          []handle // of the optimizer; none where the host updates the weights
+	trained          packing  // of the weights, for the three that follow; empty where the host updates the weights
+	moments          []handle // of the optimizer
 	averages         handle   // see engine.Blocks
 	groups           handle   // the number of each weight's group
 	xbm              storedMemory
@@ -50,16 +51,20 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 		return r, nil
 	}
 	var err error
-	if r.sums, err = sumsOf(c.Network, d.precision, len(c.Blocks.Weights)); err != nil {
+	if r.sums, err = sumsOf(c.Network, d.precision, c.Training, len(c.Blocks.Weights)); err != nil {
 		return nil, err
 	}
 	if !host.Moves(c.Training) {
 		return r, nil
 	}
-	numbers := make([]int32, len(c.Blocks.Weights))
+	r.trained = trainedIn(c.Training, engine.Part{Hi: len(c.Blocks.Weights)})
+	if len(r.trained) == 0 {
+		return r, nil
+	}
+	numbers := make([]int32, 0, r.trained.size())
 	for i, g := range c.Training.Groups {
-		for j := g.Lo; j < g.Hi; j++ {
-			numbers[j] = int32(i)
+		for j := g.Lo; j < g.Hi && g.LRScale != 0; j++ {
+			numbers = append(numbers, int32(i))
 		}
 	}
 	r.groups, err = upload(d.client, numbers)
@@ -92,13 +97,13 @@ func (r *replica) take() (err error) {
 	}
 	large := cmp.Or(r.leader, b)
 	r.buffers = send(b.Buffers)
-	if host.Moves(r.training) {
+	if len(r.trained) > 0 {
 		for state := range slices.Chunk(host.Moments(large), len(b.Weights)) {
-			r.moments = append(r.moments, send(state))
+			r.moments = append(r.moments, send(packed(r.trained, state)))
 		}
-	}
-	if len(b.Averages) > 0 {
-		r.averages = send(b.Averages)
+		if len(b.Averages) > 0 {
+			r.averages = send(packed(r.trained, b.Averages))
+		}
 	}
 	r.weights = send(large.Weights)
 	r.version, r.ahead = b.Version, false
@@ -121,10 +126,10 @@ func (r *replica) Fetch() error {
 	}
 	err := download(r.client, b.Weights, r.weights)
 	for i, state := range r.moments {
-		err = errors.Join(err, download(r.client, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
+		err = errors.Join(err, downloadPacked(r.client, r.trained, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
 	}
 	if r.averages != nil {
-		err = errors.Join(err, download(r.client, b.Averages, r.averages))
+		err = errors.Join(err, downloadPacked(r.client, r.trained, b.Averages, r.averages))
 	}
 	r.ahead = err != nil
 	return err

@@ -18,16 +18,17 @@ type gradients struct {
 	blocks   *engine.Blocks
 	training *engine.Training // nil for a replica that only embeds
 
-	mu    sync.Mutex // Reduce may be called while a Backward goes on
-	sums  []sum
-	own   int     // shards of the step
-	asked bool    // the host wants the gradients of the step
-	alone bool    // it does not need them
-	trunk []int64 // sums of the trunk that are at home
+	mu     sync.Mutex // Reduce may be called while a Backward goes on
+	sums   []sum
+	own    int     // shards of the step
+	asked  bool    // the host wants the gradients of the step
+	wanted bool    // it wanted those of the step before
+	alone  bool    // it does not need them
+	trunk  []int64 // sums of the trunk that are at home
 
 	proxiesAtHome bool // the sums of their gradients have been written to Blocks.Exact
 
-	lent   []arrival         // copies to devices that may still go on
+	lent   []loan            // copies to devices that may still go on
 	locked map[string]locked // what devices copy by themselves
 
 	all    []*replica // of the first one: the devices that sum among themselves
@@ -40,28 +41,58 @@ type gradients struct {
 // sum is gradients that are complete at the same time, in a step.
 type sum struct {
 	part    engine.Part
-	shard   handle // of the shard in progress, or of the only one; nil at its beginning
-	whole   handle // of whole shards, in units of exact.Unit; nil before the first
-	largest handle // bits of the largest magnitude among the summands of whole
-	left    int    // own shards that are still to come
-	total   bool   // whole is a share of the sum over all devices
-	rest    handle // what is left of that, if anything is
+	trained packing // of part; nil if nothing in it is frozen
+	shard   handle  // of the shard in progress, or of the only one; nil at its beginning
+	whole   handle  // of whole shards, in units of exact.Unit, and packed; nil before the first
+	largest handle  // bits of the largest magnitude among the summands of whole
+	left    int     // own shards that are still to come
+	total   bool    // whole is a share of the sum over all devices
+	rest    handle  // what is left of that, if anything is
 
 	away   bool // the copy to the host has begun
 	copies []arrival
 	top    []int32 // largest, on the host
+	unpack func()  // if not nil, follows the copies
 }
 
-// sumsOf are the sums of a network, in the order in which they are complete.
-func sumsOf(m *model.Network, p engine.Precision, weights int) (sums []sum, err error) {
+// size is the length of the packed sum.
+func (x *sum) size() int {
+	if x.trained == nil {
+		return x.part.Len()
+	}
+	return x.trained.size()
+}
+
+// summand describes what a device adds to a sum.
+type summand struct {
+	n       int
+	trained packing // see sum
+	floats  bool    // it is the gradients of one shard, and not yet integers
+	short   bool    // floats are rounded first
+}
+
+// summand describes the gradients of a shard, or with floats unset, x.whole and x.largest.
+func (x *sum) summand(floats, short bool) summand {
+	if !floats {
+		return summand{n: x.size()}
+	}
+	return summand{x.part.Len(), x.trained, true, short}
+}
+
+// sumsOf are the sums of a network that have trained weights, in the order in which they are complete.
+func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights int) (sums []sum, err error) {
 	for _, s := range []model.Stage{model.Head, model.Trunk} {
 		programs, err := newStage(m, p, key{stage: s, mode: engine.Frozen, rows: 1}, weights)
 		if err != nil {
 			return nil, err
 		}
 		for _, leg := range programs.legs {
-			if leg.part.Len() > 0 {
+			switch trained := trainedIn(t, leg.part); trained.size() {
+			case 0:
+			case leg.part.Len():
 				sums = append(sums, sum{part: leg.part})
+			default:
+				sums = append(sums, sum{part: leg.part, trained: trained})
 			}
 		}
 	}
@@ -71,6 +102,7 @@ func sumsOf(m *model.Network, p engine.Precision, weights int) (sums []sum, err 
 // Begin implements engine.Replica.
 func (g *gradients) Begin(own int) error {
 	g.forget()
+	g.wanted = g.asked
 	g.own, g.asked, g.alone = own, false, false
 	for i := range g.sums {
 		g.sums[i].left = own
@@ -90,7 +122,7 @@ func (g *gradients) forget() {
 	for i := range g.sums {
 		x := &g.sums[i]
 		g.release(x)
-		g.sums[i] = sum{part: x.part}
+		g.sums[i] = sum{part: x.part, trained: x.trained}
 	}
 	g.sums = slices.DeleteFunc(g.sums, func(x sum) bool { return x.part == g.blocks.Proxies })
 	for _, copied := range g.lent {
@@ -111,6 +143,10 @@ func (g *gradients) sum(part engine.Part, gradients handle, whole bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	x := g.sumOf(part)
+	if x == nil {
+		g.free(gradients)
+		return nil
+	}
 	if x.shard != nil {
 		both := []handle{gradients, x.shard}
 		x.shard = nil
@@ -136,13 +172,14 @@ func (g *gradients) sum(part engine.Part, gradients handle, whole bool) error {
 	return nil
 }
 
-// sumOf finds the sum of the gradients with respect to a part of the weights.
+// sumOf finds the sum of the gradients with respect to a part of the weights. There is none if all of the part is frozen.
 func (g *gradients) sumOf(part engine.Part) *sum {
-	i := 0
-	for g.sums[i].part != part {
-		i++
+	for i := range g.sums {
+		if g.sums[i].part == part {
+			return &g.sums[i]
+		}
 	}
-	return &g.sums[i]
+	return nil
 }
 
 // single reports whether the gradients of one shard are all that this worker adds to a sum. Those of the trunk then go home
@@ -155,8 +192,8 @@ func (g *gradients) settle(x *sum, short bool) error {
 	if further {
 		used = append(used, x.whole, x.largest)
 	}
-	n := x.part.Len()
-	p := g.once(purpose{"total", [4]int{n}, [2]bool{short, further}}, func() program { return total(n, short, further) })
+	s := x.summand(true, short)
+	p := g.once(purpose{name: "total", more: fmt.Sprint(s, further)}, func() program { return total(s, further) })
 	results, err := g.run(p, used...)
 	g.free(used...)
 	if x.shard, x.whole, x.largest = nil, nil, nil; err == nil {
@@ -171,28 +208,31 @@ func plus(n int) program {
 	return b.program(b.do("add", b.input("f32", n), b.input("f32", n)))
 }
 
-// total is the program that rounds n gradients of a whole shard, if short is set, converts them to integers, as package exact
+// total is the program that converts the gradients of a whole shard to integers, as package exact
 // does, and adds them to the sums of further shards. It also returns the bits of the largest magnitude so far, which are
 // ordered like the magnitudes, with NaN above all.
-func total(n int, short, further bool) program {
+func total(s summand, further bool) program {
 	b := &builder{function: &function{}}
-	units, largest := b.summand(n, true, short)
+	units, largest := b.summand(s)
 	if further {
-		units = b.do("add", units, b.input("i64", n))
+		units = b.do("add", units, b.input("i64", units.size()))
 		largest = b.do("maximum", largest, b.input("i32"))
 	}
 	return b.program(units, largest)
 }
 
-// summand declares n gradients as integers, and their largest magnitude. With floats, the program makes both of a shard's gradients.
-func (b *builder) summand(n int, floats, short bool) (units, largest tensor) {
-	if !floats {
-		return b.input("i64", n), b.input("i32")
+// summand declares gradients as packed integers, and their largest magnitude. Of floats, the program makes both.
+func (b *builder) summand(s summand) (units, largest tensor) {
+	if !s.floats {
+		return b.input("i64", s.n), b.input("i32")
 	}
-	x := b.input("f32", n)
+	x := b.input("f32", s.n)
 	largest = b.greatest(x, 0)
-	if short {
+	if s.short {
 		x = b.round(x)
+	}
+	if s.trained != nil {
+		x = b.pack(s.trained, x)
 	}
 	return b.as("i64", b.scale(b.as("f64", x), 1/exact.Unit)), largest
 }

@@ -61,6 +61,10 @@ func (g *gradients) bring(part engine.Part) (err error) {
 	g.mu.Unlock()
 	for _, x := range needed {
 		err = errors.Join(err, x.arrive(), g.check(x))
+		if x.left == 0 && x.whole == nil { // the floats of a single shard, with zeros for its frozen weights
+			g.free(x.shard)
+			x.shard = nil
+		}
 	}
 	return err
 }
@@ -84,7 +88,13 @@ func (g *gradients) leave(x *sum) (err error) {
 			all = append(all, one.sumOf(x.part))
 		}
 	}
-	return g.carry(g.roomFor(x.part), all)
+	room := g.roomFor(x.part)
+	if x.trained == nil {
+		return g.carry(room, all)
+	}
+	values := make([]int64, x.size())
+	x.unpack = func() { unpack(x.trained, room, values) }
+	return g.carry(values, all)
 }
 
 // carry starts the copy of what devices have of a sum. The first one waits for all.
@@ -132,7 +142,10 @@ func (x *sum) arrive() (err error) {
 	for _, a := range x.copies {
 		err = errors.Join(err, a.await(a.event))
 	}
-	x.copies = nil
+	if x.unpack != nil {
+		x.unpack()
+	}
+	x.copies, x.unpack = nil, nil
 	return err
 }
 
@@ -192,9 +205,15 @@ func keepLocked[E element](g *gradients, name string, x []E) {
 	g.locked[name] = locked{at, lock(g.client, x)}
 }
 
-// lend sends gradients to a device, which copies them while the host goes on. They stay as they are until the next step.
-func (g *gradients) lend(to *client, gradients []float32) (handle, error) {
-	sent, done, err := lend(to, gradients)
-	g.lent = append(g.lent, arrival{to, done})
+// loan is a copy to a device that may still go on, and the values that it reads.
+type loan struct {
+	arrival
+	values any
+}
+
+// lendForStep sends values to a device, which copies them while the host goes on. They stay as they are until the next step.
+func lendForStep[E element](g *gradients, to *client, values []E) (handle, error) {
+	sent, done, err := lend(to, values)
+	g.lent = append(g.lent, loan{arrival{to, done}, values})
 	return sent, err
 }

@@ -19,9 +19,14 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	if err := errors.Join(r.take(), r.stay()); err != nil {
 		return err
 	}
+	moving := trainedIn(t, active)
+	if len(moving) == 0 {
+		return nil
+	}
 	if !r.alone && r.given == nil {
 		var err error
-		if r.given, err = r.lend(r.client, active.Of(b.Sums)); err != nil {
+		r.given, err = lendForStep(r.gradients, r.client, packed(moving, active.Of(b.Sums)))
+		if err != nil {
 			return err
 		}
 	}
@@ -69,18 +74,21 @@ type update struct {
 
 // update writes the program. It returns the weights, the moments, and the EMA if there is one.
 func (u *update) update(active engine.Part) []tensor {
-	const mostKinds = 5 // Adam's four, and the counts
+	const mostKinds = 4 // Adam's
 	all := len(u.blocks.Weights)
 	u.table = make([]float32, mostKinds*len(u.training.Groups))
 	u.tables = u.argument("f32", len(u.table), nil)
-	u.group = u.part(u.argument("i32", all, u.groups), active)
-	blocks := []tensor{u.argument("f32", all, u.weights)}
+	trained := u.trained.size()
+	moved := engine.Part{Lo: trained - trainedIn(u.training, active).size(), Hi: trained} // of packed vectors
+	u.group = u.part(u.argument("i32", trained, u.groups), moved)
+	weights := u.argument("f32", all, u.weights)
+	blocks := []tensor{u.pack(u.trained, weights)}
 	for _, moment := range u.moments {
-		blocks = append(blocks, u.argument("f32", all, moment))
+		blocks = append(blocks, u.argument("f32", trained, moment))
 	}
 	moving := make([]tensor, len(blocks))
 	for i, block := range blocks {
-		moving[i] = u.part(block, active)
+		moving[i] = u.part(block, moved)
 	}
 	rule := u.adam
 	if u.training.Optimizer.Name == "sgd" {
@@ -90,31 +98,32 @@ func (u *update) update(active engine.Part) []tensor {
 	if u.training.ClipNorm > 0 {
 		gradients = u.times(gradients, u.spread(u.reshape(send(u.invocation, []float32{u.clip})), gradients))
 	}
-	for i, moved := range u.unlessStill(rule(gradients, moving[0], moving[1:]), moving) {
-		if active.Lo > 0 {
-			moved = u.join(0, u.part(blocks[i], engine.Part{Hi: active.Lo}), moved)
+	for i, next := range rule(gradients, moving[0], moving[1:]) {
+		if moved.Lo > 0 {
+			next = u.join(0, u.part(blocks[i], engine.Part{Hi: moved.Lo}), next)
 		}
-		blocks[i] = moved
+		blocks[i] = next
 	}
 	if u.averages != nil {
-		a := u.argument("f32", all, u.averages)
+		a := u.argument("f32", trained, u.averages)
 		rate := u.spread(u.reshape(send(u.invocation, []float32{u.blocks.AverageRate})), a) // it changes during the EMA's warm-up
 		blocks = append(blocks, u.do("add", a, u.times(rate, u.do("subtract", blocks[0], a))))
 	}
+	blocks[0] = u.unpack(u.trained, weights, blocks[0])
 	return blocks
 }
 
-// gradients are those of a part of the weights, summed over all workers.
+// gradients are those of a part of the weights, summed over all workers, and packed.
 func (u *update) gradients(active engine.Part) tensor {
 	b := u.blocks
 	if u.given != nil {
-		return u.argument("f32", active.Len(), u.given)
+		return u.argument("f32", trainedIn(u.training, active).size(), u.given)
 	}
 	var parts []tensor
 	at := active.Lo
-	zeros := func(until int) { // of layers that are not trained
-		if until > at {
-			parts = append(parts, u.number(tensor{kind: "f32", dims: []int{until - at}}, 0))
+	zeros := func(until int) { // of layers that no backward pass has reached
+		if n := trainedIn(u.training, engine.Part{Lo: at, Hi: until}).size(); n > 0 {
+			parts = append(parts, u.number(tensor{kind: "f32", dims: []int{n}}, 0))
 		}
 	}
 	for _, x := range slices.Backward(u.sums) { // in the order of the weights
@@ -123,14 +132,14 @@ func (u *update) gradients(active engine.Part) tensor {
 		}
 		zeros(x.part.Lo)
 		at = x.part.Hi
-		v := u.fromUnits(u.argument("i64", x.part.Len(), x.whole))
+		v := u.fromUnits(u.argument("i64", x.size(), x.whole))
 		if limit := u.training.ClipValue; limit > 0 {
 			v = u.do("maximum", u.do("minimum", v, u.single(v, limit)), u.single(v, -limit))
 		}
 		parts = append(parts, v)
 	}
 	zeros(b.Head.Hi)
-	if u.onDevice() < b.Proxies.Hi {
+	if u.onDevice() < b.Proxies.Hi && len(trainedIn(u.training, b.Proxies)) > 0 {
 		parts = append(parts, send(u.invocation, b.Proxies.Of(b.Sums)))
 	}
 	return u.join(0, parts...)
@@ -161,19 +170,6 @@ func (u *update) adam(grads, p tensor, state []tensor) []tensor {
 	v := u.do("add", u.times(constant(k.Keep2), state[1]), u.times(u.times(constant(k.New2), g), g))
 	below := u.do("add", u.precisely("divide", u.precisely("sqrt", v), correction), constant(k.Eps))
 	return []tensor{u.do("subtract", p, u.precisely("divide", u.times(rate, m), below)), m, v}
-}
-
-// unlessStill is what was where weights are not trained.
-func (u *update) unlessStill(moved, was []tensor) []tensor {
-	if !slices.ContainsFunc(u.moves, func(m optim.Move) bool { return m.Count == 0 }) {
-		return moved
-	}
-	counts := u.byGroup(func(m optim.Move) float32 { return float32(m.Count) })
-	trained := u.compare("GT", counts, u.number(counts, 0))
-	for i := range moved {
-		moved[i] = u.do("select", trained, moved[i], was[i])
-	}
-	return moved
 }
 
 // single is a tensor like another, of one number in single precision.

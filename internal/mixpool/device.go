@@ -10,6 +10,8 @@ import (
 type Device interface {
 	// Fuses reports whether it has programs for shards of so many rows with so many partners, and the bytes that they need.
 	Fuses(rows, partners int) (workspace int64, ok bool)
+	// FusesLoss reports whether it has programs for a comparison without mixed images or feature maps.
+	FusesLoss(c engine.Comparison) bool
 	// Fuse starts the work, and adds the gradients of head and proxies to the sums of the step. It returns those with respect to s.Maps. finish
 	// returns the loss of each own shard, and completes the batch statistics of forward passes through the trunk alone; call it once the
 	// backward pass is queued.
@@ -24,6 +26,9 @@ type Step struct {
 	ClassRows    int                  // consecutive rows that each class has
 	WithinShards bool                 // partners are of the same shard
 	BFloat16     bool                 // feature maps are rounded before they are mixed
+	// Head, if not nil, says that no feature maps are mixed, and describes the forward pass of an own shard through the head. Batch.Embeddings
+	// then holds the embeddings once finish has returned.
+	Head func(shard int) engine.Forward
 	// Pairs lists all mixes of the batch, for losses that count them.
 	Pairs func() *metrix.MixedRows
 	// Gather completes the own rows in x with those of the other workers, and Scatter adds their sums to the own rows. Both are nil for a

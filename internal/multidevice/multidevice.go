@@ -221,8 +221,9 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 		if own.of.left--; own.of.left == 0 {
 			opt.Ready = func(lo, hi int) {
 				part := engine.Part{Lo: lo, Hi: hi}
+				shares := r.joint != nil && r.joint.Shares()
 				failed = errors.Join(failed, r.complete(part, ready))
-				if ready != nil && r.joint != nil { // the other devices are in their last pass, or through it
+				if ready != nil && shares { // the other devices are in their last pass, or through it
 					r.awaitLaunch(part)
 				}
 			}
@@ -243,7 +244,7 @@ func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
 	if r.ready[part] == r.busy {
 		defer close(r.launchOf(part))
 	}
-	if r.joint != nil {
+	if r.joint != nil && r.joint.Shares() {
 		if err := r.joint.Total(); err != nil {
 			return err
 		}
@@ -287,6 +288,8 @@ func (r *replica) awaitLaunch(part engine.Part) {
 type Joint interface {
 	// Join makes the receiver the first of all, or says why they cannot sum among themselves.
 	Join(all []engine.Replica) error
+	// Shares reports whether the host has wanted gradients in this step or the one before. If not, they are summed after the backward pass.
+	Shares() bool
 	// Total adds up the gradients that are complete on all. Reduce of the first one then takes these sums.
 	Total() error
 	// Spread gives the gradients of the step to all, before they update.

@@ -9,8 +9,11 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// gpuWeightBytes is what the xla engine keeps on a device for a weight during an update.
-const gpuWeightBytes = 56
+// What the xla engine keeps on a device for a weight during an update.
+const (
+	gpuFrozenBytes  = 8
+	gpuTrainedBytes = 56
+)
 
 // OnGPUs completes the plan of r for workers with so many GPUs each. Memory stays the sum of the host's and all activations.
 func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int) error {
@@ -30,7 +33,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int) error {
 	pass, fused := int64(d.Batch.Rows/d.Batch.Shards)*activations(r, n), d.fusedBytes(r, n, form)
 	d.Sent = d.sent(r, n, fused > 0)
 	d.gpu = []Bytes{
-		{"parameters, gradients and optimizer", gpuWeightBytes * (int64(n.NumParams()) + d.sampled)},
+		{"parameters, gradients and optimizer", gpuTrainedBytes*(int64(d.trainable)+d.sampled) + gpuFrozenBytes*int64(n.NumParams()-d.trainable)},
 		{"activations", shards * (1 + images) * pass},
 		{"workspace", pass/2 + fused}, // as the engine reserves it
 	}

@@ -1,0 +1,106 @@
+package xla
+
+import (
+	"errors"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/mixpool"
+)
+
+// A fused step that mixes no images or feature maps runs the programs of a step that is not fused, and so has its bits. The embeddings and
+// their gradients pass from one program to the next on the devices.
+
+// FusesLoss implements mixpool.Device.
+func (a accelerator) FusesLoss(c engine.Comparison) bool {
+	return a.loss != nil && !a.training.AsReleased && newComparison(a.replica, c).fits()
+}
+
+// fuseLoss is Fuse of such a step.
+func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
+	f := a.newFusion(s)
+	f.deal(newComparison(f.replica, f.Comparison), false)
+	defer f.end()
+	heads := make([]*tape, s.Count)
+	defer func() {
+		for _, t := range heads {
+			if t != nil {
+				t.Release()
+			}
+		}
+	}()
+	embedded, err := f.eachShard(func(i int, c *comparison) ([]handle, error) {
+		opt := s.Head(i)
+		heads[i] = &tape{replica: c.replica, network: c.network, mode: opt.Mode, rows: f.n, fused: true}
+		err := heads[i].forward(s.Maps[i].(*rows), opt)
+		return []handle{heads[i].embeddings}, err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	values, err := f.compareEmbeddings(column(embedded, 0))
+	if err != nil {
+		return nil, nil, err
+	}
+	sums, err := f.total("embedding gradients", 0, s.Rows)
+	if err == nil {
+		err = f.sumProxies()
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	dMaps = make([]engine.DeviceRows, s.Count)
+	_, err = f.eachShard(func(i int, c *comparison) ([]handle, error) {
+		d, err := f.gradientOfShard(c, s.First+i, sums[i%len(sums)])
+		if err != nil {
+			return nil, err
+		}
+		opt := engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceOut: &rows{on: c.client, values: d[0]}, DeviceMaps: &dMaps[i]}
+		_, err = c.Backward(heads[i], nil, opt)
+		return d, err
+	})
+	return dMaps, func() ([]engine.Value, error) { return f.finish(values) }, err
+}
+
+// compareEmbeddings gathers the embeddings of own shards and starts their loss. The values arrive with the figures of the step.
+func (f *fusion) compareEmbeddings(own []handle) (values []float64, err error) {
+	home := f.Batch.Embeddings
+	all, err := f.gather("embeddings", own, f.Batch.Dim, home)
+	if err != nil {
+		return nil, err
+	}
+	for d, c := range f.own {
+		c.sent["rows"] = vector{all[d], len(home)}
+	}
+	if f.own[0].counting {
+		if err := f.own[0].count(f.own); err != nil {
+			return nil, err
+		}
+	}
+	losses, err := f.eachShard(func(i int, c *comparison) ([]handle, error) {
+		value, err := c.share(f.First + i)
+		return []handle{value}, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if f.amongDevices() {
+		err = travel(&f.figures, f.client, home, all[0])
+	}
+	values = make([]float64, 2*f.Count)
+	for i, value := range column(losses, 0) {
+		if value != nil {
+			err = errors.Join(err, travel(&f.figures, f.client, values[2*i:][:2], value))
+		}
+	}
+	return values, err
+}
+
+// gradientOfShard takes the rows of a shard from the exact sums of the gradients with respect to all embeddings, as floats.
+func (f *fusion) gradientOfShard(c *comparison, shard int, sums handle) ([]handle, error) {
+	v := newInvocation(c.client)
+	size := f.n * f.Batch.Dim
+	all, first := v.argument("i64", len(f.Rows), sums), v.constant(shard*size)
+	return v.start(c.once(purpose{name: "gradient of a shard", sizes: [4]int{len(f.Rows), size}}, func() program {
+		return v.program(v.fromUnits(v.window(all, v.reshape(first), size)))
+	}))
+}

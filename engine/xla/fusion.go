@@ -1,0 +1,258 @@
+package xla
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/mixpool"
+)
+
+// A fused step queues all that lies between the trunk's forward and backward pass: with feature mixup of all negatives (fusedhead.go), or
+// without mixup before the embeddings (fusedloss.go). Embeddings are gathered and their gradients summed exactly: among the devices for a
+// worker without others, and otherwise through the host.
+
+// fusion is a fused step of a worker.
+type fusion struct {
+	*replica // the first
+	mixpool.Step
+	own  []*comparison // by device
+	n    int           // rows of a shard
+	left []handle      // buffers to free at the end
+}
+
+// Fuse implements mixpool.Device.
+func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
+	if s.Head != nil {
+		return a.fuseLoss(s)
+	}
+	return a.fuseMixup(s)
+}
+
+func (a accelerator) newFusion(s mixpool.Step) *fusion {
+	f := &fusion{replica: a.replica, Step: s, n: s.Batch.Size() / a.training.Shards}
+	f.lagging = s.Gather == nil
+	f.Batch.Proxies = f.blocks.Proxies.Of(f.blocks.Weights)
+	keepLocked(f.gradients, "rows", s.Batch.Embeddings)
+	keepLocked(f.gradients, "gradients", s.Rows)
+	return f
+}
+
+// deal gives each device the comparison. Its sums are those of the gradients with respect to embeddings, proxies and the feature maps of
+// partners, as far as there are any.
+func (f *fusion) deal(x *comparison, partners bool) {
+	for _, d := range f.Devices {
+		c := *x
+		c.replica, c.sent = d.(accelerator).replica, map[string]vector{}
+		c.sums = []*sum{{part: engine.Part{Hi: len(f.Rows)}}}
+		if !x.own() {
+			c.sums = append(c.sums, &sum{part: engine.Part{Hi: f.blocks.Proxies.Len()}})
+		}
+		if partners {
+			c.sums = append(c.sums, &sum{part: engine.Part{Hi: f.Batch.Size() * f.network.Features.Size()}})
+		}
+		f.own = append(f.own, &c)
+	}
+}
+
+func (f *fusion) end() {
+	f.free(f.left...)
+	for _, c := range f.own {
+		delete(c.sent, "rows")
+		c.release()
+	}
+}
+
+// eachShard calls do for all own shards, those of different devices at the same time. What it returns lives until the end.
+func (f *fusion) eachShard(do func(i int, c *comparison) ([]handle, error)) ([][]handle, error) {
+	results := make([][]handle, f.Count)
+	err := each(f.own, func(d int, c *comparison) (err error) {
+		for i := d; i < f.Count && err == nil; i += len(f.own) {
+			c.progress()
+			results[i], err = do(i, c)
+		}
+		return err
+	})
+	f.left = append(f.left, slices.Concat(results...)...)
+	return results, err
+}
+
+func column(results [][]handle, at int) (handles []handle) {
+	for _, r := range results {
+		handles = append(handles, r[at])
+	}
+	return handles
+}
+
+// amongDevices reports whether the devices exchange rows without the host.
+func (f *fusion) amongDevices() bool {
+	return f.Gather == nil && (len(f.own) == 1 || f.joined && f.Count%len(f.own) == 0)
+}
+
+// gather gives each device the rows of the whole batch, given those of own shards. If they pass through the host, they do so in home, unless
+// that is nil.
+func (f *fusion) gather(what string, own []handle, width int, home []float32) ([]handle, error) {
+	size, devices := f.n*width, len(f.own)
+	if f.amongDevices() {
+		arguments := make([][]handle, devices)
+		for i, x := range own {
+			arguments[i%devices] = append(arguments[i%devices], x)
+		}
+		turns := f.Count / devices
+		results, err := f.onAll(f.once(purpose{"gather shards", [4]int{size, turns, devices}, nil}, func() program { return gatherShards(size, turns, devices) }), arguments)
+		return column(results, 0), err
+	}
+	if home == nil {
+		home = make([]float32, f.Batch.Size()*width)
+	}
+	arrived := new(sum)
+	var err error
+	for i, shard := range own {
+		err = errors.Join(err, travel(arrived, f.client, home[(f.First+i)*size:][:size], shard))
+	}
+	err = errors.Join(err, arrived.arrive())
+	if err == nil && f.Gather != nil {
+		err = f.Gather(what, home, width)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return giveAll(f, home)
+}
+
+// total gives each device one of the sums over all shards. With other workers, only the own rows are complete. If the sum passes through
+// the host, it does so in home, unless that is nil.
+func (f *fusion) total(what string, at int, home []int64) ([]handle, error) {
+	sums := make([]*sum, len(f.own))
+	for d, c := range f.own {
+		sums[d] = c.sums[at]
+	}
+	if f.amongDevices() {
+		return f.totalAmongDevices(sums)
+	}
+	if home == nil {
+		home = make([]int64, sums[0].size())
+	}
+	err := f.bringTotal(home, sums)
+	if err == nil && f.Scatter != nil {
+		err = f.Scatter(what, home, len(home)/f.Batch.Size())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return giveAll(f, home)
+}
+
+func (f *fusion) totalAmongDevices(sums []*sum) ([]handle, error) {
+	if x := sums[0]; len(sums) == 1 {
+		if x.shard != nil {
+			if err := f.settle(x, false); err != nil {
+				return nil, err
+			}
+		}
+		return []handle{x.whole}, f.checkLater(x.largest)
+	}
+	arguments, s, err := f.summands(sums, false)
+	if err != nil {
+		return nil, err
+	}
+	key := purpose{"all-reduce", [4]int{len(sums)}, fmt.Sprint([]summand{s})}
+	results, err := f.onAll(f.once(key, func() program { return allReduce(len(sums), s) }), arguments)
+	if err != nil {
+		return nil, err
+	}
+	return column(results, 0), f.checkLater(results[0][1])
+}
+
+// bringTotal writes the sum over all devices to home. If they can add it up themselves, each copies only its share.
+func (f *fusion) bringTotal(home []int64, sums []*sum) error {
+	if f.joined && len(home) >= len(sums) {
+		if err := f.add(sums, false); err != nil {
+			return err
+		}
+		return errors.Join(f.carry(home, sums), sums[0].arrive(), f.check(sums[0]))
+	}
+	clear(home)
+	one := make([]int64, len(home))
+	for d, x := range sums {
+		if x.shard != nil {
+			if err := f.own[d].settle(x, false); err != nil {
+				return err
+			}
+		}
+		if x.whole == nil { // the device has no shard of the loss
+			continue
+		}
+		if err := errors.Join(f.carry(one, sums[d:d+1]), x.arrive(), f.check(x)); err != nil {
+			return err
+		}
+		for i, v := range one {
+			home[i] += v
+		}
+	}
+	return nil
+}
+
+// onAll runs a program on all devices. Its results live until the end.
+func (f *fusion) onAll(p program, arguments [][]handle) (results [][]handle, err error) {
+	if len(arguments) > 1 {
+		results, err = f.together(p, arguments)
+	} else {
+		results = make([][]handle, 1)
+		results[0], err = f.run(p, arguments[0]...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.left = append(f.left, slices.Concat(results...)...)
+	return results, nil
+}
+
+// giveAll starts the copy of a vector to all devices.
+func giveAll[E element](f *fusion, x []E) ([]handle, error) {
+	all := make([]handle, len(f.own))
+	for d, c := range f.own {
+		sent, err := lendForStep(f.gradients, c.client, x)
+		if err != nil {
+			return nil, err
+		}
+		all[d], f.left = sent, append(f.left, sent)
+	}
+	return all, nil
+}
+
+// sumProxies makes the gradient of the proxies one of the sums of the step.
+func (f *fusion) sumProxies() (err error) {
+	if f.own[0].own() {
+		return nil
+	}
+	all := make([]*sum, len(f.own))
+	for d, c := range f.own {
+		if all[d] = c.sums[1]; all[d].shard != nil {
+			err = errors.Join(err, c.settle(all[d], f.training.Short))
+		}
+	}
+	if err == nil && f.joined {
+		err = f.add(all, f.training.Short)
+	}
+	for d, c := range f.own {
+		if err == nil && all[d].whole != nil {
+			c.adoptProxies(all[d])
+		}
+	}
+	return err
+}
+
+// finish waits for what the step has computed before its backward pass.
+func (f *fusion) finish(values []float64) ([]engine.Value, error) {
+	err := errors.Join(f.figures.arrive(), f.checkEarlier())
+	for _, c := range f.own {
+		err = errors.Join(err, c.countInto(f.blocks))
+	}
+	loss := make([]engine.Value, f.Count)
+	for i := range loss {
+		loss[i] = engine.Value{Clean: values[2*i], Mixed: values[2*i+1]}
+	}
+	return loss, err
+}

@@ -1,0 +1,88 @@
+package xla
+
+import (
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/optim"
+)
+
+// packing lists the trained parts of a vector, in ascending order. A packed vector has these parts alone, one after the other. The device
+// keeps exact sums, moments and the EMA packed, so a frozen weight has none of them.
+type packing []engine.Part
+
+// trainedIn is the packing of a part of the weights. It counts from the beginning of that part.
+func trainedIn(t *engine.Training, part engine.Part) packing {
+	p := optim.Trained(t.Groups, part)
+	for i := range p {
+		p[i] = engine.Part{Lo: p[i].Lo - part.Lo, Hi: p[i].Hi - part.Lo}
+	}
+	return p
+}
+
+// size is the length of a packed vector.
+func (p packing) size() (n int) {
+	for _, part := range p {
+		n += part.Len()
+	}
+	return n
+}
+
+// packed returns the trained parts of x, in its own memory if they are contiguous.
+func packed[E element](p packing, x []E) []E {
+	if len(p) == 1 {
+		return x[p[0].Lo:p[0].Hi]
+	}
+	values := make([]E, 0, p.size())
+	for _, part := range p {
+		values = append(values, x[part.Lo:part.Hi]...)
+	}
+	return values
+}
+
+// unpack writes a packed vector to its places in x.
+func unpack[E element](p packing, x, values []E) {
+	for _, part := range p {
+		values = values[copy(x[part.Lo:part.Hi], values):]
+	}
+}
+
+// downloadPacked copies a packed vector of the device to its places in x.
+func downloadPacked(c *client, p packing, x []float32, from handle) error {
+	values := packed(p, x)
+	err := download(c, values, from)
+	if err == nil && len(p) > 1 {
+		unpack(p, x, values)
+	}
+	return err
+}
+
+// pack returns the trained parts of x.
+func (b *builder) pack(p packing, x tensor) tensor {
+	parts := make([]tensor, len(p))
+	for i, part := range p {
+		parts[i] = b.narrow(x, 0, part.Lo, part.Hi)
+	}
+	if len(parts) == 1 {
+		return parts[0]
+	}
+	return b.join(0, parts...)
+}
+
+// unpack returns x with the values of a packed vector in their places.
+func (b *builder) unpack(p packing, x, values tensor) tensor {
+	if values.size() == x.size() {
+		return values
+	}
+	var parts []tensor
+	end, taken := 0, 0
+	for _, part := range p {
+		if part.Lo > end {
+			parts = append(parts, b.narrow(x, 0, end, part.Lo))
+		}
+		parts = append(parts, b.narrow(values, 0, taken, taken+part.Len()))
+		end, taken = part.Hi, taken+part.Len()
+	}
+	if end < x.size() {
+		parts = append(parts, b.narrow(x, 0, end, x.size()))
+	}
+	return b.join(0, parts...)
+}
