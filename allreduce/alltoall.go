@@ -50,6 +50,7 @@ func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
 		RoundBFloat16(c.x[own.lo:own.hi])
 		c.round = false // it is read by several goroutines
 	}
+	c.checksums = new(sync.Map)
 	return both(ctx, func(ctx context.Context) error {
 		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error { return sendSegment(ctx, l, to, c, int(l.cfg.Rank)) })
 	}, func(ctx context.Context) error {
@@ -106,9 +107,41 @@ func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	if err := l.handshake(ctx, to); err != nil {
 		return err
 	}
+	if stripes := l.shared.stripes(to.rank); stripes > 1 && c.sum != nil {
+		if floats, _ := c.inPlace(c.segments[segment]); floats == nil {
+			return packAndSend(ctx, l, to, c, segment, stripes)
+		}
+	}
 	for k := range c.chunks(segment) {
 		x, _ := c.nth(segment, k)
 		if err := l.sendOwn(ctx, to, c, x); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// packAndSend sends a segment of integers through a link. It packs as many chunks at a time as that has connections, because one core
+// packs less than they carry.
+func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment, stripes int) error {
+	chunks := c.chunks(segment)
+	for first := 0; first < chunks; first += stripes {
+		frames := make([][]byte, min(stripes, chunks-first))
+		sums := make([]uint32, len(frames))
+		err := parallel(ctx, len(frames), func(_ context.Context, i int) error {
+			x, _ := c.nth(segment, first+i)
+			frame := l.pool.take(headerBytes + c.payloadBytes(x.len()))
+			n, _, err := c.load(frame[headerBytes:], x, false)
+			frames[i], sums[i] = frame[:headerBytes+n], checksum(frame[headerBytes:headerBytes+n])
+			return err
+		})
+		for i := 0; i < len(frames) && err == nil; i++ {
+			err = l.awaitCredit(ctx, to, c)
+			if err == nil {
+				err = l.sendData(ctx, to, c, frames[i], nil, header{Sum: sums[i]})
+			}
+		}
+		if err != nil {
 			return err
 		}
 	}

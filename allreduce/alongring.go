@@ -75,7 +75,7 @@ func sendHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue <-chan 
 		for range c.forwards(g) {
 			select {
 			case frame := <-queue:
-				if err := l.sendChunk(ctx, p, c, frame, nil, 0); err != nil {
+				if err := l.sendChunk(ctx, p, c, frame, 0); err != nil {
 					return err
 				}
 			case <-ctx.Done():

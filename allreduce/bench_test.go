@@ -170,3 +170,21 @@ func BenchmarkRoundBFloat16(b *testing.B) {
 		RoundBFloat16(x)
 	}
 }
+
+// BenchmarkPack is what the one goroutine that sends to a peer does with a chunk of sums: it packs them, and takes the checksum.
+func BenchmarkPack(b *testing.B) {
+	r, x := random.Of(1, random.Test), make([]int64, 16<<20)
+	for i := range x {
+		x[i] = int64(math.Ldexp(1e-3*r.Norm(), 44))
+	}
+	c := &call{sum: vector(x), chunk: packedInts(1 << 20)}
+	payload := make([]byte, c.payloadBytes(c.chunk))
+	for b.Loop() {
+		for lo := 0; lo+c.chunk <= len(x); lo += c.chunk {
+			n, _, err := c.load(payload, span{lo, lo + c.chunk}, false)
+			require.NoError(b, err)
+			checksum(payload[:n])
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(x)), "ns/value")
+}

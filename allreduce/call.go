@@ -3,6 +3,7 @@ package allreduce
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/run"
@@ -46,6 +47,8 @@ type call struct {
 	hops     []hop     // one for each segment that comes in, in this order
 	prompt   bool      // the peer sends the first one as soon as it enters
 	free     bool      // frames need no credit
+
+	checksums *sync.Map // if every peer gets the same chunks: a func() uint32 for each, by its span
 
 	size   int // bytes of an element in a full chunk
 	chunk  int // elements of a full chunk
@@ -170,6 +173,15 @@ func (c *call) inPlace(x span) ([]byte, form) {
 		return dtype.Bytes(v.Floats(x.lo, x.hi)), formFloats
 	}
 	return nil, 0
+}
+
+// checksumOf is that of a chunk that is sent in place.
+func (c *call) checksumOf(x span, body []byte) uint32 {
+	if c.checksums == nil {
+		return checksum(body)
+	}
+	sum, _ := c.checksums.LoadOrStore(x, sync.OnceValue(func() uint32 { return checksum(body) }))
+	return sum.(func() uint32)()
 }
 
 // load writes the own elements of x into a payload, integers packed unless it is bare, and returns its length.

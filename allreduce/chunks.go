@@ -16,7 +16,7 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 		return err
 	}
 	if body, form := c.inPlace(x); body != nil && l.shared.linked(p.rank) {
-		return l.sendChunk(ctx, p, c, make([]byte, headerBytes), body, form)
+		return l.sendData(ctx, p, c, make([]byte, headerBytes), body, header{Form: form, Sum: c.checksumOf(x, body)})
 	}
 	frame := l.shared.lend(p.rank, headerBytes+c.size*x.len())
 	bare := frame != nil
@@ -27,23 +27,23 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 	if err != nil {
 		return err
 	}
-	return l.sendChunk(ctx, p, c, frame[:headerBytes+n], nil, form)
+	return l.sendChunk(ctx, p, c, frame[:headerBytes+n], form)
 }
 
-// sendChunk waits for credit, completes the frame and sends it to p, followed by body if that is not nil.
-func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame, body []byte, f form) error {
+// sendChunk waits for credit, completes the frame and sends it to p.
+func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame []byte, f form) error {
 	if err := l.awaitCredit(ctx, p, c); err != nil {
 		return err
 	}
-	h := header{Kind: kindData, Op: c.op, Form: f, Step: c.step, Collective: c.id, Sequence: p.sent}
-	switch {
-	case body != nil:
-		h.Sum = checksum(body)
-	case l.shared.holds(p.rank, frame):
-		h.Form |= formBare
-	default:
-		h.Sum = checksum(frame[headerBytes:])
+	if l.shared.holds(p.rank, frame) {
+		return l.sendData(ctx, p, c, frame, nil, header{Form: f | formBare})
 	}
+	return l.sendData(ctx, p, c, frame, nil, header{Form: f, Sum: checksum(frame[headerBytes:])})
+}
+
+// sendData sends a chunk for which there is credit, followed by body if that is not nil. h has its form and its checksum.
+func (l *peerLinks) sendData(ctx context.Context, p *peer, c *call, frame, body []byte, h header) error {
+	h.Kind, h.Op, h.Step, h.Collective, h.Sequence = kindData, c.op, c.step, c.id, p.sent
 	if err := l.send(ctx, p, frame, body, h); err != nil {
 		return err
 	}

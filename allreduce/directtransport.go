@@ -12,7 +12,7 @@ import (
 
 // directTransport carries frames straight to other ranks, with a transport below it that reaches everybody and
 // arranges how: chunks to ranks on the same machine through shared memory, everything to ranks on others through
-// a connection of their own (link). What cannot go directly goes below.
+// connections of their own (link). What cannot go directly goes below.
 //
 // A rank offers each peer a lane of its own with its hellos: an anonymous file in memory, named by
 // process and descriptor. A peer that can open it, and finds in it the token of the offer, is on the
@@ -21,7 +21,7 @@ import (
 // where the peer reads them: what lend, holds and giveBack are for. A nil transport shares nothing with anybody.
 //
 // A peer that cannot open the lane is on another machine. Of two such ranks the higher one listens and answers
-// with the address, and the lower one connects:
+// with the address, and the lower one connects. Each connection of the link has its own proofs:
 //
 //	lower rank                                 higher rank
 //	offer: token, my address  ---- below ---->
@@ -175,6 +175,14 @@ func (t *directTransport) linked(to run.Rank) bool {
 	return l != nil && l.up.Load()
 }
 
+// stripes is the number of connections of the link to a peer; 0 if there is none.
+func (t *directTransport) stripes(to run.Rank) int {
+	if !t.linked(to) {
+		return 0
+	}
+	return len(t.peers[to].link.Load().conns)
+}
+
 func (t *directTransport) Send(ctx context.Context, to run.Rank, frame []byte) error {
 	return t.sendParts(ctx, to, frame, nil)
 }
@@ -285,7 +293,7 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 			_, _ = rand.Read(p.token[:]) // never fails
 		}
 	}
-	n := note{Kind: noteOffer, Token: p.token, Host: t.links.host()}
+	n := note{Kind: noteOffer, Token: p.token, Host: t.links.host(), Port: uint32(t.links.connections(t.cfg.World))}
 	if l := p.out; l != nil {
 		n.Place, n.Slot, n.Bytes = l.place, uint64(l.slots), uint64(l.slotBytes)
 	}

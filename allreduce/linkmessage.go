@@ -8,10 +8,10 @@ type note struct {
 	Kind  noteKind
 	Token token
 	Place place
-	Slot  uint64   // of the lane: how many there are, or the one of a chunk
+	Slot  uint64   // of the lane: how many there are, or the one of a chunk; in noteListening, how many connections are awaited
 	Bytes uint64   // of a slot, or of the frame that lies in it
 	Host  [16]byte // IP address of the sender; zero if it has no links
-	Port  uint32
+	Port  uint32   // in an offer: how many connections the sender would open
 }
 
 type noteKind uint32

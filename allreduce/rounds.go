@@ -80,7 +80,7 @@ func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write 
 	if frame == nil {
 		frame = l.pool.take(size)
 	}
-	return l.sendChunk(ctx, p, c, frame[:headerBytes+write(frame[headerBytes:])], nil, 0)
+	return l.sendChunk(ctx, p, c, frame[:headerBytes+write(frame[headerBytes:])], 0)
 }
 
 // receiveRound receives a payload of n elements from the rank at an offset and passes it to read.

@@ -1,22 +1,18 @@
 package allreduce
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/tls"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/netip"
 	"os"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -40,6 +36,7 @@ type Links struct {
 	Logger *slog.Logger
 
 	patience time.Duration // bounds how long two ranks try to connect, as the first may be busy; 0: 10 s
+	stripes  int           // connections to each peer; 0 follows the cores
 	said     sync.Once
 }
 
@@ -90,69 +87,8 @@ func source(address string) netip.Addr {
 	return netip.MustParseAddrPort(c.LocalAddr().String()).Addr().Unmap()
 }
 
-// link is a connection between two ranks on different machines, which carries frames as they are.
-type link struct {
-	conn   net.Conn    // once it is up
-	up     atomic.Bool // frames may be written
-	frames chan []byte // what the peer has written; closed when no more will come
-	silent error       // once frames is closed: the network no longer carries anything
-}
-
 // keepAlive finds out within 3 seconds that a machine can no longer be reached.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 2}
-
-// write writes a frame that ends with body, or breaks the link.
-func (l *link) write(ctx context.Context, frame, body []byte) error {
-	defer context.AfterFunc(ctx, func() { _ = l.conn.Close() })() // ends the write, and the ring is dead
-	parts := net.Buffers{frame, body}
-	if len(body) == 0 {
-		parts = parts[:1]
-	}
-	_, err := parts.WriteTo(l.conn)
-	if err != nil {
-		l.up.Store(false)
-		_ = l.conn.Close() // the error is known
-	}
-	return err
-}
-
-// next returns the next frame, or nil when the peer has closed the link.
-func (l *link) next(ctx context.Context) ([]byte, error) {
-	select {
-	case frame, open := <-l.frames:
-		if !open {
-			return nil, l.silent
-		}
-		return frame, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
-
-// read takes in frames until the link breaks. Credits bound how many wait in l.frames.
-func (l *link) read(p *pool) error {
-	var header [headerBytes]byte
-	in := bufio.NewReaderSize(l.conn, leastShared) // a short frame comes with one call
-	for {
-		if _, err := io.ReadFull(in, header[:]); err != nil {
-			return err
-		}
-		n := headerBytes + int(binary.LittleEndian.Uint32(header[headerBytes-12:]))
-		if n > p.size {
-			return fmt.Errorf("a frame of %d bytes exceeds the negotiated limit of %d", n, p.size)
-		}
-		frame := p.take(n)
-		copy(frame, header[:])
-		if _, err := io.ReadFull(in, frame[headerBytes:]); err != nil {
-			return err
-		}
-		select {
-		case l.frames <- frame:
-		default:
-			return fmt.Errorf("the receive queue of %d frames overflowed", peerQueue)
-		}
-	}
-}
 
 // listen opens a port for a peer on another machine and tells it the address.
 func (t *directTransport) listen(p *directPeer, from run.Rank, offer note) error {
@@ -165,18 +101,19 @@ func (t *directTransport) listen(p *directPeer, from run.Rank, offer note) error
 		own = source(netip.AddrPortFrom(peer, 9).String())
 	}
 	listener, err := t.links.listen(own)
-	t.attend(p, from, func(ctx context.Context) (net.Conn, error) {
+	count := t.agreedConnections(uint64(offer.Port))
+	t.attend(p, from, func(ctx context.Context) ([]net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
 		defer listener.Close()
-		return t.links.accept(ctx, listener, offer.Token)
+		return openAll(count, func() (net.Conn, error) { return t.links.accept(ctx, listener, offer.Token) })
 	})
 	if err != nil {
 		return nil
 	}
 	port := listener.Addr().(*net.TCPAddr).Port
-	return t.Transport.Send(t.ctx, from, note{Kind: noteListening, Token: offer.Token, Host: own.As16(), Port: uint32(port)}.encode())
+	return t.Transport.Send(t.ctx, from, note{Kind: noteListening, Token: offer.Token, Slot: uint64(count), Host: own.As16(), Port: uint32(port)}.encode())
 }
 
 // connect connects to a peer that listens.
@@ -185,39 +122,58 @@ func (t *directTransport) connect(p *directPeer, to run.Rank, n note) {
 		return
 	}
 	address := netip.AddrPortFrom(netip.AddrFrom16(n.Host).Unmap(), uint16(n.Port)).String()
-	t.attend(p, to, func(ctx context.Context) (net.Conn, error) {
-		ctx, cancel := t.links.patiently(ctx)
-		defer cancel()
-		conn, err := t.links.dial(ctx, address)
-		if err != nil {
-			return nil, err
-		}
-		return t.links.greet(ctx, conn, n.Token, true)
+	t.attend(p, to, func(ctx context.Context) ([]net.Conn, error) {
+		return openAll(t.agreedConnections(n.Slot), func() (net.Conn, error) {
+			ctx, cancel := t.links.patiently(ctx)
+			defer cancel()
+			conn, err := t.links.dial(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			return t.links.greet(ctx, conn, n.Token, true)
+		})
 	})
 }
 
+// agreedConnections is the number of connections to a peer that has asked for so many. One of version 0.2 asks for none, and has one.
+func (t *directTransport) agreedConnections(asked uint64) int {
+	return int(max(1, min(asked, uint64(t.links.connections(t.cfg.World)))))
+}
+
+// openAll opens connections one after the other, so that both ends have them in the same order.
+func openAll(count int, open func() (net.Conn, error)) (conns []net.Conn, err error) {
+	for range count {
+		conn, err := open()
+		if err != nil {
+			closeAll(conns)
+			return nil, err
+		}
+		conns = append(conns, conn)
+	}
+	return conns, nil
+}
+
 // attend takes in the frames of a peer on another machine once open has connected to it.
-func (t *directTransport) attend(p *directPeer, peer run.Rank, open func(context.Context) (net.Conn, error)) {
+func (t *directTransport) attend(p *directPeer, peer run.Rank, open func(context.Context) ([]net.Conn, error)) {
 	l := &link{frames: make(chan []byte, peerQueue)}
 	p.link.Store(l)
 	t.running.Go(func() {
 		defer close(l.frames)
-		conn, err := open(t.ctx)
+		conns, err := open(t.ctx)
 		if err != nil {
 			if t.ctx.Err() == nil {
 				t.links.say(peer, err)
 			}
 			return
 		}
-		defer context.AfterFunc(t.ctx, func() { _ = conn.Close() })() // the reader notices
-		l.conn = conn
+		l.conns = conns
 		l.up.Store(true)
+		defer context.AfterFunc(t.ctx, l.close)()
 		err = l.read(t.pool) // the ring finds out what was lost, if anything
-		l.up.Store(false)
+		l.close()
 		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ETIMEDOUT) {
 			l.silent = err
 		}
-		_ = conn.Close()
 	})
 }
 

@@ -24,7 +24,7 @@ func linked(srv *natsd.Server, change ...func(*Links)) opener {
 	return func(t testing.TB, cfgs []Config) []Transport {
 		all := openNATS(srv, false)(t, cfgs)
 		for i, tr := range all {
-			links := &Links{NATS: tr.(*natsTransport).nc, patience: time.Minute}
+			links := &Links{NATS: tr.(*natsTransport).nc, patience: time.Minute, stripes: 4}
 			for _, f := range change {
 				f(links)
 			}
@@ -166,7 +166,7 @@ func TestLinkThatBreaks(t *testing.T) {
 	linkUp(t, all)
 	cut.mu.Lock()
 	for _, conn := range cut.conns {
-		require.NoError(t, conn.Close())
+		_ = conn.Close() // the first of a link closes the others
 	}
 	cut.mu.Unlock()
 	for _, r := range all { // else what is sent before a rank notices is lost, and the generation with it

@@ -11,10 +11,10 @@ import (
 //go:noescape
 func largestAVX2(x *float32, n int) uint32
 
-// addAVX2 needs magnitudes below narrow.
+// addAVX2 adds wrong integers if the largest magnitude that it returns is not below narrow.
 //
 //go:noescape
-func addAVX2(acc *int64, x *float32, n int, c float32)
+func addAVX2(acc *int64, x *float32, n int, c float32) (largest uint32)
 
 //go:noescape
 func shortAVX2(dst *byte, x *float32, n int, scale float32)
@@ -72,7 +72,25 @@ func addAndMeasure(acc []int64, x []float32) (largest uint32) {
 	if n > 0 {
 		largest = addAVX512(&acc[:n][0], &x[0], n)
 	}
+	if m := whole(len(x)); n == 0 && m > 0 {
+		n, largest = m, addNarrow(acc[:m], x[:m])
+	}
 	return max(largest, addInTwoPasses(acc[n:], x[n:]))
+}
+
+// addNarrow is addAndMeasure with AVX2. In the rare case that a summand is too large for that, it takes the wrong integers away again.
+func addNarrow(acc []int64, x []float32) uint32 {
+	largest := addAVX2(&acc[0], &x[0], len(x), 0)
+	if largest < math.Float32bits(narrow) {
+		return largest
+	}
+	wrong := make([]int64, len(x))
+	addAVX2(&wrong[0], &x[0], len(x), 0)
+	for i, v := range wrong {
+		acc[i] -= v
+	}
+	addPlain(acc, x, 0)
+	return largest
 }
 
 // short takes whole blocks, of which the vector loop does 16 numbers at a time.

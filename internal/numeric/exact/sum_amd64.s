@@ -52,18 +52,22 @@ done:
 	VZEROUPPER
 	RET
 
-// func addAVX2(acc *int64, x *float32, n int, c float32)
-TEXT ·addAVX2(SB), NOSPLIT, $0-28
+// func addAVX2(acc *int64, x *float32, n int, c float32) (largest uint32)
+TEXT ·addAVX2(SB), NOSPLIT, $0-36
 	MOVQ acc+0(FP), DI
 	MOVQ x+8(FP), SI
 	MOVQ n+16(FP), CX
 	VBROADCASTSS perUnit<>(SB), Y0
 	VBROADCASTSD shift<>(SB), Y1
 	VBROADCASTSS c+24(FP), Y4
+	VPBROADCASTD magnitude<>(SB), Y5
+	VPXOR Y6, Y6, Y6
 
 next:
 	SUBQ $8, CX
 	JL   done
+	VPAND (SI), Y5, Y7
+	VPMAXUD Y7, Y6, Y6
 	VADDPS (SI), Y4, Y2
 	VSUBPS Y4, Y2, Y2
 	VMULPS Y0, Y2, Y2
@@ -84,6 +88,9 @@ next:
 	JMP  next
 
 done:
+	VMOVDQA Y6, Y2
+	LARGEST
+	MOVL AX, largest+32(FP)
 	VZEROUPPER
 	RET
 

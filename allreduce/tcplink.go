@@ -1,0 +1,132 @@
+package allreduce
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"runtime"
+	"sync/atomic"
+)
+
+// link is the connections between two ranks on different machines. The first carries frames as they are, but a long payload is cut into
+// a stripe for each connection: one TCP stream, and the core that serves it, carry only a part of what a fast network does.
+type link struct {
+	conns  []net.Conn  // once it is up
+	up     atomic.Bool // frames may be written
+	frames chan []byte // what the peer has written; closed when no more will come
+	silent error       // once frames is closed: the network no longer carries anything
+}
+
+// leastStriped is the shortest payload that is cut into stripes, in bytes.
+const leastStriped = 256 << 10
+
+// connections is how many a rank opens to each peer. Many peers fill the network with one each, and a stripe gains nothing without a core
+// that writes it and one that reads.
+func (l *Links) connections(world int) int {
+	switch {
+	case l == nil || world > 8:
+		return 1
+	case l.stripes > 0:
+		return l.stripes
+	}
+	return max(1, min(4, runtime.GOMAXPROCS(0)/2))
+}
+
+// eachStripe calls do for the stripes of a payload, at the same time. An error breaks the link, which ends the other calls.
+func (l *link) eachStripe(payload []byte, do func(i int, stripe []byte) error) error {
+	n := len(l.conns)
+	if len(payload) < leastStriped {
+		n = 1
+	}
+	var first atomic.Pointer[error]
+	_ = parallel(context.Background(), n, func(_ context.Context, i int) error {
+		err := do(i, payload[len(payload)*i/n:len(payload)*(i+1)/n])
+		if err != nil && first.CompareAndSwap(nil, &err) {
+			l.close()
+		}
+		return nil
+	})
+	if err := first.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// close breaks the link.
+func (l *link) close() {
+	l.up.Store(false)
+	closeAll(l.conns)
+}
+
+func closeAll(conns []net.Conn) {
+	for _, conn := range conns {
+		_ = conn.Close() // who reads or writes notices
+	}
+}
+
+// write writes a frame that ends with body, or breaks the link. With a body, the frame is only its header.
+func (l *link) write(ctx context.Context, frame, body []byte) error {
+	defer context.AfterFunc(ctx, l.close)() // ends the write, and the ring is dead
+	if len(body) == 0 && len(frame) >= headerBytes+leastStriped {
+		frame, body = frame[:headerBytes], frame[headerBytes:]
+	}
+	return l.eachStripe(body, func(i int, stripe []byte) error {
+		var parts net.Buffers
+		if i == 0 {
+			parts = append(parts, frame)
+		}
+		if len(stripe) > 0 {
+			parts = append(parts, stripe)
+		}
+		_, err := parts.WriteTo(l.conns[i])
+		return err
+	})
+}
+
+// next returns the next frame, or nil when the peer has closed the link.
+func (l *link) next(ctx context.Context) ([]byte, error) {
+	select {
+	case frame, open := <-l.frames:
+		if !open {
+			return nil, l.silent
+		}
+		return frame, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// read takes in frames until the link breaks. Credits bound how many wait in l.frames.
+func (l *link) read(p *pool) error {
+	var header [headerBytes]byte
+	in := []io.Reader{bufio.NewReaderSize(l.conns[0], leastShared)} // a short frame comes with one call
+	for _, conn := range l.conns[1:] {
+		in = append(in, conn)
+	}
+	for {
+		if _, err := io.ReadFull(in[0], header[:]); err != nil {
+			return err
+		}
+		n := headerBytes + int(binary.LittleEndian.Uint32(header[headerBytes-12:]))
+		if n > p.size {
+			return fmt.Errorf("a frame of %d bytes exceeds the negotiated limit of %d", n, p.size)
+		}
+		frame := p.take(n)
+		copy(frame, header[:])
+		err := l.eachStripe(frame[headerBytes:], func(i int, stripe []byte) error {
+			_, err := io.ReadFull(in[i], stripe)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		select {
+		case l.frames <- frame:
+		default:
+			return fmt.Errorf("the receive queue of %d frames overflowed", peerQueue)
+		}
+	}
+}
