@@ -88,7 +88,7 @@ func (t *trainer) embedWith(ctx context.Context, g *generation, replica engine.R
 	rows := evaluate.RowsOf(split, dim)
 	parts := g.dealImages(n)
 	lo, hi := parts[g.Rank].Lo, parts[g.Rank].Hi
-	e := evaluate.Embedder{Replica: replica, Network: network, Transform: t.source.Transform, Threads: t.cfg.Threads}
+	e := evaluate.Embedder{Replica: replica, Network: network, Transform: t.source.Transform, Threads: t.cfg.Threads, Pixels: &t.pixels}
 	if err := t.trunk.embed(ctx, &e, rows.X[lo*dim:hi*dim], split, lo, hi); err != nil {
 		return rows, fmt.Errorf("evaluation: %w", err)
 	}

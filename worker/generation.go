@@ -93,6 +93,7 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 			t.out.alarm(err)
 		}
 		defer func() { err = errors.Join(err, g.journal.Close()) }()
+		defer t.out.endGeneration()
 	} else {
 		defer func() { t.evaluated = false }() // whether rank 0 came to write it down is not known here
 	}

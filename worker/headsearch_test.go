@@ -121,7 +121,7 @@ func TestTheSearchReportsTheDeliveredModel(t *testing.T) {
 func scoreCheckpoint(t *testing.T, out string, set *dataset.Set) float64 {
 	n, err := trained.Open(t.Context(), out, nil)
 	require.NoError(t, err)
-	rows, err := n.EmbedSplit(t.Context(), gorgonia.New(), set.Test, 1)
+	rows, err := n.EmbedSplit(t.Context(), []engine.Engine{gorgonia.New()}, set.Test, 1)
 	require.NoError(t, err)
 	m, err := retrieval.Measure(t.Context(), rows, rows, retrieval.Options{})
 	require.NoError(t, err)

@@ -34,6 +34,9 @@ type output struct {
 	saved       *api.Checkpoint // the coordinators are to hear of it
 	notes       *notes
 
+	saving *saving   // nil unless something is being written, or its outcome has not been taken
+	copied []float32 // the memory of a checkpoint that is being written; each uses it again
+
 	fault   string        // why the folder cannot be written; empty if it can
 	since   time.Time     // it cannot
 	pause   time.Duration // before the next try
@@ -95,22 +98,30 @@ func (o *output) yield(current context.Context, g *generation) {
 	})
 }
 
-// deliver writes what is due, unless the folder could not be written a moment ago. An error says that this
-// worker is not to write, or cannot get at its own state; any other is a fault, which the alarm tells.
-func (o *output) deliver(ctx context.Context, g *generation) error {
+// deliver writes what is due, unless the folder could not be written a moment ago. The best model and checkpoints follow in the background.
+// An error says that this worker is not to write, or cannot get at its own state; any other is a fault, which the alarm tells.
+func (o *output) deliver(ctx context.Context, g *generation) error { return o.attempt(ctx, g, false) }
+
+// attempt is deliver, which may also wait for the best model and the checkpoint. While there is a fault it always does, to learn whether that is over.
+func (o *output) attempt(ctx context.Context, g *generation, wait bool) error {
 	o.yield(ctx, g)
 	if o.fault != "" && time.Now().Before(o.next) {
 		return nil
 	}
+	wait = wait || o.fault != ""
 	var err error
-	if !o.cfg.folder.Copying() {
-		if o.checkpoint {
+	if o.saving != nil && (wait || o.urgent() || o.savingIsOver()) {
+		err = o.endSaving()
+	}
+	if err == nil && !o.cfg.folder.Copying() {
+		if o.checkpoint || o.bestNetwork != nil {
 			if _, err := o.steps.State(); err != nil {
 				return err
 			}
 		}
 		urgent := o.urgent()
-		if err = o.writeDue(g); err == nil {
+		err = o.writeDue(g, wait)
+		if err == nil && o.saving == nil {
 			o.cfg.folder.Copy(urgent)
 		}
 	}
@@ -122,19 +133,50 @@ func (o *output) deliver(ctx context.Context, g *generation) error {
 		return nil
 	case errors.Is(err, rundir.ErrReplaced):
 		return err
-	case err == nil && o.saved != nil:
-		saved := *o.saved
-		o.notes.add("checkpoint", func(ctx context.Context) error { return o.cfg.Coordinator.Commit(ctx, o.cfg.Run, saved) })
-		o.saved = nil
+	case err == nil:
+		o.commit()
 	}
 	o.alarm(err)
 	return nil
 }
 
+// endSaving waits for what is being written in the background, and passes it on: to the object store if there is one, and otherwise
+// to the coordinators.
+func (o *output) endSaving() error {
+	if err := o.awaitSaving(); err != nil {
+		return err
+	}
+	o.cfg.folder.Copy(true)
+	if !o.cfg.folder.Copying() {
+		o.commit()
+	}
+	return nil
+}
+
+// commit tells the coordinators of the last checkpoint, once.
+func (o *output) commit() {
+	if o.saved == nil {
+		return
+	}
+	saved := *o.saved
+	o.notes.add("checkpoint", func(ctx context.Context) error { return o.cfg.Coordinator.Commit(ctx, o.cfg.Run, saved) })
+	o.saved = nil
+}
+
+// endGeneration waits for what is being written: only one worker at a time may write, and the next generation may have another rank 0.
+func (o *output) endGeneration() {
+	if o.saving == nil {
+		return
+	}
+	if err := o.endSaving(); err != nil {
+		o.alarm(err)
+	}
+}
+
 // insist delivers until everything is written.
 func (o *output) insist(ctx context.Context, g *generation) error {
 	for {
-		if err := o.deliver(ctx, g); err != nil || o.fault == "" && !o.urgent() && !o.cfg.folder.Copying() {
+		if err := o.attempt(ctx, g, true); err != nil || o.fault == "" && !o.urgent() && !o.cfg.folder.Copying() {
 			return err
 		}
 		select {

@@ -31,6 +31,7 @@ type trainer struct {
 
 	sampler     *sampler.Sampler
 	source      *loader.Source
+	pixels      []float32 // of the images that an evaluation embeds at a time
 	schedule    optim.Schedule
 	findings    *evaluate.Findings // of the test stage, once it is done
 	finished    bool

@@ -3,14 +3,12 @@ package worker
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/networks/trained"
-	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/step"
 )
 
 // snapshot is a network to be saved.
@@ -70,17 +68,8 @@ func (s *state) noteSums() {
 	}
 }
 
-// writeBest writes a snapshot as the best model.
-func (o *output) writeBest(n *snapshot) error {
-	files := map[string][]checkpoint.Tensor{rundir.ModelFile: n.tensors}
-	if n.record == nil {
-		n.record = o.recordAt(n.manifest.Step)
-	}
-	n.record.Write(&n.manifest, files)
-	return o.cfg.folder.SaveBest(n.manifest, files)
-}
-
-func (o *output) writeDue(g *generation) error {
+// writeDue writes what is due. Unless it has to wait for them, it only begins to write the best model and the checkpoint.
+func (o *output) writeDue(g *generation, wait bool) error {
 	if err := g.journal.Write(o.step, o.evaluated, o.lines); err != nil {
 		return fmt.Errorf("step log: %w", err)
 	}
@@ -93,12 +82,9 @@ func (o *output) writeDue(g *generation) error {
 		}
 		o.plan.Stored = true
 	}
-	if n := o.bestNetwork; n != nil && n.manifest.Step == int64(o.best.BestAt) { // otherwise another rank 0 had a better one since
-		if err := o.writeBest(n); err != nil {
-			return err
-		}
+	if n := o.bestNetwork; n != nil && n.manifest.Step != int64(o.best.BestAt) { // another rank 0 had a better one since
+		o.bestNetwork = nil
 	}
-	o.bestNetwork = nil
 	for name, q := range o.queries {
 		if err := o.cfg.folder.WriteQueries(name, q); err != nil {
 			return err
@@ -108,11 +94,10 @@ func (o *output) writeDue(g *generation) error {
 	if err := o.writeForPeople(); err != nil { // it must not hold up the log and the checkpoints
 		o.log.Warn("the TensorBoard events or the sample neighbours could not be written; trying again after the next step", "error", err)
 	}
-	if o.checkpoint {
-		if err := o.steps.Averaged(o.step, o.writeCheckpoint); err != nil {
+	if o.checkpoint || o.bestNetwork != nil {
+		if err := o.steps.Averaged(o.step, func() error { return o.save(!wait) }); err != nil {
 			return err
 		}
-		o.checkpoint = false
 	}
 	if o.result != nil {
 		if err := o.cfg.folder.WriteResult(o.result()); err != nil {
@@ -123,40 +108,20 @@ func (o *output) writeDue(g *generation) error {
 	return nil
 }
 
-// writeCheckpoint writes the whole state.
-func (o *output) writeCheckpoint() error {
+// checkpointOf returns views of the whole state.
+func (o *output) checkpointOf(now step.State) (*contents, error) {
 	e := o.evaluation
 	if e != nil && e.Step != o.step {
 		e = nil
 	}
 	m, err := o.manifest(e)
 	if err != nil {
-		return err
-	}
-	now, err := o.steps.State()
-	if err != nil {
-		return err
+		return nil, err
 	}
 	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(o.modelTensors(now), o.method.heads()...), optimizerFile: o.optimizerTensors(now)}
 	o.cfg.images.describe(&m, files)
 	o.recordAt(m.Step).Write(&m, files)
-	var values int
-	for _, tensors := range files {
-		for _, t := range tensors {
-			values += len(t.Data)
-		}
-	}
-	mebibytes := 4 * values >> 20
-	written := o.begin("MiB of the checkpoint written", mebibytes)
-	defer written(mebibytes)
-	m.Progress = phase.Mebibytes(written)
-	address, err := o.cfg.folder.Save(m, files, o.cfg.Recipe.Train.Keep)
-	if err != nil {
-		return err
-	}
-	o.lastCheckpoint, o.savedAt, o.wanted = address, time.Now(), false
-	o.saved = &api.Checkpoint{Step: o.step, Path: address, Hash: o.parameterHash()}
-	return nil
+	return &contents{m, files}, nil
 }
 
 // writeForPeople writes the events for TensorBoard and the sample neighbours.

@@ -42,6 +42,8 @@ type Embedder struct {
 	// Cache, if not nil, has features of this network in the mode Eval.
 	Cache    *featurecache.Rows
 	uncached bool // writing to it has failed
+	// Pixels, if not nil, is memory for the images in flight, which one call after the other grows and uses.
+	Pixels *[]float32
 }
 
 // Width is the number of values of an image.
@@ -105,10 +107,7 @@ func IsZero(row []float32) bool {
 // as Transform.Eval does; it is called by several goroutines. While accelerators compute, the next images are loaded.
 func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load func(ctx context.Context, pixels []float32, i int) error) error {
 	size, together := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
-	buffers := [][]float32{make([]float32, min(together, max(n, 0))*size)}
-	if len(engine.Accelerators(e.Replica)) > 0 && n > together {
-		buffers = append(buffers, make([]float32, together*size))
-	}
+	buffers := e.buffers(n, together)
 	var computing errgroup.Group
 	for at := 0; at < n; at += together {
 		rows, pixels := min(together, n-at), buffers[at/together%len(buffers)]
@@ -130,6 +129,17 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 		}
 	}
 	return computing.Wait()
+}
+
+// buffers returns the memory for n images, of which so many are embedded at a time. Accelerators have a second one, which is loaded meanwhile.
+func (e *Embedder) buffers(n, together int) [][]float32 {
+	size, count := min(together, max(n, 1))*e.Network.Input.Size(), 1
+	if len(engine.Accelerators(e.Replica)) > 0 && n > together {
+		count = 2
+	}
+	room := cmp.Or(e.Pixels, new([]float32))
+	*room = slices.Grow((*room)[:0], count*size)[:count*size]
+	return slices.Collect(slices.Chunk(*room, size))
 }
 
 // start begins to embed a block of images on each device. The first one has the number first.
