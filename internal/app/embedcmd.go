@@ -47,6 +47,7 @@ embeddings of different models are never mixed.`,
 	f.BoolVar(&o.force, "force", false, "replace the file if it exists; with --update, remove any number of images from it")
 	f.BoolVar(&o.update, "update", false, "update the file if it exists, embedding only new and changed images")
 	o.flags(f)
+	o.devicesFlag(f, "all")
 	_ = cmd.MarkFlagRequired("out") // the flag exists
 	return cmd
 }

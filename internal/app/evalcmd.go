@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -88,6 +87,7 @@ in, which must not contain the queries.`,
 	f.BoolVar(&o.rerank, "rerank", false, "also report the scores after k-reciprocal re-ranking")
 	f.IntSliceVar(&o.recall, "recall", nil, "the K of Recall@K (default: the recipe's, or 1,10,100,1000)")
 	o.flags(f)
+	o.devicesFlag(f, "1")
 	f.BoolVar(&o.nmi, "nmi", false, "also cluster the embeddings and measure the normalised mutual information")
 	f.BoolVar(&o.geometry, "geometry", false, "also embed the training split and measure alignment, uniformity and utilisation")
 	f.BoolVar(&o.json, "json", false, "print one JSON object")
@@ -133,7 +133,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	defer set.Close()
 	warn(cmd, set.LeftOut())
 	warn(cmd, set.Faint())
-	eng, at, err := engines.OpenToEmbed(r, o.engine, slog.Default())
+	all, at, err := engines.OpenCount(r, o.engine, o.devices)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if len(o.recall) == 0 {
 		o.recall = r.Eval.Recall
 	}
-	rows, err := n.EmbedSplit(ctx, eng, choice.Split, o.threads)
+	rows, err := n.EmbedSplit(ctx, all, choice.Split, o.threads)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		return err
 	}
 	if o.geometry {
-		train, err := n.EmbedSplit(ctx, eng, set.Train, o.threads)
+		train, err := n.EmbedSplit(ctx, all, set.Train, o.threads)
 		if err != nil {
 			return err
 		}

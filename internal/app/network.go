@@ -39,13 +39,31 @@ func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 type encoding struct {
 	engine    string
 	threads   int
-	threshold *float64 // in place of the model's
+	devices   engines.Count // 0 for the default of the command
+	threshold *float64      // in place of the model's
 }
 
 func (o *encoding) flags(f *pflag.FlagSet) {
 	o.threads = runtime.GOMAXPROCS(0)
 	f.StringVar(&o.engine, "engine", "auto", engines.Usage)
 	f.Func("threads", "`number` of cores to use (default: all)", cli.Positive(&o.threads))
+}
+
+// devicesFlag is of the commands that embed whole datasets.
+func (o *encoding) devicesFlag(f *pflag.FlagSet, usual string) {
+	f.Func("devices", "`number` of GPUs to use, or all (default: "+usual+")", o.devices.Parse)
+}
+
+// newEncoder opens a network on the devices that the flags ask for, and otherwise on all.
+func (o *encoding) newEncoder(n *trained.Network) (*serve.Encoder, error) {
+	if o.devices == 0 {
+		return serve.NewEncoder(n, o.engine, o.threads)
+	}
+	all, at, err := engines.OpenCount(n.Recipe, o.engine, o.devices)
+	if err != nil {
+		return nil, err
+	}
+	return serve.EncoderOn(n, all, at, o.threads)
 }
 
 // thresholdFlag is of the commands that say which class an image is of.
@@ -70,7 +88,7 @@ func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string) (*
 	if err != nil {
 		return nil, err
 	}
-	e, err := serve.NewEncoder(n, o.engine, o.threads)
+	e, err := o.newEncoder(n)
 	if err != nil {
 		return nil, err
 	}

@@ -95,6 +95,16 @@ eval: {recall: [1]}
 		require.NoError(t, err, output)
 		require.Equal(t, [][]int{{0, 1, 2, 3, 4, 5, 6, 7}}, machine.Trace(t)["launch"])
 		require.Contains(t, output, "computing on GPUs 0, 1, 2, 3, 4, 5, 6, 7 ")
+
+		output, err = metrix("embed", run, images, "--out", filepath.Join(w.dir, "fewer.npy"), "--devices", "2")
+		require.NoError(t, err, output)
+		require.Equal(t, [][]int{{0, 1}}, machine.Trace(t)["launch"])
+		output, err = metrix("eval", run, images, "--devices", "8")
+		require.NoError(t, err, output)
+		require.Equal(t, [][]int{{0, 1, 2, 3, 4, 5, 6, 7}}, machine.Trace(t)["launch"])
+		output, err = metrix("eval", run, images, "--devices", "9")
+		require.Error(t, err)
+		require.Contains(t, output, "--devices is 9, but there are 8 GPUs")
 	})
 	t.Run("with the old cuDNN alone, doctor and train name the cause", func(t *testing.T) {
 		require.NoError(t, os.Remove(machine.PipCuDNN))

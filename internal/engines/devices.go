@@ -56,19 +56,9 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, log *sl
 		}
 		return eng, err
 	}
-	e, err := Of(r, name)
+	p, e, err := pluginFor(r, name, count)
 	if err != nil {
 		return nil, err
-	}
-	if e.Name != "xla" && (e.Name != "auto" || !Accelerated()) {
-		return nil, usererror.Mark(fmt.Errorf("--devices is %v, but only engine xla computes on several devices, and this run uses %s; start several workers instead", count, e.Name))
-	}
-	p, err := xla.Look()
-	if err != nil {
-		return nil, Blame(err)
-	}
-	if p.Accelerates() && int(count) > visible {
-		return nil, usererror.Mark(fmt.Errorf("--devices is %v, but there are %d GPUs", count, visible))
 	}
 	numbers, err := devicesFrom(device, int(count), visible)
 	if err != nil {
@@ -84,6 +74,41 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, log *sl
 	}
 	placed("xla", e.Precision, numbers...).Log(log)
 	return eng, nil
+}
+
+// pluginFor returns the plugin that computes on several devices, and refuses a number that it cannot have.
+func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.Engine, error) {
+	e, err := Of(r, name)
+	if err != nil {
+		return nil, e, err
+	}
+	if e.Name != "xla" && (e.Name != "auto" || !Accelerated()) {
+		return nil, e, usererror.Mark(fmt.Errorf("--devices is %v, but only engine xla computes on several devices, and this command uses %s; leave it out, or train with several workers", count, e.Name))
+	}
+	p, err := xla.Look()
+	if err != nil {
+		return nil, e, Blame(err)
+	}
+	if visible := Visible(); p.Accelerates() && int(count) > visible {
+		return nil, e, usererror.Mark(fmt.Errorf("--devices is %v, but there are %d GPUs", count, visible))
+	}
+	return p, e, nil
+}
+
+// OpenCount is OpenAll for a number of devices. One is the first free GPU, or the CPU.
+func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Placement, error) {
+	if count == allDevices {
+		count = Count(Visible())
+	}
+	if count <= 1 {
+		eng, at, err := OpenToEmbed(r, name, slog.Default())
+		return []engine.Engine{eng}, at, err
+	}
+	_, e, err := pluginFor(r, name, count)
+	if err != nil {
+		return nil, Placement{}, err
+	}
+	return openEachGPU(e, int(count))
 }
 
 // devicesFrom are the numbers of a worker's devices. Without --device, each process of a host takes the next ones.

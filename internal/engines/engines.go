@@ -213,7 +213,7 @@ func CloseAll(all []engine.Engine) error {
 // computes, the other's images are decoded.
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Placement, error) {
 	if e, err := Of(r, name); err == nil && (e.Name == "xla" || e.Name == "auto") && Accelerated() && Visible() > 1 {
-		all, at, err := openEachGPU(e)
+		all, at, err := openEachGPU(e, Visible())
 		if err == nil || e.Name == "xla" {
 			return all, at, err
 		}
@@ -243,13 +243,13 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Place
 	return all, at, nil
 }
 
-// openEachGPU opens all GPUs in one call, because XLA gives a process only those of its first.
-func openEachGPU(e recipe.Engine) ([]engine.Engine, Placement, error) {
+// openEachGPU opens the first GPUs in one call, because XLA gives a process only those of its first.
+func openEachGPU(e recipe.Engine, count int) ([]engine.Engine, Placement, error) {
 	p, err := xla.Look()
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	ordinals := make([]int, Visible())
+	ordinals := make([]int, count)
 	for i := range ordinals {
 		ordinals[i] = i
 	}

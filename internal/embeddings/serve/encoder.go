@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
@@ -27,17 +28,22 @@ type Encoder struct {
 	*trained.Encoder
 }
 
-// NewEncoder opens a network for embedding.
-func NewEncoder(n *trained.Network, engineName string, threads int) (_ *Encoder, err error) {
+// NewEncoder opens a network for embedding, on all devices.
+func NewEncoder(n *trained.Network, engineName string, threads int) (*Encoder, error) {
+	all, at, err := engines.OpenAll(n.Recipe, engineName, threads)
+	if err != nil {
+		return nil, err
+	}
+	return EncoderOn(n, all, at, threads)
+}
+
+// EncoderOn is NewEncoder on engines that are open.
+func EncoderOn(n *trained.Network, all []engine.Engine, at engines.Placement, threads int) (_ *Encoder, err error) {
 	r := n.Recipe
 	if _, err := os.Stat(n.Path); err == nil { // a published network has no path
 		if n.Path, err = filepath.Abs(n.Path); err != nil {
 			return nil, err
 		}
-	}
-	all, at, err := engines.OpenAll(r, engineName, threads)
-	if err != nil {
-		return nil, err
 	}
 	e := &Encoder{Path: n.Path, Published: n.Published, Recipe: r, Maker: makerOf(n), Threshold: n.Threshold(), Placement: at}
 	if e.Encoder, err = n.Encoder(all, threads); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
@@ -77,14 +78,25 @@ func (n *Network) Fill(network *model.Network, params, buffers []float32) error 
 }
 
 // EmbedSplit embeds a whole split.
-func (n *Network) EmbedSplit(ctx context.Context, eng engine.Engine, split *dataset.Split, threads int) (retrieval.Rows, error) {
-	e, err := n.Encoder([]engine.Engine{eng}, threads)
+func (n *Network) EmbedSplit(ctx context.Context, engines []engine.Engine, split *dataset.Split, threads int) (retrieval.Rows, error) {
+	e, err := n.Encoder(engines, threads)
 	if err != nil {
 		return retrieval.Rows{}, err
 	}
 	defer e.Close()
 	rows := evaluate.RowsOf(split, e.Dim)
-	return rows, e.Embedders[0].Embed(ctx, rows.X, split, 0, len(split.Images))
+	if len(engines) == 1 {
+		return rows, e.Embedders[0].Embed(ctx, rows.X, split, 0, len(split.Images))
+	}
+	images := make([]int, len(split.Images))
+	for i := range images {
+		images[i] = i
+	}
+	embedded := progress.Begin(ctx, "images embedded", len(images))
+	return rows, e.Blocks(ctx, len(images), func(ctx context.Context, one *evaluate.Embedder, lo, hi int) error {
+		defer embedded(hi - lo)
+		return one.EmbedImages(ctx, rows.X[lo*e.Dim:hi*e.Dim], split, images[lo:hi])
+	})
 }
 
 // Delivery says how the images of a set are decoded for the network of a recipe. Those of a raw pack are decoded already, so any JPEG decoder will do.
