@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -11,7 +12,9 @@ import (
 func TestTheManualHasTheEstimatesOfTheModel(t *testing.T) {
 	page, err := os.ReadFile("../../docs/scaling.md")
 	require.NoError(t, err)
-	var table strings.Builder
-	printThroughput(&table)
-	require.Contains(t, string(page), table.String(), "go run ./bench/model prints the table")
+	for _, print := range []func(io.Writer){printThroughput, printFineTuning} {
+		var table strings.Builder
+		print(&table)
+		require.Contains(t, string(page), table.String(), "go run ./bench/model prints the tables")
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -141,7 +140,30 @@ func TestBudgetOfAStep(t *testing.T) {
 	assert.LessOrEqual(t, x.executions, 130)
 	assert.LessOrEqual(t, x.uploads, 40)
 	assert.Zero(t, x.peers)
-	assert.Equal(t, []int{x.executions - 1 - devices}, slices.Compact(x.waits), "all but the gather of the gradients and the updates are queued")
+	assert.Equal(t, []int{x.executions - 1 - devices}, slices.Compact(x.waits), "all but the all-reduce and the updates are queued")
+	assert.Equal(t, 3, x.collectives())
+}
+
+// The default loss of fine-tuning is queued in the same way.
+func TestBudgetOfAFineTuningStep(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs gigabytes under the race detector")
+	}
+	const devices = 8
+	x := newIdleRun(t, devices, advisedFineTuning+" data.size=28")
+	x.step(t)
+	assert.Equal(t, []int{x.executions - 1 - devices}, slices.Compact(x.waits), "all but the all-reduce and the updates are queued")
+	assert.Equal(t, 3, x.collectives(), "for the embeddings, their gradients, and those of the weights")
+}
+
+// collectives counts those since the last reset.
+func (x *idleRun) collectives() (n int) {
+	for _, p := range x.programs {
+		if p.collective {
+			n += p.runs
+		}
+	}
+	return n
 }
 
 // Little more than the 15 MB of images crosses the bus in a step, also with clipping, an EMA or the gradient cache.
@@ -262,7 +284,7 @@ func BenchmarkRecipe(b *testing.B) {
 		recipe  string
 	}{
 		{1, "cub/multi_similarity_metrix_feature"}, {1, "sop/multi_similarity_metrix_feature"}, {1, "sop/proxy_anchor_metrix_feature"},
-		{8, "sop/metrix_8gpu"}, {8, "sop/metrix_vit_s16_32gpu batch.classes=256 batch.shards=8"},
+		{8, "sop/metrix_8gpu"}, {8, advisedFineTuning}, {8, "sop/metrix_vit_s16_32gpu batch.classes=256 batch.shards=8"},
 	} {
 		b.Run(fmt.Sprintf("%s/%d", strings.Fields(c.recipe)[0], c.devices), func(b *testing.B) {
 			x := newIdleRun(b, c.devices, c.recipe)
@@ -297,31 +319,6 @@ func (x *idleRun) measure(b *testing.B, beforeStep func()) {
 	after, _ := usage(b)
 	b.ReportMetric(1e3*(after-before)/float64(b.N), "host-cpu-ms")
 	b.ReportMetric(1e3*exposed/float64(b.N), "exposed-cpu-ms")
-}
-
-// BenchmarkHost is the host's share of a step of eight GPUs with NVIDIA's plugin on the stand-in driver: fused, and with mining, for
-// which the embeddings must be as short as those that the stand-in delivers. It needs about 10 GB of memory.
-func BenchmarkHost(b *testing.B) {
-	if _, inside := os.LookupEnv("STANDIN_TRACE"); !inside { // libraries are searched where the process began
-		cmd := exec.Command(os.Args[0], "-test.run=xxx", "-test.bench=Host$", "-test.benchtime=20x")
-		cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(os.Environ(), standin.New(b).Env, []string{"STANDIN_TRACE="}), os.Stdout, os.Stderr
-		require.NoError(b, cmd.Run())
-		b.SkipNow()
-	}
-	plugin, err := Look()
-	require.NoError(b, err)
-	plugin.Preload()
-	e, err := plugin.OpenSeveral(engine.BF16, 0, 1, 2, 3, 4, 5, 6, 7)
-	require.NoError(b, err)
-	for _, c := range [][2]string{{"fused", ""}, {"mined", fmt.Sprint("mix.hardest=1 mix.partners=batch model.dim=", standin.Dim)}} {
-		b.Run(c[0], func(b *testing.B) {
-			x := openRun(b, e, recipeForGPUs(b, true, "sop/metrix_8gpu "+c[1]))
-			for range 10 { // which compile
-				x.step(b)
-			}
-			x.measure(b, func() {})
-		})
-	}
 }
 
 // costsOf compiles programs on all cores.

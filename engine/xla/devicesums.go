@@ -21,6 +21,9 @@ func (g *gradients) Join(all []engine.Replica) error {
 	for _, one := range all {
 		g.all = append(g.all, one.(*replica))
 	}
+	if err := giveGroups(g.all...); err != nil { // from one copy on the host
+		return err
+	}
 	for _, x := range g.sums {
 		if x.size() < len(all) {
 			return fmt.Errorf("xla: %d gradients cannot be shared by %d devices", x.size(), len(all))

@@ -28,30 +28,11 @@ func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finis
 	f := a.newFusion(s)
 	f.dealMixup()
 	defer f.end()
-	maps, size := make([]handle, s.Count), a.network.Features.Size()
+	maps := make([]handle, s.Count)
 	for i, x := range s.Maps {
 		maps[i] = x.(*rows).values
 	}
-	embedded, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return f.embed(c, maps[i]) })
-	if err != nil {
-		return nil, nil, err
-	}
-	all, err := f.gather("embeddings", column(embedded, 0), s.Batch.Dim, s.Batch.Embeddings)
-	partners, counts := make([]handle, len(f.own)), make([]handle, len(f.own))
-	if err == nil && f.crossesShards() {
-		partners, err = f.gather("feature maps", maps, size, nil)
-	}
-	compare := func(i int, c *comparison) ([]handle, error) {
-		d := i % len(f.own)
-		return f.mixAndCompare(c, s.First+i, maps[i], all[d], partners[d], counts[d])
-	}
-	if err == nil && f.own[0].counting {
-		counts, err = f.countTerms(compare)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	mixed, err := f.eachShard(compare)
+	mixed, err := f.mixAll(maps)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -60,21 +41,85 @@ func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finis
 		err = errors.Join(err, travel(&f.figures, f.client, values[2*i:][:2], results[0]))
 	}
 	if err == nil {
-		all, err = f.total("embedding gradients", 0, s.Rows)
+		dMaps, err = f.backwardHeads(maps, mixed)
 	}
+	return dMaps, func() ([]engine.Value, error) { return f.finish(values) }, err
+}
+
+// mixAll starts head, mixup and loss of own shards, and returns the results of mixAndCompare.
+func (f *fusion) mixAll(maps []handle) ([][]handle, error) {
+	embedded, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return f.embed(c, maps[i]) })
+	if err != nil {
+		return nil, err
+	}
+	partners, counts := make([]handle, len(f.own)), make([]handle, len(f.own))
+	write := func(i int, c *comparison) (written, error) {
+		return f.mixAndCompare(c, f.First+i, maps[i], counts[i%len(counts)])
+	}
+	programs, err := f.writeAll(write)
+	if err != nil {
+		return nil, err
+	}
+	all, err := f.gather("embeddings", column(embedded, 0), f.Batch.Dim, f.Batch.Embeddings)
+	if err == nil && f.crossesShards() {
+		partners, err = f.gather("feature maps", maps, f.network.Features.Size(), nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	start := func(i int, _ *comparison) ([]handle, error) {
+		return programs[i](all[i%len(all)], partners[i%len(all)])
+	}
+	if f.own[0].counting {
+		counts, err = f.countTerms(start)
+		if err == nil {
+			programs, err = f.writeAll(write)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return f.eachShard(start)
+}
+
+// backwardHeads sums the gradients of the loss, and starts the backward pass through the heads of own shards.
+func (f *fusion) backwardHeads(maps []handle, mixed [][]handle) ([]engine.DeviceRows, error) {
+	programs, err := f.writeAll(func(i int, c *comparison) (written, error) {
+		return f.backwardHead(c, f.First+i, maps[i], mixed[i][1:])
+	})
+	if err != nil {
+		return nil, err
+	}
+	all, err := f.total("embedding gradients", 0, f.Rows)
+	partners := make([]handle, len(f.own))
 	if err == nil && f.crossesShards() {
 		partners, err = f.total("feature gradients", len(f.own[0].sums)-1, nil)
 	}
-	if err = errors.Join(err, f.sumProxies()); err != nil {
-		return nil, nil, err
+	if err == nil {
+		err = f.sumProxies()
 	}
-	dMaps = make([]engine.DeviceRows, s.Count)
+	if err != nil {
+		return nil, err
+	}
+	dMaps := make([]engine.DeviceRows, f.Count)
 	_, err = f.eachShard(func(i int, c *comparison) ([]handle, error) {
-		d, err := f.backwardHead(c, s.First+i, maps[i], all[i%len(all)], partners[i%len(all)], mixed[i][1:])
-		dMaps[i] = &rows{on: c.client, n: f.n, shape: a.network.Features, values: d}
+		d, err := programs[i](all[i%len(all)], partners[i%len(all)])
+		if d != nil {
+			dMaps[i] = &rows{on: c.client, n: f.n, shape: f.network.Features, values: d[0]}
+		}
 		return nil, err
 	})
-	return dMaps, func() ([]engine.Value, error) { return f.finish(values) }, err
+	return dMaps, err
+}
+
+// writeAll writes a program for each own shard.
+func (f *fusion) writeAll(write func(i int, c *comparison) (written, error)) ([]written, error) {
+	programs := make([]written, f.Count)
+	_, err := f.eachShard(func(i int, c *comparison) (_ []handle, err error) {
+		programs[i], err = write(i, c)
+		return nil, err
+	})
+	return programs, err
 }
 
 // countTerms runs the forward pass of the loss, and gives each device the counts of all shards.

@@ -42,17 +42,21 @@ func (f *fusion) embed(c *comparison, maps handle) ([]handle, error) {
 	return v.run(l.flat(y))
 }
 
-// mixAndCompare starts mixup and loss of a shard, and their backward pass. It adds to the sums of c, and returns the loss, the gradient with
-// respect to the shard's feature maps as first partners, and that of the head. While c is counting, it only returns termKinds values for
+// written starts a program that has been written, given the vectors of the whole batch that it has waited for.
+type written func(ofEmbeddings, ofPartners handle) ([]handle, error)
+
+// mixAndCompare writes mixup and loss of a shard, and their backward pass. The program adds to the sums of c, and returns the loss, the gradient
+// with respect to the shard's feature maps as first partners, and that of the head. While c is counting, it only returns termKinds values for
 // each row of the shard: the counts in the first row, and zeros in the others.
-func (f *fusion) mixAndCompare(c *comparison, shard int, maps, embeddings, partners, counts handle) ([]handle, error) {
+func (f *fusion) mixAndCompare(c *comparison, shard int, maps, counts handle) (written, error) {
 	l, v := f.newHead(c)
+	var embeddings, partners awaited
 	size, m, pooling := f.network.Features.Size(), f.n, mixpool.Of(f.network)
 	a := l.featureMaps(v.argument("f32", f.n*size, maps), f.n)
 	b, first := a, l.reshape(v.constant(shard*f.n))
 	if f.crossesShards() {
 		m = f.Batch.Size()
-		b = l.featureMaps(v.argument("f32", m*size, partners), m)
+		b = l.featureMaps(v.argument("f32", m*size, partners.placeholder()), m)
 	}
 	if f.BFloat16 {
 		a, b = l.toBFloat16(a), l.toBFloat16(b)
@@ -62,7 +66,7 @@ func (f *fusion) mixAndCompare(c *comparison, shard int, maps, embeddings, partn
 	if rows := f.Batch.Size(); counts != nil {
 		s.counted = l.sum(l.as("f64", l.reshape(v.argument("f32", rows*termKinds, counts), rows, termKinds)), 0)
 	}
-	c.sent["rows"] = vector{embeddings, len(f.Batch.Embeddings)}
+	c.sent["rows"] = vector{embeddings.placeholder(), len(f.Batch.Embeddings)}
 	var da, db tensor
 	var err error
 	precision := l.precision // of the head
@@ -95,22 +99,34 @@ func (f *fusion) mixAndCompare(c *comparison, shard int, maps, embeddings, partn
 	}
 	l.precision = "HIGHEST"
 	results := s.write()
+	c.uploads, v.own = append(c.uploads, v.own...), nil // the program may never be started
 	if err != nil {
-		v.device.free(v.own...)
 		return nil, err
 	}
-	if c.counting {
-		return v.run(l.pad(l.as("f32", results[0]), l.number(tensor{kind: "f32"}, 0), []int{0}, []int{(f.n - 1) * termKinds}, []int{0}))
-	}
-	if f.crossesShards() {
+	switch {
+	case c.counting:
+		results = []tensor{l.pad(l.as("f32", results[0]), l.number(tensor{kind: "f32"}, 0), []int{0}, []int{(f.n - 1) * termKinds}, []int{0})}
+	case f.crossesShards():
 		results = append(results, l.flat(l.channelsFirst(db)))
-	} else {
+	default:
 		da = l.do("add", da, db)
 	}
-	out, err := v.run(append(append(results, l.flat(l.channelsFirst(da))), l.headGradient()...)...)
-	if err != nil {
-		return nil, err
+	if !c.counting {
+		results = append(append(results, l.flat(l.channelsFirst(da))), l.headGradient()...)
 	}
+	p := v.program(results...)
+	return func(ofEmbeddings, ofPartners handle) ([]handle, error) {
+		embeddings.real, partners.real = ofEmbeddings, ofPartners
+		out, err := v.startWith(p, &embeddings, &partners)
+		if err != nil || c.counting {
+			return out, err
+		}
+		return f.addToSums(c, out)
+	}, nil
+}
+
+// addToSums adds the gradients among the results of mixAndCompare to the sums of c, and returns the other results.
+func (f *fusion) addToSums(c *comparison, out []handle) (others []handle, err error) {
 	for i, to := range c.sums { // the last shard's is left to the collective
 		if to.shard != nil {
 			err = errors.Join(err, c.settle(to, f.training.Short && i == 1 && !c.own()))
@@ -133,10 +149,11 @@ func (f *fusion) lambdas(shard, m int) (all []float32) {
 	return all
 }
 
-// backwardHead starts the backward pass through the head of a shard, given the exact sums of the gradients with respect to all embeddings and
-// partners, and what mixAndCompare has returned after the loss. It returns the whole gradient with respect to the feature maps.
-func (f *fusion) backwardHead(c *comparison, shard int, maps, dEmbeddings, dPartners handle, mixed []handle) (handle, error) {
+// backwardHead writes the backward pass through the head of a shard, given what mixAndCompare has returned after the loss. The program waits for
+// the exact sums of the gradients with respect to all embeddings and partners, and returns the whole gradient with respect to the feature maps.
+func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixed []handle) (written, error) {
 	l, v := f.newHead(c)
+	var dEmbeddings, dPartners awaited
 	size, first := f.network.Features.Size(), l.reshape(v.constant(shard*f.n))
 	own := func(sums handle, width int) tensor {
 		return l.fromUnits(l.window(l.reshape(v.argument("i64", f.Batch.Size()*width, sums), f.Batch.Size(), width), first, f.n))
@@ -145,21 +162,25 @@ func (f *fusion) backwardHead(c *comparison, shard int, maps, dEmbeddings, dPart
 	if err != nil {
 		return nil, err
 	}
-	results := append([]tensor{l.flat(l.channelsFirst(back(l.reshape(own(dEmbeddings, f.Batch.Dim), y.dims...))))}, l.headGradient()...)
+	results := append([]tensor{l.flat(l.channelsFirst(back(l.reshape(own(dEmbeddings.placeholder(), f.Batch.Dim), y.dims...))))}, l.headGradient()...)
 	for i, r := range results {
 		results[i] = l.do("add", r, v.argument("f32", r.size(), mixed[i]))
 	}
 	if f.crossesShards() {
-		results[0] = l.do("add", results[0], l.flat(own(dPartners, size)))
+		results[0] = l.do("add", results[0], l.flat(own(dPartners.placeholder(), size)))
 	}
-	out, err := v.run(results...)
-	if err != nil {
-		return nil, err
-	}
-	if len(out) > 1 {
-		err = c.sum(f.blocks.Head, out[1], true)
-	}
-	return out[0], err
+	p := v.program(results...)
+	return func(ofEmbeddings, ofPartners handle) ([]handle, error) {
+		dEmbeddings.real, dPartners.real = ofEmbeddings, ofPartners
+		out, err := v.startWith(p, &dEmbeddings, &dPartners)
+		if err != nil {
+			return nil, err
+		}
+		if len(out) > 1 {
+			err = c.sum(f.blocks.Head, out[1], true)
+		}
+		return out[:1], err
+	}, nil
 }
 
 // poolMixes pools lambda[i, j] a[i] + (1 - lambda[i, j]) b[j] for all i and j, as package mixpool does, with the backward pass. The

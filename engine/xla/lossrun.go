@@ -91,8 +91,9 @@ type comparison struct {
 	mixes           metrix.Operator   // rows of the batch, where mixes of the same class belong to it
 	starts          []int             // first of them for each row
 
-	sent map[string]vector
-	sums []*sum // of gradients, on this device
+	sent    map[string]vector
+	sums    []*sum   // of gradients, on this device
+	uploads []handle // of single programs
 }
 
 // vector is a vector on the device.
@@ -443,6 +444,7 @@ func (x *comparison) start(shard int) ([]handle, error) {
 
 // release frees what the comparison has on its device.
 func (x *comparison) release() {
+	x.free(x.uploads...)
 	for _, v := range x.sent {
 		x.free(v.at)
 	}

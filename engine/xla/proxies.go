@@ -1,6 +1,7 @@
 package xla
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -36,7 +37,7 @@ type proxyBlock struct {
 
 // proxyBlocks are the weights, and the moments if the proxies have any.
 func (r *replica) proxyBlocks() []proxyBlock {
-	b := r.blocks
+	b := cmp.Or(r.leader, r.blocks)
 	blocks := []proxyBlock{{&r.weights, len(b.Weights), b.Proxies.Of(b.Weights)}}
 	if len(trainedIn(r.training, b.Proxies)) == 0 {
 		return blocks

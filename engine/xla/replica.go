@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
 	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/optim"
 )
 
 // replica is a network on a device with its weights, statistics and optimizer. The host computes those losses and updates for
@@ -22,7 +23,7 @@ type replica struct {
 	loss      *loss // nil where the host evaluates it
 	stages    map[key]*stage
 
-	leader *engine.Blocks // if not nil, the weights and moments are uploaded from these in place of its own
+	leader *engine.Blocks // if not nil, the moments are uploaded from these in place of its own
 
 	weights, buffers handle   // as of version
 	trained          packing  // of the weights, for the three that follow; empty where the host updates the weights
@@ -54,30 +55,41 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 	if r.sums, err = sumsOf(c.Network, d.precision, c.Training, len(c.Blocks.Weights)); err != nil {
 		return nil, err
 	}
-	if !host.Moves(c.Training) {
-		return r, nil
+	if host.Moves(c.Training) {
+		r.trained = trainedIn(c.Training, engine.Part{Hi: len(c.Blocks.Weights)})
 	}
-	r.trained = trainedIn(c.Training, engine.Part{Hi: len(c.Blocks.Weights)})
-	if len(r.trained) == 0 {
-		return r, nil
+	return r, nil
+}
+
+// giveGroups uploads the number of each trained weight's group to those of some replicas that lack them.
+func giveGroups(replicas ...*replica) (err error) {
+	var numbers []int32
+	for _, r := range replicas {
+		if r.groups != nil || len(r.trained) == 0 {
+			continue
+		}
+		if numbers == nil {
+			numbers = groupNumbers(r.training.Groups, r.trained.size())
+		}
+		if r.groups, err = upload(r.client, numbers); err != nil {
+			return err
+		}
 	}
-	numbers := make([]int32, 0, r.trained.size())
-	for i, g := range c.Training.Groups {
+	return nil
+}
+
+func groupNumbers(groups []optim.Group, trained int) []int32 {
+	numbers := make([]int32, 0, trained)
+	for i, g := range groups {
 		for j := g.Lo; j < g.Hi && g.LRScale != 0; j++ {
 			numbers = append(numbers, int32(i))
 		}
 	}
-	r.groups, err = upload(d.client, numbers)
-	return r, err
+	return numbers
 }
 
 // Follow implements multidevice.Follower.
-func (r *replica) Follow(leader *engine.Blocks) bool {
-	if host.Moves(r.training) {
-		r.leader = leader
-	}
-	return r.leader != nil
-}
+func (r *replica) Follow(leader *engine.Blocks) { r.leader = leader }
 
 // take brings what the caller has written to the device.
 func (r *replica) take() (err error) {
@@ -95,17 +107,16 @@ func (r *replica) take() (err error) {
 		}
 		return sent
 	}
-	large := cmp.Or(r.leader, b)
 	r.buffers = send(b.Buffers)
 	if len(r.trained) > 0 {
-		for state := range slices.Chunk(host.Moments(large), len(b.Weights)) {
+		for state := range slices.Chunk(host.Moments(cmp.Or(r.leader, b)), len(b.Weights)) {
 			r.moments = append(r.moments, send(packed(r.trained, state)))
 		}
 		if len(b.Averages) > 0 {
 			r.averages = send(packed(r.trained, b.Averages))
 		}
 	}
-	r.weights = send(large.Weights)
+	r.weights = send(b.Weights)
 	r.version, r.ahead = b.Version, false
 	return err
 }
@@ -124,6 +135,8 @@ func (r *replica) Fetch() error {
 	if err := r.checkEarlier(); err != nil || !r.ahead || r.version != b.Version {
 		return err
 	}
+	keepLocked(r.gradients, "weights", b.Weights)
+	keepLocked(r.gradients, "moments", host.Moments(b))
 	err := download(r.client, b.Weights, r.weights)
 	for i, state := range r.moments {
 		err = errors.Join(err, downloadPacked(r.client, r.trained, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))

@@ -16,7 +16,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		return host.Update(b, t, lr, headOnly)
 	}
 	active := host.Active(b, headOnly)
-	if err := errors.Join(r.take(), r.stay()); err != nil {
+	if err := errors.Join(r.take(), giveGroups(r), r.stay()); err != nil {
 		return err
 	}
 	moving := trainedIn(t, active)

@@ -18,7 +18,6 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
-	"github.com/metrixml/metrix/optim"
 )
 
 // Of returns an engine whose replicas compute on all the devices of engines of one kind.
@@ -54,22 +53,17 @@ func (e several) Open(c engine.Config) (engine.Replica, error) {
 		return e.Engine.Open(c)
 	}
 	r := &replica{blocks: c.Blocks, trunk: c.Blocks.Trunk, seen: c.Blocks.Version - 1}
-	for i, device := range e.devices {
-		if i > 0 {
-			o, err := optim.New(c.Training.Optimizer, len(r.blocks.Weights), c.Training.Groups)
-			if err != nil {
-				return nil, errors.Join(err, r.Close())
-			}
-			c.Blocks = engine.NewBlocks(c.Network, r.blocks.Proxies.Len())
-			c.Blocks.Train(o, r.blocks.Extra.Len())
+	for _, device := range e.devices {
+		m, err := r.newMember(c)
+		if err == nil {
+			c.Blocks = m.blocks
+			m.Replica, err = device.Open(c)
 		}
-		one, err := device.Open(c)
 		if err != nil {
 			return nil, errors.Join(err, r.Close())
 		}
-		m := &member{Replica: one, blocks: c.Blocks}
-		if follower, ok := one.(Follower); ok && i > 0 {
-			m.follows = follower.Follow(r.blocks)
+		if m.follows {
+			m.Replica.(Follower).Follow(r.blocks)
 		}
 		r.members = append(r.members, m)
 	}
@@ -92,22 +86,6 @@ func (r *replica) join() {
 		return
 	}
 	r.joint = first
-}
-
-// member is a device with its copy of what is trained. The first one works on the caller's.
-type member struct {
-	engine.Replica
-	blocks  *engine.Blocks
-	own     int  // shards of the step
-	left    int  // of them that have not gone backward
-	follows bool // see Follower
-}
-
-// Follower is a replica that updates the weights on its device, and so needs no copy of them on the host.
-type Follower interface {
-	// Follow makes it upload the weights and moments of other blocks when its own get a new version, and reports whether it can. Its own
-	// then need only the proxies, the buffers and the optimizer's counts, so most of their memory is never touched.
-	Follow(leader *engine.Blocks) bool
 }
 
 // replica implements engine.Several.
@@ -164,13 +142,12 @@ func (r *replica) take() {
 		return
 	}
 	for _, m := range r.members[1:] {
-		weights, state := 0, 0 // from where on they are copied
-		if m.follows {
-			weights, state = r.blocks.Proxies.Lo, len(host.Moments(r.blocks))
+		if !m.follows {
+			copy(m.blocks.Weights, r.blocks.Weights)
+			copy(host.Moments(m.blocks), host.Moments(r.blocks))
 		}
-		copy(m.blocks.Weights[weights:], r.blocks.Weights[weights:])
 		copy(m.blocks.Buffers, r.blocks.Buffers)
-		copy(m.blocks.Optimizer.Block()[state:], r.blocks.Optimizer.Block()[state:])
+		copy(updateCounts(m.blocks), updateCounts(r.blocks))
 		m.blocks.Version++
 	}
 	r.seen = r.blocks.Version
@@ -384,7 +361,7 @@ func (r *replica) FetchProxies() error { return engine.FetchProxies(r.members[0]
 func (r *replica) SendProxies() error {
 	b := r.blocks
 	return r.each(func(m *member) error {
-		if m.blocks != b {
+		if m.blocks != b && !m.follows {
 			copy(b.Proxies.Of(m.blocks.Weights), b.Proxies.Of(b.Weights))
 			for i, moment := range m.blocks.ProxyMoments() {
 				copy(moment, b.ProxyMoments()[i])

@@ -29,7 +29,7 @@ type Bytes struct {
 func (d *Plan) needs(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes {
 	untrained := 4 * int64(d.Parameters-n.NumParams())
 	weights, buffers := int64(n.NumParams()+d.Proxies), int64(n.NumBuffers())
-	needs := sizes{Sent: d.sent(r, n, false), Memory: d.memory(r, n, form)}
+	needs := sizes{Sent: d.sent(r, n, false), Memory: d.memory(r, n, form, 0)}
 	needs.MemoryBytes = Total(needs.Memory)
 	needs.Checkpoint = 4*((1+moments(r))*weights+buffers) + 4*int64(r.Memory.Size)*int64(n.Dim) + untrained
 	needs.Disk = int64(r.Train.Keep+1)*needs.Checkpoint + 8*(weights+buffers) + 2*untrained

@@ -1,8 +1,6 @@
 package dryrun
 
 import (
-	"slices"
-
 	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -15,7 +13,7 @@ const (
 	gpuTrainedBytes = 56
 )
 
-// OnGPUs completes the plan of r for workers with so many GPUs each. Memory stays the sum of the host's and all activations.
+// OnGPUs completes the plan of r for workers with so many GPUs each. Memory is then the host's alone.
 func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int) error {
 	n, err := r.NewNetwork()
 	if err != nil || r.KeepsFeatures() {
@@ -31,6 +29,8 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int) error {
 	}
 	images, _ := mixes(r)
 	pass, fused := int64(d.Batch.Rows/d.Batch.Shards)*activations(r, n), d.fusedBytes(r, n, form)
+	d.Memory = d.memory(r, n, form, gpus)
+	d.MemoryBytes = Total(d.Memory)
 	d.Sent = d.sent(r, n, fused > 0)
 	d.gpu = []Bytes{
 		{"parameters, gradients and optimizer", gpuTrainedBytes*(int64(d.trainable)+d.sampled) + gpuFrozenBytes*int64(n.NumParams()-d.trainable)},
@@ -54,9 +54,4 @@ func (d *Plan) fusedBytes(r *recipe.Recipe, n *model.Network, form metrix.Form) 
 		return bytes
 	}
 	return 0
-}
-
-// onHost is the memory of a worker without what its GPUs hold.
-func onHost(memory []Bytes) []Bytes {
-	return slices.DeleteFunc(slices.Clone(memory), func(b Bytes) bool { return b.What == "activations" })
 }

@@ -12,7 +12,7 @@ const (
 	t4Flops = 8.1e12 / 3
 	// The host's seconds in a step of a ResNet-50, which has 161 parameter tensors: to launch the forward and backward
 	// pass of a shard, for each tensor; and for all else.
-	launchSeconds, stepSeconds = (221e-3 - 73e-3) / 8 / 161, 73e-3 / 8
+	launchSeconds, stepSeconds = (142e-3 - 51e-3) / 8 / 161, 51e-3 / 8
 )
 
 // Hours estimates the steps and evaluations of one run of r, whose plan d is, if the data loader keeps up. It assumes the precision

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -42,14 +43,14 @@ func (d *Plan) OutOfMemory(workers int, has uint64) []string {
 		BytesText(needs), BytesText(int64(has)), most.What, remedy)}
 }
 
-// memory lists what a worker holds at its peak. n is the network that steps train.
-func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form) []Bytes {
+// memory lists what a worker holds at its peak. n is the network that steps train, on so many GPUs or none.
+func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) []Bytes {
 	held, dim := d.held(r), int64(n.Dim)
 	images, _ := mixes(r)
 	pixels, all := 4*int64(n.Input.Size()), int64(d.Data.Train.Images+d.Data.Test.Images)
-	perWeight := 16 + 4*moments(r) // weights, gradients, their exact sums
-	if r.Optimizer.Average > 0 {
-		perWeight += 4
+	perWeight, copied := d.hostWeightBytes(r, gpus), 8+4*moments(r)+averageBytes(r) // the checkpoint and the best model
+	if d.sampled < int64(d.Proxies) {                                               // then they are written without a copy
+		copied = 0
 	}
 	loaded := pixels
 	if !r.KeepsFeatures() && r.Data.Transform().TakesBytes() {
@@ -61,7 +62,8 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form) []By
 	}
 	heap := []Bytes{
 		{"parameters, gradients and optimizer", perWeight * int64(n.NumParams())},
-		{"proxies", (perWeight+4)*d.sampled + stored},
+		{"a checkpoint that is being written", copied*(int64(n.NumParams())+d.sampled) + 8*int64(d.Parameters-n.NumParams())},
+		{"proxies", (20+4*moments(r)+averageBytes(r))*d.sampled + stored},
 		{"images of three batches", 3 * held * loaded},
 		{"mixed rows", held*mixedInMemory(r, n) + d.allNegativesBytes(r, n)},
 		{"the loss", d.loss(r, form, dim)},
@@ -75,10 +77,36 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form) []By
 		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
 	}
 	heap = append(heap, Bytes{"opening the dataset", max(0, openingBytes*all-Total(heap))})
-	return append(heap,
-		Bytes{"activations", held * (1 + images) * activations(r, n)},
-		Bytes{"garbage", Total(heap) * cli.GCPercent / 100 * 2 / 3}, // a short run has none, and a long one all
-		Bytes{"the program", programBytes})
+	untouched := int64(0) // memory that only lets the garbage grow
+	if gpus > 0 {
+		heap = append(heap, Bytes{"images of an evaluation", pixels * min(2*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))})
+		untouched = 4 * int64(n.NumParams()) * int64(gpus-1) / 2 // each further GPU has room for gradients, which counts by half
+	}
+	garbage := (Total(heap) + untouched) * cli.GCPercent / 100 * 2 / 3 // a short run has none, and a long one all
+	if gpus == 0 {
+		heap = append(heap, Bytes{"activations", held * (1 + images) * activations(r, n)})
+	}
+	return append(heap, Bytes{"garbage", garbage}, Bytes{"the program", programBytes})
+}
+
+// hostWeightBytes is what the host holds for a weight: its value, moments and EMA, and its gradient unless that stays on the GPUs. The
+// gradients of several shards are summed as integers.
+func (d *Plan) hostWeightBytes(r *recipe.Recipe, gpus int) int64 {
+	state := 4 + 4*moments(r) + averageBytes(r)
+	switch {
+	case gpus > 0 && r.Workers == 1:
+		return state
+	case d.Batch.Own == 1:
+		return state + 4
+	}
+	return state + 4 + 8
+}
+
+func averageBytes(r *recipe.Recipe) int64 {
+	if r.Optimizer.Average > 0 {
+		return 4
+	}
+	return 0
 }
 
 // held is the number of rows whose images and activations are in memory at a time.

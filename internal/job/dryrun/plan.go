@@ -36,7 +36,7 @@ type Plan struct {
 
 	sampled   int64   // of Proxies, in a step
 	trainable int     // of Parameters
-	frozen    bool    // steps compute layers that they do not train, which the memory estimate ignores
+	frozen    bool    // steps compute layers that they do not train, whose activations the memory estimate counts
 	searches  bool    // the run is a head search
 	mixesSent int64   // mixed embeddings that workers gather for each row
 	gpu       []Bytes // memory of each GPU; none on CPUs
@@ -159,12 +159,11 @@ func (d *Plan) Print(out io.Writer) error {
 	if d.gpu == nil {
 		line("memory", "a worker needs about %s: %s", BytesText(d.MemoryBytes), partsText(d.Memory))
 	} else {
-		host := onHost(d.Memory)
-		line("memory", "a worker needs about %s on the host: %s", BytesText(Total(host)), partsText(host))
+		line("memory", "a worker needs about %s on the host: %s", BytesText(d.MemoryBytes), partsText(d.Memory))
 		line("GPU memory", "each GPU needs about %s: %s", BytesText(Total(d.gpu)), partsText(d.gpu))
 	}
 	if d.frozen {
-		line("", "this is an upper bound, which counts frozen layers as trainable")
+		line("", "the activations are an upper bound, which counts frozen layers as trainable")
 	}
 	if d.Files > 0 {
 		line("files", "a worker writes at most %s during a step", BytesText(d.Files))

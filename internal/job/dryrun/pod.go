@@ -44,12 +44,13 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, packed bool, gpus 
 	p := Pod{Cores: 1}
 	for _, bytes := range []*int64{&p.Share, &p.Alone} {
 		d, err := Of(&r, nil, data, train)
+		if err == nil && gpus > 0 {
+			err = d.OnGPUs(&r, gpus)
+		}
 		if err != nil {
 			return p, err
 		}
-		if *bytes = d.MemoryBytes; gpus > 0 {
-			*bytes = Total(onHost(d.Memory))
-		}
+		*bytes = d.MemoryBytes
 		if p.Disk, r.Workers = d.Disk+d.Files+4*int64(d.Parameters), 1; r.KeepsFeatures() {
 			p.Disk += *bytes // at most, for the cached features
 		}
