@@ -112,12 +112,17 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 	if o.inPod && !j.Earlier.Changes.None() { // a complete Job would pass the old model off as one of these images
 		return cli.Usage(j.Earlier.Changes.Refusal(j.Data, j.Stored.Address(j.Out), job.AnotherName))
 	}
-	advice := j.Advice(preparing, job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil})
+	machine := job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil}
+	advice, expected := j.Advice(preparing, machine), j.Duration(preparing, machine)
 	if plan := *j.Needs; o.dryRun {
+		plan.Time = expected
 		if plan.Advice = slices.Concat(plan.Advice, advice); o.json {
 			return errors.Join(printJSON(out, plan), cli.Usage(j.Fault))
 		}
 		return errors.Join(plan.Print(out), cli.Usage(j.Fault))
+	}
+	if expected != nil {
+		say.line("time        %v", expected)
 	}
 	for _, note := range advice {
 		say.line("Note: %s", note)

@@ -72,7 +72,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 	if page != "" {
 		p.line("report      %s", page)
 	}
-	p.advise(own, j)
+	p.advise(ctx, own, j)
 	return nil
 }
 
@@ -219,12 +219,16 @@ func mixingMayHelp(r *recipe.Recipe, fell float64) bool {
 }
 
 // advise names what one would do with the network now.
-func (p *printer) advise(own job.Run, j *job.Job) {
+func (p *printer) advise(ctx context.Context, own job.Run, j *job.Job) {
 	out, images := j.Stored.Address(own.Out), relative(j.Data)
 	p.line("")
 	p.next("embed", out, images, "--out", job.RunName(images)+".npy")
-	if own.Recipe.KeepsFeatures() && !bucket.Is(j.Data) {
-		p.line("or train all layers, which can take hours on a CPU: metrix train %s --from %s", quote(images), quote(out))
+	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) {
+		return
+	}
+	p.line("or train all layers: metrix train %s --from %s", quote(images), quote(out))
+	if expected := j.FineTuning(ctx, own.Out); expected != nil {
+		p.line("that takes  %v", expected)
 	}
 }
 

@@ -35,6 +35,7 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 		test = plan.Pool.Select(plan.Test.Queries)
 	}
 	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: plan.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
+	data.all = len(plan.Pool.Images)
 	data.tested = count(heldOut(plan, plan.Test))
 	if r.Searches() {
 		data.folded, data.queries, data.gallery = count(plan.Pool.Select(plan.Test.Train)), len(plan.Test.Queries), len(plan.Test.Gallery)

@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -30,11 +31,13 @@ type Plan struct {
 	Rates       Rates           `json:"learning_rates"`
 	Evaluations int64           `json:"evaluations"`
 	Search      Search          `json:"search"`
+	Time        *Duration       `json:"expected_time,omitempty"`
 	Advice      []string        `json:"advice,omitempty"`  // settings with which the run is worse than it could be
 	Origins     []recipe.Origin `json:"origins,omitempty"` // of all keys, if they were asked for
 	sizes
 
 	sampled   int64   // of Proxies, in a step
+	whitened  int     // training images that a whitening embeds
 	trainable int     // of Parameters
 	frozen    bool    // steps compute layers that they do not train, whose activations the memory estimate counts
 	searches  bool    // the run is a head search
@@ -54,6 +57,7 @@ type Data struct {
 	// Test is what evaluations embed, which can include training images as the gallery. These are the parts of the split.
 	folded, validated, tested dataset.Count // folded is what a head search cross-validates on
 
+	all     int   // images of the dataset
 	gallery int   // of a head search, whose Test has only the queries
 	queries int   // of the test images, if the others are the gallery
 	decoded int64 // bytes of a training image in the loader's cache, on average; 0 for a pack, which has none
@@ -92,7 +96,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Proxies = form.NumProxies(len(train.Classes)) * network.Dim
 	d.sampled = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
 	d.Steps = r.Steps(d.PerEpoch)
-	d.Rates = d.rates(r)
+	d.Rates, d.whitened = d.rates(r), len(headsearch.WhiteningSample(train.ByClass()))
 	d.Evaluations = 2 // before the first step and after the last
 	if _, last := r.Whitening(); last && !r.DeliversLast() {
 		d.Evaluations++ // of the trained head, before the whitening
@@ -173,6 +177,9 @@ func (d *Plan) Print(out io.Writer) error {
 		if d.mixesSent > 0 {
 			line("", "the embeddings include those of %d mixes for each image, and the gradients of all", d.mixesSent)
 		}
+	}
+	if d.Time != nil {
+		line("time", "%v", d.Time)
 	}
 	for _, advice := range d.Advice {
 		line("advice", "%s", advice)

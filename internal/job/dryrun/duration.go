@@ -1,0 +1,151 @@
+package dryrun
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/training/pace"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Duration is the expected time of a command on this machine.
+type Duration struct {
+	Seconds      float64 `json:"seconds,omitempty"`
+	RefitSeconds float64 `json:"most_seconds_of_the_refit,omitempty"` // which follows; it trains as long as the best model has
+
+	text   string // what the seconds are, if they are not those of this machine's CPU
+	cached bool   // most of them are saved if the features are cached
+	remedy string
+}
+
+// Speed is what has been measured on this machine's CPU.
+type Speed struct {
+	pace.Pace
+	Cores   int
+	Decoded float64 // CPU seconds to load an image for an evaluation
+	Loaded  float64 // and for training
+}
+
+// What a core computes outside of the engine, in FLOP/s, and how long a head search of the default size takes it for 384 features.
+const (
+	hostFlops         = 20e9
+	headSearchSeconds = 15
+)
+
+// probeFlops bounds the work of a pass that is timed: about a second on two cores.
+const probeFlops = 150e9
+
+// ProbeRows returns how many rows a pass should have whose time stands for the run's. A short run gets a short probe.
+func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
+	image := 3 * 2 * multiplications(n.Trunk, n.Input)
+	images, most := float64(d.Steps)*float64(d.Batch.Rows), d.Batch.Rows/d.Batch.Shards
+	if r.KeepsFeatures() {
+		images, most = float64(d.Data.all)/3, 32
+	}
+	return max(2, int(min(float64(most), probeFlops/image, images/200)))
+}
+
+// OnCPU returns the time of the plan's runs. refit is the number of images of their refit, or 0.
+func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed, refit int) *Duration {
+	embedded := s.Embedded + s.Decoded/float64(s.Cores)
+	if r.KeepsFeatures() {
+		search := headSearchSeconds * math.Pow(float64(n.Dim)/384, 2) * float64(d.Steps) * float64(d.Batch.Rows) / (300 * 64)
+		return &Duration{Seconds: float64(d.Data.all)*embedded + search/float64(min(s.Cores, 6)), cached: true, remedy: remedy(r)}
+	}
+	sample := 0 // that is embedded for whitening
+	first, last := r.Whitening()
+	for _, whitens := range []bool{first, last} {
+		if whitens {
+			sample += d.whitened
+		}
+	}
+	tested := 0 // after validation, with the best and the initial model
+	if d.Data.validated.Images > 0 {
+		tested = 2 * d.Data.tested.Images
+	}
+	training := float64(d.Steps)*d.stepSeconds(r, n, s) + float64(sample)*embedded
+	run := training + (float64(d.Evaluations)*float64(d.Data.Test.Images)+float64(tested))*embedded + d.Search.CoreSeconds/float64(s.Cores)
+	return &Duration{Seconds: run * float64(len(d.Runs)), RefitSeconds: training * float64(refit) / float64(d.Data.Train.Images), remedy: remedy(r)}
+}
+
+// stepSeconds is the mean time of a step.
+func (d *Plan) stepSeconds(r *recipe.Recipe, n *model.Network, s Speed) float64 {
+	rows, dim := float64(d.Batch.Rows), float64(n.Dim)
+	images, _ := mixes(r)
+	image := s.Trained
+	if r.Batch.GradientCache == "on" {
+		image += s.Embedded
+	}
+	passes := (rows*image + float64(d.Batch.Shards)*s.Shard) * float64(1+images)
+	headOnly := min(1, r.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(d.Steps))
+	passes = (1-headOnly)*(passes+s.Update) + headOnly*rows*s.Embedded*float64(1+images)
+
+	candidates := cmp.Or(float64(d.sampled)/dim, rows) + float64(r.Memory.Size)
+	flops := 6 * rows * candidates * dim
+	if all, packed := allNegatives(r, n); all > 0 {
+		flops += rows * float64(all) * (4*float64(packed) + 3*multiplications(n.Head, n.Features))
+	}
+	return passes + (rows*s.Loaded+flops/hostFlops)/float64(s.Cores)
+}
+
+// OnOneGPU returns the estimates for two GPUs, since none has been measured.
+func (d *Plan) OnOneGPU(r *recipe.Recipe) *Duration {
+	h, err := d.Hours(r)
+	if err != nil || r.KeepsFeatures() {
+		return nil
+	}
+	runs := float64(len(d.Runs))
+	return &Duration{text: fmt.Sprintf("by estimate, %s on an H100 and %s on a T4", timeText(3600*h.H100*runs), timeText(3600*h.T4*runs))}
+}
+
+// remedy names what shortens a run on a CPU.
+func remedy(r *recipe.Recipe) string {
+	ways := []string{"a GPU"}
+	if half := r.Data.Size / 2; r.Data.Width == 0 && half >= 64 && (half%14 == 0 || half%16 == 0) {
+		smaller := fmt.Sprint("--set data.size=", half)
+		if !r.KeepsFeatures() && r.Data.Resize != r.Data.Size*8/7 || r.Data.Resize == r.Data.Size {
+			smaller += fmt.Sprint(" --set data.resize=", r.Data.Resize/2)
+		}
+		ways = append(ways, smaller+" (about 4 times as fast)")
+	}
+	if !r.KeepsFeatures() && r.Train.Steps == 0 && r.Train.Epochs > 1 {
+		ways = append(ways, fmt.Sprint("--set train.epochs=", r.Train.Epochs/2))
+	}
+	return "to shorten it, use " + strings.Join(ways, ", or ")
+}
+
+// String says how long the command takes, and what shortens it if that is hours.
+func (t *Duration) String() string {
+	if t.text != "" {
+		return t.text
+	}
+	text := timeText(t.Seconds) + " on this machine"
+	switch {
+	case t.cached && t.Seconds >= 60:
+		text += ", unless the features are cached"
+	case t.RefitSeconds >= 60:
+		text += ", and then at most " + strings.TrimPrefix(timeText(t.RefitSeconds), "about ") + " for the refit"
+	}
+	if t.Seconds+t.RefitSeconds < 3600 {
+		return text
+	}
+	return text + "; " + t.remedy
+}
+
+// timeText writes a time with two digits at most.
+func timeText(seconds float64) string {
+	switch minutes := math.Round(seconds / 60); {
+	case seconds < 60:
+		return "less than a minute"
+	case minutes == 1:
+		return "about a minute"
+	case minutes < 100:
+		return fmt.Sprintf("about %.0f minutes", minutes)
+	case minutes < 48*60:
+		return fmt.Sprintf("about %.2g hours", seconds/3600)
+	}
+	return fmt.Sprintf("about %.0f days", seconds/86400)
+}

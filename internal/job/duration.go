@@ -1,0 +1,109 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"runtime/debug"
+	"time"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/training/pace"
+	"github.com/metrixml/metrix/model"
+)
+
+// Duration returns the expected time of a new run on this machine alone, which takes a few seconds to measure. It is nil if there is no
+// estimate: without the images, on several machines or GPUs, or if the run could not begin here.
+func (j *Job) Duration(ctx context.Context, on Machine) *dryrun.Duration {
+	r := j.Recipe
+	if j.Images == nil || j.Resume || j.Fault != nil || on.Tasks || j.Planned.Tasks > 1 {
+		return nil
+	}
+	if gpus, _ := j.Target(r); gpus && j.workers()*on.Devices.GPUs() == 1 {
+		return j.Needs.OnOneGPU(r)
+	} else if gpus || r.Engine.Name == "xla" || r.Engine.Name == "cuda" || j.outOfMemory(1) != nil {
+		return nil
+	}
+	network, err := r.NewNetwork()
+	if err != nil {
+		return nil
+	}
+	speed := dryrun.Speed{Cores: cmp.Or(on.Cores, runtime.GOMAXPROCS(0))}
+	if r.Engine.Threads > 0 {
+		speed.Cores = min(speed.Cores, r.Engine.Threads*j.workers())
+	}
+	if errors.Join(j.measureLoading(ctx, &speed, network), j.measureEngine(&speed, network)) != nil { // the run says what is wrong
+		return nil
+	}
+	refit := 0
+	if split.HasStage(split.RefitStage, r, j.Split) {
+		refit = len(j.Split.Final)
+	}
+	return j.Needs.OnCPU(r, network, speed, refit)
+}
+
+// measureLoading times a few images.
+func (j *Job) measureLoading(ctx context.Context, speed *dryrun.Speed, network *model.Network) error {
+	train, transform := split.Trained(j.Images, j.Split, j.Recipe), j.Recipe.Data.Transform()
+	var err error
+	speed.Decoded, err = decodingSeconds(train, transform, network.Input.Size())
+	if err != nil || j.Recipe.KeepsFeatures() {
+		return err
+	}
+	loaded, err := loader.Cost(ctx, train, transform)
+	speed.Loaded = loaded.Seconds()
+	return err
+}
+
+func decodingSeconds(s *dataset.Split, transform *dataset.Transform, size int) (float64, error) {
+	sample, pixels := min(8, len(s.Images)), make([]float32, size)
+	begin := time.Now()
+	for k := range sample {
+		if err := s.Eval(pixels, k*len(s.Images)/sample, transform); err != nil {
+			return 0, err
+		}
+	}
+	return time.Since(begin).Seconds() / float64(sample), nil
+}
+
+// measureEngine times the network.
+func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err error) {
+	r := j.Recipe
+	probe := pace.Probe{Network: network, Threads: speed.Cores, Rows: j.Needs.ProbeRows(r, network), Shards: r.Batch.Shards}
+	switch {
+	case r.KeepsFeatures():
+		probe.Mode = engine.Eval
+	case r.Model.BatchNorm == "frozen":
+		probe.Mode = engine.Frozen
+	}
+	rate, err := r.NewRate()
+	if err != nil {
+		return err
+	}
+	if rate != nil {
+		probe.Network = network.Freeze(func(p model.Param) bool { return rate(p) == 0 })
+	}
+	if probe.Engine, _, err = engines.Open(r, "", engines.RankDevice, slog.New(slog.DiscardHandler)); err != nil {
+		return err
+	}
+	defer debug.FreeOSMemory() // the workers need it
+	speed.Pace, err = probe.Measure()
+	return errors.Join(err, engines.Close(probe.Engine))
+}
+
+// FineTuning returns the expected time of `metrix train DATA --from OUT` after this job, or nil.
+func (j *Job) FineTuning(ctx context.Context, out string) *dryrun.Duration {
+	next, err := Prepare(ctx, Request{Purpose: DryRun, File: j.Data, From: out, Datasets: j.Datasets})
+	if err != nil {
+		return nil
+	}
+	defer next.Close(ctx) //nolint:errcheck // a dry run has written nothing
+	return next.Duration(ctx, Machine{})
+}

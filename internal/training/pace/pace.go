@@ -1,0 +1,154 @@
+// Package pace measures how fast this machine computes a network, on a few rows.
+package pace
+
+import (
+	"errors"
+	"time"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/optim"
+)
+
+// Probe says what is measured.
+type Probe struct {
+	Engine  engine.Engine
+	Network *model.Network // with its frozen parameters
+	Mode    engine.Mode    // of training; Eval measures only embedding
+	Threads int
+	Rows    int // the most of a pass
+	Shards  int // of a step; more than one are summed exactly
+}
+
+// Pace is in seconds.
+type Pace struct {
+	Embedded float64 // for an image of an evaluation
+	Trained  float64 // for an image's forward and backward pass
+	Shard    float64 // for a shard, beside its images
+	Update   float64 // of the weights
+}
+
+// prober is a replica with random weights and images.
+type prober struct {
+	Probe
+	replica engine.Replica
+	blocks  *engine.Blocks
+	pixels  []float32
+}
+
+// Measure runs each kind of work twice, and times the second, for which kernels and memory are there.
+func (p Probe) Measure() (pace Pace, err error) {
+	x, err := p.open()
+	if err != nil {
+		return pace, err
+	}
+	defer func() { err = errors.Join(err, x.replica.Close()) }()
+	seconds := func(work func() error) float64 {
+		err = errors.Join(err, work())
+		begin := time.Now()
+		if err == nil {
+			err = work()
+		}
+		return time.Since(begin).Seconds()
+	}
+	pace.Embedded = seconds(x.embed) / float64(p.Rows)
+	if p.Mode == engine.Eval || err != nil {
+		return pace, err
+	}
+	few := max(2, p.Rows/8) // live batch norm needs two
+	small, large := seconds(func() error { return x.train(few) }), 0.0
+	if p.Rows > few {
+		large = seconds(func() error { return x.train(p.Rows) })
+		pace.Trained = max(pace.Embedded, (large-small)/float64(p.Rows-few))
+		pace.Shard = max(0, large-pace.Trained*float64(p.Rows))
+	} else {
+		pace.Trained = small / float64(few)
+	}
+	pace.Update = seconds(x.update)
+	return pace, err
+}
+
+func (p Probe) open() (*prober, error) {
+	x := &prober{Probe: p, blocks: engine.NewBlocks(p.Network, 0), pixels: make([]float32, max(2, p.Rows)*p.Network.Input.Size())}
+	p.Network.Init(x.blocks.Weights, x.blocks.Buffers, 1)
+	r := random.Of(1, random.Test)
+	for i := range x.pixels {
+		x.pixels[i] = float32(r.Float64() - 0.5)
+	}
+	c := engine.Config{Network: p.Network, Blocks: x.blocks, Threads: p.Threads}
+	var err error
+	if p.Mode != engine.Eval {
+		if c.Training, err = x.training(); err != nil {
+			return nil, err
+		}
+	}
+	x.replica, err = p.Engine.Open(c)
+	return x, err
+}
+
+// training gives the blocks an optimizer. The loss is never evaluated.
+func (x *prober) training() (*engine.Training, error) {
+	form, err := metrix.NewForm("supcon", nil)
+	if err != nil {
+		return nil, err
+	}
+	loss, err := metrix.New(form, x.Threads)
+	if err != nil {
+		return nil, err
+	}
+	t := &engine.Training{Shards: x.Shards, Loss: engine.Supervised{Loss: loss}, Optimizer: optim.DefaultConfig(), Threads: x.Threads}
+	t.Optimizer.Threads = x.Threads
+	for _, p := range x.Network.Params {
+		g := optim.Group{Lo: p.Offset, Hi: p.Offset + p.Size}
+		if !p.Frozen {
+			g.LRScale = 1
+		}
+		t.Groups = append(t.Groups, g)
+	}
+	o, err := optim.New(t.Optimizer, len(x.blocks.Weights), t.Groups)
+	if err == nil {
+		x.blocks.Train(o, 0)
+	}
+	return t, err
+}
+
+func (x *prober) forward(rows int, mode engine.Mode) (engine.Tape, error) {
+	return x.replica.Forward(engine.Input{Floats: x.pixels[:rows*x.Network.Input.Size()]}, rows, engine.Forward{Mode: mode})
+}
+
+func (x *prober) embed() error {
+	tape, err := x.forward(x.Rows, engine.Eval)
+	if err == nil {
+		tape.Release()
+	}
+	return err
+}
+
+// train computes the first shard of a step.
+func (x *prober) train(rows int) error {
+	if err := x.replica.Begin(x.Shards); err != nil {
+		return err
+	}
+	tape, err := x.forward(rows, x.Mode)
+	if err != nil {
+		return err
+	}
+	defer tape.Release()
+	gradient := make([]float32, rows*x.Network.Dim)
+	for i := range gradient {
+		gradient[i] = 1e-4 * x.pixels[i%len(x.pixels)]
+	}
+	opt := engine.Backward{Whole: true}
+	if x.Shards == 1 { // it is the last, too
+		opt.Ready = func(int, int) {}
+	}
+	_, err = x.replica.Backward(tape, gradient, opt)
+	return err
+}
+
+// update ends the step.
+func (x *prober) update() error {
+	return errors.Join(x.replica.Reduce(x.blocks.Trunk, nil), x.replica.Reduce(x.blocks.Rest(), nil), x.replica.Update(1e-6, false))
+}
