@@ -9,7 +9,7 @@ import (
 // Recipe is one training run. Make one with Parse, Load or Default; check a changed one with
 // Validate.
 type Recipe struct {
-	Version   int    // version of the rules for defaults, splits, model selection and scaling (docs/upgrading.md); a resumed run keeps its own
+	Version   int    // version of the rules for defaults, splits, model selection and scaling (docs/guides/upgrading.md); a resumed run keeps its own
 	Name      string // name of the run and of its folder
 	Seed      uint64 // random seed; with the recipe it makes the run bitwise reproducible
 	Data      Data

@@ -14,17 +14,17 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-var update = flag.Bool("update", false, "write docs/recipe.md and docs/recipe.schema.json anew")
+var update = flag.Bool("update", false, "write docs/reference/recipe.md and docs/recipe.schema.json anew")
 
 const head = `# The keys of a recipe
 
 A recipe is a YAML configuration file, such as recipes/demo.yaml. A key that it does not set has the default below, or a
-[dependent default](#dependent-defaults). [How a recipe is resolved](resolving.md) explains extends, --set and --explain.
+[dependent default](#dependent-defaults). [How a recipe is resolved](../concepts/resolving.md) explains extends, --set and --explain.
 The trunk (backbone) is the network before the head.
-` + "`metrix help recipe KEY`" + ` explains a key or a section, also those of a program that [extends](extending.md) metrix.
+` + "`metrix help recipe KEY`" + ` explains a key or a section, also those of a program that [extends](../extending.md) metrix.
 
 **Editors** with a YAML language server (VS Code, Neovim, JetBrains and others) complete and check recipes with the
-schema [recipe.schema.json](recipe.schema.json), if the recipe names it in its first line:
+schema [recipe.schema.json](../recipe.schema.json), if the recipe names it in its first line:
 
     # yaml-language-server: $schema=../docs/recipe.schema.json
 
@@ -45,7 +45,7 @@ func requireWritten(t *testing.T, name string, want []byte) {
 	require.True(t, bytes.Equal(want, got), "docs/%s is not what the code says; go test ./recipe -run TestReference -update writes it anew", name)
 }
 
-// Every key is explained, and docs/recipe.md says the same.
+// Every key is explained, and docs/reference/recipe.md says the same.
 func TestReference(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString(head)
@@ -59,12 +59,12 @@ func TestReference(t *testing.T) {
 			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", k.Path, k.Default, k.Meaning, k.Values)
 		}
 	}
-	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](resolving.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
+	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](../concepts/resolving.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
 	b.WriteString("\n| key | default | if |\n|---|---|---|\n")
 	for _, d := range Dependents() {
 		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", d.Key, d.Default, d.When)
 	}
-	requireWritten(t, "recipe.md", b.Bytes())
+	requireWritten(t, "reference/recipe.md", b.Bytes())
 }
 
 func TestExplain(t *testing.T) {

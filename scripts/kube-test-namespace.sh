@@ -18,7 +18,7 @@ finish() {
     trap '' INT TERM
     [ $code = 0 ] || admin get pods,pvc,events >&2 || true
     jobs -p | xargs -r kill 2>/dev/null || true
-    admin delete job --all --timeout=2m >&2 || true # before the namespace (docs/kubernetes.md)
+    admin delete job --all --timeout=2m >&2 || true # before the namespace (docs/guides/control-plane.md)
     admin delete namespace "$namespace" --timeout=5m >&2 || true
     rm -rf "$tmp"
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Does on a Kubernetes cluster what docs/kubernetes.md says, in a namespace of its own with a quota and restricted pods: installs
+# Does on a Kubernetes cluster what docs/guides/control-plane.md says, in a namespace of its own with a quota and restricted pods: installs
 # the chart, trains, fetches the run with its report, trains on a volume, and fine-tunes that model while a pod is killed in the refit.
 # Then pods fail during a long run, while the keys of the object store and
 # all certificates end after minutes and are replaced. Every loss and evaluation, and the parameters, must be those of this machine.
@@ -30,7 +30,7 @@ finish() {
     [ $code = 0 ] || k get pods,events >&2 || true
     jobs -p | xargs -r kill 2>/dev/null || true
     [ -z "${node:-}" ] || k uncordon "$node" >&2 || true
-    k delete job --all --timeout=2m >&2 || true # before the namespace (docs/kubernetes.md)
+    k delete job --all --timeout=2m >&2 || true # before the namespace (docs/guides/control-plane.md)
     k delete namespace "$METRIX_NAMESPACE" --timeout=5m >&2 || true
     rm -rf "$tmp"
 }

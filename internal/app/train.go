@@ -47,7 +47,7 @@ Training is bitwise reproducible; --workers changes only the speed. Failed worke
 checkpoint and stops, and --resume gives the same result as an uninterrupted run. A second Ctrl-C stops at once.
 
 --resume can also change the number of workers, batch.gradient_cache, eval.recall and the keys of train (except the
-number of steps with the cosine schedule); docs/resolving.md has the whole list. To change anything else, start a new
+number of steps with the cosine schedule); docs/concepts/resolving.md has the whole list. To change anything else, start a new
 run from the weights with --from.
 
 Under srun, mpirun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.

@@ -37,7 +37,7 @@ esac
 // followTutorial runs the commands of a tutorial that have a prompt, on the data that arrange writes, and returns their output. The others need a
 // cluster or GPUs, so only their flags are checked.
 func followTutorial(t *testing.T, name string, arrange func(), smaller ...string) string {
-	text, err := os.ReadFile(filepath.Join("../../docs", name))
+	text, err := os.ReadFile(filepath.Join("../../docs/getting-started", name))
 	require.NoError(t, err)
 	for _, line := range otherCommand.FindAllStringSubmatch(strings.Join(regexp.MustCompile("(?s)```sh\n.*?```").FindAllString(string(text), -1), "\n"), -1) {
 		cmd, flags, err := NewMetrix().Find(strings.Fields(line[1]))
@@ -69,7 +69,7 @@ func followTutorial(t *testing.T, name string, arrange func(), smaller ...string
 }
 
 func TestTutorialFromImagesToASearchPage(t *testing.T) {
-	output := followTutorial(t, "tutorial-search.md", func() {
+	output := followTutorial(t, "search.md", func() {
 		tiled(t, "photos/c%02d/%d.png", 0, 12, 0, 8)
 		tiles(t, "query.jpg", 3, 99)
 	}, tinyTrunk...)
@@ -80,7 +80,7 @@ func TestTutorialFromOneMachineToSeveral(t *testing.T) {
 	if _, err := exec.LookPath("pkill"); err != nil {
 		t.Skip(err)
 	}
-	output := followTutorial(t, "tutorial-cluster.md", func() {}, "--set=train.steps=150", "--set=data.size=16", "--set=data.resize=16")
+	output := followTutorial(t, "cluster.md", func() {}, "--set=train.steps=150", "--set=data.size=16", "--set=data.resize=16")
 	require.Contains(t, output, "was killed")
 	var hashes []string
 	for _, out := range []string{"one", "two", "killed"} {
@@ -93,7 +93,7 @@ func TestTutorialFromOneMachineToSeveral(t *testing.T) {
 }
 
 func TestTutorialOfThePapersTable(t *testing.T) {
-	output := followTutorial(t, "tutorial-paper.md", func() {
+	output := followTutorial(t, "paper.md", func() {
 		require.NoError(t, dataset.Synth(t.Context(), "sop", dataset.SynthConfig{Classes: 20, Images: 5, Side: 24, Seed: 1}))
 	}, "--set=train.steps=2")
 	require.Regexp(t, `(?s)all, 8 at a time.*verified.*sop_proxy_anchor_metrix_feature +[\d.]+ +81.3`, output)

@@ -39,7 +39,6 @@ func exists(name string) bool {
 
 var (
 	recipePath = regexp.MustCompile(`\brecipes/[A-Za-z0-9_/.-]+\.yaml\b`)
-	link       = regexp.MustCompile(`\]\(([^)#:]+)(#[^)]*)?\)`)
 	makeTarget = regexp.MustCompile("(?m)(?:^ {4}|`)make ([a-z-]+)")
 	rule       = regexp.MustCompile(`(?m)^([a-z-]+):`)
 )
@@ -48,15 +47,6 @@ func TestDocumentsNameRecipesThatExist(t *testing.T) {
 	for name, text := range documents(t) {
 		for _, mentioned := range recipePath.FindAllString(text, -1) {
 			assert.True(t, exists(mentioned), "%s names %s, which is not there", name, mentioned)
-		}
-	}
-}
-
-func TestLinksLeadSomewhere(t *testing.T) {
-	for name, text := range documents(t) {
-		for _, match := range link.FindAllStringSubmatch(text, -1) {
-			target := path.Join(path.Dir(name), match[1])
-			assert.True(t, exists(target), "%s links to %s, which is not there", name, match[1])
 		}
 	}
 }

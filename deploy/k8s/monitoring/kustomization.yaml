@@ -1,4 +1,4 @@
-# For clusters with the Prometheus operator and Grafana (docs/kubernetes.md).
+# For clusters with the Prometheus operator and Grafana (docs/guides/control-plane.md).
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: metrix
