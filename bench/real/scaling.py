@@ -3,7 +3,7 @@
     python3 bench/real/scaling.py OMNIGLOT GROCERY MARKET [--out bench/out/scaling] [--jobs 2]
 
 The arguments are clones of github.com/tensorfreitas/Siamese-Networks-for-One-Shot-Learning and github.com/marcusklasson/GroceryStoreDataset,
-and the folder Market-1501-v15.09.15. Run it in the checkout, after `make build`; it needs Go, matplotlib and pgrep. Each run uses one core.
+and the folder Market-1501-v15.09.15. Run it in the checkout, after `make build`; it needs matplotlib and pgrep. Each run uses one core.
 Repeat the command to resume it.
 """
 
@@ -102,17 +102,9 @@ DRAWS = (
     Run("omniglot", "draws-none", BY_HAND),
     Run("omniglot", "draws-step", BY_HAND + " mix.level=embed mix.per=step"),
     Run("omniglot", "draws-class", BY_HAND + " mix.level=embed"),
-    Run("omniglot", "draws-class-shard", BY_HAND + " mix.level=embed mix.partners=shard"),
 )
 SHORT = "batch.classes=240 train.epochs=4"
-NORMS = (
-    Run("omniglot", "norm-batch", SHORT),
-    Run("omniglot", "norm-group", SHORT + " model.norm=group"),
-    Run("omniglot", "norm-centred", SHORT + " model.norm=group model.arch=conv4_centred"),
-    Run("omniglot", "norm-centred-all", SHORT + " model.norm=group model.arch=conv4_centred_all"),
-    Run("omniglot", "norm-group-low", SHORT + " model.norm=group optimizer.lr=8e-3"),
-    Run("omniglot", "norm-centred-low", SHORT + " model.norm=group model.arch=conv4_centred optimizer.lr=8e-3"),
-)
+NORMS = Run("omniglot", "norm-batch", SHORT), Run("omniglot", "norm-group", SHORT + " model.norm=group")
 
 Row = tuple[Path, str, str]  # path, label, split
 
@@ -182,9 +174,8 @@ class Experiment:
         return json.loads(path.read_text()) if path.is_file() else None
 
     def command(self, run: Run, folder: Path) -> list[str]:
-        program = str(self.out / "centred") if "centred" in run.variant else METRIX
         settings = [f"--set={setting}" for setting in (*run.settings.split(), f"seed={run.seed}")]
-        return [program, "train", f"{RECIPES / run.setup}.yaml", *settings, f"--data={self.pack(run.setup)}", f"--out={folder}"]
+        return [METRIX, "train", f"{RECIPES / run.setup}.yaml", *settings, f"--data={self.pack(run.setup)}", f"--out={folder}"]
 
     def train(self, runs: list[Run]) -> None:
         def one(run: Run) -> None:
@@ -296,20 +287,12 @@ def main() -> None:
     e.prepare("market", options.market, "--side=32", "--decoder=turbo")
     copy_part_of_market(options.market, e.out / "market-part")
     e.prepare("finetune", e.out / "market-part", "--side=32", "--decoder=turbo")
-    subprocess.run(["go", "build", "-o", f"{e.out}/", "./bench/real/centred", "./bench/real/mixnoise"], check=True)
-    shutil.copy(Path(METRIX).with_name("libmetrix_onednn.so"), e.out)
 
     paired = [run for cell in (*OMNIGLOT, *FEW) for run in cell.seeds()]
     single = [*(run for group in COMPARISONS for run in group), *DRAWS, *NORMS]
     e.train([*paired, *(run.mixed() for run in paired), *single])
     print_tables(e)
     e.plot()
-
-    vectors = e.out / "omniglot.npy"
-    if not vectors.is_file():
-        subprocess.run([METRIX, "embed", e.out / DRAWS[0].name, e.pack("omniglot"), f"--out={vectors}"], check=True)
-    print("\nNoise of the gradient", flush=True)
-    subprocess.run([e.out / "mixnoise", vectors], check=True)
 
     alone = FEW[1].mixed()
     killed = e.hash_with_a_kill(alone)

@@ -144,7 +144,7 @@ func TestNobodyImportsAProgram(t *testing.T) {
 	for name, p := range packages(t) {
 		for _, imported := range p.imports {
 			if below(imported, "cmd", "app", "internal/app") {
-				assert.True(t, below(name, "cmd", "app", "internal/app", "bench/real/centred"), "%s imports %s", name, imported)
+				assert.True(t, below(name, "cmd", "app", "internal/app"), "%s imports %s", name, imported)
 			}
 		}
 	}
