@@ -26,6 +26,13 @@ func (s *resolution) trainingClasses() int {
 	return *s.classes
 }
 
+// manyClasses is the number from which the head search takes a larger batch. In its few steps, a small one shows a class to few others.
+const manyClasses = 512
+
+func (s *resolution) searchesManyClasses(string) bool {
+	return s.Searches() && s.trainingClasses() >= manyClasses
+}
+
 // cachedShards is into how many shards a batch of cached features is cut: each has its own forward pass, which takes longer than its
 // rows do, and no worker can have less.
 const cachedShards = 4

@@ -74,14 +74,18 @@ func statedSinceVersion5() map[string][]string {
 func asInVersion4(files []layer) []layer {
 	files = slices.Clone(files)
 	for name, keys := range statedSinceVersion5() {
-		_, text, _ := recipes.Find(name)
 		for i := range files {
-			if bytes.Equal(files[i].text, text) {
+			if isBuiltIn(name)(files[i]) {
 				files[i].ignored = keys
 			}
 		}
 	}
 	return files
+}
+
+func isBuiltIn(name string) func(layer) bool {
+	_, text, _ := recipes.Find(name)
+	return func(l layer) bool { return bytes.Equal(l.text, text) }
 }
 
 // pin decides a key as an earlier version did.
@@ -119,7 +123,7 @@ func (s *resolution) applyPin(key string) bool {
 }
 
 // pinEarlierVersion makes a recipe of version 4 or earlier resolve as it did then. path is what the user has typed.
-func (s *resolution) pinEarlierVersion(path string) {
+func (s *resolution) pinEarlierVersion(path string, files []layer) {
 	s.chosenFor = s.rowsOfLastFile
 	s.notInherited = func(key string) bool {
 		inherited := "data.size data.width data.resize data.fit data.filter data.mean data.std model.arch model.norm model.width model.pool model.registers model.head model.dim"
@@ -132,7 +136,7 @@ func (s *resolution) pinEarlierVersion(path string) {
 	if forImages && !s.stated("data.fit") && !s.stated("data.resize") && !s.stated("data.width") {
 		s.auto["data.fit"] = path
 	}
-	s.pins = slices.Concat(s.earlierInput(forImages), s.earlierTraining())
+	s.pins = slices.Concat(s.earlierInput(forImages), s.earlierTraining(slices.ContainsFunc(files, isBuiltIn("features"))))
 }
 
 // replacedParams are the hyperparameters of the loss where each file replaces those before it.
@@ -233,8 +237,8 @@ func (s *resolution) earlierInput(forImages bool) []pin {
 	}
 }
 
-// earlierTraining are the pins of the loss, the batch and the optimizer.
-func (s *resolution) earlierTraining() []pin {
+// earlierTraining are the pins of the loss, the batch and the optimizer. The recipe features stated multi-similarity.
+func (s *resolution) earlierTraining(ofFeatures bool) []pin {
 	stated := s.stated
 	overridden := func(key string) bool { return s.statedBy(fromOverride, key) }
 	refinesLoss := len(s.Loss.Params) > 0 || stated("loss.reduction") || stated("mix.level")
@@ -242,13 +246,14 @@ func (s *resolution) earlierTraining() []pin {
 	ownShards := false // the data has decided them
 	return []pin{
 		{key: "loss.form", upTo: 3, when: true, final: true},
-		{key: "loss.form", upTo: 4, when: refinesLoss, final: true},
+		{key: "loss.form", upTo: 4, when: refinesLoss || ofFeatures || s.KeepsFeatures(), final: true},
 		{key: "model.search", upTo: 3, when: true, final: true},
 		{key: "model.search", upTo: 4, when: true, final: true, decide: then(func() {
 			if !stated("model.search") && s.fineTuned() && s.canWhiten() && !s.live() {
 				s.Model.Search = "auto"
 			}
 		})},
+		{key: "batch.images", upTo: 4, when: true},
 		{key: "batch.classes", upTo: 4, when: true, final: true, decide: then(func() { ownShards = s.fitEarlierBatch() })},
 		{key: "optimizer.lr_batch_size", upTo: 3, when: true},
 		{key: "optimizer.lr_batch_size", upTo: 4, when: true, decide: then(func() {

@@ -43,7 +43,7 @@ func (in input) resolve() (*resolution, error) {
 		if s, err = in.stack(asInVersion4(in.files)); err != nil {
 			return nil, err
 		}
-		s.pinEarlierVersion(in.path)
+		s.pinEarlierVersion(in.path, in.files)
 	}
 	if err := s.pinBegun(); err != nil {
 		return nil, err

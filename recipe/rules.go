@@ -40,14 +40,15 @@ func (r rule) keys() []string { return strings.Fields(r.key) }
 
 // Conditions that several rules have.
 const (
-	always         = "always"
-	whenPretrained = "the run starts from a pretrained model"
-	whenFineTuned  = "a pretrained trunk is trained"
-	whenResized    = "the batch size differs from `optimizer.lr_batch_size`"
-	whenLarger     = "the batch size is above `optimizer.lr_batch_size`"
-	whenFewClasses = "the data has fewer training classes than a batch"
-	whenMicro      = "`batch.micro` is above 0"
-	whenIndivisive = "the batch differs from that of the first file, and the value no longer divides it"
+	always          = "always"
+	whenPretrained  = "the run starts from a pretrained model"
+	whenFineTuned   = "a pretrained trunk is trained"
+	whenLargeSearch = "the head is searched, and the data has at least 512 training classes"
+	whenResized     = "the batch size differs from `optimizer.lr_batch_size`"
+	whenLarger      = "the batch size is above `optimizer.lr_batch_size`"
+	whenFewClasses  = "the data has fewer training classes than a batch"
+	whenMicro       = "`batch.micro` is above 0"
+	whenIndivisive  = "the batch differs from that of the first file, and the value no longer divides it"
 )
 
 // What rules do to stated values.
@@ -112,6 +113,7 @@ func rules() []rule {
 
 		// The loss and the schedule.
 		{key: "loss.form", value: "`supcon`", when: whenFineTuned, applies: func(s R, _ string) bool { return s.fineTuned() }, set: to("supcon")},
+		{key: "loss.form", value: "`supcon`", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("supcon")},
 		{key: "loss.form", value: "`multi_similarity` in place of `supcon`", when: "`loss.params` fit only that loss", reach: ofBase,
 			applies: R.tunesMultiSimilarity, set: R.takeMultiSimilarity, change: "replaced to fit loss.params"},
 		{key: "loss.params", value: "as in [losses.md](../losses.md), for each that is not set", when: "the first file is not a resolved recipe", reach: everyValue,
@@ -125,6 +127,8 @@ func rules() []rule {
 			set: func(s R, _ string) { s.Model.Search = s.possibleSearch() }, change: "cut to what the run can do", because: R.whyLessSearch},
 
 		// The size of the batch.
+		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("2")},
+		{key: "batch.classes", value: "128", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("128")},
 		{key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses, reach: ofBase,
 			applies: R.baseIsTooLarge, set: R.fitBase, from: R.dataOrigin, change: fitted},
 		{key: "batch.classes", value: "as many as there are", when: whenFewClasses, reach: everyValue,

@@ -8,7 +8,6 @@
 name: features
 data: {fit: auto} # elongated images are squeezed
 model: {pretrained: facebook/dinov2-small, head: residual, features: cached, search: auto}
-loss: {form: multi_similarity}
 mix: {level: none}
 optimizer: {weight_decay: 1}
 schedule: {name: constant, warmup_epochs: 0}
