@@ -68,7 +68,9 @@ func TestLinksLeadToFilesAndHeadings(t *testing.T) {
 func TestProgramsNamePagesThatExist(t *testing.T) {
 	pages := documents(t)
 	kinds := strings.Fields(".go .py .ipynb .sh .yaml .yml .md .toml .html .js .c .h .txt")
-	for name, text := range files(t, func(name string) bool { return slices.Contains(kinds, path.Ext(name)) && !strings.Contains(name, "testdata") }) {
+	for name, text := range files(t, func(name string) bool {
+		return slices.Contains(kinds, path.Ext(name)) && !strings.Contains(name, "testdata")
+	}) {
 		for _, match := range namedPage.FindAllStringSubmatch(text, -1) {
 			assertLeads(t, pages, name, match[1], match[2])
 		}
