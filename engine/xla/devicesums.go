@@ -64,6 +64,7 @@ func (g *gradients) Shares() bool {
 
 // Total implements several.Joint: it adds up what is complete on all devices. Sums of integers have no order.
 func (g *gradients) Total() (err error) {
+	defer nameStage(&err, "summing gradients")
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i := range g.sums {
@@ -240,7 +241,8 @@ func everyone(devices int) string {
 }
 
 // Spread implements several.Joint: it gives all devices the gradients of the step.
-func (g *gradients) Spread(headOnly bool) error {
+func (g *gradients) Spread(headOnly bool) (err error) {
+	defer nameStage(&err, "sending gradients")
 	b, t := g.blocks, g.training
 	active := host.Active(b, headOnly)
 	if !host.Moves(t) {

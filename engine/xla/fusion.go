@@ -24,6 +24,7 @@ type fusion struct {
 
 // Fuse implements mixpool.Device.
 func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
+	defer nameStage(&err, "fused step")
 	if s.Head != nil {
 		return a.fuseLoss(s)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
@@ -129,7 +130,8 @@ func (r *replica) drop() {
 }
 
 // Fetch implements engine.Replica.
-func (r *replica) Fetch() error {
+func (r *replica) Fetch() (err error) {
+	defer nameStage(&err, "fetching weights")
 	b := r.blocks
 	r.endStep()
 	if err := r.checkEarlier(); err != nil || !r.ahead || r.version != b.Version {
@@ -137,7 +139,7 @@ func (r *replica) Fetch() error {
 	}
 	keepLocked(r.gradients, "weights", b.Weights)
 	keepLocked(r.gradients, "moments", host.Moments(b))
-	err := download(r.client, b.Weights, r.weights)
+	err = download(r.client, b.Weights, r.weights)
 	for i, state := range r.moments {
 		err = errors.Join(err, downloadPacked(r.client, r.trained, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
 	}
@@ -162,4 +164,11 @@ func (r *replica) Close() error {
 	r.free(r.groups)
 	r.groups, r.closed = nil, true
 	return nil
+}
+
+// nameStage makes an error name the engine and the stage of the step, unless it does. Those of the plugin name neither.
+func nameStage(err *error, stage string) {
+	if *err != nil && !strings.HasPrefix((*err).Error(), "xla: ") {
+		*err = fmt.Errorf("xla: %s: %w", stage, *err)
+	}
 }

@@ -41,6 +41,7 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 
 // bring waits until the sums of the network's gradients in a part are at home.
 func (g *gradients) bring(part engine.Part) (err error) {
+	defer nameStage(&err, "fetching gradients")
 	if g.joined {
 		err = g.Total()
 	}

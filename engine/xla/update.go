@@ -10,11 +10,12 @@ import (
 )
 
 // Update implements engine.Replica.
-func (r *replica) Update(lr float64, headOnly bool) error {
+func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	b, t := r.blocks, r.training
 	if !host.Moves(t) {
 		return host.Update(b, t, lr, headOnly)
 	}
+	defer nameStage(&err, "update")
 	active := host.Active(b, headOnly)
 	if err := errors.Join(r.take(), giveGroups(r), r.stay()); err != nil {
 		return err

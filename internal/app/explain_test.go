@@ -2,6 +2,7 @@ package app
 
 import (
 	"os"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,9 +14,9 @@ import (
 func TestExplainABuiltInRecipe(t *testing.T) {
 	w := newWorkspace(t)
 	plan := func() string {
-		text, _, _, err := execute(NewMetrix(), "train", "recipes/oml.yaml", "--data", w.data, "--dry-run", "--explain", "--set=model.pretrained=")
+		text, _, _, err := execute(NewMetrix(), "train", "recipes/oml.yaml", "--data", w.data, "--dry-run", "--explain", "--set=model.pretrained=", "--set=data.size=32")
 		require.NoError(t, err)
-		return text
+		return regexp.MustCompile(`(?m)^time .*\n`).ReplaceAllString(text, "") // it is measured
 	}
 	t.Chdir(w.dir)
 	byName := plan()
