@@ -78,7 +78,8 @@ watch() {
                 [ "$key" != VmHWM: ] || kib=$((kib + value))
             done <"/proc/$p/status"; } 2>/dev/null || true
         done
-        [ -n "$last" ] || [ "$kib" -le "$most" ] || most=$kib
+        [ -n "$last" ] || [ "$done" -lt 1 ] || [ "$kib" -le "$most" ] || most=$kib
+        [ "$done" -gt 0 ] || echo 5 >"/proc/$pid/clear_refs" # the command's own peak, the speed probe, is before its workers begin
         [ -n "$first" ] || [ "$done" -lt 1 ] || first=$ticks
         [ -n "$last" ] || [ "$done" -le "$steps" ] || last=$ticks
         read -r -t 0.2 -u "$pause" || true

@@ -98,6 +98,7 @@ def ours(work: Work, table: Path, threads: int) -> Speed:
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, start_new_session=True) as train:
             try:
                 first = wait_for_step(train, out, 1)
+                Path(f"/proc/{train.pid}/clear_refs").write_text("5")  # its own peak, the speed probe, was before its workers began
                 wall, (cpu, _) = time.perf_counter(), usage(train.pid)
                 images = BATCH * (wait_for_step(train, out, first + work.steps) - first)
                 seconds, (cpu_after, mib) = time.perf_counter() - wall, usage(train.pid)
