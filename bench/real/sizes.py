@@ -14,7 +14,7 @@ from accuracy import METRIX, PATIENCE_SECONDS, row
 
 SHORT = 128
 SETTINGS = {
-    "features": ["data.size=84"],
+    "features": ["data.size=84", "loss.form=multi_similarity", "batch.classes=16", "batch.images=4"],
     "finetune": ["model.pretrained=timm/resnet18.a1_in1k", "data.size=48", "train.epochs=4", "train.eval_every_epochs=0"],
 }
 
