@@ -54,8 +54,6 @@
 //
 // # Cost
 //
-// On one core of a Zen 4, a training crop of 64x64 to 48x48 takes 0.02 ms and of 500x500 to 224x224
-// 0.64 ms, changes of colour half as much again; from a pack of side 256 a core delivers 3400 crops of 224x224 a
-// second, from JPEG files of 500x500 180 with Go's decoder and 400 with libjpeg-turbo (bench/data.sh).
-// Synth draws an image of 64x64 in 2 ms. A Cache keeps decoded pixels, 4 bytes each, within a budget.
+// bench/data.sh measures how many training crops a core delivers from files and from packs, and docs/performance.md has its figures.
+// A Cache keeps decoded pixels, 4 bytes each, within a budget.
 package dataset
