@@ -3,7 +3,7 @@
 # Reproduces: no result of the paper. Like it, it mixes the embeddings of the multi-similarity loss,
 #   here in long training on few classes, where that helps most (docs/results.md).
 # Score: R@1 5.1 untrained, 65.8 without mixup, 73.1 with Metrix; MAP@R 1.5, 32.4, 37.0 (seed 1).
-# Time: 86 s of processor time on an AMD EPYC with AVX2 and oneDNN, images and both runs included.
+# Time: 75 s of processor time on an AMD EPYC with AVX2 and oneDNN, images and both runs included.
 # Command: metrix train recipes/demo.yaml
 name: demo
 seed: 1

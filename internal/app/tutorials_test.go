@@ -72,8 +72,9 @@ func TestTutorialFromImagesToASearchPage(t *testing.T) {
 	output := followTutorial(t, "search.md", func() {
 		tiled(t, "photos/c%02d/%d.png", 0, 12, 0, 8)
 		tiles(t, "query.jpg", 3, 99)
+		tiles(t, "banana.jpg", 50, 0)
 	}, tinyTrunk...)
-	require.Regexp(t, `(?s)Test, on held-out images.*query.jpg.*c03/.*http://127.0.0.1`, output)
+	require.Regexp(t, `(?s)Test, on held-out images.*query.jpg.*c03/.*banana.jpg.*http://127.0.0.1`, output)
 }
 
 func TestTutorialFromOneMachineToSeveral(t *testing.T) {
