@@ -77,12 +77,12 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
 	}
 	heap = append(heap, Bytes{"opening the dataset", max(0, openingBytes*all-Total(heap))})
-	untouched := int64(0) // memory that only lets the garbage grow
+	reserved := int64(0) // allocated but not resident; it still raises the garbage collector's heap target
 	if gpus > 0 {
 		heap = append(heap, Bytes{"images of an evaluation", pixels * min(2*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))})
-		untouched = 4 * int64(n.NumParams()) * int64(gpus-1) / 2 // each further GPU has room for gradients, which counts by half
+		reserved = 4 * int64(n.NumParams()) * int64(gpus-1) / 2 // each further GPU has room for gradients, which counts by half
 	}
-	garbage := (Total(heap) + untouched) * cli.GCPercent / 100 * 2 / 3 // a short run has none, and a long one all
+	garbage := (Total(heap) + reserved) * cli.GCPercent / 100 * 2 / 3 // a short run has none, and a long one all
 	if gpus == 0 {
 		heap = append(heap, Bytes{"activations", held * (1 + images) * activations(r, n)})
 	}
