@@ -10,29 +10,6 @@ import (
 // rows is the number of rows of the global batch.
 func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
 
-// trainingClasses is their number in the data. It is 0 if that is unknown, or too small to train on.
-func (s *resolution) trainingClasses() int {
-	if s.classes != nil {
-		return *s.classes
-	}
-	s.classes = new(0)
-	if s.facts.Classes != nil {
-		counted, err := s.facts.Classes(s.Recipe)
-		s.fail(err)
-		if counted >= 2 {
-			*s.classes = counted
-		}
-	}
-	return *s.classes
-}
-
-// manyClasses is the number from which the head search takes a larger batch. In its few steps, a small one shows a class to few others.
-const manyClasses = 512
-
-func (s *resolution) searchesManyClasses(string) bool {
-	return s.Searches() && s.trainingClasses() >= manyClasses
-}
-
 // cachedShards is into how many shards a batch of cached features is cut: each has its own forward pass, which takes longer than its
 // rows do, and no worker can have less.
 const cachedShards = 4

@@ -1,8 +1,6 @@
 package recipe
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,24 +30,4 @@ func TestTheAdvisedShardsDivideTheBatch(t *testing.T) {
 	require.Contains(t, note("4"), "--set batch.shards=4,")
 	require.Contains(t, note("5"), "--set batch.shards=6,")
 	require.Contains(t, note("13"), "raise batch.classes and set batch.shards")
-}
-
-func TestTheHeadSearchGrowsWithTheDataset(t *testing.T) {
-	for _, c := range []struct {
-		classes   int
-		set, want string
-	}{
-		{511, "", "multi_similarity 16x4"},
-		{512, "", "supcon 128x2"},
-		{512, "version=4", "multi_similarity 16x4"},
-		{512, "model.search=none", "multi_similarity 16x4"},
-		{512, "loss.params.gamma=40", "multi_similarity 128x2"},
-		{512, "loss.form=arcface batch.images=4", "arcface 128x4"},
-		{512, "version=4 model.features=train", "multi_similarity 16x4"},
-	} {
-		set := append(strings.Fields(c.set), "data.protocol=known")
-		r, _, _, err := Resolve("features", set, world{classes: c.classes, aspect: 1}.facts(t))
-		require.NoError(t, err, c.set)
-		require.Equal(t, c.want, fmt.Sprintf("%s %dx%d", r.Loss.Form, r.Batch.Classes, r.Batch.Images), c.set)
-	}
 }

@@ -42,8 +42,9 @@ func (s *resolution) decidedAtStart(begun *Recipe) (keys []string) {
 	}
 	firstReleases := begun.Data.Protocol == ProtocolLegacy
 	otherName := s.statedBy(fromOverride, "model.pretrained") && !strings.HasPrefix(begun.Model.Pretrained, s.Model.Pretrained) // which may lack the commit or the step
-	otherWeights := s.Model.Parent != "" && begun.Model.Parent != "" && s.Model.Parent != begun.Model.Parent && s.facts.From == ""
-	if (begun.Model.Parent != "" || firstReleases) && !otherName && !otherWeights {
+	otherWeights := s.Model.Parent != "" && begun.Model.Parent != "" && s.Model.Parent != begun.Model.Parent
+	otherModel := (otherName || otherWeights) && s.facts.From == "" // --from replaces both keys
+	if (begun.Model.Parent != "" || firstReleases) && !otherModel {
 		keys = append(keys, "model.pretrained", "model.parent")
 	}
 	s.facts.From, s.facts.Model = "", nil
@@ -64,14 +65,14 @@ func (s *resolution) decidedAtStart(begun *Recipe) (keys []string) {
 // limitedByData reports whether a layer asks for more classes than the run began with, and than its data has.
 func (s *resolution) limitedByData(begun *Recipe) bool {
 	asked := max(s.base.Batch.Classes, s.Batch.Classes)
-	s.classes = new(0)
-	if asked <= begun.Batch.Classes || s.facts.Classes == nil {
+	s.sizes = new([]int)
+	if asked <= begun.Batch.Classes || s.facts.ClassSizes == nil {
 		return false
 	}
-	counted, err := s.facts.Classes(begun)
+	counted, err := s.facts.ClassSizes(begun)
 	s.fail(err)
-	*s.classes = counted
-	return counted < asked
+	*s.sizes = counted
+	return len(counted) < asked
 }
 
 // blameChange replaces the problem of a resumed run by the setting that has caused it. The usual remedy, to change a second key, would be

@@ -253,6 +253,7 @@ func (s *resolution) earlierTraining(ofFeatures bool) []pin {
 				s.Model.Search = "auto"
 			}
 		})},
+		{key: "train.epochs", upTo: 4, when: s.auto["train.epochs"] != "", decide: then(func() { s.Train.Epochs = usualEpochs })},
 		{key: "batch.images", upTo: 4, when: true},
 		{key: "batch.classes", upTo: 4, when: true, final: true, decide: then(func() { ownShards = s.fitEarlierBatch() })},
 		{key: "optimizer.lr_batch_size", upTo: 3, when: true},
@@ -289,6 +290,11 @@ func (s *resolution) earlierTraining(ofFeatures bool) []pin {
 			s.facts.WeightScale = nil
 			return false
 		}},
+		{key: "optimizer.trunk_lr_scale", upTo: 4, when: true, decide: then(func() {
+			if s.pretrained() {
+				s.Optimizer.TrunkLRScale = s.defaultTrunkScale()
+			}
+		})},
 		{key: "schedule.warmup_steps", upTo: 4, when: overridden("schedule.warmup_epochs"), final: true},
 		{key: "schedule.warmup_limit_epochs", upTo: 4, when: true, final: true, decide: then(func() {
 			floor := s.wantsWarmupFloor("schedule.warmup_steps") && !overridden("schedule.warmup_epochs")
@@ -332,6 +338,6 @@ func (s *resolution) fitEarlierBatch() (ownShards bool) {
 		s.reasons["batch.shards"] = s.dataOrigin("batch.shards")
 	}
 	s.base.Batch = *b
-	s.classes = new(0) // so that no rule fits it again
+	s.sizes = new([]int) // so that no rule fits it again
 	return ownShards
 }

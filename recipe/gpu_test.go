@@ -57,7 +57,7 @@ func TestTheAdvisedBatchUsesAllGPUs(t *testing.T) {
 			set = append(set, match[1])
 		}
 		if name == "finetune" {
-			require.Equal(t, []string{"batch.classes=128"}, set)
+			require.Equal(t, []string{"batch.classes=256"}, set)
 		}
 		r, _, _, err = Resolve(name, set, onGPUs)
 		require.NoError(t, err)

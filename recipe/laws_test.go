@@ -18,6 +18,7 @@ import (
 type world struct {
 	name    string
 	classes int
+	images  int // of each class
 	aspect  float64
 	pack    map[string]string
 	gpus    bool
@@ -26,11 +27,11 @@ type world struct {
 
 func worlds() []world {
 	return []world{
-		{name: "photographs", classes: 500, aspect: 1.3},
-		{name: "few wide classes", classes: 11, aspect: 3},
-		{name: "a pack on GPUs", classes: 5000, aspect: 1, gpus: true, pack: map[string]string{"data.store": "64", "data.decoder": "go", "data.exif_rotation": `"off"`}},
-		{name: "from a fine-tuned run", classes: 40, aspect: 2, from: "runs/tuned"},
-		{name: "from a run from scratch", classes: 40, aspect: 1, from: "runs/scratch"},
+		{name: "photographs", classes: 500, images: 9, aspect: 1.3},
+		{name: "few wide classes", classes: 11, images: 500, aspect: 3},
+		{name: "a pack on GPUs", classes: 5000, images: 3, aspect: 1, gpus: true, pack: map[string]string{"data.store": "64", "data.decoder": "go", "data.exif_rotation": `"off"`}},
+		{name: "from a fine-tuned run", classes: 40, images: 20, aspect: 2, from: "runs/tuned"},
+		{name: "from a run from scratch", classes: 40, images: 20, aspect: 1, from: "runs/scratch"},
 	}
 }
 
@@ -68,11 +69,12 @@ func (w world) facts(t *testing.T) facts.All[Recipe] {
 			return facts.Images{Path: "photos", Readable: true, JPEG: true, Pack: w.pack}, nil
 		},
 		AspectRatios: func(*Recipe) []float64 { return []float64{w.aspect} },
-		Classes: func(r *Recipe) (int, error) {
+		ClassSizes: func(r *Recipe) ([]int, error) {
+			sizes := slices.Repeat([]int{w.images}, w.classes)
 			if r.Data.Protocol == ProtocolKnown {
-				return w.classes, nil
+				return sizes, nil
 			}
-			return w.classes * 3 / 4, nil
+			return sizes[:w.classes*3/4], nil
 		},
 		Turbo: func() bool { return true },
 		GPU:   func(r *Recipe) (gpus, bf16 bool) { return w.gpus && r.Engine.Name != "onednn", true },
@@ -105,7 +107,7 @@ func otherValues() map[string][]string {
 		"loss.form": {"supcon", "multi_similarity", "nca", "arcface", "proxy_anchor"}, "loss.params": {"{}", "{margin: 0.3}", "{gamma: 40}", "{temperature: 0.2}"},
 		"mix.hardest": {"0", "2"}, "batch.classes": {"4", "8", "12", "64", "256"}, "batch.images": {"2", "8"}, "batch.shards": {"0", "1", "2", "3", "8"}, "batch.micro": {"0", "16", "24"},
 		"optimizer.lr": {"1e-5", "0.003"}, "optimizer.lr_batch_size": {"0", "32"}, "optimizer.betas": {"[0.9, 0.99]"}, "optimizer.average": {"0.99"},
-		"schedule.min_lr": {"1e-6", "9e-5"}, "schedule.warmup_steps": {"0", "100", "500"}, "train.steps": {"0", "200"}, "eval.recall": {"[1]"},
+		"schedule.min_lr": {"1e-6", "9e-5"}, "schedule.warmup_steps": {"0", "100", "500"}, "train.epochs": {"2", "7", "32"}, "train.steps": {"0", "200"}, "eval.recall": {"[1]"},
 		"memory.size": {"256"}, "memory.start_step": {"100"}, "semi.labelled": {"0.5"}, "semi.angle": {"30"}, "semi.unlabelled": {"0", "16"}, "workers": {"2", "8"},
 	}
 }
@@ -135,7 +137,7 @@ func candidates() (keys []string, values map[string][]string) {
 // movers are settings that make other keys move.
 func movers() []string {
 	return strings.Fields(`batch.classes=64 batch.classes=256 batch.classes=4 batch.images=2 batch.micro=16 batch.shards=2 workers=8
-		optimizer.lr=0.003 optimizer.name=sgd train.steps=200 schedule.name=step mix.level=feature mix.level=embed mix.level=random loss.form=nca loss.form=arcface
+		optimizer.lr=0.003 optimizer.name=sgd train.epochs=7 train.steps=200 schedule.name=step mix.level=feature mix.level=embed mix.level=random loss.form=nca loss.form=arcface
 		loss.params.gamma=40 model.pretrained=a/resnet model.pretrained=runs/tuned model.batchnorm=live model.head=linear model.dim=24 model.features=cached
 		data.size=56 data.width=56 data.fit=squeeze data.fit=auto data.protocol=new`)
 }
@@ -283,7 +285,7 @@ func TestAResumedRunTakesAnOverrideOrRefusesItByName(t *testing.T) {
 		begun, err := c.recipe()
 		require.NoError(t, err)
 		later := worlds()[draw.IntN(len(worlds()))].facts(t)
-		later.Begun, later.From, later.Classes = begun, c.facts.From, c.facts.Classes // as the run has stored its split
+		later.Begun, later.From, later.ClassSizes = begun, c.facts.From, c.facts.ClassSizes // as the run has stored its split
 		c.facts = later
 		require.Equal(t, string(begun.Canonical()), c.outcome(), "%v", c)
 
@@ -306,4 +308,14 @@ func TestAResumedRunTakesAnOverrideOrRefusesItByName(t *testing.T) {
 			require.True(t, told || s.value(key) == asked.value(key) || key == "loss.params" || key == "model.pretrained" || key == "model.parent", "%v, %s=%s is ignored", c, key, value)
 		}
 	}
+}
+
+func TestARunResumesWithAModelThatFromHasReplaced(t *testing.T) {
+	known, set := worlds()[3].facts(t), []string{"model.pretrained=a/resnet"}
+	begun, _, _, err := Resolve("finetune", set, known)
+	require.NoError(t, err)
+	known.Begun = begun
+	resumed, _, _, err := Resolve("finetune", set, known)
+	require.NoError(t, err)
+	require.Empty(t, Differences(begun, resumed))
 }

@@ -120,7 +120,7 @@ func (m *Mix) levels() map[string]*MixLevel {
 func (b *Batch) fields() []field {
 	return []field{
 		intField("classes", &b.Classes, 2, maxShards).initially(16),
-		intField("images", &b.Images, 1, 4096).initially(4),
+		intField("images", &b.Images, 1, 4096).initially(usualImages),
 		intField("shards", &b.Shards, 1, maxShards).orAuto("0"),
 		choice("gradient_cache", &b.GradientCache, "off", "on").outsideRun(),
 		intField("micro", &b.Micro, 0, maxShards).outsideRun(),

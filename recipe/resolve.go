@@ -124,7 +124,7 @@ type resolution struct {
 	// What the rules have found out.
 	initial     *facts.Model[Recipe] // nil if there is no initial model, or nothing is known about it
 	fineTunes   bool                 // the run begins from a pretrained model
-	classes     *int                 // nil until they are counted
+	sizes       *[]int               // of the training classes; nil until they are counted
 	weightScale *float64             // nil until it is measured
 
 	reasons map[string]string // for each key that a rule has set, its origin

@@ -40,15 +40,16 @@ func (r rule) keys() []string { return strings.Fields(r.key) }
 
 // Conditions that several rules have.
 const (
-	always          = "always"
-	whenPretrained  = "the run starts from a pretrained model"
-	whenFineTuned   = "a pretrained trunk is trained"
-	whenLargeSearch = "the head is searched, and the data has at least 512 training classes"
-	whenResized     = "the batch size differs from `optimizer.lr_batch_size`"
-	whenLarger      = "the batch size is above `optimizer.lr_batch_size`"
-	whenFewClasses  = "the data has fewer training classes than a batch"
-	whenMicro       = "`batch.micro` is above 0"
-	whenIndivisive  = "the batch differs from that of the first file, and the value no longer divides it"
+	always           = "always"
+	whenPretrained   = "the run starts from a pretrained model"
+	whenFineTuned    = "a pretrained trunk is trained"
+	whenLargeSearch  = "the head is searched, and the data has at least 512 training classes"
+	whenSmallClasses = "a pretrained trunk is trained on at least 512 classes, most of which have fewer than 4 images"
+	whenResized      = "the batch size differs from `optimizer.lr_batch_size`"
+	whenLarger       = "the batch size is above `optimizer.lr_batch_size`"
+	whenFewClasses   = "the data has fewer training classes than a batch"
+	whenMicro        = "`batch.micro` is above 0"
+	whenIndivisive   = "the batch differs from that of the first file, and the value no longer divides it"
 )
 
 // What rules do to stated values.
@@ -120,7 +121,6 @@ func rules() []rule {
 			applies: R.hasPreferredParams, set: R.addPreferredParams, change: "with the loss's defaults"},
 		{key: "schedule.name", value: "`cosine`", when: whenPretrained, applies: pretrained, set: to("cosine")},
 		{key: "schedule.warmup_epochs", value: "1", when: whenPretrained, applies: pretrained, set: to("1")},
-		{key: "train.epochs", value: "10", when: whenPretrained, applies: pretrained, set: to("10")},
 		{key: "model.search", value: "`auto`", when: whenFineTuned + ", the head is `residual`, all images are labelled, and batch norm is not `live`",
 			applies: func(s R, _ string) bool { return s.fineTuned() && s.canWhiten() && !s.live() }, set: to("auto")},
 		{key: "model.search", value: "`whitening` or `none` in place of `auto`", when: "the run cannot whiten at its end, or not at all", reach: everyValue,
@@ -128,7 +128,9 @@ func rules() []rule {
 
 		// The size of the batch.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("2")},
+		{key: "batch.images", value: "2", when: whenSmallClasses, applies: R.tunesOnSmallClasses, set: to("2")},
 		{key: "batch.classes", value: "128", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("128")},
+		{key: "batch.classes", value: "32", when: whenSmallClasses + "; and `batch.images` is 2", applies: R.tunesOnPairs, set: to("32")},
 		{key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses, reach: ofBase,
 			applies: R.baseIsTooLarge, set: R.fitBase, from: R.dataOrigin, change: fitted},
 		{key: "batch.classes", value: "as many as there are", when: whenFewClasses, reach: everyValue,
@@ -137,7 +139,12 @@ func rules() []rule {
 			applies: func(s R, _ string) bool { return s.rows() != s.baseRows() && !s.Searches() },
 			set:     func(s R, _ string) { s.Optimizer.LRBatchSize = s.baseRows() }},
 
-		// Its shards.
+		// The length of the run.
+		{key: "train.epochs", value: "10", when: whenPretrained, applies: pretrained, set: to("10")},
+		{key: "train.epochs", value: "10, or [down to 5](../finetune.md#many-classes-with-few-images) for a pretrained transformer on many small classes", when: "it is `auto`",
+			applies: func(s R, key string) bool { return s.auto[key] != "" }, set: R.fitEpochs, from: R.epochsOrigin},
+
+		// The shards of the batch.
 		{key: "batch.micro", value: "lowered with the batch", when: whenFewClasses, reach: ofBase, applies: R.baseIsTooLarge, set: R.fitBase, change: fitted},
 		{key: "batch.micro", value: "the next lower one that does", when: whenIndivisive, reach: everyValue,
 			applies: R.microDoesNotFit, set: R.fitMicro, change: "lowered to divide the batch", because: R.whyDivide},
@@ -162,6 +169,8 @@ func rules() []rule {
 			set: func(s R, _ string) { s.Optimizer.ProxyLRScale = min(s.publishedProxyScale(), 10) }},
 		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a trunk with batch norm and [large weights](../finetune.md#the-trunks-learning-rate)",
 			when: whenPretrained, applies: pretrained, set: func(s R, _ string) { s.Optimizer.TrunkLRScale = s.defaultTrunkScale() }},
+		{key: "optimizer.trunk_lr_scale", value: "0.1 divided by `train.epochs`, or by the epochs of `auto` if those are more", when: "`train.epochs` is below 10, and `auto` would be, too",
+			applies: R.isShortened, set: R.makeUpForFewerEpochs},
 		{key: "optimizer.trunk_lr_scale", value: "such that a pretrained trunk's learning rate does not grow beyond 4 times its default",
 			when: whenLarger + ", `optimizer.lr_scaling` is `auto`, and the optimizer is Adam", reach: ofBase, applies: R.limitsTrunkRate, set: R.limitTrunkRate, change: scaled},
 		{key: "optimizer.betas", value: "raised to the power of the batch size's growth, but at least 0.8 and 0.95", when: whenLarger, reach: ofBase,

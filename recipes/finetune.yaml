@@ -3,7 +3,7 @@
 #   made.
 # Reproduces: no result of the paper. docs/finetune.md explains it.
 # Score: depends on the images.
-# Time: about an hour for every 1 000 images on two cores, by estimate.
+# Time: hours on two cores; --dry-run gives the expected time.
 # Command: metrix train recipes/finetune.yaml --data DIR
 name: finetune
 data: {fit: auto, augment: {scale: [0.3, 1]}} # elongated images are squeezed
@@ -15,5 +15,5 @@ model:
 loss: {form: supcon}
 optimizer: {lr_batch_size: 64} # another batch size scales the learning rate
 schedule: {name: cosine, warmup_epochs: 1}
-train: {epochs: 10, eval_every_epochs: 1}
+train: {epochs: auto, eval_every_epochs: 1} # 10 epochs, or down to 5 on many small classes
 eval: {recall: [1, 2, 4, 8]}

@@ -23,8 +23,8 @@ type All[R any] struct {
 	Images func(r *R) (Images, error)
 	// AspectRatios returns the sorted ratios of width to height of a sample of the images.
 	AspectRatios func(r *R) []float64
-	// Classes counts the classes that the recipe trains on. It returns 0 if they cannot be counted.
-	Classes func(r *R) (int, error)
+	// ClassSizes counts the images of each class that the recipe trains on. It returns nil if they cannot be counted.
+	ClassSizes func(r *R) ([]int, error)
 
 	// Turbo reports whether libjpeg-turbo is installed.
 	Turbo func() bool

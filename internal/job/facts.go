@@ -40,7 +40,7 @@ func (p *preparation) facts(ctx context.Context) facts.All[recipe.Recipe] {
 		Parent:       s.parentOnImages,
 		Images:       s.images,
 		AspectRatios: s.aspectRatios,
-		Classes:      s.classes,
+		ClassSizes:   s.classSizes,
 		Turbo:        p.hasTurbo,
 		GPU:          p.Target,
 	}
@@ -159,21 +159,25 @@ func sampleAspectRatios(ctx context.Context, s *dataset.Split) []float64 {
 	return slices.DeleteFunc(all, func(ratio float64) bool { return ratio == 0 })
 }
 
-// classes counts them in the split that the run would draw, or has stored.
-func (s *survey) classes(r *recipe.Recipe) (int, error) {
+// classSizes counts the images of each class in the split that the run would draw, or has stored.
+func (s *survey) classSizes(r *recipe.Recipe) ([]int, error) {
 	from := s.source(r)
 	if from.Data == "" {
-		return 0, nil
+		return nil, nil
 	}
 	if s.Begun != nil {
 		from.Stored = s.storedSplit()
 	}
 	d := r.Data
-	return once(s, func() (int, error) {
+	return once(s, func() ([]int, error) {
 		set, plan, err := s.Datasets.Open(s.ctx, from, r)
 		if err != nil {
-			return 0, s.later(err)
+			return nil, s.later(err)
 		}
-		return len(split.Trained(set, plan, r).Classes), nil
+		var sizes []int
+		for _, images := range split.Trained(set, plan, r).ByClass() {
+			sizes = append(sizes, len(images))
+		}
+		return sizes, nil
 	}, "classes", from.Data, d.Reading(), d.Delivery(r.Seed), d.Protocol, d.Validation, r.Searches(), compat.Of(r))
 }

@@ -1,0 +1,105 @@
+package recipe
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/facts"
+	"github.com/metrixml/metrix/recipes"
+)
+
+func TestTheHeadSearchGrowsWithTheDataset(t *testing.T) {
+	for _, c := range []struct {
+		classes   int
+		set, want string
+	}{
+		{511, "", "multi_similarity 16x4"},
+		{512, "", "supcon 128x2"},
+		{512, "version=4", "multi_similarity 16x4"},
+		{512, "model.search=none", "multi_similarity 16x4"},
+		{512, "loss.params.gamma=40", "multi_similarity 128x2"},
+		{512, "loss.form=arcface batch.images=4", "arcface 128x4"},
+		{512, "version=4 model.features=train", "multi_similarity 16x4"},
+	} {
+		set := append(strings.Fields(c.set), "data.protocol=known")
+		r, _, _, err := Resolve("features", set, world{classes: c.classes, aspect: 1}.facts(t))
+		require.NoError(t, err, c.set)
+		require.Equal(t, c.want, fmt.Sprintf("%s %dx%d", r.Loss.Form, r.Batch.Classes, r.Batch.Images), c.set)
+	}
+}
+
+func TestFineTuningFollowsTheDataset(t *testing.T) {
+	const usual = "16x4, 10 epochs at 1e-05"
+	for _, c := range []struct {
+		classes, images int
+		set, want       string
+	}{
+		{1315, 2, "", "32x2, 10 epochs at 1e-05"},
+		{1316, 2, "", "32x2, 9 epochs at 1.11e-05"},
+		{1400, 3, "", "32x2, 6 epochs at 1.67e-05"},
+		{100, 4000, "", usual},
+		{3000, 4, "", usual},
+		{3000, 4, "train.epochs=5", "16x4, 5 epochs at 1e-05"},
+		{511, 3, "", usual},
+		{512, 3, "", "32x2, 10 epochs at 1e-05"},
+		{512, 4, "", usual},
+		{3000, 3, "", "32x2, 5 epochs at 2e-05"},
+		{3000, 3, "version=4", usual},
+		{3000, 3, "batch.images=4", usual},
+		{3000, 3, "train.epochs=8", "32x2, 8 epochs at 1.25e-05"},
+		{3000, 3, "train.epochs=2", "32x2, 2 epochs at 2e-05"},
+		{3000, 3, "train.epochs=40", "32x2, 40 epochs at 1e-05"},
+		{3000, 3, "train.steps=9000", "32x2, 5 epochs at 1e-05"},
+		{3000, 3, "optimizer.trunk_lr_scale=0.005", "32x2, 5 epochs at 5e-06"},
+		{3000, 3, "batch.classes=512", "512x2, 5 epochs at 4e-05"},
+		{3000, 3, "model.pretrained=a/resnet", "32x2, 10 epochs at 0.0004"},
+		{3000, 3, "version=4 train.epochs=5", "16x4, 5 epochs at 1e-05"},
+		{3000, 3, `model.pretrained=""`, "16x4, 10 epochs at 0.001"},
+		{3000, 3, `model.pretrained="" version=4`, "16x4, 10 epochs at 0.001"},
+	} {
+		set := append(strings.Fields(c.set), "data.protocol=known")
+		r, _, _, err := Resolve("finetune", set, world{classes: c.classes, images: c.images, aspect: 1}.facts(t))
+		require.NoError(t, err, c.set)
+		got := fmt.Sprintf("%dx%d, %d epochs at %.3g", r.Batch.Classes, r.Batch.Images, r.Train.Epochs, r.peakLR()*r.Optimizer.TrunkLRScale)
+		require.Equal(t, c.want, got, c)
+	}
+}
+
+// A recipe that reproduces a result must not move with the size of its dataset.
+func TestOnlyTheRecipesForOwnImagesFollowTheDataset(t *testing.T) {
+	var followers []string
+	for _, name := range recipes.Names() {
+		known := world{classes: 5000, images: 3, aspect: 1}.facts(t)
+		large, _, _, err := Resolve(name, nil, known)
+		require.NoError(t, err, name)
+		known.ClassSizes = nil
+		unknown, _, _, err := Resolve(name, nil, known)
+		require.NoError(t, err, name)
+		if len(Differences(unknown, large)) > 0 {
+			followers = append(followers, name)
+		}
+	}
+	require.ElementsMatch(t, []string{"features", "finetune"}, followers)
+}
+
+func TestOwnRecipesKeepTenEpochsUnlessTheyAskForAuto(t *testing.T) {
+	path := writeRecipes(t, map[string]string{"own.yaml": "model: {pretrained: a/vit}"}) + "/own.yaml"
+	for setting, want := range map[string]int{"seed=1": 10, "train.epochs=auto": 5} {
+		r, _, _, err := Resolve(path, []string{setting}, world{classes: 4000, images: 3, aspect: 1}.facts(t))
+		require.NoError(t, err)
+		require.Equal(t, want, r.Train.Epochs, setting)
+	}
+}
+
+func TestImagesThatCannotBeCountedGetANote(t *testing.T) {
+	known := world{}.facts(t)
+	known.Images = func(*Recipe) (facts.Images, error) { return facts.Images{Path: "/volume/photos"}, nil }
+	files, err := load("finetune")
+	require.NoError(t, err)
+	s, err := input{files: files, facts: known}.resolve()
+	require.NoError(t, err)
+	require.Equal(t, uncounted, s.notes()["train.epochs"])
+}
