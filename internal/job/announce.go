@@ -52,7 +52,7 @@ func (p *preparation) announce(context.Context) error {
 	p.each("Note:", append(plan.Notes(), p.Images.Faint(), plan.ChangesSinceParent())...)
 	if !r.Searches() {
 		p.each("schedule   ", p.Needs.Schedule())
-		p.each("Note:", p.Needs.LongTail(r, p.Images.Train)...)
+		p.each("Note:", p.Needs.AboutClassSizes(r, p.Images.Train)...)
 	}
 	p.each("Warning:", append(p.Needs.FewSteps(r), p.highTrunkRate()...)...)
 	p.each("Note:", append([]string{repeated}, r.Advice()...)...)

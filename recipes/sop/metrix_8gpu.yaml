@@ -3,6 +3,8 @@
 #   The hyperparameters follow the batch size (docs/scaling.md), which is untested on SOP. The trunk
 #   keeps the paper's learning rate, and each class draws its own lambda. Each image is mixed with
 #   all negatives of its shard, so that no feature map leaves its GPU.
+#   Whether SupCon beats multi-similarity at a large batch depends on the data (docs/scaling.md). To
+#   compare them on SOP, add --set loss.form=supcon --set mix.level=embed.
 # Score: not yet measured; the paper has R@1 81.0 with a batch of 100.
 # Time: docs/scaling.md has an estimate.
 # Command: metrix train recipes/sop/metrix_8gpu.yaml --data DIR --devices 8

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -40,28 +39,6 @@ func (s Search) String() string {
 		return text
 	}
 	return fmt.Sprintf("%s; all searches take about %v of one core", text, time.Duration(s.CoreSeconds)*time.Second)
-}
-
-// LongTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
-func (d *Plan) LongTail(r *recipe.Recipe, train *dataset.Split) (advice []string) {
-	classes := train.ByClass()
-	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // of a class in an epoch
-	largest, unseen, single := 0, 0, 0
-	for _, images := range classes {
-		largest, unseen = max(largest, len(images)), unseen+max(0, len(images)-drawn)
-		if len(images) == 1 {
-			single++
-		}
-	}
-	if largest > 10*drawn && 4*unseen > len(train.Images) {
-		advice = append(advice, fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
-			"all images; train for more epochs, or split the largest classes", drawn, largest, 100*unseen/len(train.Images)))
-	}
-	if r.Batch.Images > 1 && 4*single > len(classes) {
-		advice = append(advice, fmt.Sprintf("%d %% of the classes of a batch have a single image, whose only positives are its own augmentations; leave them "+
-			"out, or take a loss with proxies and batch.images: 1", 100*single/len(classes)))
-	}
-	return advice
 }
 
 // costlyLoss names the keys that make a loss with many candidates cheaper.

@@ -52,3 +52,15 @@ func TestAdviceOnLongTailsAndManyClasses(t *testing.T) {
 	require.Empty(t, advice(many, nil, "loss.form=arcface", "loss.sample_rate=0.1"))
 	require.Contains(t, advice(many, nil, "loss.form=arcface", "loss.sample_rate=0.1", "batch.shards=8"), "set loss.shards to 1")
 }
+
+func TestSupConIsAdvisedForALargeBatchOfSmallClasses(t *testing.T) {
+	advised := func(images int, set ...string) bool {
+		train := dataset.Count{Images: 3000 * images, Classes: 3000}
+		set = append(set, "batch.images=2")
+		return strings.Contains(strings.Join(planOf(t, train, train, nil, set...).Advice, "\n"), "--set loss.form=supcon")
+	}
+	require.True(t, advised(3, "batch.classes=256"))
+	require.False(t, advised(4, "batch.classes=256"))
+	require.False(t, advised(3, "batch.classes=128"))
+	require.False(t, advised(3, "batch.classes=256", "loss.form=supcon"))
+}

@@ -117,7 +117,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.trainable = min(d.trainable, network.NumParams())
 	d.frozen, d.searches = d.trainable < network.NumParams(), r.Searches()
 	d.sizes, d.Search = d.needs(r, network, form), d.search(r, network.Dim)
-	d.Advice = slices.Concat(d.Advice, d.FewSteps(r), d.LongTail(r, train), d.costlyLoss(r, form, network.Dim))
+	d.Advice = slices.Concat(d.Advice, d.FewSteps(r), d.AboutClassSizes(r, train), d.costlyLoss(r, form, network.Dim))
 	return d, nil
 }
 

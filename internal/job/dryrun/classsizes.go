@@ -1,0 +1,52 @@
+package dryrun
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// AboutClassSizes names the settings that do not suit the numbers of images in the training classes.
+func (d *Plan) AboutClassSizes(r *recipe.Recipe, train *dataset.Split) []string {
+	classes := train.ByClass()
+	return slices.Concat(d.longTail(r, classes, len(train.Images)), d.hardNegatives(r, classes))
+}
+
+// hardNegatives advises against multi-similarity where docs/results.md has measured its loss: a large batch of small classes.
+func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
+	const largeBatch, enoughImages = 512, 4
+	small := 0
+	for _, images := range classes {
+		if len(images) < enoughImages {
+			small++
+		}
+	}
+	if r.Loss.Form != "multi_similarity" || d.Batch.Rows < largeBatch || 2*small <= len(classes) || r.Searches() {
+		return nil
+	}
+	return []string{fmt.Sprintf("%d %% of the classes have fewer than %d images. On such data, multi-similarity lost more accuracy at a large batch "+
+		"than SupCon (docs/scaling.md); try --set loss.form=supcon", 100*small/len(classes), enoughImages)}
+}
+
+// longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
+func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, all int) (advice []string) {
+	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // of a class in an epoch
+	largest, unseen, single := 0, 0, 0
+	for _, images := range classes {
+		largest, unseen = max(largest, len(images)), unseen+max(0, len(images)-drawn)
+		if len(images) == 1 {
+			single++
+		}
+	}
+	if largest > 10*drawn && 4*unseen > all {
+		advice = append(advice, fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
+			"all images; train for more epochs, or split the largest classes", drawn, largest, 100*unseen/all))
+	}
+	if r.Batch.Images > 1 && 4*single > len(classes) {
+		advice = append(advice, fmt.Sprintf("%d %% of the classes of a batch have a single image, whose only positives are its own augmentations; leave them "+
+			"out, or take a loss with proxies and batch.images: 1", 100*single/len(classes)))
+	}
+	return advice
+}
