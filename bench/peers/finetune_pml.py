@@ -1,11 +1,13 @@
-"""Fine-tunes a timm model with pytorch-metric-learning, as their users would, for bench/real/accuracy.py.
+"""Fine-tunes a timm model with pytorch-metric-learning, as their users would, for bench/real.
 
-    python bench/peers/finetune_pml.py TABLE MODEL PIXELS LOSS RATE frozen|live [--every-epoch]
+    python bench/peers/finetune_pml.py TABLE MODEL PIXELS LOSS RATE frozen|live [--images 4] [--seconds N]
 
 TABLE is one of bench/real/small_tables.py, and MODEL a name that timm loads. RATE is the trunk's learning rate, and the last
-argument the mode of batch norm. The script trains a linear head and the trunk for ten epochs: 16 classes of 4 images, AdamW, one epoch of
-warm-up and a cosine schedule, on one thread. It prints a line of JSON for each evaluation on the test split. Its clock starts after the
-imports, and leaves the evaluations out.
+argument the mode of batch norm. The script trains a linear head and the trunk for ten epochs: batches of 64, AdamW, a tenth of the run as
+warm-up and a cosine schedule, on one thread. It prints a line of JSON for each evaluation on the test split.
+
+With --seconds, it trains for as many steps as fit that time, and the schedule follows the clock. The time includes five evaluations, but
+not the imports.
 """
 
 import argparse
@@ -14,6 +16,7 @@ import json
 import math
 import random
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import timm
@@ -22,7 +25,8 @@ from pytorch_metric_learning import losses
 from torchvision.io import decode_image
 from torchvision.transforms import v2
 
-CLASSES, IMAGES, EPOCHS, DIMENSIONS, HEAD_RATE = 16, 4, 10, 512, 1e-3
+BATCH, EPOCHS, DIMENSIONS, HEAD_RATE = 64, 10, 512, 1e-3
+TIMED_EVALUATIONS, MOST_STEPS = 5, 10**6
 NORMALISE = v2.Normalize([0.485, 0.456, 0.406], [0.229, 0.224, 0.225])
 LOSSES = {"supcon": losses.SupConLoss, "multi_similarity": losses.MultiSimilarityLoss}
 
@@ -48,11 +52,30 @@ def score(model: torch.nn.Module, test: list[list[torch.Tensor]]) -> dict[str, f
     images = [image for members in test for image in members]
     x = torch.nn.functional.normalize(torch.cat([embed(model, images[i : i + 64]) for i in range(0, len(images), 64)]))
     y = torch.tensor([label for label, members in enumerate(test) for _ in members])
-    order = (x @ x.T).fill_diagonal_(-2).argsort(1, descending=True)[:, :-1]
-    hits = (y[order] == y[:, None]).float()
-    rank, relevant = torch.arange(1, len(y)), hits.sum(1, keepdim=True)
+    relevant = (torch.bincount(y)[y] - 1)[:, None]
+    most = int(relevant.max())
+    hits = (y[(x @ x.T).fill_diagonal_(-2).topk(most).indices] == y[:, None]).float()
+    rank = torch.arange(1, most + 1)
     precisions = hits * hits.cumsum(1) / rank * (rank <= relevant) / relevant
     return {"recall": hits[:, 0].mean().item(), "map_at_r": precisions.sum(1).mean().item()}
+
+
+def run_for(deadline: float, step: Callable[[float, float], None], evaluate: Callable[[int], None]) -> None:
+    """Trains until the last evaluation ends at the deadline, if that takes as long as the one before it."""
+    trained, evaluating, evaluated = 0.0, 0.0, 0
+    for steps in range(1, MOST_STEPS):
+        now = time.monotonic()
+        left = max(1e-9, deadline - now - (TIMED_EVALUATIONS - evaluated) * evaluating)
+        done = trained / (trained + left)
+        step(done, 10 * done)
+        trained += time.monotonic() - now
+        if done >= (evaluated + 1) / TIMED_EVALUATIONS - 1e-6:
+            now = time.monotonic()
+            evaluate(steps)
+            evaluating = time.monotonic() - now
+            evaluated += 1
+        if evaluated == TIMED_EVALUATIONS:
+            return
 
 
 def main() -> None:
@@ -63,7 +86,8 @@ def main() -> None:
     parser.add_argument("loss", choices=LOSSES)
     parser.add_argument("rate", type=float)
     parser.add_argument("batchnorm", choices=["frozen", "live"])
-    parser.add_argument("--every-epoch", action="store_true", help="evaluate after each epoch, not only after the last")
+    parser.add_argument("--images", type=int, default=4, help="of each class in a batch")
+    parser.add_argument("--seconds", type=float, help="the time of the whole run")
     options = parser.parse_args()
     start = time.monotonic()
     torch.set_num_threads(1)
@@ -85,22 +109,29 @@ def main() -> None:
     loss = LOSSES[options.loss]()
     groups = [(trunk, options.rate), (head, HEAD_RATE)]
     optimizer = torch.optim.AdamW([{"params": part.parameters(), "lr": rate} for part, rate in groups], weight_decay=1e-4, fused=True)
-    epoch = math.ceil(sum(map(len, train)) / (CLASSES * IMAGES))
-    steps = EPOCHS * epoch
-    schedule = torch.optim.lr_scheduler.LambdaLR(optimizer, lambda n: min(1, (n + 1) / epoch) * (1 + math.cos(math.pi * n / steps)) / 2)
 
-    for step in range(1, steps + 1):
-        chosen = random.sample(range(len(train)), CLASSES)
-        images = [augment(image) for c in chosen for image in random.sample(train[c] * math.ceil(IMAGES / len(train[c])), IMAGES)]
+    def step(done: float, warmup: float) -> None:
+        """Trains on one batch. done is the fraction of the run before it, and warmup that of the warm-up after it."""
+        for group, (_, rate) in zip(optimizer.param_groups, groups, strict=True):
+            group["lr"] = rate * (min(1, warmup) * (1 + math.cos(math.pi * done)) / 2)
+        k = options.images
+        chosen = random.sample(range(len(train)), BATCH // k)
+        images = [augment(image) for c in chosen for image in random.sample(train[c] * math.ceil(k / len(train[c])), k)]
         model.train(options.batchnorm == "live")
         optimizer.zero_grad()
-        loss(embed(model, images), torch.tensor(chosen).repeat_interleave(IMAGES)).backward()
+        loss(embed(model, images), torch.tensor(chosen).repeat_interleave(k)).backward()
         optimizer.step()
-        schedule.step()
-        if step == steps or (options.every_epoch and step % epoch == 0):
-            seconds = time.monotonic() - start
-            print(json.dumps({"step": step, **score(model, test), "seconds": seconds}), flush=True)
-            start = time.monotonic() - seconds
+
+    def evaluate(steps: int) -> None:
+        print(json.dumps({"step": steps, **score(model, test), "seconds": time.monotonic() - start}), flush=True)
+
+    if options.seconds:
+        run_for(start + options.seconds, step, evaluate)
+        return
+    epoch = math.ceil(sum(map(len, train)) / BATCH)
+    for n in range(EPOCHS * epoch):
+        step(n / (EPOCHS * epoch), (n + 1) / epoch)
+    evaluate(EPOCHS * epoch)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Trains the multi-similarity baseline of the paper's SOP table with PyTorch and pytorch-metric-learning, for bench/products.
+"""Trains the multi-similarity baseline of the paper's SOP table with PyTorch and pytorch-metric-learning, for bench/real/products.py.
 
     python bench/peers/paper_pml.py TABLE OUT [--pixels 48] [--seed 1]
 

@@ -1,11 +1,11 @@
-"""Compares R@1 against wall time: `metrix train finetune` with its defaults, and a tuned script with timm and pytorch-metric-learning.
+"""Compares the accuracy of `metrix train finetune` with its defaults, and of a tuned script with timm and pytorch-metric-learning.
 
-    python bench/real/accuracy.py TABLES OUT [--trunks resnet18 dinov2] [--plot docs/accuracy.png]
+    python bench/real/accuracy.py TABLES OUT [--trunks resnet18 dinov2]
 
 TABLES has cars.csv, market.csv and grocery.csv, from `small_tables.py --train 800 --test 1000`. Run it in the checkout, after
-`make build`, on Linux. Its Python needs torch, timm, pytorch-metric-learning and matplotlib, and PyTorch gets tcmalloc.
+`make build`, on Linux. Its Python needs torch, timm and pytorch-metric-learning, and PyTorch gets tcmalloc.
 
-The peer's rate and then its loss are chosen on Cars196 and Market-1501. Both programs are then timed on Grocery Store, on one core.
+The peer's rate and then its loss are chosen on Cars196 and Market-1501. Both programs are then tested on Grocery Store.
 The scores of each finished run stay in OUT/scores.json, so a repeated command continues. bench/real/accuracy has those of the manual.
 """
 
@@ -16,13 +16,13 @@ import re
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import mean
 
-METRIX = os.environ.get("METRIX", "bin/metrix")
+from paired import METRIX
+
 PEER = Path(__file__).parent.parent / "peers" / "finetune_pml.py"
 CHOSEN_ON, TESTED_ON, PATIENCE_SECONDS = ("cars", "market"), "grocery", 7200
 
@@ -79,11 +79,7 @@ class Bench:
     def peer(self, name: str, data: str, p: Peer) -> Curve:
         def train() -> Curve:
             trunk = TRUNKS[name]
-            command = [sys.executable, str(PEER), str(self.tables / f"{data}.csv"), self.timm_name(trunk), str(trunk.pixels)]
-            command += [p.loss, p.rate, p.batchnorm, *(["--every-epoch"] if data == TESTED_ON else [])]
-            allocator = {"LD_PRELOAD": "libtcmalloc_minimal.so.4", "THP_MEM_ALLOC_ENABLE": "1"}
-            lines = subprocess.check_output(command, env=os.environ | allocator, timeout=PATIENCE_SECONDS)
-            return [json.loads(line) for line in lines.splitlines()]
+            return run_peer([str(self.tables / f"{data}.csv"), self.timm_name(trunk), str(trunk.pixels), p.loss, p.rate, p.batchnorm])
 
         return self.once(f"peer {name} {data} {p.loss} {p.rate} {p.batchnorm}", train)
 
@@ -104,38 +100,19 @@ class Bench:
 
     def ours(self, name: str, data: str) -> Curve:
         run = f"metrix {name} {data}"
-        out = self.folder(run)
+        return self.once(run, lambda: evaluations(self.untimed(name, data, self.folder(run), []) / "steps.jsonl"))
 
-        def train() -> Curve:
-            if data != TESTED_ON:
-                return evaluations(self.untimed(name, data, out, []) / "steps.jsonl")
-            shutil.rmtree(out, ignore_errors=True)
-            return follow(self.command(name, data, out, []), out / "steps.jsonl")
 
-        return self.once(run, train)
+def run_peer(arguments: list[str]) -> Curve:
+    allocator = {"LD_PRELOAD": "libtcmalloc_minimal.so.4", "THP_MEM_ALLOC_ENABLE": "1"}
+    lines = subprocess.check_output([sys.executable, str(PEER), *arguments], env=os.environ | allocator, timeout=PATIENCE_SECONDS)
+    return [json.loads(line) for line in lines.splitlines()]
 
 
 def evaluations(log: Path) -> Curve:
     lines = log.read_text().split("\n")[:-1] if log.is_file() else []
     found = [json.loads(line)["evaluation"] for line in lines if '"evaluation"' in line]
     return [{"step": e["step"], "recall": e["metrics"]["recall"][0]["value"], "map_at_r": e["metrics"]["map_at_r"]} for e in found]
-
-
-def follow(command: list[str], log: Path) -> Curve:
-    """Runs metrix, and notes when each evaluation appears in its step log. The clock covers start-up, evaluations and checkpoints."""
-    start = time.monotonic()
-    curve: Curve = []
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as train:
-        while time.monotonic() - start < PATIENCE_SECONDS:
-            ended = train.poll() is not None
-            curve += [point | {"seconds": round(time.monotonic() - start, 1)} for point in evaluations(log)[len(curve) :]]
-            if ended:
-                break
-            time.sleep(0.2)
-        train.terminate()
-    if train.returncode != 0:
-        sys.exit(f"{' '.join(command)} has failed")
-    return curve
 
 
 def row(*cells: object) -> None:
@@ -164,28 +141,12 @@ def tune(bench: Bench, name: str) -> Peer:
     return best(others)
 
 
-def plot(curves: dict[str, tuple[Curve, Curve]], path: Path) -> None:
-    from matplotlib.figure import Figure
-
-    figure = Figure(figsize=(4.5 * len(curves), 3.3), layout="constrained")
-    for axes, (name, pair) in zip(figure.subplots(1, len(curves), squeeze=False)[0], curves.items(), strict=True):
-        for label, curve in zip(("metrix, defaults", "timm + pytorch-metric-learning, tuned"), pair, strict=True):
-            axes.plot([p["seconds"] for p in curve], [100 * p["recall"] for p in curve], marker="o", markersize=3, label=label)
-        axes.axhline(100 * pair[1][-1]["recall"], color="grey", linestyle=":", linewidth=1)
-        axes.set(title=f"{TRUNKS[name].title}, {TRUNKS[name].pixels} pixels", xlabel="wall time on one core, s", ylabel="R@1, %")
-        axes.set_xlim(left=0)
-        axes.legend(loc="lower right", fontsize="small")
-    figure.savefig(path, dpi=110)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tables", type=Path)
     parser.add_argument("out", type=Path)
     parser.add_argument("--trunks", nargs="+", choices=TRUNKS, default=list(TRUNKS))
-    parser.add_argument("--plot", type=Path)
     options = parser.parse_args()
-    os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})  # both programs inherit the one core
     bench = Bench(options.tables, options.out)
 
     row("trunk", "program", "loss", "trunk's rate", "batch norm", *(f"{data}, {score}" for data in CHOSEN_ON for score in ("R@1", "MAP@R")))
@@ -195,14 +156,10 @@ def main() -> None:
         row(TRUNKS[name].title, "metrix", "defaults", "", "", *cells)
 
     print()
-    row("trunk", "program", "last R@1", "last MAP@R", "whole run, s", "until PyTorch's last R@1, s")
-    curves = {name: (bench.ours(name, TESTED_ON), bench.peer(name, TESTED_ON, peers[name])) for name in options.trunks}
-    for name, pair in curves.items():
-        for program, curve in zip(("metrix", "PyTorch"), pair, strict=True):
-            reached = [f"{p['seconds']:.0f}" for p in curve if round(p["recall"] - pair[1][-1]["recall"], 6) >= 0]
-            row(TRUNKS[name].title, program, *percent(curve[-1]), f"{curve[-1]['seconds']:.0f}", reached[0] if reached else "never")
-    if options.plot:
-        plot(curves, options.plot)
+    row("trunk", "program", f"{TESTED_ON}, R@1", f"{TESTED_ON}, MAP@R")
+    for name in options.trunks:
+        row(TRUNKS[name].title, "metrix", *percent(bench.ours(name, TESTED_ON)[-1]))
+        row(TRUNKS[name].title, "PyTorch", *percent(bench.peer(name, TESTED_ON, peers[name])[-1]))
 
 
 if __name__ == "__main__":

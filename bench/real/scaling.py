@@ -21,7 +21,8 @@ from pathlib import Path
 from statistics import mean
 from typing import Any
 
-METRIX = os.environ.get("METRIX", "bin/metrix")
+from paired import METRIX, paired_cells
+
 RECIPES = Path(__file__).parent / "scaling"
 SEEDS = (1, 2, 3)
 
@@ -211,21 +212,10 @@ class Experiment:
         found = [result.get("test") or result["final"]["metrics"] for result in results]
         return 100 * mean(m["recall"][0]["value"] for m in found), 100 * mean(m["map_at_r"] for m in found)
 
-    def difference(self, first: list[Run], second: list[Run]) -> list[str]:
-        """Returns the paired differences of the test R@1 and MAP@R, each with its standard error."""
-        folders = [str(self.out / run.name) for run in first + second]
-        row = json.loads(subprocess.check_output([METRIX, "compare", "--json", *folders]))["rows"][1]
-        d = row.get("test_difference") or row["difference"]
-        return [
-            text
-            for metric in ("recall_at_1", "map_at_r")
-            for text in (f"{100 * d[metric]:+.1f}", f"{100 * d[metric + '_standard_error']:.1f}")
-        ]
-
     def row(self, runs: list[Run], baseline: list[Run] | None) -> None:
         result = self.result(runs[0])
         scores = [f"{score:.1f}" for score in self.scores(runs)]
-        change = self.difference(baseline, runs) if baseline else [""] * 4
+        change = paired_cells(*(self.out / run.name for run in baseline + runs)) if baseline else [""] * 4
         cells = [runs[0].setup, runs[0].variant, len(runs), result["steps"], *scores, *change, result["parameter_hash"][:16]]
         print("|", " | ".join(map(str, cells)), "|")
 

@@ -2,7 +2,7 @@
 
     python bench/real/sizes.py OUT TABLE... [--recipes features finetune]
 
-Each TABLE has a test split of new classes, as those of small_tables.py and bench/products/prepare.py do. Finished runs in OUT are kept.
+Each TABLE has a test split of new classes, as those of small_tables.py and products_prepare.py do. Finished runs in OUT are kept.
 """
 
 import argparse
@@ -11,11 +11,12 @@ import subprocess
 from pathlib import Path
 
 from accuracy import METRIX, PATIENCE_SECONDS, row
+from paired import paired_cells
 
 SHORT = 128
 SETTINGS = {
     "features": ["data.size=84", "loss.form=multi_similarity", "batch.classes=16", "batch.images=4"],
-    "finetune": ["model.pretrained=timm/resnet18.a1_in1k", "data.size=48", "train.epochs=4", "train.eval_every_epochs=0"],
+    "finetune": ["model.pretrained=timm/resnet18.a1_in1k", "data.size=48", "batch.images=4", "train.epochs=4", "train.eval_every_epochs=0"],
 }
 
 
@@ -41,12 +42,7 @@ def main() -> None:
         for table in options.tables:
             full, short = (options.out / f"{recipe}-{table.stem}-{size}" for size in ("full", SHORT))
             scores = train(recipe, table, full, []), train(recipe, table, short, [f"model.dim={SHORT}"])
-            report = subprocess.check_output([METRIX, "compare", "--json", str(full), str(short)], timeout=PATIENCE_SECONDS)
-            paired = json.loads(report)["rows"][1]["difference"]
-            cells = [f"{100 * score['recall']:.1f}" for score in scores]
-            for key in ("recall_at_1", "map_at_r"):
-                cells += [f"{100 * paired[key]:+.1f}", f"{100 * paired[key + '_standard_error']:.1f}"]
-            row(recipe, table.stem, *cells)
+            row(recipe, table.stem, *(f"{100 * score['recall']:.1f}" for score in scores), *paired_cells(full, short))
 
 
 if __name__ == "__main__":

@@ -144,7 +144,8 @@ func TestNobodyImportsAProgram(t *testing.T) {
 	for name, p := range packages(t) {
 		for _, imported := range p.imports {
 			if below(imported, "cmd", "app", "internal/app") {
-				assert.True(t, below(name, "cmd", "app", "internal/app"), "%s imports %s", name, imported)
+				extends := name == "bench/real/limited" && imported == "app" // as a user's program does (docs/extending.md)
+				assert.True(t, extends || below(name, "cmd", "app", "internal/app"), "%s imports %s", name, imported)
 			}
 		}
 	}

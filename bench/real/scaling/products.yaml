@@ -1,5 +1,5 @@
 # conv4 from scratch on the products at 24 x 16 pixels.
-extends: ../real/scaling/omniglot.yaml
+extends: omniglot.yaml
 data:
   size: 24
   width: 16

@@ -1,6 +1,6 @@
 """Lays out catalogue photographs of H&M (Kaggle, 2022) as tables. It shrinks them, so that decoding takes no time in either program.
 
-    python bench/products/prepare.py CLONE OUT [--market Market-1501-v15.09.15]
+    python bench/real/products_prepare.py CLONE OUT [--market Market-1501-v15.09.15]
 
 CLONE is a clone of github.com/hungle45/PSE-Recommendor-System, whose history has the photographs. OUT/test.csv trains on half of the
 products and tests on the others. OUT/validation.csv has only the training products, a quarter of them as its test split: settings are
