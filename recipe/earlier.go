@@ -290,11 +290,6 @@ func (s *resolution) earlierTraining(ofFeatures bool) []pin {
 			s.facts.WeightScale = nil
 			return false
 		}},
-		{key: "optimizer.trunk_lr_scale", upTo: 4, when: true, decide: then(func() {
-			if s.pretrained() {
-				s.Optimizer.TrunkLRScale = s.defaultTrunkScale()
-			}
-		})},
 		{key: "schedule.warmup_steps", upTo: 4, when: overridden("schedule.warmup_epochs"), final: true},
 		{key: "schedule.warmup_limit_epochs", upTo: 4, when: true, final: true, decide: then(func() {
 			floor := s.wantsWarmupFloor("schedule.warmup_steps") && !overridden("schedule.warmup_epochs")

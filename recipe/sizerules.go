@@ -33,9 +33,10 @@ func (s *resolution) trainingImages() (images int) {
 	return images
 }
 
-// manyClasses is the number from which the head search takes a larger batch. In its few steps, a small one shows a class to few others.
+// manyClasses is the number from which a batch takes more classes with fewer images each.
 const manyClasses = 512
 
+// searchesManyClasses reports whether the head search needs a larger batch. In its few steps, a small one shows a class to few others.
 func (s *resolution) searchesManyClasses(string) bool {
 	return s.Searches() && s.trainingClasses() >= manyClasses
 }
@@ -100,7 +101,7 @@ func (s *resolution) shortening() float64 {
 
 func (s *resolution) isShortened(string) bool { return s.shortening() > 1 }
 
-// makeUpForFewerEpochs keeps the sum of the trunk's learning rates over all steps.
+// makeUpForFewerEpochs raises the trunk's learning rate by the factor by which the run is shortened.
 func (s *resolution) makeUpForFewerEpochs(string) {
 	s.Optimizer.TrunkLRScale = rounded(s.defaultTrunkScale() * s.shortening())
 }

@@ -56,6 +56,7 @@ func TestFineTuningFollowsTheDataset(t *testing.T) {
 		{3000, 3, "optimizer.trunk_lr_scale=0.005", "32x2, 5 epochs at 5e-06"},
 		{3000, 3, "batch.classes=512", "512x2, 5 epochs at 4e-05"},
 		{3000, 3, "model.pretrained=a/resnet", "32x2, 10 epochs at 0.0004"},
+		{3000, 3, "version=4 train.epochs=5 batch.classes=32 batch.images=2", "32x2, 5 epochs at 1e-05"},
 		{3000, 3, "version=4 train.epochs=5", "16x4, 5 epochs at 1e-05"},
 		{3000, 3, `model.pretrained=""`, "16x4, 10 epochs at 0.001"},
 		{3000, 3, `model.pretrained="" version=4`, "16x4, 10 epochs at 0.001"},

@@ -68,7 +68,7 @@ def finished(bench: Bench, trunk: str, data: str, model: Model) -> Path:
     """Returns the folder of a run whose last evaluation is of a model."""
     out = bench.folder(run_name(trunk, data, model))
     if not isinstance(model, Interpolated):
-        return bench.untimed(trunk, data, out, list(model))
+        return bench.trained(trunk, data, out, list(model))
     if (out / "result.json").is_file():
         return out
     pretrained = finished(bench, trunk, data, (*NO_UPDATE, *UNWHITENED))
@@ -76,7 +76,7 @@ def finished(bench: Bench, trunk: str, data: str, model: Model) -> Path:
     weights = out.with_name(out.name + ".safetensors")
     interpolate(model, checkpoints(pretrained)[-1], checkpoints(fine_tuned)[-2], weights)
     settings = [f"model.pretrained={weights}", "model.parent=", *(WHITENED_ONCE if model.whitened else ())]
-    bench.untimed(trunk, data, out, settings, recipe=str(pretrained / "recipe.yaml"))
+    bench.trained(trunk, data, out, settings, recipe=str(pretrained / "recipe.yaml"))
     weights.unlink()
     return out
 

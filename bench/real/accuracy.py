@@ -90,7 +90,7 @@ class Bench:
         overrides = [f"model.pretrained={TRUNKS[name].pretrained}", f"data.size={TRUNKS[name].pixels}", *settings]
         return [METRIX, "train", recipe, f"--data={self.tables / f'{data}.csv'}", f"--out={out}", *(f"--set={s}" for s in overrides)]
 
-    def untimed(self, name: str, data: str, out: Path, settings: list[str], recipe: str = "finetune") -> Path:
+    def trained(self, name: str, data: str, out: Path, settings: list[str], recipe: str = "finetune") -> Path:
         """Trains a run into a folder, unless it has finished there. It keeps the checkpoint before the last step, too."""
         if not (out / "result.json").is_file():
             shutil.rmtree(out, ignore_errors=True)
@@ -100,7 +100,7 @@ class Bench:
 
     def ours(self, name: str, data: str) -> Curve:
         run = f"metrix {name} {data}"
-        return self.once(run, lambda: evaluations(self.untimed(name, data, self.folder(run), []) / "steps.jsonl"))
+        return self.once(run, lambda: evaluations(self.trained(name, data, self.folder(run), []) / "steps.jsonl"))
 
 
 def run_peer(arguments: list[str]) -> Curve:
