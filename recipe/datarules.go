@@ -96,6 +96,12 @@ func (s *resolution) aspectRatios() []float64 {
 	return s.facts.AspectRatios(s.Recipe)
 }
 
+// imagesAreElsewhere reports whether the recipe names images that this machine cannot read.
+func (s *resolution) imagesAreElsewhere() bool {
+	images := s.images()
+	return images.Path != "" && !images.Readable
+}
+
 // squeezes decides data.fit auto, and says why. The model of an earlier run keeps its preprocessing.
 func (s *resolution) squeezes(key string) bool {
 	ofMetrix := s.initial != nil && !s.published()
@@ -112,7 +118,7 @@ func (s *resolution) areElongated(key string) bool {
 		ratios = append(ratios, max(aspect, 1/aspect))
 	}
 	if len(ratios) == 0 {
-		if images := s.images(); images.Path != "" && !images.Readable {
+		if s.imagesAreElsewhere() {
 			s.remarks[key] = "not squeezed, as they cannot be read from here; for elongated ones, add --set data.fit=squeeze"
 		}
 		return false

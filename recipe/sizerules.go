@@ -36,8 +36,15 @@ func (s *resolution) trainingImages() (images int) {
 // manyClasses is the number from which a batch takes more classes with fewer images each.
 const manyClasses = 512
 
+// uncountedSearch is the note of a head search in a Job whose images only the cluster can read.
+const uncountedSearch = "the classes cannot be counted from here, so the head search keeps its small batch; " +
+	"with 512 classes or more, add --set loss.form=supcon --set batch.classes=128 --set batch.images=2"
+
 // searchesManyClasses reports whether the head search needs a larger batch. In its few steps, a small one shows a class to few others.
-func (s *resolution) searchesManyClasses(string) bool {
+func (s *resolution) searchesManyClasses(key string) bool {
+	if s.Searches() && s.imagesAreElsewhere() && key == "batch.classes" {
+		s.remarks[key] = uncountedSearch
+	}
 	return s.Searches() && s.trainingClasses() >= manyClasses
 }
 
@@ -78,7 +85,7 @@ const uncounted = "the images cannot be counted from here, so the batch and the 
 
 func (s *resolution) fitEpochs(key string) {
 	s.Train.Epochs = s.fittedEpochs()
-	if images := s.images(); images.Path != "" && !images.Readable && s.fineTuned() {
+	if s.imagesAreElsewhere() && s.fineTuned() {
 		s.remarks[key] = uncounted
 	}
 }

@@ -98,9 +98,14 @@ func TestOwnRecipesKeepTenEpochsUnlessTheyAskForAuto(t *testing.T) {
 func TestImagesThatCannotBeCountedGetANote(t *testing.T) {
 	known := world{}.facts(t)
 	known.Images = func(*Recipe) (facts.Images, error) { return facts.Images{Path: "/volume/photos"}, nil }
-	files, err := load("finetune")
-	require.NoError(t, err)
-	s, err := input{files: files, facts: known}.resolve()
-	require.NoError(t, err)
-	require.Equal(t, uncounted, s.notes()["train.epochs"])
+	notes := func(name string) map[string]string {
+		files, err := load(name)
+		require.NoError(t, err)
+		s, err := input{files: files, facts: known}.resolve()
+		require.NoError(t, err)
+		return s.notes()
+	}
+	require.Equal(t, uncounted, notes("finetune")["train.epochs"])
+	require.Empty(t, notes("finetune")["batch.classes"])
+	require.Equal(t, uncountedSearch, notes("features")["batch.classes"])
 }
