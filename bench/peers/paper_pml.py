@@ -3,13 +3,13 @@
     python bench/peers/paper_pml.py TABLE OUT [--pixels 48] [--seed 1]
 
 The settings are those of recipes/sop/multi_similarity_baseline.yaml, with microsoft/resnet-18 as the trunk. It runs on one thread, saves a
-checkpoint in OUT after each epoch, and continues from it. OUT/scores.json gets the scores of the last step.
+checkpoint in OUT after each epoch, and continues from it. It prints the scores of the last step.
 """
 
 import argparse
 import csv
-import json
 import random
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,6 +21,8 @@ from transformers import ResNetModel
 
 CLASSES, IMAGES, SHARDS, EPOCHS, DIMENSIONS = 20, 5, 4, 60, 512
 RATE, WEIGHT_DECAY, CLIP, DECAY_EPOCHS, DECAY, HEAD_ONLY_EPOCHS = 6e-4, 1e-4, 10, 20, 0.25, 1
+MULTI_SIMILARITY = {"alpha": 17.97, "beta": 75.66, "base": 0.77}
+EPSILON = 0.39  # of the miner
 NORMALISE = v2.Normalize([0.485, 0.456, 0.406], [0.229, 0.224, 0.225])
 
 Classes = list[list[torch.Tensor]]
@@ -83,28 +85,47 @@ def score(model: Network, test: Classes, pixels: int) -> dict[str, float]:
     recall = hits[:, 0].mean()
     residuals = torch.zeros(len(test)).index_add(0, y, hits[:, 0] - recall)
     return {
-        "recall_at_1": recall.item(),
-        "recall_at_1_standard_error": (residuals.norm() / len(y)).item(),
-        "map_at_r": (hits * hits.cumsum(1) / rank * (rank <= relevant) / relevant).sum(1).mean().item(),
+        "R@1": recall.item(),
+        "SE": (residuals.norm() / len(y)).item(),
+        "MAP@R": (hits * hits.cumsum(1) / rank * (rank <= relevant) / relevant).sum(1).mean().item(),
     }
 
 
-def train_epoch(model: Network, optimizer: torch.optim.Optimizer, train: Classes, pixels: int, epoch: int) -> None:
-    augment = v2.Compose([v2.RandomResizedCrop(pixels), v2.RandomHorizontalFlip()])
-    loss = losses.MultiSimilarityLoss(alpha=17.97, beta=75.66, base=0.77)
-    miner = miners.MultiSimilarityMiner(epsilon=0.39)
+def adam(model: Network) -> torch.optim.Optimizer:
+    matrices = [p for p in model.parameters() if p.dim() > 1]
+    vectors = [p for p in model.parameters() if p.dim() == 1]
+    return torch.optim.Adam([{"params": matrices, "weight_decay": WEIGHT_DECAY}, {"params": vectors}], fused=True)
+
+
+def begin_epoch(model: Network, optimizer: torch.optim.Optimizer, epoch: int) -> None:
     model.train(epoch >= HEAD_ONLY_EPOCHS)
     model.trunk.requires_grad_(epoch >= HEAD_ONLY_EPOCHS)
     for group in optimizer.param_groups:
-        group["lr"] = RATE * DECAY ** (epoch // DECAY_EPOCHS)
+        group["lr"] = group.get("scale", 1) * RATE * DECAY ** (epoch // DECAY_EPOCHS)
+
+
+def update(optimizer: torch.optim.Optimizer, loss: torch.Tensor) -> None:
+    optimizer.zero_grad()
+    loss.backward()
+    torch.nn.utils.clip_grad_value_([p for group in optimizer.param_groups for p in group["params"]], CLIP)
+    optimizer.step()
+
+
+def train_epoch(model: Network, optimizer: torch.optim.Optimizer, train: Classes, pixels: int, epoch: int) -> float:
+    """Returns the mean loss."""
+    augment = v2.Compose([v2.RandomResizedCrop(pixels), v2.RandomHorizontalFlip()])
+    loss = losses.MultiSimilarityLoss(**MULTI_SIMILARITY)
+    miner = miners.MultiSimilarityMiner(epsilon=EPSILON)
+    begin_epoch(model, optimizer, epoch)
+    values = []
     for chosen in batches(train, sum(map(len, train)) // (CLASSES * IMAGES)):
         images = torch.stack([augment(image) for c in chosen for image in draw(train[c])])
         labels = torch.tensor(chosen).repeat_interleave(IMAGES)
         embeddings = torch.cat([model(shard) for shard in images.chunk(SHARDS)])  # batch norm sees one shard
-        optimizer.zero_grad()
-        loss(embeddings, labels, miner(embeddings, labels)).backward()
-        torch.nn.utils.clip_grad_value_(model.parameters(), CLIP)
-        optimizer.step()
+        value = loss(embeddings, labels, miner(embeddings, labels))
+        update(optimizer, value)
+        values.append(value.item())
+    return sum(values) / len(values)
 
 
 def main() -> None:
@@ -119,9 +140,7 @@ def main() -> None:
     torch.manual_seed(options.seed)
 
     model = Network().to(memory_format=torch.channels_last)
-    matrices = [p for p in model.parameters() if p.dim() > 1]
-    vectors = [p for p in model.parameters() if p.dim() == 1]
-    optimizer = torch.optim.Adam([{"params": matrices, "weight_decay": WEIGHT_DECAY}, {"params": vectors}], fused=True)
+    optimizer = adam(model)
     options.out.mkdir(parents=True, exist_ok=True)
     checkpoint = options.out / "checkpoint.pt"
     done = 0
@@ -135,12 +154,13 @@ def main() -> None:
     for epoch in range(done, EPOCHS):
         torch.manual_seed(options.seed * EPOCHS + epoch)
         random.seed(options.seed * EPOCHS + epoch)
-        train_epoch(model, optimizer, train, options.pixels, epoch)
+        loss = train_epoch(model, optimizer, train, options.pixels, epoch)
         draft = checkpoint.with_suffix(".new")
         torch.save({"model": model.state_dict(), "optimizer": optimizer.state_dict(), "epochs": epoch + 1}, draft)
         draft.replace(checkpoint)
-        print("epoch", epoch + 1, flush=True)
-    (options.out / "scores.json").write_text(json.dumps(score(model, read(options.table, "test"), options.pixels)))
+        print(f"epoch {epoch + 1}: loss {loss:.4f}", file=sys.stderr)
+    for name, value in score(model, read(options.table, "test"), options.pixels).items():
+        print(f"{name}: {100 * value:.1f}")
 
 
 if __name__ == "__main__":

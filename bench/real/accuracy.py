@@ -24,6 +24,7 @@ from statistics import mean
 from paired import METRIX
 
 PEER = Path(__file__).parent.parent / "peers" / "finetune_pml.py"
+ALLOCATOR = {"LD_PRELOAD": "libtcmalloc_minimal.so.4", "THP_MEM_ALLOC_ENABLE": "1"}
 CHOSEN_ON, TESTED_ON, PATIENCE_SECONDS = ("cars", "market"), "grocery", 7200
 
 Curve = list[dict[str, float]]  # evaluations: step, recall, map_at_r and, if the run is timed, seconds
@@ -104,8 +105,7 @@ class Bench:
 
 
 def run_peer(arguments: list[str]) -> Curve:
-    allocator = {"LD_PRELOAD": "libtcmalloc_minimal.so.4", "THP_MEM_ALLOC_ENABLE": "1"}
-    lines = subprocess.check_output([sys.executable, str(PEER), *arguments], env=os.environ | allocator, timeout=PATIENCE_SECONDS)
+    lines = subprocess.check_output([sys.executable, str(PEER), *arguments], env=os.environ | ALLOCATOR, timeout=PATIENCE_SECONDS)
     return [json.loads(line) for line in lines.splitlines()]
 
 

@@ -4,10 +4,10 @@
 
 CLONE is a clone of github.com/hungle45/PSE-Recommendor-System, whose history has the photographs. OUT/test.csv trains on half of the
 products and tests on the others. OUT/validation.csv has only the training products, a quarter of them as its test split: settings are
-chosen on that table. Needs git and Pillow.
+chosen on that table. OUT/fifth.csv is test.csv with every fifth training product. Needs git and Pillow.
 
-With --market, OUT/people3.csv and OUT/people8.csv have 3 and 8 images of each training identity, and 4 of each test identity. Defaults that
-were chosen on the products are checked on these.
+With --market, it writes two tables on which the defaults are checked. OUT/people8.csv has 8 images of each training identity, and 4 of each
+test identity. OUT/people-few.csv has as few images as the products: it trains on five sixths of all identities, and tests on the others.
 """
 
 import argparse
@@ -17,6 +17,7 @@ import io
 import subprocess
 import tarfile
 from collections import Counter
+from itertools import cycle
 from pathlib import Path
 
 from PIL import Image
@@ -73,17 +74,33 @@ def validation_split(label: str) -> str:
     return "train" if hashlib.sha256(label.encode()).digest()[0] % 4 else "test"
 
 
-def people(folder: Path, split: str, images: int) -> list[dict[str, str]]:
-    """Takes evenly spaced images of each identity, which come from different cameras."""
-    identities: dict[str, list[Path]] = {}
+def fifth(rows: list[dict[str, str]]) -> list[dict[str, str]]:
+    kept = set(sorted({row["label"] for row in rows if row["split"] == "train"})[::5])
+    return [row for row in rows if row["split"] == "test" or row["label"] in kept]
+
+
+def identities(folder: Path) -> list[list[Path]]:
+    """Returns the images of each identity, without the distractors."""
+    found: dict[int, list[Path]] = {}
     for path in sorted(folder.resolve().glob("*.jpg")):
-        identities.setdefault(path.name.split("_")[0], []).append(path)
+        found.setdefault(int(path.name.split("_")[0]), []).append(path)
+    return [paths for identity, paths in found.items() if identity > 0]
+
+
+def people(chosen: list[list[Path]], split: str, counts: list[int]) -> list[dict[str, str]]:
+    """Takes evenly spaced images of each identity, which come from different cameras. The identities take the counts in turn."""
     return [
-        {"path": str(paths[i * len(paths) // min(images, len(paths))]), "label": identity, "split": split}
-        for identity, paths in identities.items()
-        if int(identity) > 0  # the others are distractors
-        for i in range(min(images, len(paths)))
+        {"path": str(paths[i * len(paths) // min(count, len(paths))]), "label": paths[0].name.split("_")[0], "split": split}
+        for paths, count in zip(chosen, cycle(counts))
+        for i in range(min(count, len(paths)))
     ]
+
+
+def write_people(market: Path, out: Path) -> None:
+    train = identities(market / "bounding_box_train")
+    test = identities(market / "bounding_box_test")
+    write(out / "people8.csv", people(train, "train", [8]) + people(test, "test", [4]))
+    write(out / "people-few.csv", people(train + test[1::3] + test[2::3], "train", [2, 3, 3, 7]) + people(test[::3], "test", [8]))
 
 
 def main() -> None:
@@ -99,9 +116,9 @@ def main() -> None:
     write(options.out / "test.csv", rows)
     training = [row for row in rows if row["split"] == "train"]
     write(options.out / "validation.csv", [row | {"split": validation_split(row["label"])} for row in training])
-    for count in (3, 8) if options.market else ():
-        rows = people(options.market / "bounding_box_train", "train", count) + people(options.market / "bounding_box_test", "test", 4)
-        write(options.out / f"people{count}.csv", rows)
+    write(options.out / "fifth.csv", fifth(rows))
+    if options.market:
+        write_people(options.market, options.out)
 
 
 if __name__ == "__main__":
