@@ -41,6 +41,7 @@ const uncountedSearch = "the classes cannot be counted from here, so the head se
 	"with 512 classes or more, add --set loss.form=supcon --set batch.classes=128 --set batch.images=2"
 
 // searchesManyClasses reports whether the head search needs a larger batch. In its few steps, a small one shows a class to few others.
+// If the classes cannot be counted, it leaves a note.
 func (s *resolution) searchesManyClasses(key string) bool {
 	if s.Searches() && s.imagesAreElsewhere() && key == "batch.classes" {
 		s.remarks[key] = uncountedSearch
@@ -64,7 +65,7 @@ func (s *resolution) tunesOnPairs(key string) bool {
 	return s.Batch.Images == 2 && s.tunesOnSmallClasses(key)
 }
 
-// Fine-tuning of a transformer on small classes is shortened as the dataset grows. With larger classes, that loses accuracy.
+// Fine-tuning of a transformer on small classes is shortened as the dataset grows. docs/results.md says what accuracy that costs.
 const (
 	usualEpochs  = 10
 	fewestEpochs = 5
