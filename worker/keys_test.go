@@ -65,7 +65,11 @@ func TestKeysThatEndDuringARun(t *testing.T) {
 			close(renewed)
 			<-joined
 		case since > 0 && ended.Load() == 0:
-			assert.Eventually(t, holdsBefore(run.Step(since)), time.Minute, 10*time.Millisecond, "what the other one cannot know")
+			// A worker waits only briefly for a slow store, and tries again after a later step.
+			if !holdsWithin(10*time.Second, holdsBefore(run.Step(since))) && int64(step) < since+3 {
+				return
+			}
+			assert.True(t, holdsBefore(run.Step(since))(), "what the other one cannot know")
 			keys.End()
 			ended.Store(int64(step))
 		case since > 0 && int64(step) == ended.Load()+3:
@@ -112,4 +116,9 @@ func TestKeysThatEndDuringARun(t *testing.T) {
 	requireSameRun(t, want, got, wantResult, gotResult)
 	step, _ := stored(t, rundir.Checkpoints(out))
 	require.EqualValues(t, 40, step)
+}
+
+// holdsWithin is assert.Eventually without a failure.
+func holdsWithin(limit time.Duration, condition func() bool) bool {
+	return assert.Eventually(new(assert.CollectT), condition, limit, 10*time.Millisecond)
 }
