@@ -15,12 +15,11 @@ from pathlib import Path
 
 import paper_pml as paper
 import torch
-from pytorch_metric_learning import losses, miners
 from safetensors.torch import load_file
 from torchvision.io import write_png
 from torchvision.transforms import v2
 
-PIXELS, STEPS, PROXY_RATE_SCALE = 48, 24, 100
+PIXELS, STEPS = 48, 24
 SETTINGS = (
     "model.arch=resnet18 model.pretrained=microsoft/resnet-18 data.layout=auto batch.shards=1 engine.threads=1 train.eval_every_epochs=0 "
     f"data.size={PIXELS} data.resize={PIXELS} data.augment.scale=[1,1] data.augment.ratio=[1,1] data.augment.flip=0"
@@ -49,24 +48,19 @@ def train_metrix(loss: str, table: Path, name: str, settings: str) -> Path:
     return out
 
 
-def train_torch(table: Path, initial: dict[str, torch.Tensor]) -> Iterator[float]:
-    """Yields the loss of each step. It is proxy anchor if the initial weights have proxies, and otherwise multi-similarity."""
+def train_torch(name: str, table: Path, initial: dict[str, torch.Tensor]) -> Iterator[float]:
+    """Yields the loss of each step."""
     model = paper.Network()
     model.head.weight.data.copy_(initial["embedding.weight"])
-    optimizer = paper.adam(model)
-    loss = losses.MultiSimilarityLoss(**paper.MULTI_SIMILARITY)
-    miner = miners.MultiSimilarityMiner(epsilon=paper.EPSILON)
-    if "proxies" in initial:
-        loss = losses.ProxyAnchorLoss(paper.CLASSES, paper.DIMENSIONS, margin=0.1, alpha=32)
-        loss.proxies.data.copy_(initial["proxies"])
-        miner = None
-        optimizer.add_param_group({"params": [loss.proxies], "weight_decay": paper.WEIGHT_DECAY, "scale": PROXY_RATE_SCALE})
+    loss = paper.new_loss(name, paper.CLASSES)
+    for proxies in loss.parameters():
+        proxies.data.copy_(initial["proxies"])
+    optimizer = paper.adam(model, loss)
     images = torch.stack([image for members in paper.read(table, "train") for image in members])
     labels = torch.arange(paper.CLASSES).repeat_interleave(paper.IMAGES)
     for epoch in range(STEPS):
         paper.begin_epoch(model, optimizer, epoch)
-        embeddings = model(images)
-        value = loss(embeddings, labels, miner(embeddings, labels) if miner else None)
+        value = loss(model(images), labels)
         paper.update(optimizer, value)
         yield value.item()
 
@@ -81,12 +75,12 @@ def main() -> None:
     table = options.out / "batch.csv"
     write_batch(options.table, table)
     print("| loss | step | metrix | PyTorch |")
-    for loss in ("multi_similarity", "proxy_anchor"):
+    for loss in paper.LOSSES:
         untrained = train_metrix(loss, table, "initial", "train.epochs=1 optimizer.lr=1e-30")
         initial = load_file(untrained / "checkpoints/step-00000001/model.safetensors")
         log = train_metrix(loss, table, "trained", f"train.epochs={STEPS}") / "steps.jsonl"
         ours = {line["step"]: line["loss"]["total"] for line in map(json.loads, log.read_text().splitlines()) if "loss" in line}
-        for step, value in enumerate(train_torch(table, initial), start=1):
+        for step, value in enumerate(train_torch(loss, table, initial), start=1):
             print(f"| {loss} | {step} | {ours[step]:.4g} | {value:.4g} |")
 
 

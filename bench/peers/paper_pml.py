@@ -1,8 +1,8 @@
-"""Trains the multi-similarity baseline of the paper's SOP table with PyTorch and pytorch-metric-learning, for bench/real/products.py.
+"""Trains a baseline of the paper's SOP table with PyTorch and pytorch-metric-learning, for bench/real/products.py.
 
-    python bench/peers/paper_pml.py TABLE OUT [--pixels 48] [--seed 1]
+    python bench/peers/paper_pml.py TABLE OUT [--loss multi_similarity|proxy_anchor] [--pixels 48] [--seed 1]
 
-The settings are those of recipes/sop/multi_similarity_baseline.yaml, with microsoft/resnet-18 as the trunk. It runs on one thread, saves a
+The settings are those of recipes/sop/LOSS_baseline.yaml, with microsoft/resnet-18 as the trunk. It runs on one thread, saves a
 checkpoint in OUT after each epoch, and continues from it. It prints the scores of the last step.
 """
 
@@ -21,8 +21,10 @@ from transformers import ResNetModel
 
 CLASSES, IMAGES, SHARDS, EPOCHS, DIMENSIONS = 20, 5, 4, 60, 512
 RATE, WEIGHT_DECAY, CLIP, DECAY_EPOCHS, DECAY, HEAD_ONLY_EPOCHS = 6e-4, 1e-4, 10, 20, 0.25, 1
+LOSSES = ("multi_similarity", "proxy_anchor")
 MULTI_SIMILARITY = {"alpha": 17.97, "beta": 75.66, "base": 0.77}
 EPSILON = 0.39  # of the miner
+PROXY_RATE_SCALE = 100
 NORMALISE = v2.Normalize([0.485, 0.456, 0.406], [0.229, 0.224, 0.225])
 
 Classes = list[list[torch.Tensor]]
@@ -42,6 +44,24 @@ class Network(torch.nn.Module):
         pixels = NORMALISE(images / 255).contiguous(memory_format=torch.channels_last)
         features = self.trunk(pixels).last_hidden_state
         return torch.nn.functional.normalize(self.head(features.mean((2, 3)) + features.amax((2, 3))))
+
+
+class MultiSimilarity(torch.nn.Module):
+    """The loss with its miner."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.loss = losses.MultiSimilarityLoss(**MULTI_SIMILARITY)
+        self.miner = miners.MultiSimilarityMiner(epsilon=EPSILON)
+
+    def forward(self, embeddings: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
+        return self.loss(embeddings, labels, self.miner(embeddings, labels))
+
+
+def new_loss(name: str, classes: int) -> torch.nn.Module:
+    if name == "proxy_anchor":
+        return losses.ProxyAnchorLoss(classes, DIMENSIONS, margin=0.1, alpha=32)
+    return MultiSimilarity()
 
 
 def read(table: Path, split: str) -> Classes:
@@ -91,10 +111,13 @@ def score(model: Network, test: Classes, pixels: int) -> dict[str, float]:
     }
 
 
-def adam(model: Network) -> torch.optim.Optimizer:
+def adam(model: Network, loss: torch.nn.Module) -> torch.optim.Optimizer:
     matrices = [p for p in model.parameters() if p.dim() > 1]
     vectors = [p for p in model.parameters() if p.dim() == 1]
-    return torch.optim.Adam([{"params": matrices, "weight_decay": WEIGHT_DECAY}, {"params": vectors}], fused=True)
+    optimizer = torch.optim.Adam([{"params": matrices, "weight_decay": WEIGHT_DECAY}, {"params": vectors}], fused=True)
+    for proxies in loss.parameters():
+        optimizer.add_param_group({"params": [proxies], "weight_decay": WEIGHT_DECAY, "scale": PROXY_RATE_SCALE})
+    return optimizer
 
 
 def begin_epoch(model: Network, optimizer: torch.optim.Optimizer, epoch: int) -> None:
@@ -111,18 +134,16 @@ def update(optimizer: torch.optim.Optimizer, loss: torch.Tensor) -> None:
     optimizer.step()
 
 
-def train_epoch(model: Network, optimizer: torch.optim.Optimizer, train: Classes, pixels: int, epoch: int) -> float:
+def train_epoch(model: Network, loss: torch.nn.Module, optimizer: torch.optim.Optimizer, train: Classes, pixels: int, epoch: int) -> float:
     """Returns the mean loss."""
     augment = v2.Compose([v2.RandomResizedCrop(pixels), v2.RandomHorizontalFlip()])
-    loss = losses.MultiSimilarityLoss(**MULTI_SIMILARITY)
-    miner = miners.MultiSimilarityMiner(epsilon=EPSILON)
     begin_epoch(model, optimizer, epoch)
     values = []
     for chosen in batches(train, sum(map(len, train)) // (CLASSES * IMAGES)):
         images = torch.stack([augment(image) for c in chosen for image in draw(train[c])])
         labels = torch.tensor(chosen).repeat_interleave(IMAGES)
         embeddings = torch.cat([model(shard) for shard in images.chunk(SHARDS)])  # batch norm sees one shard
-        value = loss(embeddings, labels, miner(embeddings, labels))
+        value = loss(embeddings, labels)
         update(optimizer, value)
         values.append(value.item())
     return sum(values) / len(values)
@@ -132,6 +153,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("table", type=Path)
     parser.add_argument("out", type=Path)
+    parser.add_argument("--loss", choices=LOSSES, default=LOSSES[0])
     parser.add_argument("--pixels", type=int, default=48)
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
@@ -139,26 +161,28 @@ def main() -> None:
     torch.set_flush_denormal(True)
     torch.manual_seed(options.seed)
 
+    train = read(options.table, "train")
     model = Network().to(memory_format=torch.channels_last)
-    optimizer = adam(model)
+    loss = new_loss(options.loss, len(train))
+    optimizer = adam(model, loss)
     options.out.mkdir(parents=True, exist_ok=True)
     checkpoint = options.out / "checkpoint.pt"
     done = 0
     if checkpoint.is_file():
         state = torch.load(checkpoint)
         model.load_state_dict(state["model"])
+        loss.load_state_dict(state["loss"])
         optimizer.load_state_dict(state["optimizer"])
         done = state["epochs"]
 
-    train = read(options.table, "train")
     for epoch in range(done, EPOCHS):
         torch.manual_seed(options.seed * EPOCHS + epoch)
         random.seed(options.seed * EPOCHS + epoch)
-        loss = train_epoch(model, optimizer, train, options.pixels, epoch)
+        mean = train_epoch(model, loss, optimizer, train, options.pixels, epoch)
         draft = checkpoint.with_suffix(".new")
-        torch.save({"model": model.state_dict(), "optimizer": optimizer.state_dict(), "epochs": epoch + 1}, draft)
+        torch.save({"model": model.state_dict(), "loss": loss.state_dict(), "optimizer": optimizer.state_dict(), "epochs": epoch + 1}, draft)
         draft.replace(checkpoint)
-        print(f"epoch {epoch + 1}: loss {loss:.4f}", file=sys.stderr)
+        print(f"epoch {epoch + 1}: loss {mean:.4f}", file=sys.stderr)
     for name, value in score(model, read(options.table, "test"), options.pixels).items():
         print(f"{name}: {100 * value:.1f}")
 
