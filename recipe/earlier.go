@@ -253,7 +253,6 @@ func (s *resolution) earlierTraining(ofFeatures bool) []pin {
 				s.Model.Search = "auto"
 			}
 		})},
-		{key: "train.epochs", upTo: 4, when: s.auto["train.epochs"] != "", decide: then(func() { s.Train.Epochs = usualEpochs })},
 		{key: "batch.images", upTo: 4, when: true},
 		{key: "batch.classes", upTo: 4, when: true, final: true, decide: then(func() { ownShards = s.fitEarlierBatch() })},
 		{key: "optimizer.lr_batch_size", upTo: 3, when: true},

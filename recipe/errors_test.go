@@ -138,7 +138,7 @@ func TestOverrideSentences(t *testing.T) {
 func TestValidateInCode(t *testing.T) {
 	r := Default()
 	r.Train.Epochs = 0
-	require.EqualError(t, r.Validate(), "recipe: train.epochs is 0; it must be a whole number from 1 to 1000000, or auto")
+	require.EqualError(t, r.Validate(), "recipe: train.epochs is 0; it must be a whole number from 1 to 1000000")
 	r = Default()
 	r.Batch.Shards = 3
 	require.ErrorContains(t, r.Validate(), "batch.shards is 3; it must divide batch.classes, which is 16")

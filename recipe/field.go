@@ -62,11 +62,6 @@ func (f field) orAuto(value string) field {
 		f.schema = schema{"enum": append(names, value)}
 		return f
 	}
-	if value != "0" {
-		f.schema["type"] = []string{"integer", "string"}
-		f.schema["pattern"] = "^" + value + "$"
-		return f
-	}
 	f.schema["minimum"] = 0
 	return f
 }

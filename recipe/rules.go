@@ -141,8 +141,6 @@ func rules() []rule {
 
 		// The length of the run.
 		{key: "train.epochs", value: "10", when: whenPretrained, applies: pretrained, set: to("10")},
-		{key: "train.epochs", value: "10, or [down to 5](../finetune.md#many-classes-with-few-images) for a pretrained transformer on many small classes", when: "it is `auto`",
-			applies: func(s R, key string) bool { return s.auto[key] != "" }, set: R.fitEpochs, from: R.epochsOrigin},
 
 		// The shards of the batch.
 		{key: "batch.micro", value: "lowered with the batch", when: whenFewClasses, reach: ofBase, applies: R.baseIsTooLarge, set: R.fitBase, change: fitted},
@@ -169,8 +167,6 @@ func rules() []rule {
 			set: func(s R, _ string) { s.Optimizer.ProxyLRScale = min(s.publishedProxyScale(), 10) }},
 		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a trunk with batch norm and [large weights](../finetune.md#the-trunks-learning-rate)",
 			when: whenPretrained, applies: pretrained, set: func(s R, _ string) { s.Optimizer.TrunkLRScale = s.defaultTrunkScale() }},
-		{key: "optimizer.trunk_lr_scale", value: "0.1 divided by `train.epochs`, or by the epochs of `auto` if those are more", when: "`train.epochs` is below 10, and `auto` would be, too",
-			applies: R.isShortened, set: R.makeUpForFewerEpochs},
 		{key: "optimizer.trunk_lr_scale", value: "such that a pretrained trunk's learning rate does not grow beyond 4 times its default",
 			when: whenLarger + ", `optimizer.lr_scaling` is `auto`, and the optimizer is Adam", reach: ofBase, applies: R.limitsTrunkRate, set: R.limitTrunkRate, change: scaled},
 		{key: "optimizer.betas", value: "raised to the power of the batch size's growth, but at least 0.8 and 0.95", when: whenLarger, reach: ofBase,

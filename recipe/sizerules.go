@@ -1,10 +1,6 @@
 package recipe
 
-import (
-	"fmt"
-	"math"
-	"slices"
-)
+import "slices"
 
 // The rules that follow the size of the dataset. docs/results.md measures them under "Thousands of products".
 
@@ -26,13 +22,6 @@ func (s *resolution) classSizes() []int {
 
 func (s *resolution) trainingClasses() int { return len(s.classSizes()) }
 
-func (s *resolution) trainingImages() (images int) {
-	for _, size := range s.classSizes() {
-		images += size
-	}
-	return images
-}
-
 // manyClasses is the number from which a batch takes more classes with fewer images each.
 const manyClasses = 512
 
@@ -52,8 +41,16 @@ func (s *resolution) searchesManyClasses(key string) bool {
 // usualImages is the default of batch.images.
 const usualImages = 4
 
+// uncountedTuning is the note of fine-tuning in a Job whose images only the cluster can read.
+const uncountedTuning = "the images cannot be counted from here, so the batch does not follow the sizes of the classes; " +
+	"with 512 classes or more, most of which have fewer than 4 images, add --set batch.classes=32 --set batch.images=2"
+
 // tunesOnSmallClasses reports whether most classes would have to repeat images to fill their part of the usual batch.
-func (s *resolution) tunesOnSmallClasses(string) bool {
+// If the images cannot be counted, it leaves a note.
+func (s *resolution) tunesOnSmallClasses(key string) bool {
+	if s.fineTuned() && s.imagesAreElsewhere() && key == "batch.images" {
+		s.remarks[key] = uncountedTuning
+	}
 	if !s.fineTuned() || s.trainingClasses() < manyClasses {
 		return false
 	}
@@ -63,53 +60,4 @@ func (s *resolution) tunesOnSmallClasses(string) bool {
 
 func (s *resolution) tunesOnPairs(key string) bool {
 	return s.Batch.Images == 2 && s.tunesOnSmallClasses(key)
-}
-
-// Fine-tuning of a transformer on small classes is shortened as the dataset grows. docs/results.md says what accuracy that costs.
-const (
-	usualEpochs  = 10
-	fewestEpochs = 5
-	enoughImages = 25_000 // that a run trains on, over all epochs
-)
-
-func (s *resolution) fittedEpochs() int {
-	if s.arch().Patch == 0 || !s.tunesOnPairs("") {
-		return usualEpochs
-	}
-	epochs := int(math.Round(enoughImages / float64(s.trainingImages())))
-	return max(fewestEpochs, min(epochs, usualEpochs))
-}
-
-// uncounted is the note of a Job whose images only the cluster can read.
-const uncounted = "the images cannot be counted from here, so the batch and the epochs do not follow the sizes of the classes; " +
-	"if most have fewer than 4 images, set the values of docs/finetune.md yourself"
-
-func (s *resolution) fitEpochs(key string) {
-	s.Train.Epochs = s.fittedEpochs()
-	if s.imagesAreElsewhere() && s.fineTuned() {
-		s.remarks[key] = uncounted
-	}
-}
-
-func (s *resolution) epochsOrigin(string) string {
-	if s.Train.Epochs == usualEpochs {
-		return ""
-	}
-	return fmt.Sprintf("auto, for %d training images in %d classes", s.trainingImages(), s.trainingClasses())
-}
-
-// shortening is the factor by which the run is shorter than usual, as far as the size of the dataset explains that.
-func (s *resolution) shortening() float64 {
-	length := s.length()
-	if length.Steps > 0 {
-		return 1
-	}
-	return float64(usualEpochs) / float64(max(length.Epochs, s.fittedEpochs()))
-}
-
-func (s *resolution) isShortened(string) bool { return s.shortening() > 1 }
-
-// makeUpForFewerEpochs raises the trunk's learning rate by the factor by which the run is shortened.
-func (s *resolution) makeUpForFewerEpochs(string) {
-	s.Optimizer.TrunkLRScale = rounded(s.defaultTrunkScale() * s.shortening())
 }

@@ -31,33 +31,22 @@ func TestTheHeadSearchGrowsWithTheDataset(t *testing.T) {
 	}
 }
 
-func TestFineTuningFollowsTheDataset(t *testing.T) {
+func TestTheBatchOfFineTuningFollowsTheDataset(t *testing.T) {
 	const usual = "16x4, 10 epochs at 1e-05"
 	for _, c := range []struct {
 		classes, images int
 		set, want       string
 	}{
-		{1315, 2, "", "32x2, 10 epochs at 1e-05"},
-		{1316, 2, "", "32x2, 9 epochs at 1.11e-05"},
-		{1400, 3, "", "32x2, 6 epochs at 1.67e-05"},
-		{100, 4000, "", usual},
-		{3000, 4, "", usual},
-		{3000, 4, "train.epochs=5", "16x4, 5 epochs at 1e-05"},
 		{511, 3, "", usual},
 		{512, 3, "", "32x2, 10 epochs at 1e-05"},
 		{512, 4, "", usual},
-		{3000, 3, "", "32x2, 5 epochs at 2e-05"},
+		{100, 4000, "", usual},
+		{30000, 2, "", "32x2, 10 epochs at 1e-05"},
 		{3000, 3, "version=4", usual},
 		{3000, 3, "batch.images=4", usual},
-		{3000, 3, "train.epochs=8", "32x2, 8 epochs at 1.25e-05"},
-		{3000, 3, "train.epochs=2", "32x2, 2 epochs at 2e-05"},
-		{3000, 3, "train.epochs=40", "32x2, 40 epochs at 1e-05"},
-		{3000, 3, "train.steps=9000", "32x2, 5 epochs at 1e-05"},
-		{3000, 3, "optimizer.trunk_lr_scale=0.005", "32x2, 5 epochs at 5e-06"},
-		{3000, 3, "batch.classes=512", "512x2, 5 epochs at 4e-05"},
+		{3000, 3, "train.epochs=5", "32x2, 5 epochs at 1e-05"},
+		{3000, 3, "batch.classes=512", "512x2, 10 epochs at 4e-05"},
 		{3000, 3, "model.pretrained=a/resnet", "32x2, 10 epochs at 0.0004"},
-		{3000, 3, "version=4 train.epochs=5 batch.classes=32 batch.images=2", "32x2, 5 epochs at 1e-05"},
-		{3000, 3, "version=4 train.epochs=5", "16x4, 5 epochs at 1e-05"},
 		{3000, 3, `model.pretrained=""`, "16x4, 10 epochs at 0.001"},
 		{3000, 3, `model.pretrained="" version=4`, "16x4, 10 epochs at 0.001"},
 	} {
@@ -86,15 +75,6 @@ func TestOnlyTheRecipesForOwnImagesFollowTheDataset(t *testing.T) {
 	require.ElementsMatch(t, []string{"features", "finetune"}, followers)
 }
 
-func TestOwnRecipesKeepTenEpochsUnlessTheyAskForAuto(t *testing.T) {
-	path := writeRecipes(t, map[string]string{"own.yaml": "model: {pretrained: a/vit}"}) + "/own.yaml"
-	for setting, want := range map[string]int{"seed=1": 10, "train.epochs=auto": 5} {
-		r, _, _, err := Resolve(path, []string{setting}, world{classes: 4000, images: 3, aspect: 1}.facts(t))
-		require.NoError(t, err)
-		require.Equal(t, want, r.Train.Epochs, setting)
-	}
-}
-
 func TestImagesThatCannotBeCountedGetANote(t *testing.T) {
 	known := world{}.facts(t)
 	known.Images = func(*Recipe) (facts.Images, error) { return facts.Images{Path: "/volume/photos"}, nil }
@@ -105,7 +85,7 @@ func TestImagesThatCannotBeCountedGetANote(t *testing.T) {
 		require.NoError(t, err)
 		return s.notes()
 	}
-	require.Equal(t, uncounted, notes("finetune")["train.epochs"])
+	require.Equal(t, uncountedTuning, notes("finetune")["batch.images"])
 	require.Empty(t, notes("finetune")["batch.classes"])
 	require.Equal(t, uncountedSearch, notes("features")["batch.classes"])
 }

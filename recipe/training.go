@@ -35,7 +35,7 @@ type Schedule struct {
 
 // Train says how long a run trains, and when it evaluates and writes checkpoints.
 type Train struct {
-	Epochs               int    // number of epochs; "auto" takes 10, or down to 5 for a pretrained transformer on many small classes
+	Epochs               int    // number of epochs
 	Steps                int64  // number of steps; if not 0, it is used instead of train.epochs
 	EvalEveryEpochs      int    // epochs between evaluations; 0 evaluates only at the end
 	EvalEverySteps       int64  // steps between additional evaluations; 0 makes none
@@ -89,7 +89,7 @@ func (s *Schedule) fields() []field {
 
 func (t *Train) fields() []field {
 	return []field{
-		intField("epochs", &t.Epochs, 1, maxEpochs).initially(60).orAuto("auto"),
+		intField("epochs", &t.Epochs, 1, maxEpochs).initially(60),
 		intField("steps", &t.Steps, 0, maxCount),
 		intField("eval_every_epochs", &t.EvalEveryEpochs, 0, maxEpochs).initially(1),
 		intField("eval_every_steps", &t.EvalEverySteps, 0, maxCount),

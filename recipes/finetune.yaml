@@ -15,5 +15,5 @@ model:
 loss: {form: supcon}
 optimizer: {lr_batch_size: 64} # another batch size scales the learning rate
 schedule: {name: cosine, warmup_epochs: 1}
-train: {epochs: auto, eval_every_epochs: 1} # 10 epochs, or down to 5 on many small classes
+train: {epochs: 10, eval_every_epochs: 1}
 eval: {recall: [1, 2, 4, 8]}

@@ -89,7 +89,8 @@ CONTRASTIVE = paper("contrastive")
 A1 = "model.pretrained=timm/resnet18.a1_in1k"
 PAIRS = Run("images-2", "finetune", "validation.csv", f"{A1} {SHORT}")
 FINETUNE = PAIRS.changed("images-4", "batch.images=4")
-DINO = Run("dino-5-k2-rate2", "finetune", "validation.csv", "data.size=42 train.eval_every_epochs=0")
+HALF_TIME = "train.epochs=5 optimizer.trunk_lr_scale=0.02"
+DINO = Run("dino-5-k2-rate2", "finetune", "validation.csv", f"data.size=42 train.eval_every_epochs=0 {HALF_TIME}")
 DINO_TEST = Run("dino-test", "finetune", "test.csv", f"data.size={products_time.PIXELS}")
 DINO_PEOPLE = Run("dino-people-10", "finetune", "people8.csv", "data.size=42 data.width=28 train.eval_every_epochs=0")
 DINO_FEW = Run("dino-few", "finetune", "people-few.csv", DINO_PEOPLE.settings)
@@ -113,16 +114,21 @@ TABLES = {
     "Images per class, with a ResNet-18": [FINETUNE, PAIRS],
     "Fine-tuning DINOv2, on the validation products": [
         DINO,
-        DINO.changed("dino-5-k4-rate2", "batch.images=4 train.epochs=5 optimizer.trunk_lr_scale=0.02"),
+        DINO.changed("dino-5-k4-rate2", "batch.images=4"),
         DINO.changed("dino-5-k2-rate1", "optimizer.trunk_lr_scale=0.01"),
     ],
-    AGAINST_TIME: [DINO_TEST.changed("dino-test-10", "batch.images=4"), DINO_TEST],
+    AGAINST_TIME: [DINO_TEST.changed("dino-test-10", "batch.images=4"), DINO_TEST, DINO_TEST.changed("dino-test-5", HALF_TIME)],
     "Fine-tuning DINOv2, on Market-1501": [
         DINO_PEOPLE,
-        DINO_PEOPLE.changed("dino-people", "train.epochs=5 optimizer.trunk_lr_scale=0.02"),
+        DINO_PEOPLE.changed("dino-people", HALF_TIME),
         DINO_PEOPLE.changed("dino-people-rate4", "train.epochs=5 optimizer.trunk_lr_scale=0.04"),
     ],
-    "Fine-tuning DINOv2, on few images of Market-1501": [DINO_FEW.changed("dino-few-10", "batch.images=4"), DINO_FEW],
+    "Fine-tuning DINOv2, on few images of Market-1501": [
+        DINO_FEW.changed("dino-few-10", "batch.images=4"),
+        DINO_FEW,
+        DINO_FEW.changed("dino-few-5", HALF_TIME),
+        DINO_FEW.changed("dino-few-batch32", f"{HALF_TIME} batch.classes=16"),
+    ],
     "A large batch, on the validation products": remedies(*batches(Run("scratch-small", SCRATCH, "validation.pack"), 512)),
     "A large batch, on the test products": batches(Run("test-scratch-small", SCRATCH, "test.pack", "train.epochs=40"), 512),
     "A large batch, on Market-1501": batches(Run("market-small", str(HERE / "scaling/market.yaml"), "market.pack", "train.epochs=24"), 256),

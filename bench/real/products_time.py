@@ -11,8 +11,8 @@ from accuracy import PATIENCE_SECONDS, TRUNKS, Bench, Curve, evaluations, percen
 
 PIXELS = 42
 PROGRAMS = {"metrix": "metrix, defaults", "peer": "timm + pytorch-metric-learning"}
-# The peer gets the loss, the trunk's rate and the batch that the validation products chose for metrix.
-PEER_SETTINGS = ["supcon", "2e-5", "frozen", "--images=2"]
+# The peer gets the loss, the trunk's rate and the batch of metrix's defaults.
+PEER_SETTINGS = ["supcon", "1e-5", "frozen", "--images=2"]
 
 
 def follow(command: list[str], out: Path) -> Curve:
