@@ -11,7 +11,7 @@ import (
 // AboutClassSizes names the settings that do not suit the numbers of images in the training classes.
 func (d *Plan) AboutClassSizes(r *recipe.Recipe, train *dataset.Split) []string {
 	classes := train.ByClass()
-	return slices.Concat(d.longTail(r, classes, len(train.Images)), d.hardNegatives(r, classes))
+	return slices.Concat(d.longTail(r, classes, len(train.Images)), d.singleImages(r, classes), d.hardNegatives(r, classes))
 }
 
 // hardNegatives advises against multi-similarity where docs/results.md has measured its loss: a large batch of small classes.
@@ -31,22 +31,49 @@ func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 }
 
 // longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
-func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, all int) (advice []string) {
+func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, all int) []string {
 	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // of a class in an epoch
-	largest, unseen, single := 0, 0, 0
+	largest, unseen := 0, 0
 	for _, images := range classes {
-		largest, unseen = max(largest, len(images)), unseen+max(0, len(images)-drawn)
+		largest = max(largest, len(images))
+		unseen += max(0, len(images)-drawn)
+	}
+	if largest <= 10*drawn || 4*unseen <= all {
+		return nil
+	}
+	return []string{fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
+		"all images; train for more epochs, or split the largest classes", drawn, largest, 100*unseen/all)}
+}
+
+// singleImages warns of classes without a positive pair. The remedy depends on whether the dataset or its split is the cause.
+func (d *Plan) singleImages(r *recipe.Recipe, classes [][]int) []string {
+	single := 0
+	for _, images := range classes {
 		if len(images) == 1 {
 			single++
 		}
 	}
-	if largest > 10*drawn && 4*unseen > all {
-		advice = append(advice, fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
-			"all images; train for more epochs, or split the largest classes", drawn, largest, 100*unseen/all))
+	if r.Batch.Images == 1 || 4*single <= len(classes) {
+		return nil
 	}
-	if r.Batch.Images > 1 && 4*single > len(classes) {
-		advice = append(advice, fmt.Sprintf("%d %% of the classes of a batch have a single image, whose only positives are its own augmentations; leave them "+
-			"out, or take a loss with proxies and batch.images: 1", 100*single/len(classes)))
+	remedy := "leave them out, or take a loss with proxies and batch.images: 1"
+	if 2*d.Data.singleBySplit > single {
+		remedy = "most have more images, which are held out; --protocol new holds out whole classes instead"
 	}
-	return advice
+	return []string{fmt.Sprintf("%d %% of the classes of a batch have a single image, whose only positives are its own augmentations; %s",
+		100*single/len(classes), remedy)}
+}
+
+// singleBySplit counts the classes that have one image in train, and more in the pool from which it was selected.
+func singleBySplit(pool, train *dataset.Split) (n int) {
+	sizes := make(map[string]int, len(pool.Classes))
+	for _, image := range pool.Images {
+		sizes[pool.Classes[image.Class]]++
+	}
+	for class, images := range train.ByClass() {
+		if len(images) == 1 && sizes[train.Classes[class]] > 1 {
+			n++
+		}
+	}
+	return n
 }

@@ -36,6 +36,9 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	}
 	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: plan.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
 	data.all = len(plan.Pool.Images)
+	if !plan.Given {
+		data.singleBySplit = singleBySplit(plan.Pool, train)
+	}
 	data.tested = count(heldOut(plan, plan.Test))
 	if r.Searches() {
 		data.folded, data.queries, data.gallery = count(plan.Pool.Select(plan.Test.Train)), len(plan.Test.Queries), len(plan.Test.Gallery)

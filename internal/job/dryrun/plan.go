@@ -61,6 +61,8 @@ type Data struct {
 	gallery int   // of a head search, whose Test has only the queries
 	queries int   // of the test images, if the others are the gallery
 	decoded int64 // bytes of a training image in the loader's cache, on average; 0 for a pack, which has none
+
+	singleBySplit int // training classes that have one image because their others are held out
 }
 
 type Batch struct {
