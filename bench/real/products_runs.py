@@ -103,7 +103,7 @@ TABLES = {
     "The head search, on the test products": head_search("search-test", "test.csv"),
     "The head search, on the validation products": other_searches(*head_search("search-validation", "validation.csv")),
     "The head search, on Market-1501": head_search("search-people", "people8.csv"),
-    "The paper's table, multi-similarity": paper("multi_similarity", seeds=2),
+    "The paper's table, multi-similarity": paper("multi_similarity", seeds=3),
     "The paper's table, proxy anchor": [*PROXY_ANCHOR, PROXY_ANCHOR[0].changed("fifth-proxy_anchor_frozen", f"{FROZEN_NORM} {SLOW_TRUNK}")],
     "The paper's table, contrastive": CONTRASTIVE,
     "The paper's table, contrastive with frozen batch norm": [
@@ -141,6 +141,8 @@ TABLES = {
 PEERS = {
     "The paper's table, multi-similarity in PyTorch, seed 1": Peer("fifth-peer", "paper_pml.py", "fifth.csv"),
     "The paper's table, multi-similarity in PyTorch, seed 2": Peer("fifth-peer-s2", "paper_pml.py", "fifth.csv", "--seed=2"),
+    "The paper's table, multi-similarity in PyTorch, seed 3": Peer("fifth-peer-s3", "paper_pml.py", "fifth.csv", "--seed=3"),
+    "The paper's table, proxy anchor in PyTorch": Peer("fifth-peer-proxy_anchor", "paper_pml.py", "fifth.csv", "--loss=proxy_anchor"),
     "The paper's table, the losses of both programs on one batch": Peer("lockstep", "lockstep_pml.py", "fifth.csv"),
     "Fine-tuning DINOv2, on Cars196 in PyTorch": Peer("tokens", "fewer_tokens_pml.py", "cars.csv"),
 }
