@@ -96,14 +96,10 @@ class Experiment:
         change = paired_cells(*folders, program=self.program(runs[0])) if runs != baselines else [""] * 4
         row(name, self.result(runs[0])["steps"], self.cpu_seconds(runs[0]), *percent, *change)
 
-    def print_seed_error(self, runs: list[Run], baselines: list[Run]) -> None:
-        """Prints the standard errors of the mean over seeds, which cover the variance between trainings."""
-        scores = list(zip(*map(self.scores, runs), strict=True))
-        before = zip(*map(self.scores, baselines), strict=True)
-        changes = [[a - b for a, b in zip(own, other, strict=True)] for own, other in zip(scores, before, strict=True)]
-        recall, map_at_r, *of_changes = (f"{stdev(values) / len(values) ** 0.5:.1f}" for values in scores + changes)
-        recall_change, map_change = of_changes if runs != baselines else ["", ""]
-        row("SE over the seeds", "", "", recall, map_at_r, "", recall_change, "", map_change)
+    def print_seed_error(self, runs: list[Run]) -> None:
+        """Prints the standard errors of the mean scores, from the variance between seeds."""
+        errors = [f"{stdev(values) / len(runs) ** 0.5:.1f}" for values in zip(*map(self.scores, runs), strict=True)]
+        row("SE over the seeds", "", "", *errors, "", "", "", "")
 
     def print_table(self, title: str, runs: list[Run]) -> None:
         print(f"\n{title}")
@@ -114,7 +110,7 @@ class Experiment:
                 self.print_row(run.name, [run], [baseline])
             if len(seeds) > 1:
                 self.print_row(f"mean of {len(seeds)} seeds", seeds, finished[0])
-                self.print_seed_error(seeds, finished[0])
+                self.print_seed_error(seeds)
 
     def perform(self, task: Run | Peer) -> None:
         if isinstance(task, Peer):
