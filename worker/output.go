@@ -75,8 +75,8 @@ func (o *output) beginLog(ctx context.Context, g *generation) error {
 		return nil
 	}
 	o.events = append(o.events, tfevents.Begin(int64(o.step)+1)...)
-	// The upload to an object store follows a checkpoint that is due. In the background, that would delay it by some steps, and workers
-	// who have just joined cannot replace the earlier lines.
+	// Workers who have just joined lack the earlier lines, so an object store must get them before the next step. The upload
+	// begins only after a due checkpoint is written, which is why that is not left to the background here.
 	err := o.attempt(ctx, g, o.cfg.Kept != nil)
 	if n := g.journal.Damaged; n > 0 {
 		o.log.Warn("lines of the step log are damaged: their records are lost, and nothing else", "lines", n, "log", rundir.JournalFile(o.cfg.Out))
