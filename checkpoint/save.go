@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	temporary = ".tmp-" // being written, or left by a save that was killed
-	retired   = ".old-" // being deleted
+	temporary = ".tmp-"        // being written, or left by a save that was killed
+	retired   = disk.Discarded // being deleted
 	leftover  = time.Minute
 )
 
@@ -105,7 +105,7 @@ func alreadyThere(final string, m Manifest) (bool, error) {
 		return false, err
 	}
 	if err != nil || old.Step != m.Step {
-		return false, discard(final)
+		return false, disk.Discard(final)
 	}
 	if (old.RecipeHash != m.RecipeHash || old.Seed != m.Seed) && (m.Continues == nil || !m.Continues(old.Recipe)) {
 		return false, fmt.Errorf("it holds this step of another recipe (run %s); choose another folder or delete that one", old.Run)
@@ -167,7 +167,7 @@ func publish(dir, temp, final string) error {
 		return err
 	}
 	if err := disk.Sync(dir); err != nil {
-		return errors.Join(err, discard(final))
+		return errors.Join(err, disk.Discard(final))
 	}
 	return nil
 }
@@ -193,23 +193,11 @@ func prune(dir string, step int64, keep int) error {
 		if _, err := readManifest(s.path); errors.Is(err, ErrNewer) {
 			continue
 		}
-		if err := discard(s.path); err != nil {
+		if err := disk.Discard(s.path); err != nil {
 			return fmt.Errorf("saved, but an old checkpoint could not be deleted: %w", err)
 		}
 	}
 	return nil
-}
-
-// discard deletes a checkpoint. It is renamed first, so that it is never seen half deleted.
-func discard(path string) error {
-	aside := filepath.Join(filepath.Dir(path), retired+filepath.Base(path))
-	if err := os.RemoveAll(aside); err != nil {
-		return err
-	}
-	if err := os.Rename(path, aside); err != nil {
-		return err
-	}
-	return os.RemoveAll(aside)
 }
 
 // removeLeftovers deletes what killed saves left: folders being deleted, and temporary folders in which

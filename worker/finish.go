@@ -17,6 +17,11 @@ import (
 // the others wait for its word, so that nobody is missed while that is going on. Should rank 0 die
 // before, the next generation has another. The result counts also if no coordinator is left to be told.
 func (t *trainer) finish(ctx context.Context, g *generation) error {
+	if g.Rank == 0 {
+		if err := t.out.secureBest(ctx, g); err != nil {
+			return err
+		}
+	}
 	if err := t.test(ctx, g); err != nil {
 		return err
 	}

@@ -97,6 +97,9 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 	} else {
 		defer func() { t.evaluated = false }() // whether rank 0 came to write it down is not known here
 	}
+	if err := t.out.returnForBest(plan.Members[0].Worker); err != nil {
+		return err
+	}
 	if err := t.catchUp(); err != nil {
 		return err
 	}
@@ -118,6 +121,9 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 	t.out.writes, t.out.current = rank == 0, true
 	t.out.checkpoint = t.out.checkpoint || rank == 0 && t.out.wanted && t.step > 0
 	t.log.Info("generation begins", "generation", g.number, "rank", rank, "workers", g.World, "shards", g.Own.Count, "step", t.step)
+	if rank == 0 && t.out.lacksBest() && !t.out.recoverBest() {
+		t.log.Warn("the output folder lacks the best model so far; the run fails at its end unless a later model is better", "step", t.best.BestAt)
+	}
 	if err := t.out.beginLog(ctx, g); err != nil {
 		return err
 	}

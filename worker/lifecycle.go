@@ -174,6 +174,11 @@ func (t *trainer) result() *Result {
 	best := t.cfg.folder.Address(rundir.Best(t.cfg.Out))
 	if records, err := rundir.ReadJournal(t.cfg.Out); err == nil { // otherwise rank 0 wrote it elsewhere
 		rundir.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
+		for _, rec := range records { // a run that resumed after its last step has computed no loss
+			if rec.Step == t.step && rec.Loss != nil {
+				r.FinalLoss = *rec.Loss
+			}
+		}
 	}
 	if r.Best == nil && t.best.Best >= 0 && t.findings != nil { // its line is damaged
 		if r.Best = t.storedBest(); r.Best != nil {

@@ -17,6 +17,7 @@ import (
 type output struct {
 	*state
 	writes  bool      // this worker was rank 0 of the last generation that began
+	writer  string    // the worker that was rank 0 of the last generation
 	current bool      // the run has not gone on without this worker since
 	wanted  bool      // a checkpoint, as soon as the workers have compared their states
 	askedAt time.Time // when it last asked for a generation in which they do
@@ -101,7 +102,7 @@ func (o *output) yield(current context.Context, g *generation) {
 }
 
 // deliver writes what is due, unless the folder could not be written a moment ago. The best model and checkpoints follow in the background.
-// An error says that this worker is not to write, or cannot get at its own state; any other is a fault, which the alarm tells.
+// An error says that this worker is not to write, cannot get at its own state, or cannot deliver the best model; any other is a fault, which the alarm tells.
 func (o *output) deliver(ctx context.Context, g *generation) error { return o.attempt(ctx, g, false) }
 
 // attempt is deliver, which may also wait for the best model and the checkpoint. While there is a fault it always does, to learn whether that is over.
@@ -133,7 +134,7 @@ func (o *output) attempt(ctx context.Context, g *generation, wait bool) error {
 	switch {
 	case errors.Is(err, rundir.ErrCopying):
 		return nil
-	case errors.Is(err, rundir.ErrReplaced):
+	case errors.Is(err, rundir.ErrReplaced), errors.Is(err, rundir.ErrBestLost):
 		return err
 	case err == nil:
 		o.commit()
@@ -205,6 +206,9 @@ func (o *output) handIn(ctx context.Context) error {
 	defer release()
 	if !first && !o.writes {
 		return nil
+	}
+	if !o.writes && o.lacksBest() {
+		return fmt.Errorf("a checkpoint would name the best model of step %d, which has not reached the output folder", o.best.BestAt)
 	}
 	g := &generation{journal: o.cfg.folder.Journal()}
 	o.checkpoint = true

@@ -20,6 +20,7 @@ import (
 type saving struct {
 	best       *snapshot // nil once it is written
 	checkpoint *contents
+	bestStep   int64               // of the best model that the checkpoint names
 	hashed     []checkpoint.Tensor // those of the checkpoint that make the parameter hash
 
 	written atomic.Int64 // MiB
@@ -75,7 +76,7 @@ func (s *saving) write(folder *rundir.Writer, keep int) error {
 		return nil
 	}
 	c.manifest.Progress = progress
-	address, err := folder.Save(c.manifest, c.files, keep)
+	address, err := folder.Save(c.manifest, c.files, keep, s.bestStep)
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (s *saving) write(folder *rundir.Writer, keep int) error {
 
 // save begins to write the best model and the checkpoint, as far as they are due. Unless it copies them, it also waits for the outcome.
 func (o *output) save(copies bool) error {
-	s := &saving{best: o.bestNetwork, done: make(chan struct{})}
+	s := &saving{best: o.bestNetwork, bestStep: int64(o.best.BestAt), done: make(chan struct{})}
 	now, err := o.steps.State()
 	if err != nil {
 		return err

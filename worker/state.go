@@ -46,6 +46,7 @@ type state struct {
 // initialize sets the state of a run that has not begun.
 func (s *state) initialize() error {
 	s.step, s.evaluated, s.restored = 0, false, true
+	s.best = rundir.Selection{Best: -1}
 	if s.trunk != nil {
 		s.trunk.initialize(s.cfg.Recipe.Seed)
 	}

@@ -168,11 +168,6 @@ func (s *stepping) withBest(ctx context.Context, g *generation, missing *error, 
 	if s.best.Best < 0 || s.best.BestAt == s.step {
 		return s.steps.Averaged(s.step, do)
 	}
-	if g.Rank == 0 {
-		if err := s.out.insist(ctx, g); err != nil {
-			return err
-		}
-	}
 	now, err := s.steps.State()
 	if err != nil {
 		return err

@@ -301,7 +301,7 @@ func fatal(err error) bool {
 }
 
 // failRun ends the run for all workers if err would meet each of them: the loss has diverged, an image
-// cannot be loaded, the weights to start from do not fit. What only this machine's disk may lack is no such error.
+// cannot be loaded, the weights to start from do not fit, the best model is lost. What only this machine's disk may lack is no such error.
 func (c *Config) failRun(ctx context.Context, err error) error {
 	missing := errors.As(err, new(*fs.PathError)) || errors.Is(err, fs.ErrNotExist)
 	noImage := imageError(err) != nil
@@ -311,7 +311,7 @@ func (c *Config) failRun(ctx context.Context, err error) error {
 	if dataset.Unusable(err) {
 		err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files", err)
 	}
-	if noImage || errors.Is(err, step.ErrDiverged) || errors.Is(err, ErrPretrained) && !missing {
+	if noImage || errors.Is(err, step.ErrDiverged) || errors.Is(err, rundir.ErrBestLost) || errors.Is(err, ErrPretrained) && !missing {
 		return errors.Join(err, c.Coordinator.Fail(ctx, c.Run, err.Error()))
 	}
 	return err

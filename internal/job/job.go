@@ -14,7 +14,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/job/dryrun"
@@ -78,7 +77,14 @@ func (j *Job) run(ctx context.Context, r Run, train Trainer) (*rundir.Result, er
 			return nil, err
 		}
 	}
-	return train(ctx, r)
+	result, err := train(ctx, r)
+	if err == nil && result != nil { // also of a run that had finished before
+		err = rundir.CheckDelivery(ctx, j.Stored.Address(r.Out), result)
+	}
+	if errors.Is(err, rundir.ErrBestLost) {
+		return nil, err
+	}
+	return result, err
 }
 
 // refit trains the refit of a run, if it has one, and completes the run's result.
@@ -116,7 +122,4 @@ func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
 }
 
 // HasBegun reports whether the workers of a run have met. Until then, its split may be made anew.
-func HasBegun(out string) bool {
-	_, err := os.Stat(rundir.JournalFile(out))
-	return err == nil
-}
+func HasBegun(out string) bool { return rundir.HasJournal(out) }

@@ -3,10 +3,12 @@ package rundir
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // readAt reads a file of the output folder at an address, on a disk or in an object store.
@@ -79,16 +81,19 @@ func Absolute(path string) string {
 	return path
 }
 
-// Discard deletes the folder of a run at an address.
+// Discard deletes the folder of a run at an address. If it is interrupted, no checkpoint is left without the recipe that tells whose it is.
 func Discard(ctx context.Context, address string) error {
 	if !bucket.Is(address) {
-		return os.RemoveAll(address)
+		if err := disk.Discard(address); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
 	}
 	return inStore(ctx, address, func(f *bucket.Folder, _ string) error {
 		files, err := f.List(ctx, "")
-		for _, file := range files {
-			err = errors.Join(err, f.Delete(ctx, file))
+		if err != nil {
+			return err
 		}
-		return err
+		return f.Delete(ctx, manifestsFirst(files)...)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -20,10 +21,12 @@ func Vacant(dir string) bool {
 	return err != nil || len(entries) == 0
 }
 
-// contents lists an output folder without what says who writes there.
+// contents lists an output folder without what says who writes there, and without what a killed process has not finished.
 func contents(out string) ([]fs.DirEntry, error) {
 	entries, err := os.ReadDir(out)
-	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == claim.Dir || e.Name() == clusterName }), err
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() == claim.Dir || e.Name() == clusterName || disk.Unfinished(e.Name())
+	}), err
 }
 
 // Make makes an output folder.

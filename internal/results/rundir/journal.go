@@ -80,25 +80,9 @@ func (j *Journal) Open() error {
 	if err := j.kept.take(); err != nil {
 		return err
 	}
-	f, err := os.Create(j.path + ".tmp")
+	f, err := renewLog(j.path)
 	if err != nil {
 		return err
-	}
-	old, err := os.Open(j.path)
-	if err == nil {
-		_, err = io.Copy(f, old)
-		defer old.Close() //nolint:errcheck // nothing was written
-	} else if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), j.path)
-	}
-	if err == nil && old != nil { // what the other writer wrote before it could learn that it is replaced
-		_, err = io.Copy(f, old)
-	}
-	if err != nil {
-		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
 	j.file, j.last = f, -1
 	return nil

@@ -73,7 +73,7 @@ func (m *Mirror) Pull(ctx context.Context) error {
 		switch name := path.Base(file); {
 		case slices.Contains(telling, name):
 			err = errors.Join(err, m.Get(ctx, file, local))
-		case name == "manifest.json": // only their names tell that there is a run
+		case name == manifestName: // only their names tell that there is a run
 			err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Dir(local)), 0o777))
 		}
 	}

@@ -61,7 +61,7 @@ func eachLine(log io.Reader, path string, do func(text []byte, rec *StepRecord))
 
 // ReadJournal reads the step log of an output folder, without lines that are damaged.
 func ReadJournal(out string) ([]StepRecord, error) {
-	f, err := os.Open(JournalFile(out))
+	f, err := os.Open(currentLog(JournalFile(out)))
 	if err != nil {
 		return nil, fmt.Errorf("worker: step log: %w", err)
 	}
@@ -86,7 +86,7 @@ func ReadJournal(out string) ([]StepRecord, error) {
 
 // checkLog refuses to continue the log of a newer version, by its last lines.
 func checkLog(out string) error {
-	f, err := os.Open(JournalFile(out))
+	f, err := os.Open(currentLog(JournalFile(out)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -135,7 +135,7 @@ func readObject(path, what string, newest int, into any) error {
 
 // writeObject writes one.
 func writeObject(path, what string, text []byte) error {
-	if err := disk.WriteFile(path, text); err != nil {
+	if err := disk.WriteDurably(path, text); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

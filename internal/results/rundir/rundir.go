@@ -23,7 +23,8 @@ const (
 	neighboursName = "neighbours.json" // of sample queries, after the last evaluation
 	resultName     = "result.json"     // once the run is finished
 	reportName     = "report.html"
-	clusterName    = "cluster.json" // where the coordinators of the run answer, while it goes on
+	manifestName   = "manifest.json" // of each checkpoint
+	clusterName    = "cluster.json"  // where the coordinators of the run answer, while it goes on
 )
 
 // Its folders.
@@ -79,7 +80,7 @@ func Begun(out string) (*recipe.Recipe, error) {
 
 // WriteRecipe writes the recipe of a run.
 func WriteRecipe(out string, r *recipe.Recipe) error {
-	if err := disk.WriteFile(filepath.Join(out, recipeName), r.Canonical()); err != nil {
+	if err := disk.WriteDurably(filepath.Join(out, recipeName), r.Canonical()); err != nil {
 		return fmt.Errorf("output folder: %w", err)
 	}
 	return nil

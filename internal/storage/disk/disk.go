@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 var errNotPlain = errors.New("it is not a plain file")
@@ -64,7 +65,24 @@ func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err erro
 	if err := errors.Join(fill(f), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), path)
+	return replace(os.Rename, f.Name(), path)
+}
+
+// replaceTries bounds the renames of replace, whose pauses add up to 2.5 s.
+const replaceTries = 9
+
+// replace renames a file over another. On an SMB share, Linux before 6.17 fails if a reader has the target open, says that it does not
+// exist, and deletes it. The name is free once the reader has closed the file, so the rename is repeated.
+func replace(rename func(from, to string) error, from, to string) error {
+	err := rename(from, to)
+	for try := 1; try < replaceTries && errors.Is(err, fs.ErrNotExist); try++ {
+		if _, gone := os.Lstat(from); gone != nil {
+			break
+		}
+		time.Sleep(5 * time.Millisecond << try)
+		err = rename(from, to)
+	}
+	return err
 }
 
 // WriteFile is Write of bytes.
@@ -75,15 +93,43 @@ func WriteFile(path string, data []byte) error {
 	})
 }
 
+// WriteDurably is WriteFile of a file that a power cut must not leave empty.
+func WriteDurably(path string, data []byte) error {
+	return Write(path, func(f *os.File) error {
+		if _, err := f.Write(data); err != nil {
+			return err
+		}
+		return f.Sync()
+	})
+}
+
+// Discarded begins the name of a folder that Discard is deleting.
+const Discarded = ".old-"
+
+// Discard deletes a folder. It is renamed first, so that it is never seen half deleted.
+func Discard(path string) error {
+	aside := filepath.Join(filepath.Dir(path), Discarded+filepath.Base(path))
+	if err := os.RemoveAll(aside); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(path); err != nil { // on a read-only file system, the rename would not say that it is missing
+		return err
+	}
+	if err := os.Rename(path, aside); err != nil {
+		return err
+	}
+	return os.RemoveAll(aside)
+}
+
 // MkdirTemp is os.MkdirTemp for a folder that will be renamed and kept: its permissions follow the umask.
 func MkdirTemp(parent, prefix string) (string, error) {
 	path := filepath.Join(parent, prefix+rand.Text()[:16])
 	return path, os.Mkdir(path, 0o777)
 }
 
-// Sync makes the names in a folder outlast a power cut.
-func Sync(folder string) error {
-	d, err := os.Open(folder)
+// Sync makes the content of a file, or the names in a folder, outlast a power cut.
+func Sync(path string) error {
+	d, err := os.Open(path)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,208 @@
+package rundir
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Other commands take the newest model in the folder "best". Wherever a run stops, the folder has the model that the newest checkpoint
+// names. Once there is a result, it has only the model that the result reports.
+
+// ErrBestLost says that a run cannot deliver the model that it would report.
+var ErrBestLost = errors.New("the run cannot deliver its best model")
+
+// bestLost is the error of the run at an address that lacks the best model of a step.
+func bestLost(address string, step int64) error {
+	return fmt.Errorf("%w: the model of step %d is missing or damaged in %s. Restore that folder and resume the run, or train the same model again in "+
+		"another folder. The last model is in %s", ErrBestLost, step, InFolder(address, bestName), InFolder(address, checkpointsName))
+}
+
+// SaveBest writes the network of the best evaluation beside the earlier ones.
+func (w *Writer) SaveBest(m checkpoint.Manifest, files map[string][]checkpoint.Tensor) error {
+	// An attempt that was killed before its next checkpoint may have had other images or other hardware.
+	if old := stepFolders(Best(w.out))[m.Step]; old != "" && holdsOtherModel(old, files[ModelFile]) {
+		if err := disk.Discard(old); err != nil {
+			return err
+		}
+	}
+	path, err := checkpoint.Save(Best(w.out), m, files, math.MaxInt)
+	if err == nil && w.kept != nil {
+		w.kept.saved[bestName] = saved{path: path, keep: math.MaxInt}
+	}
+	return err
+}
+
+// holdsOtherModel reports whether a folder is a valid checkpoint of other weights than these.
+func holdsOtherModel(folder string, model []checkpoint.Tensor) bool {
+	m, err := checkpoint.Verify(folder)
+	sum := sha256.New()
+	if err != nil || checkpoint.WriteTensors(sum, model) != nil { // checkpoint.Save deals with both
+		return false
+	}
+	return m.Files[ModelFile+".safetensors"].SHA256 != hex.EncodeToString(sum.Sum(nil))
+}
+
+// FindBest returns the path of the best network of a step, and verifies it. It fetches it from the store if this worker lacks it.
+// The error is ErrBestLost if it is missing or damaged.
+func (w *Writer) FindBest(step int64) (path string, err error) {
+	path, err = w.find(bestName, step)
+	if path == "" && err == nil {
+		err = bestLost(w.Address(w.out), step)
+	}
+	return path, err
+}
+
+// HasBest reports whether the folder of this machine has the best network of a step.
+func (w *Writer) HasBest(step int64) bool { return stepFolders(Best(w.out))[step] != "" }
+
+// LacksBest reports whether the output is within reach, and does not have the best network of a step. It reads only names.
+func (w *Writer) LacksBest(step int64) bool {
+	if w.kept == nil {
+		return HasJournal(w.out) && !w.HasBest(step)
+	}
+	ctx, cancel := context.WithTimeout(w.kept.ctx, answers)
+	defer cancel()
+	steps, err := storedBest(ctx, w.kept.Folder)
+	return err == nil && !slices.Contains(steps, step)
+}
+
+// settleBest leaves only the best model that a result reports. No copy to the store may be going on.
+func (w *Writer) settleBest(r *Result) error {
+	if r.Best == nil {
+		return nil
+	}
+	step := int64(r.Best.Step)
+	path, err := w.FindBest(step)
+	if err != nil {
+		return err
+	}
+	others := func(other int64) bool { return other != step }
+	if k := w.kept; k != nil {
+		if err := k.owns(); err != nil {
+			return err
+		}
+		steps, err := storedBest(k.ctx, k.Folder)
+		if err == nil && !slices.Contains(steps, step) {
+			err = checkpoint.Publish(k.ctx, k.Folder, bestName, path, math.MaxInt)
+		}
+		if err == nil {
+			err = k.dropBest(others)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return w.dropBest(others)
+}
+
+// CheckDelivery returns ErrBestLost unless other commands would take the model that a result reports from the run at an address.
+func CheckDelivery(ctx context.Context, address string, r *Result) error {
+	if r.Best == nil {
+		return nil
+	}
+	var steps []int64
+	if bucket.Is(address) {
+		err := inStore(ctx, address, func(f *bucket.Folder, _ string) (err error) {
+			steps, err = storedBest(ctx, f)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	} else {
+		steps = slices.Collect(maps.Keys(stepFolders(Best(address))))
+	}
+	step := int64(r.Best.Step)
+	if !slices.Contains(steps, step) {
+		return bestLost(address, step)
+	}
+	if newest := slices.Max(steps); newest != step {
+		return fmt.Errorf("%w: other commands would take the model of step %d in %s, and not that of step %d. Delete the later one",
+			ErrBestLost, newest, InFolder(address, bestName), step)
+	}
+	return nil
+}
+
+// before selects the steps before one.
+func before(step int64) func(int64) bool { return func(other int64) bool { return other < step } }
+
+// dropBest deletes the best models of some steps from the folder of this machine.
+func (w *Writer) dropBest(selects func(step int64) bool) error {
+	for step, folder := range stepFolders(Best(w.out)) {
+		if !selects(step) {
+			continue
+		}
+		if err := disk.Discard(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("an earlier best model cannot be deleted: %w", err)
+		}
+	}
+	return nil
+}
+
+// dropBest deletes the best models of some steps from the store.
+func (k *kept) dropBest(selects func(step int64) bool) error {
+	objects, err := k.List(k.ctx, bestName+"/")
+	if err != nil {
+		return err
+	}
+	objects = slices.DeleteFunc(objects, func(object string) bool {
+		step, ok := stepOfObject(object)
+		return !ok || !selects(step)
+	})
+	return k.Delete(k.ctx, manifestsFirst(objects)...)
+}
+
+// manifestsFirst orders objects for deletion: a checkpoint in a store counts as whole while it has its manifest.
+func manifestsFirst(objects []string) []string {
+	var manifests, others []string
+	for _, object := range objects {
+		if path.Base(object) == manifestName {
+			manifests = append(manifests, object)
+		} else {
+			others = append(others, object)
+		}
+	}
+	return append(manifests, others...)
+}
+
+// storedBest lists the steps of the best models that a store has whole.
+func storedBest(ctx context.Context, out *bucket.Folder) (steps []int64, err error) {
+	objects, err := out.List(ctx, bestName+"/")
+	for _, object := range objects {
+		if step, ok := stepOfObject(object); ok && path.Base(object) == manifestName {
+			steps = append(steps, step)
+		}
+	}
+	return steps, err
+}
+
+// stepOfObject returns the step of the checkpoint to which an object belongs.
+func stepOfObject(object string) (step int64, ok bool) {
+	return checkpoint.StepOf(path.Base(path.Dir(object)))
+}
+
+// stepFolders returns the paths of the checkpoints in a folder by their steps. A folder that cannot be read has none.
+func stepFolders(dir string) map[int64]string {
+	entries, _ := os.ReadDir(dir)
+	folders := map[int64]string{}
+	for _, e := range entries {
+		if step, ok := checkpoint.StepOf(e.Name()); ok {
+			folders[step] = filepath.Join(dir, e.Name())
+		}
+	}
+	return folders
+}
