@@ -18,56 +18,93 @@ func useAllToAll(cfg Config) bool { return cfg.Apart && cfg.World <= smallWorld 
 // allToAllReduceScatter sends every segment to the rank that owns it, and sums what the others send of this rank's.
 func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
 	c.window = l.share
-	return both(ctx, func(ctx context.Context) error {
-		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error { return sendSegment(ctx, l, to, c, int(to.rank)) })
-	}, func(ctx context.Context) error {
-		messages := make([]message, l.cfg.World)
-		for k := range c.chunks(int(l.cfg.Rank)) {
-			x, _ := c.nth(int(l.cfg.Rank), k)
-			err := forEachPeer(ctx, l, func(ctx context.Context, from *peer) (err error) {
-				messages[from.rank], err = receiveNth(ctx, l, from, c, x, k)
-				return err
-			})
-			if err == nil {
-				err = c.finish(x, append(messages[:l.cfg.Rank:l.cfg.Rank], messages[l.cfg.Rank+1:]...))
+	tasks := newTasks(ctx)
+	tasks.start(func(ctx context.Context) error { return sendSummands(ctx, l, c, nil) })
+	tasks.start(func(ctx context.Context) error {
+		return receiveSummands(ctx, l, c, tasks, func(int, span) {})
+	})
+	return tasks.wait()
+}
+
+// sendSummands sends every other rank this rank's integers of its segment. If sent is not nil, it has a channel for each rank, which
+// gets a value for each chunk that has left.
+func sendSummands(ctx context.Context, l *peerLinks, c *call, sent []chan struct{}) error {
+	return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error {
+		return sendSegment(ctx, l, to, c, int(to.rank), func() {
+			if sent != nil {
+				sent[to.rank] <- struct{}{}
 			}
-			if err == nil {
-				err = forEachPeer(ctx, l, func(ctx context.Context, from *peer) error { return l.release(ctx, from, messages[from.rank]) })
-			}
+		})
+	})
+}
+
+// receiveSummands receives the integers of this rank's segment from all others. Each chunk is summed as a task of its own, which then
+// calls summed with its number and its elements.
+func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, summed func(k int, x span)) error {
+	for k := range c.chunks(int(l.cfg.Rank)) {
+		x, _ := c.nth(int(l.cfg.Rank), k)
+		messages := make([]message, l.cfg.World-1)
+		err := parallel(ctx, len(messages), func(ctx context.Context, i int) (err error) {
+			from := l.at(i + 1)
+			messages[i], err = receiveNth(ctx, l, from, c, x, k)
 			if err != nil {
 				return err
 			}
+			return l.grantCredit(ctx, from, c)
+		})
+		if err != nil {
+			return err
 		}
-		return nil
-	})
+		err = tasks.compute(func() error {
+			if err := c.finish(x, messages); err != nil {
+				return err
+			}
+			for i, m := range messages {
+				l.recycle(l.at(i+1), m.frame)
+			}
+			summed(k, x)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // allToAllGather sends this rank's segment to all others and receives theirs.
 func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
 	c.window = l.share
-	if c.round {
-		own := c.segments[l.cfg.Rank]
-		RoundBFloat16(c.x[own.lo:own.hi])
-		c.round = false // it is read by several goroutines
-	}
+	own := c.segments[l.cfg.Rank]
+	c.wire.round(c.x[own.lo:own.hi])
+	c.round = false // the segment is read by several goroutines
 	c.checksums = new(sync.Map)
 	return both(ctx, func(ctx context.Context) error {
-		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error { return sendSegment(ctx, l, to, c, int(l.cfg.Rank)) })
-	}, func(ctx context.Context) error {
-		return forEachPeer(ctx, l, func(ctx context.Context, from *peer) error {
-			for k := range c.chunks(int(from.rank)) {
-				x, _ := c.nth(int(from.rank), k)
-				m, err := receiveNth(ctx, l, from, c, x, k)
-				if err != nil {
-					return err
-				}
-				c.wire.unpack(c.x[x.lo:x.hi], m.frame[headerBytes:])
-				if err := l.release(ctx, from, m); err != nil {
-					return err
-				}
-			}
-			return nil
+		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error {
+			return sendSegment(ctx, l, to, c, int(l.cfg.Rank), func() {})
 		})
+	}, func(ctx context.Context) error { return receiveSegments(ctx, l, c, nil) })
+}
+
+// receiveSegments receives the floats of every other rank's segment. If sent is not nil, a chunk overwrites its elements only once
+// sendSummands has sent them.
+func receiveSegments(ctx context.Context, l *peerLinks, c *call, sent []chan struct{}) error {
+	return forEachPeer(ctx, l, func(ctx context.Context, from *peer) error {
+		for k := range c.chunks(int(from.rank)) {
+			x, _ := c.nth(int(from.rank), k)
+			m, err := receiveNth(ctx, l, from, c, x, k)
+			if err == nil && sent != nil {
+				err = await(ctx, sent[from.rank])
+			}
+			if err != nil {
+				return err
+			}
+			c.wire.unpack(c.x[x.lo:x.hi], m.frame[headerBytes:])
+			if err := l.release(ctx, from, c, m); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
@@ -76,76 +113,45 @@ func forEachPeer(ctx context.Context, l *peerLinks, do func(context.Context, *pe
 	return parallel(ctx, l.cfg.World-1, func(ctx context.Context, i int) error { return do(ctx, l.at(i+1)) })
 }
 
-// parallel calls do for 0 ... n-1 at the same time. The first error ends the context of the others, and is returned.
-func parallel(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
-	if n == 1 {
-		return do(ctx, 0)
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	failed := make(chan error, n)
-	var running sync.WaitGroup
-	for i := range n {
-		running.Go(func() {
-			if err := do(ctx, i); err != nil {
-				failed <- err
-				cancel()
-			}
-		})
-	}
-	running.Wait()
-	select {
-	case err := <-failed:
-		return err
-	default:
-		return nil
-	}
-}
-
-// sendSegment sends a segment to a rank.
-func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment int) error {
+// sendSegment sends a segment to a rank, and calls sent after each chunk.
+func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment int, sent func()) error {
 	if err := l.handshake(ctx, to); err != nil {
 		return err
 	}
-	if stripes := l.shared.stripes(to.rank); stripes > 1 && c.sum != nil {
-		if floats, _ := c.inPlace(c.segments[segment]); floats == nil {
-			return packAndSend(ctx, l, to, c, segment, stripes)
-		}
+	floats, _ := c.inPlace(c.segments[segment])
+	if c.sum != nil && floats == nil && l.shared.linked(to.rank) {
+		return packAndSend(ctx, l, to, c, segment, sent)
 	}
 	for k := range c.chunks(segment) {
 		x, _ := c.nth(segment, k)
 		if err := l.sendOwn(ctx, to, c, x); err != nil {
 			return err
 		}
+		sent()
 	}
 	return nil
 }
 
-// packAndSend sends a segment of integers through a link. It packs as many chunks at a time as that has connections, because one core
-// packs less than they carry.
-func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment, stripes int) error {
-	chunks := c.chunks(segment)
-	for first := 0; first < chunks; first += stripes {
-		frames := make([][]byte, min(stripes, chunks-first))
-		sums := make([]uint32, len(frames))
-		err := parallel(ctx, len(frames), func(_ context.Context, i int) error {
-			x, _ := c.nth(segment, first+i)
-			frame := l.pool.take(headerBytes + c.payloadBytes(x.len()))
-			n, _, err := c.load(frame[headerBytes:], x, false)
-			frames[i], sums[i] = frame[:headerBytes+n], checksum(frame[headerBytes:headerBytes+n])
-			return err
-		})
-		for i := 0; i < len(frames) && err == nil; i++ {
-			err = l.awaitCredit(ctx, to, c)
-			if err == nil {
-				err = l.sendData(ctx, to, c, frames[i], nil, header{Sum: sums[i]})
-			}
-		}
-		if err != nil {
-			return err
-		}
+// mostPackers is how many chunks for one peer are packed at a time.
+const mostPackers = 8
+
+// packAndSend sends a segment of integers through a link. Later chunks are packed on other cores meanwhile, because one core packs less
+// than a fast network carries.
+func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment int, sent func()) error {
+	packers := max(1, min(mostPackers, runtime.GOMAXPROCS(0)/(l.cfg.World-1)))
+	pack := func(k int) ([]byte, error) {
+		x, _ := c.nth(segment, k)
+		frame := l.pool.take(headerBytes + c.payloadBytes(x.len()))
+		n, _, err := c.load(frame[headerBytes:], x, false)
+		return frame[:headerBytes+n], err
 	}
-	return nil
+	return inOrder(c.chunks(segment), packers, pack, func(frame []byte) error {
+		if err := l.sendChunk(ctx, to, c, frame, 0); err != nil {
+			return err
+		}
+		sent()
+		return nil
+	})
 }
 
 // receiveNth receives chunk k, the elements x, from a rank.
@@ -153,7 +159,7 @@ func receiveNth(ctx context.Context, l *peerLinks, from *peer, c *call, x span, 
 	err := l.handshake(ctx, from)
 	var m message
 	if err == nil {
-		m, err = l.receiveChunk(ctx, from, c, x.len(), k == 0 && from == l.prev)
+		m, err = l.receiveChunk(ctx, from, c, x.len(), c.prompt && k == 0 && from == l.prev)
 	}
 	if err != nil {
 		return m, fmt.Errorf("receive from rank %d: %w", from.rank, err)

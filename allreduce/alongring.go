@@ -135,13 +135,13 @@ func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m
 	case err != nil:
 		return err
 	case !forward:
-		return l.release(ctx, p, m)
+		return l.release(ctx, p, c, m)
 	case c.sum == nil:
 		frame = forwardable(l, frame)
 	default:
 		l.recycle(p, m.frame)
 	}
-	if err := l.grantCredit(ctx, p); err != nil {
+	if err := l.grantCredit(ctx, p, c); err != nil {
 		return err
 	}
 	select {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -47,6 +48,9 @@ type call struct {
 	hops     []hop     // one for each segment that comes in, in this order
 	prompt   bool      // the peer sends the first one as soon as it enters
 	free     bool      // frames need no credit
+	stream   form      // formReturned, or 0 for the main stream
+
+	pipelined bool // it only frames the calls of buckets, which count as in progress by themselves
 
 	checksums *sync.Map // if every peer gets the same chunks: a func() uint32 for each, by its span
 
@@ -161,7 +165,7 @@ func (c *call) fits(m message, n int) bool {
 		}
 		size = 4
 	}
-	return len(m.frame) == headerBytes+size*n || c.sum != nil && (m.Form == 0 || c.free && m.bare())
+	return len(m.frame) == headerBytes+size*n || c.sum != nil && (m.Form&^formEncrypted == 0 || c.free && m.bare())
 }
 
 // inPlace returns the own elements of x as they travel, if they lie so in memory, or nil.
@@ -190,16 +194,12 @@ func (c *call) load(payload []byte, x span, bare bool) (n int, f form, err error
 		return copy(payload, own), f, nil
 	}
 	switch {
+	case c.sum == nil && c.round:
+		c.wire.packAndRound(payload, c.x[x.lo:x.hi])
+		return c.size * x.len(), 0, nil
 	case c.sum == nil:
-		for own := c.x[x.lo:x.hi]; len(own) > 0; {
-			part := own[:min(scratchInts, len(own))]
-			c.wire.pack(payload[n:], part)
-			if c.round {
-				c.wire.unpack(part, payload[n:])
-			}
-			own, n = own[len(part):], n+c.size*len(part)
-		}
-		return n, 0, nil
+		c.wire.pack(payload, c.x[x.lo:x.hi])
+		return c.size * x.len(), 0, nil
 	case bare:
 		return 8 * x.len(), 0, c.sum.Load(integers(payload[:8*x.len()]), x.lo)
 	}
@@ -278,7 +278,7 @@ func (c *call) add(dst []int64, payload []byte, m message) (rest []byte, err err
 	case m.floats():
 		return payload[4*n:], c.sum.(Convertible).AddFloats(dst, floats(payload[:4*n]))
 	case m.bare():
-		addInt64(dst, integers(payload[:8*n]))
+		exact.AddIntegers(dst, integers(payload[:8*n]))
 		return payload[8*n:], nil
 	}
 	return addPacked(dst, payload)

@@ -16,7 +16,7 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 		return err
 	}
 	if body, form := c.inPlace(x); body != nil && l.shared.linked(p.rank) {
-		return l.sendData(ctx, p, c, make([]byte, headerBytes), body, header{Form: form, Sum: c.checksumOf(x, body)})
+		return l.sendBody(ctx, p, c, x, body, form)
 	}
 	frame := l.shared.lend(p.rank, headerBytes+c.size*x.len())
 	bare := frame != nil
@@ -30,6 +30,15 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 	return l.sendChunk(ctx, p, c, frame[:headerBytes+n], form)
 }
 
+// sendBody sends the encoded elements x, for which there is credit, through the link to p. body stays the caller's.
+func (l *peerLinks) sendBody(ctx context.Context, p *peer, c *call, x span, body []byte, f form) error {
+	h := header{Form: f | formEncrypted}
+	if !l.shared.encrypted(p.rank) {
+		h = header{Form: f, Sum: c.checksumOf(x, body)}
+	}
+	return l.sendData(ctx, p, c, make([]byte, headerBytes), body, h)
+}
+
 // sendChunk waits for credit, completes the frame and sends it to p.
 func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame []byte, f form) error {
 	if err := l.awaitCredit(ctx, p, c); err != nil {
@@ -38,33 +47,39 @@ func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame []byt
 	if l.shared.holds(p.rank, frame) {
 		return l.sendData(ctx, p, c, frame, nil, header{Form: f | formBare})
 	}
+	if l.shared.encrypted(p.rank) {
+		return l.sendData(ctx, p, c, frame, nil, header{Form: f | formEncrypted})
+	}
 	return l.sendData(ctx, p, c, frame, nil, header{Form: f, Sum: checksum(frame[headerBytes:])})
 }
 
 // sendData sends a chunk for which there is credit, followed by body if that is not nil. h has its form and its checksum.
 func (l *peerLinks) sendData(ctx context.Context, p *peer, c *call, frame, body []byte, h header) error {
-	h.Kind, h.Op, h.Step, h.Collective, h.Sequence = kindData, c.op, c.step, c.id, p.sent
+	s := p.stream(c.stream)
+	h.Form |= c.stream
+	h.Kind, h.Op, h.Step, h.Collective, h.Sequence = kindData, c.op, c.step, c.id, s.sent
 	if err := l.send(ctx, p, frame, body, h); err != nil {
 		return err
 	}
-	p.sent++
+	s.sent++
 	if !c.free {
-		p.charged++
+		s.charged++
 	}
 	return nil
 }
 
 // awaitCredit waits until the window has room for one more chunk to p.
 func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
-	for !c.free && p.charged-p.acked >= uint64(c.window) {
-		m, err := l.receive(ctx, p, kindCredit)
+	s := p.stream(c.stream)
+	for !c.free && s.charged-s.acked >= uint64(c.window) {
+		m, err := l.receive(ctx, p, s.credits)
 		if err != nil {
 			return fmt.Errorf("wait for credit of rank %d: %w", p.rank, err)
 		}
-		if m.Sequence <= p.acked || m.Sequence > p.charged {
-			return fmt.Errorf("rank %d says it has consumed %d chunks after it said %d, of %d sent", p.rank, m.Sequence, p.acked, p.charged)
+		if m.Sequence <= s.acked || m.Sequence > s.charged {
+			return fmt.Errorf("rank %d says it has consumed %d chunks after it said %d, of %d sent", p.rank, m.Sequence, s.acked, s.charged)
 		}
-		p.acked = m.Sequence
+		s.acked = m.Sequence
 	}
 	return nil
 }
@@ -73,14 +88,15 @@ func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 // other frame reaches the result. With prompt, p sends it as soon as it enters the collective, and the wait counts in
 // Stats.Late.
 func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, prompt bool) (message, error) {
-	start, first := time.Now(), p.lastCall != l.calls && (prompt || !c.free)
+	s := p.stream(c.stream)
+	start, first := time.Now(), s.lastCall != c && (prompt || !c.free)
 	if first {
-		p.awaited.Store(true)
+		s.awaited.Store(true)
 	}
-	m, err := l.receive(ctx, p, kindData)
+	m, err := l.receive(ctx, p, s.data)
 	if first && err == nil {
-		p.lastCall = l.calls
-		p.awaited.Store(false)
+		s.lastCall = c
+		s.awaited.Store(false)
 	}
 	if prompt {
 		l.recordWait(ctx, c, p.rank, start)
@@ -88,8 +104,8 @@ func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, p
 	switch {
 	case err != nil:
 		return message{}, err
-	case m.Sequence != p.got:
-		return message{}, fmt.Errorf("got frame %d, expected frame %d: frames were lost, repeated or reordered", m.Sequence, p.got)
+	case m.Sequence != s.got:
+		return message{}, fmt.Errorf("got frame %d, expected frame %d: frames were lost, repeated or reordered", m.Sequence, s.got)
 	case m.Step != c.step || m.Op != c.op:
 		return message{}, fmt.Errorf("it is in %v of step %d: the workers do not run the same collectives", m.Op, m.Step)
 	case m.Collective != c.id:
@@ -97,23 +113,24 @@ func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, p
 	case !c.fits(m, n):
 		return message{}, fmt.Errorf("got a chunk of %d bytes, expected %d elements", len(m.frame)-headerBytes, n)
 	}
-	p.got++
+	s.got++
 	if !c.free {
-		p.used++
+		s.used++
 	}
 	return m, nil
 }
 
 // grantCredit reports to p how many of its chunks have been consumed, every few chunks. Fewer than any window stay
 // unreported, so p always gets credit eventually.
-func (l *peerLinks) grantCredit(ctx context.Context, p *peer) error {
-	if p.used-p.granted < l.grantEvery {
+func (l *peerLinks) grantCredit(ctx context.Context, p *peer, c *call) error {
+	s := p.stream(c.stream)
+	if s.used-s.granted < l.grantEvery {
 		return nil
 	}
-	if err := l.send(ctx, p, make([]byte, headerBytes), nil, header{Kind: kindCredit, Sequence: p.used}); err != nil {
+	if err := l.send(ctx, p, make([]byte, headerBytes), nil, header{Kind: kindCredit, Form: c.stream, Sequence: s.used}); err != nil {
 		return fmt.Errorf("grant credit: %w", err)
 	}
-	p.granted = p.used
+	s.granted = s.used
 	return nil
 }
 
@@ -125,7 +142,7 @@ func (l *peerLinks) recycle(p *peer, b []byte) {
 }
 
 // release recycles a consumed chunk and grants credit for it.
-func (l *peerLinks) release(ctx context.Context, from *peer, m message) error {
+func (l *peerLinks) release(ctx context.Context, from *peer, c *call, m message) error {
 	l.recycle(from, m.frame)
-	return l.grantCredit(ctx, from)
+	return l.grantCredit(ctx, from, c)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -19,7 +20,7 @@ func (r *Ring) AllGather(ctx context.Context, step run.Step, phase string, x []f
 	return r.AllGatherAs(ctx, step, phase, x, parts, Float32)
 }
 
-// AllGatherAs is AllGather of numbers that travel as wire. With BFloat16 all are rounded as by RoundBFloat16, also
+// AllGatherAs is AllGather of numbers that travel as wire. All are rounded to that format, also
 // those of this rank, with World 1 too.
 func (r *Ring) AllGatherAs(ctx context.Context, step run.Step, phase string, x []float32, parts []int, wire Wire) error {
 	c := r.call(opAllGather, step, phase, wire.size(), wire, parts, r.cfg.Apart)
@@ -27,8 +28,8 @@ func (r *Ring) AllGatherAs(ctx context.Context, step run.Step, phase string, x [
 	c.cut(parts, r.cfg.World, len(x))
 	c.circulate(int(r.cfg.Rank), r.cfg.World)
 	c.round = wire != Float32
-	if r.cfg.World == 1 && c.round {
-		RoundBFloat16(x)
+	if r.cfg.World == 1 {
+		wire.round(x)
 	}
 	switch {
 	case fitsOneFrame(r.links, c, len(x)):
@@ -117,6 +118,12 @@ func (r *Ring) AllReduce(ctx context.Context, step run.Step, phase string, x Int
 	c := r.call(opAllReduce, step, phase, 8, wire, parts)
 	c.sum = x
 	c.cut(parts, r.cfg.World, n)
+	if r.pipelines() && !fitsOneFrame(r.links, c, n) {
+		one := make(chan Bucket, 1)
+		one <- Bucket{x, sums, parts, wire}
+		close(one)
+		return r.AllReduceBuckets(ctx, step, phase, one)
+	}
 	if r.cfg.World == 1 || n > wholeInts || !fitsOneFrame(r.links, c, n) {
 		if err := r.ReduceScatterIntegers(ctx, step, phase, x, parts); err != nil {
 			return err
@@ -124,8 +131,8 @@ func (r *Ring) AllReduce(ctx context.Context, step run.Step, phase string, x Int
 		return r.AllGatherAs(ctx, step, phase, sums, parts, wire)
 	}
 	err := r.do(ctx, c, r.doubling.allReduce)
-	if err == nil && wire == BFloat16 {
-		RoundBFloat16(sums)
+	if err == nil {
+		wire.round(sums)
 	}
 	return err
 }
@@ -169,18 +176,11 @@ func (x vector) Load(dst []int64, lo int) error {
 }
 
 func (x vector) Add(dst []int64, lo int) error {
-	addInt64(dst, x[lo:])
+	exact.AddIntegers(dst, x[lo:])
 	return nil
 }
 
 func (x vector) Finish(others []int64, lo int) error {
-	addInt64(x[lo:lo+len(others)], others)
+	exact.AddIntegers(x[lo:lo+len(others)], others)
 	return nil
-}
-
-// addInt64 adds src, or as much of it as dst has room for, to dst.
-func addInt64(dst, src []int64) {
-	for i, v := range src[:len(dst)] {
-		dst[i] += v
-	}
 }

@@ -35,6 +35,7 @@ func conform(t *testing.T, all []*Ring, world int) {
 		for _, parts := range [][]int{evenParts(n, world), unevenParts(n, world)} {
 			checkReduceScatterInt64(t, all, parts)
 			checkAllGather(t, all, parts)
+			checkBuckets(t, all, parts, evenParts(n/2, world), parts)
 		}
 		for root := range world {
 			checkBroadcast(t, all, n, root)
@@ -115,7 +116,7 @@ func TestConformanceApart(t *testing.T) {
 func TestRanksCompareWhetherTheyAreApart(t *testing.T) {
 	all := rings(t, 3, openMemory, func(c *Config) { c.Apart = c.Rank == 0 })
 	errs := together(all, func(_ int, r *Ring) error { return r.Barrier(t.Context(), 12, "end") })
-	require.ErrorContains(t, errors.Join(errs...), "it runs this collective with another")
+	require.ErrorContains(t, errors.Join(errs...), "give all workers the same --transport")
 }
 
 // A vector of several MiB in the chunks of the default configuration, over NATS.

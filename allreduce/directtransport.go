@@ -74,7 +74,7 @@ const leastShared = 8 << 10
 // containers) ranks are as on different machines. One goroutine at a time may receive from a peer.
 func Direct(t Transport, cfg Config, links *Links) Transport {
 	d := &directTransport{Transport: t, cfg: cfg, links: links, least: leastShared, peers: make([]directPeer, cfg.World)}
-	d.pool = &pool{most: 2 * cfg.Window, size: d.slotBytes()}
+	d.pool = &pool{most: 4 * cfg.Window, size: d.slotBytes()}
 	d.ctx, d.end = context.WithCancel(context.Background())
 	return d
 }
@@ -175,12 +175,13 @@ func (t *directTransport) linked(to run.Rank) bool {
 	return l != nil && l.up.Load()
 }
 
-// stripes is the number of connections of the link to a peer; 0 if there is none.
-func (t *directTransport) stripes(to run.Rank) int {
+// encrypted reports whether frames to a peer go through an encrypted link, in which they need no checksum.
+func (t *directTransport) encrypted(to run.Rank) bool {
 	if !t.linked(to) {
-		return 0
+		return false
 	}
-	return len(t.peers[to].link.Load().conns)
+	_, is := t.peers[to].link.Load().conns[0].(*encrypted)
+	return is
 }
 
 func (t *directTransport) Send(ctx context.Context, to run.Rank, frame []byte) error {
@@ -216,7 +217,11 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 			frame = note{Kind: noteChunk, Slot: uint64(slot), Bytes: uint64(len(frame))}.encode()
 		}
 	}
-	return t.Transport.Send(ctx, to, append(frame, body...))
+	frame = append(frame, body...)
+	if l != nil {
+		addChecksum(frame)
+	}
+	return t.Transport.Send(ctx, to, frame)
 }
 
 // sendLink sends a frame through the link, unless that has broken.

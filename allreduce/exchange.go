@@ -57,9 +57,7 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 	}
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		copy(recv[own], send[own])
-		if wire == BFloat16 {
-			RoundBFloat16(recv[own])
-		}
+		wire.round(recv[own])
 		return both(ctx, func(ctx context.Context) error {
 			for o := 1; o < world; o++ {
 				to := l.at(o)

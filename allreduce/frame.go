@@ -17,7 +17,7 @@ const (
 )
 
 // Version is that of frames: rings of two versions do not understand each other.
-const Version = 8
+const Version = 9
 
 // kind says what a frame is for.
 type kind uint8
@@ -34,8 +34,10 @@ const (
 type form uint8
 
 const (
-	formBare   form = 1 << iota // it lies in memory that both ranks share, and has no checksum: Sum is 0
-	formFloats                  // it has float32, whose integers are summed
+	formBare      form = 1 << iota // it lies in memory that both ranks share, and has no checksum: Sum is 0
+	formFloats                     // it has float32, whose integers are summed
+	formReturned                   // it belongs to peer.returned, as a chunk or as a credit
+	formEncrypted                  // an encrypted link authenticates it, and it has no checksum: Sum is 0
 )
 
 // header is the first 64 bytes of a frame, little-endian; the payload follows.
@@ -74,6 +76,18 @@ func encodeHeader(frame []byte, h header, size int) {
 	binary.LittleEndian.PutUint32(frame[headerBytes-4:], checksum(frame[:headerBytes-4]))
 }
 
+// addChecksum gives a frame that was meant for an encrypted link the checksum that it needs elsewhere.
+func addChecksum(frame []byte) {
+	var h header
+	_, err := binary.Decode(frame, binary.LittleEndian, &h)
+	if err != nil || h.Magic != frameMagic || h.Form&formEncrypted == 0 {
+		return
+	}
+	h.Form &^= formEncrypted
+	h.Sum = checksum(frame[headerBytes:])
+	encodeHeader(frame, h, len(frame)-headerBytes)
+}
+
 // decode reads a frame and verifies its checksums. The payload aliases frame. Whatever the bytes,
 // it returns a header or an error.
 func decode(frame []byte) (header, []byte, error) {
@@ -94,7 +108,7 @@ func decode(frame []byte) (header, []byte, error) {
 		err = fmt.Errorf("frame is truncated: it promises a payload of %d bytes and carries %d", h.Size, len(payload))
 	case h.Kind == 0 || h.Kind >= numKinds:
 		err = fmt.Errorf("frame has unknown kind %d", h.Kind)
-	case !h.bare() && h.Sum != checksum(payload):
+	case h.Form&(formBare|formEncrypted) == 0 && h.Sum != checksum(payload):
 		err = fmt.Errorf("frame is corrupt: its payload of %d bytes does not match its checksum", len(payload))
 	}
 	return h, payload, err

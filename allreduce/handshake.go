@@ -32,6 +32,7 @@ func (l *peerLinks) handshake(ctx context.Context, p *peer) error {
 type hello struct {
 	World, ChunkFloats, Window uint32
 	Heard                      bool
+	Apart                      bool
 }
 
 // errRetry is the cause of a wait that ends because the hello has to be repeated.
@@ -52,14 +53,14 @@ var errRetry = errors.New("repeat the hello")
 //
 // Hellos that arrive later are repetitions and ignored.
 func (l *peerLinks) exchangeHellos(ctx context.Context, p *peer) error {
-	mine := hello{World: uint32(l.cfg.World), ChunkFloats: uint32(l.chunk), Window: uint32(l.cfg.Window)}
+	mine := hello{World: uint32(l.cfg.World), ChunkFloats: uint32(l.chunk), Window: uint32(l.cfg.Window), Apart: l.cfg.Apart}
 	wait := 10 * time.Millisecond
 	for known := false; !known; {
 		if err := l.sendHello(ctx, p, mine); err != nil {
 			return err
 		}
 		tick, stop := context.WithTimeoutCause(ctx, wait, errRetry)
-		m, err := l.receive(tick, p, kindHello)
+		m, err := l.receive(tick, p, p.hellos)
 		stop()
 		if errors.Is(err, errRetry) {
 			wait = min(2*wait, time.Second)
@@ -97,6 +98,8 @@ func agree(mine, theirs hello) error {
 		return fmt.Errorf("it sends chunks of %d floats, this rank %d: give all workers the same ChunkBytes and all NATS servers the same max_payload", theirs.ChunkFloats, mine.ChunkFloats)
 	case mine.Window != theirs.Window:
 		return fmt.Errorf("it has a window of %d chunks, this rank of %d", theirs.Window, mine.Window)
+	case mine.Apart != theirs.Apart:
+		return errors.New("only one of the two ranks uses the ring algorithm: give all workers the same --transport")
 	}
 	return nil
 }

@@ -25,12 +25,14 @@ type peerLinks struct {
 	share      int    // chunks that may be in flight to one peer if all ranks send to it
 	grantEvery uint64 // consumed chunks for one credit frame, at most share
 
-	prev, next *peer  // the same one if World == 2; nil if World == 1
-	calls      uint64 // collectives begun; changes only between them
+	prev, next *peer // the same one if World == 2; nil if World == 1
 
 	mu    sync.Mutex
 	peers map[run.Rank]*peer // created on first use
 	stats Stats
+
+	inFlight  int       // collectives, or buckets of one, that are in progress
+	busySince time.Time // since when there are any
 }
 
 // newPeerLinks derives the chunk size and the windows from a valid cfg and the transport. It sends nothing.
@@ -50,7 +52,7 @@ func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
 	}
 	l.share = max(1, min(cfg.Window, exchangeWindows*cfg.Window/(cfg.World-1)))
 	l.grantEvery = uint64(max(1, min(cfg.Window/4, l.share/2)))
-	l.pool = &pool{most: cfg.Window, size: headerBytes + 4*l.chunk}
+	l.pool = &pool{most: 2 * cfg.Window, size: headerBytes + 4*l.chunk}
 	if l.shared != nil {
 		l.pool = l.shared.pool
 	}
@@ -76,7 +78,8 @@ func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
 	defer l.mu.Unlock()
 	for o := range l.cfg.World { // from the rank before this one on
 		rank = run.Rank(mod(int(l.cfg.Rank)-1-o, l.cfg.World))
-		if p := l.peers[rank]; p != nil && p.awaited.Load() {
+		p := l.peers[rank]
+		if p != nil && (p.main.awaited.Load() || p.returned.awaited.Load()) {
 			return rank, true
 		}
 	}

@@ -10,10 +10,17 @@ import (
 // rounds have zeros at their end. So integers travel in blocks of 256, each behind two bytes: how many zeros at
 // the end of all of them are left out, and how many bytes each of them then needs beside its sign, 1 to 8,
 // little-endian on every host.
+//
+// Scaled gradients fit one byte but for a few outliers. Such a block has the low byte of every integer, and then a patch for
+// each outlier: its index, and how many times 256 it lacks, in two bytes. Its second byte is patched plus the number of patches.
 
 const (
 	blockInts = 256
 	blockHead = 2
+
+	patched     = 0x80
+	patchBytes  = 3
+	patchedBits = 22 // of the largest magnitude that a patch can restore
 )
 
 // scratchInts is how many integers are packed or unpacked at a time, so few that they stay in the first cache.
@@ -34,13 +41,56 @@ func packIntegers(dst []byte, x []int64) (n int) {
 		x = x[len(block):]
 		all, magnitudes := usedBits(block)
 		shift := bits.TrailingZeros64(all) & 63
-		width := bits.Len64(magnitudes>>shift)/8 + 1
+		length := bits.Len64(magnitudes >> shift)
+		width := length/8 + 1
+		if width > 1 && len(block) == blockInts && length <= patchedBits {
+			size := packPatched(dst[n:], block, shift)
+			n += size
+			if size > 0 {
+				continue
+			}
+		}
 		dst[n], dst[n+1] = byte(shift), byte(width)
 		n += blockHead
 		packBlock(dst[n:n+width*len(block)], block, shift, width)
 		n += width * len(block)
 	}
 	return n
+}
+
+// packPatched writes a whole block as one byte per integer and its patches, and returns the number of bytes. It gives up and
+// returns 0 as soon as more than about a quarter of the integers so far are outliers.
+func packPatched(dst []byte, block []int64, shift int) (n int) {
+	const slack = 8
+	patches, count := dst[blockHead+len(block):], 0
+	packBlock(dst[blockHead:][:len(block)], block, shift, 1)
+	for i, v := range block {
+		high := (v>>(shift&63) + 128) >> 8
+		if high == 0 {
+			continue
+		}
+		if count > slack+i/4 {
+			return 0
+		}
+		patches[patchBytes*count] = byte(i)
+		binary.LittleEndian.PutUint16(patches[patchBytes*count+1:], uint16(high))
+		count++
+	}
+	dst[0] = byte(shift)
+	dst[1] = byte(patched + count)
+	return blockHead + len(block) + patchBytes*count
+}
+
+// addPatches adds the patches of a block to it.
+func addPatches(block []int64, patches []byte, shift int) error {
+	for ; len(patches) > 0; patches = patches[patchBytes:] {
+		at := int(patches[0])
+		if at >= len(block) {
+			return fmt.Errorf("a block of %d integers has a patch for number %d", len(block), at)
+		}
+		block[at] += int64(int16(binary.LittleEndian.Uint16(patches[1:]))) << 8 << shift
+	}
+	return nil
 }
 
 // addPacked adds the next len(dst) packed integers to dst and returns what is left of packed.
@@ -52,7 +102,11 @@ func addPacked(dst []int64, packed []byte) (rest []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		addBlock(block, packed[blockHead:len(packed)-len(rest)], shift, width)
+		body := packed[blockHead : len(packed)-len(rest)]
+		addBlock(block, body[:width*len(block)], shift, width)
+		if err := addPatches(block, body[width*len(block):], shift); err != nil {
+			return nil, err
+		}
 		packed = rest
 	}
 	return packed, nil
@@ -73,10 +127,15 @@ func readBlock(packed []byte, n int) (shift, width int, rest []byte, err error) 
 	}
 	shift, width = int(packed[0]), int(packed[1])
 	packed = packed[blockHead:]
-	if shift > 63 || width < 1 || width > 8 || len(packed) < width*n {
+	size := width * n
+	if width >= patched {
+		size = n + patchBytes*(width-patched)
+		width = 1
+	}
+	if shift > 63 || width < 1 || width > 8 || len(packed) < size {
 		return 0, 0, nil, fmt.Errorf("%d integers of %d bytes, shifted by %d, came in %d bytes", n, width, shift, len(packed))
 	}
-	return shift, width, packed[width*n:], nil
+	return shift, width, packed[size:], nil
 }
 
 // The plain loops, which every processor has.

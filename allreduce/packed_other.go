@@ -13,3 +13,7 @@ func addBlock(dst []int64, packed []byte, shift, width int) {
 func packBFloat16(dst []byte, x []float32) { packBFloat16Plain(dst, x) }
 
 func unpackBFloat16(dst []float32, packed []byte) { unpackBFloat16Plain(dst, packed) }
+
+func packFloat8(dst []byte, x []float32) { packFloat8Plain(dst, x) }
+
+func unpackFloat8(dst []float32, packed []byte) { unpackFloat8Plain(dst, packed) }

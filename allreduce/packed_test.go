@@ -20,7 +20,9 @@ func TestPackedIntegersComeBack(t *testing.T) {
 				}
 				most := int64(1)<<(8*width-1) - 1 // wraps to MaxInt64 for the last
 				for at := 0; at < n; at += blockInts {
-					x[at] = []int64{most, -most - 1}[at/blockInts%2]
+					for i := at; i < min(n, at+16); i++ { // too many for patches
+						x[i] = []int64{most, -most - 1}[(i+at/blockInts)%2]
+					}
 				}
 				if width == 8 {
 					shift = 0
@@ -49,6 +51,25 @@ func TestPackedIntegersComeBack(t *testing.T) {
 	}
 }
 
+// A few integers beyond one byte cost a patch each, and many widen the whole block.
+func TestOutliersArePatched(t *testing.T) {
+	for outliers, want := range map[int]int{1: 259, 70: 466, 128: 768} {
+		x := slices.Repeat([]int64{-128 << 35, 127 << 35}, blockInts/2)
+		for i := range outliers {
+			x[blockInts-1-2*i] = []int64{128, -129, 1<<patchedBits - 1, -1 << patchedBits}[i%4] << 35
+		}
+		x[0] = 1 << 35
+		packed := make([]byte, 8*blockInts+blockHead)
+		packed = packed[:packIntegers(packed, x)]
+		require.Len(t, packed, blockHead+want, "%d outliers", outliers)
+		got := make([]int64, blockInts)
+		rest, err := addPacked(got, packed)
+		require.NoError(t, err)
+		require.Empty(t, rest)
+		require.Equal(t, x, got, "%d outliers", outliers)
+	}
+}
+
 // What is packed are the lowest bytes, little-endian.
 func TestPackedIntegersOnTheWire(t *testing.T) {
 	packed := make([]byte, 10)
@@ -57,7 +78,7 @@ func TestPackedIntegersOnTheWire(t *testing.T) {
 }
 
 func TestPackedIntegersThatCannotBeAreRefused(t *testing.T) {
-	for _, packed := range [][]byte{{}, {0}, {0, 0, 1, 1}, {0, 9, 1, 1}, {64, 1, 1, 1}, {0, 2, 1, 1, 1}, {0, 1, 1}} {
+	for _, packed := range [][]byte{{}, {0}, {0, 0, 1, 1}, {0, 9, 1, 1}, {64, 1, 1, 1}, {0, 2, 1, 1, 1}, {0, 1, 1}, {0, patched + 1, 1, 1, 0}, {0, patched + 1, 1, 1, 2, 1, 0}} {
 		_, err := addPacked(make([]int64, 2), packed)
 		require.Error(t, err, "%v", packed)
 	}
@@ -90,4 +111,22 @@ func TestIntegersGrowOnTheirWay(t *testing.T) {
 		frames := after.FramesSent - before.FramesSent
 		require.EqualValues(t, sent, after.BytesSent-before.BytesSent-headerBytes*frames)
 	}
+}
+
+// Whatever the bytes, they are integers or an error; and integers come back from their packing.
+func FuzzPackedIntegers(f *testing.F) {
+	f.Add([]byte{35, patched + 1, 1, 2, 3, 2, 0xff, 0xff}, uint16(3))
+	f.Add([]byte{0, 2, 1, 0, 0xff, 0x7f}, uint16(2))
+	f.Fuzz(func(t *testing.T, packed []byte, n uint16) {
+		x := make([]int64, n%1000)
+		if _, err := addPacked(x, packed); err != nil {
+			return
+		}
+		again := make([]byte, 9*len(x)+blockHead)
+		got := make([]int64, len(x))
+		rest, err := addPacked(got, again[:packIntegers(again, x)])
+		require.NoError(t, err)
+		require.Empty(t, rest)
+		require.Equal(t, x, got)
+	})
 }

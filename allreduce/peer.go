@@ -9,24 +9,51 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// peer is another rank: what this one knows of it and has under way with it. The two goroutines of
-// a collective may both wait for frames of the same peer, one for chunks and one for credits.
-// Whoever holds the reading token reads the transport and puts each frame into the queue of its kind.
+// peer is another rank: what this one knows of it and has under way with it. Several goroutines of
+// a collective may wait for frames of the same peer, for the chunks and the credits of each stream.
+// Whoever holds the reading token reads the transport and puts each frame into its queue.
 type peer struct {
 	rank    run.Rank
 	reading chan struct{} // full while someone reads
-	queue   [numKinds]chan message
+	hellos  chan message
 
-	awaited atomic.Bool // nothing has come from it in a collective that waits for it, or waited when the ring died
+	main     stream
+	returned stream // the sums of a pipelined all-reduce, which travel beside the summands of later chunks
 
 	handshaking chan struct{} // full during the handshake
 	connected   bool          // the handshake is done; owned by whoever fills handshaking
+}
+
+// stream is the chunks between this rank and a peer that share sequence numbers and a window, in both directions.
+type stream struct {
+	data, credits chan message
+
+	awaited atomic.Bool // nothing has come in a collective that waits for it, or waited when the ring died
 
 	sent           uint64 // data frames sent to the peer; owned by the sender
 	charged, acked uint64 // those that needed credit, and were consumed there; likewise
 	got            uint64 // data frames consumed from the peer; owned by the receiver
 	used, granted  uint64 // those that needed credit, and were reported; likewise
-	lastCall       uint64 // the last collective in which a data frame came from it; likewise
+	lastCall       *call  // the last collective in which a data frame came; likewise
+}
+
+// stream returns the stream of frames of a form.
+func (p *peer) stream(f form) *stream {
+	if f&formReturned != 0 {
+		return &p.returned
+	}
+	return &p.main
+}
+
+// queue returns where a frame waits for its receiver.
+func (p *peer) queue(h header) chan message {
+	switch h.Kind {
+	case kindData:
+		return p.stream(h.Form).data
+	case kindCredit:
+		return p.stream(h.Form).credits
+	}
+	return p.hellos
 }
 
 // message is a frame that belongs to this ring.
@@ -37,8 +64,11 @@ type message struct {
 
 func newPeer(rank run.Rank) *peer {
 	p := &peer{rank: rank, reading: make(chan struct{}, 1), handshaking: make(chan struct{}, 1)}
-	p.queue[kindHello] = make(chan message, 4) // they are repeated
-	p.queue[kindData], p.queue[kindCredit] = make(chan message, peerQueue), make(chan message, peerQueue)
+	p.hellos = make(chan message, 4) // they are repeated
+	for _, s := range []*stream{&p.main, &p.returned} {
+		s.data = make(chan message, peerQueue)
+		s.credits = make(chan message, peerQueue)
+	}
 	return p
 }
 
@@ -54,18 +84,18 @@ type abortError struct {
 
 func (e *abortError) Error() string { return fmt.Sprintf("rank %d gave up: %s", e.origin, e.reason) }
 
-// receive returns the next frame of a kind from p.
-func (l *peerLinks) receive(ctx context.Context, p *peer, want kind) (message, error) {
+// receive returns the next frame in one of the queues of p.
+func (l *peerLinks) receive(ctx context.Context, p *peer, queue chan message) (message, error) {
 	for {
 		select {
-		case m := <-p.queue[want]:
+		case m := <-queue:
 			return m, nil
 		case <-ctx.Done():
 			return message{}, context.Cause(ctx)
 		case p.reading <- struct{}{}:
 		}
 		var err error
-		if len(p.queue[want]) == 0 { // else the holder before us has put it there
+		if len(queue) == 0 { // else the holder before us has put it there
 			err = l.read(ctx, p)
 		}
 		<-p.reading
@@ -75,7 +105,7 @@ func (l *peerLinks) receive(ctx context.Context, p *peer, want kind) (message, e
 	}
 }
 
-// read puts the next frame of p into the queue of its kind. The caller holds the reading token.
+// read puts the next frame of p into its queue. The caller holds the reading token.
 func (l *peerLinks) read(ctx context.Context, p *peer) error {
 	frame, err := l.transport.Receive(ctx, p.rank)
 	if err != nil {
@@ -91,7 +121,7 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 		return nil
 	}
 	select {
-	case p.queue[m.Kind] <- m:
+	case p.queue(m.header) <- m:
 	default:
 		if m.Kind != kindHello { // those are repeated
 			return fmt.Errorf("rank %d sent more frames than it had credit for", p.rank)

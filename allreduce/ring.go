@@ -34,8 +34,8 @@ func New(cfg Config, t Transport) (*Ring, error) {
 	return &Ring{cfg: cfg, links: l, doubling: newDoubling(l)}, nil
 }
 
-// Busy reports whether a collective is running.
-func (r *Ring) Busy() bool { return r.busy.Load() }
+// Busy reports whether a collective is running. AllReduceBuckets does not count while it only waits for its next bucket.
+func (r *Ring) Busy() bool { return r.links.active() }
 
 // Awaits returns the rank whose first chunk a collective waits for, or waited for when the ring died.
 func (r *Ring) Awaits() (rank run.Rank, waits bool) { return r.links.awaited() }
@@ -60,7 +60,6 @@ func (r *Ring) do(ctx context.Context, c *call, work algorithm) error {
 	if r.dead != nil {
 		return r.dead
 	}
-	r.links.calls++
 	if err := r.attempt(ctx, c, work); err != nil {
 		r.dead = &Error{Call: c.String(), Err: err}
 		r.links.abort(ctx, err)
@@ -79,5 +78,9 @@ func (r *Ring) attempt(ctx context.Context, c *call, work algorithm) error {
 		return err
 	}
 	defer r.links.shared.leave()
+	if !c.pipelined {
+		r.links.begin()
+		defer r.links.end()
+	}
 	return work(ctx, r.links, c)
 }

@@ -120,10 +120,8 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 	if err := d.begin(ctx, l, c); err != nil {
 		return err
 	}
-	if c.round {
-		own := c.segments[l.cfg.Rank]
-		RoundBFloat16(c.x[own.lo:own.hi])
-	}
+	own := c.segments[l.cfg.Rank]
+	c.wire.round(c.x[own.lo:own.hi])
 	for i, s := range d.rounds {
 		more, skip := s.after-s.known, s.known-s.distance
 		send, n := segmentsUpTo(l.cfg, c, -skip, more)

@@ -17,6 +17,9 @@ type Stats struct {
 	BytesSent                  int64 // frames with their headers
 	FramesSent, FramesReceived int64
 
+	// Busy is the time during which Ring.Busy was true, up to the end of the last collective.
+	Busy time.Duration
+
 	// Late is, by rank, the time spent waiting for the first chunk of a collective, which the predecessor
 	// sends as soon as it enters, in an exchange too. In a steady ring every rank waits for the slowest one;
 	// the rank with a large value here is the straggler itself.
@@ -40,6 +43,33 @@ func (l *peerLinks) count(change func(s *Stats)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change(&l.stats)
+}
+
+// begin counts a collective or a bucket as in progress, until end. It reports whether it is the only one.
+func (l *peerLinks) begin() (only bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.inFlight == 0 {
+		l.busySince = time.Now()
+	}
+	l.inFlight++
+	return l.inFlight == 1
+}
+
+func (l *peerLinks) end() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inFlight--
+	if l.inFlight == 0 {
+		l.stats.Busy += time.Since(l.busySince)
+	}
+}
+
+// active reports whether a collective or a bucket is in progress.
+func (l *peerLinks) active() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.inFlight > 0
 }
 
 // recordWait records that a collective waited since start for a rank to enter it, also in the trace of the caller.

@@ -3,11 +3,8 @@ package allreduce
 import (
 	"cmp"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
 	"crypto/tls"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -32,6 +29,8 @@ type Links struct {
 	// needs Insecure where other machines could listen.
 	TLS      *tls.Config
 	Insecure bool
+	// Plaintext uses TLS only to authenticate a peer, and then sends frames unencrypted, if the peer has it set too.
+	Plaintext bool
 	// Logger is told once if messages between machines have to go through NATS. It may be nil.
 	Logger *slog.Logger
 
@@ -189,68 +188,4 @@ func (l *Links) accept(ctx context.Context, listener net.Listener, token token) 
 			return conn, nil
 		}
 	}
-}
-
-// encrypted is a connection that closes at once. By itself TLS says goodbye first, for which it would wait 5 seconds if
-// the other end is silent.
-type encrypted struct{ *tls.Conn }
-
-func (e encrypted) Close() error { return e.NetConn().Close() }
-
-// greetingBytes is more than any packet holds: a network that drops large ones shows it here.
-const greetingBytes = 16 << 10
-
-// greet returns conn, encrypted if there are certificates, after both ends have proved that they know the token and that
-// they hear each other, who calls first. Others close it.
-func (l *Links) greet(ctx context.Context, conn net.Conn, token token, calls bool) (net.Conn, error) {
-	ctx, cancel := l.patiently(ctx) // who says nothing must not keep the port
-	defer cancel()
-	bare := conn
-	stop := context.AfterFunc(ctx, func() { _ = bare.Close() })
-	if tcp, ok := bare.(*net.TCPConn); ok {
-		_ = tcp.SetKeepAliveConfig(keepAlive) // else the workers find out later
-	}
-	switch {
-	case l.TLS == nil:
-	case calls:
-		conn = encrypted{tls.Client(bare, l.TLS)}
-	default:
-		conn = encrypted{tls.Server(bare, l.TLS)}
-	}
-	var err error
-	for turn, words := range []string{"calls", "answers", "has heard the answer"} {
-		if err != nil {
-			break
-		}
-		if says := turn%2 == 0; says == calls {
-			_, err = conn.Write(token.greeting(words))
-		} else {
-			err = expect(conn, token.greeting(words))
-		}
-	}
-	if !stop() {
-		err = errors.Join(context.Cause(ctx), err)
-	}
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return conn, nil
-}
-
-// greeting proves knowledge of the token without giving it away.
-func (t token) greeting(words string) []byte {
-	h := hmac.New(sha256.New, t[:])
-	_, _ = io.WriteString(h, words) // a hash never fails
-	return append(h.Sum(nil), make([]byte, greetingBytes-h.Size())...)
-}
-
-func expect(conn net.Conn, greeting []byte) error {
-	got := make([]byte, len(greeting))
-	if _, err := io.ReadFull(conn, got); err != nil {
-		return err
-	}
-	if !hmac.Equal(got, greeting) {
-		return errors.New("the other end does not know the token of this connection")
-	}
-	return nil
 }

@@ -1,14 +1,17 @@
 package allreduce
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +20,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
 // linked puts links over connections to srv, between ranks that are as on different machines.
@@ -69,15 +73,20 @@ func TestLinksCarryEverything(t *testing.T) {
 	}
 }
 
-// With certificates of a worker everything is encrypted, and who has others is not connected.
-func TestLinksWithCertificates(t *testing.T) {
+// certificates issues some, and returns what loads those of a role.
+func certificates(t *testing.T) func(credentials.Role) *tls.Config {
 	folder := filepath.Join(t.TempDir(), "certs")
 	require.NoError(t, credentials.Issue(folder))
-	load := func(role credentials.Role) *tls.Config {
+	return func(role credentials.Role) *tls.Config {
 		c, err := credentials.Load(filepath.Join(folder, string(role)), role)
 		require.NoError(t, err)
 		return c.With(credentials.Worker)
 	}
+}
+
+// With certificates of a worker everything is encrypted, and who has others is not connected.
+func TestLinksWithCertificates(t *testing.T) {
+	load := certificates(t)
 	all := rings(t, 2, linked(startServer(t), func(l *Links) { l.TLS = load(credentials.Worker) }), defaultChunks)
 	linkUp(t, all)
 	checkAllGather(t, all, evenParts(3<<20, len(all)))
@@ -85,18 +94,71 @@ func TestLinksWithCertificates(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer listener.Close()
-	b, err := net.Dial("tcp", listener.Addr().String())
+	for _, plaintext := range []bool{false, true} {
+		b, err := net.Dial("tcp", listener.Addr().String())
+		require.NoError(t, err)
+		a, err := listener.Accept()
+		require.NoError(t, err)
+		done := make(chan error, 1)
+		go func() {
+			_, err := (&Links{TLS: load(credentials.Watcher), Plaintext: plaintext}).greet(t.Context(), b, token{1}, true)
+			done <- err
+		}()
+		_, err = (&Links{TLS: load(credentials.Worker), Plaintext: plaintext}).greet(t.Context(), a, token{1}, false)
+		require.ErrorContains(t, err, "watcher.metrix, not worker.metrix")
+		require.Error(t, <-done)
+	}
+}
+
+// tapped is a connection that notes whether some bytes were written to it.
+type tapped struct {
+	net.Conn
+	secret []byte
+	seen   *atomic.Bool
+}
+
+func (c tapped) Write(b []byte) (int, error) {
+	if bytes.Contains(b, c.secret) {
+		c.seen.Store(true)
+	}
+	return c.Conn.Write(b)
+}
+
+// Frames are readable on the wire only if both ranks have asked for that.
+func TestPlaintextNeedsBothEnds(t *testing.T) {
+	config, srv := certificates(t)(credentials.Worker), startServer(t)
+	for _, wishes := range [][]bool{{false, false}, {true, false}, {false, true}, {true, true}} {
+		t.Run(fmt.Sprint(wishes), func(t *testing.T) {
+			const floats = 1 << 18
+			var seen atomic.Bool
+			rank := 0
+			all := rings(t, 2, linked(srv, func(l *Links) {
+				l.TLS, l.Plaintext = config, wishes[rank]
+				rank++
+				l.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+					conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+					return tapped{conn, dtype.Bytes(input(99, floats)[:8]), &seen}, err
+				}
+			}), defaultChunks, apart)
+			linkUp(t, all)
+			checkAllGather(t, all, evenParts(floats, 2))
+			checkBuckets(t, all, evenParts(floats, 2), evenParts(floats, 2), evenParts(100, 2))
+			require.Equal(t, wishes[0] && wishes[1], seen.Load())
+		})
+	}
+}
+
+// A frame for an encrypted link has no checksum. If the link has broken meanwhile, it gets one for its way through the server.
+func TestFramesGetTheirChecksumBack(t *testing.T) {
+	frame := append(make([]byte, headerBytes), "payload"...)
+	encodeHeader(frame, header{Kind: kindData, Form: formEncrypted | formReturned}, len(frame)-headerBytes)
+	addChecksum(frame)
+	h, _, err := decode(frame)
 	require.NoError(t, err)
-	a, err := listener.Accept()
-	require.NoError(t, err)
-	done := make(chan error, 1)
-	go func() {
-		_, err := (&Links{TLS: load(credentials.Watcher)}).greet(t.Context(), b, token{1}, true)
-		done <- err
-	}()
-	_, err = (&Links{TLS: load(credentials.Worker)}).greet(t.Context(), a, token{1}, false)
-	require.ErrorContains(t, err, "watcher.metrix, not worker.metrix")
-	require.Error(t, <-done)
+	require.Equal(t, formReturned, h.Form)
+	frame[headerBytes]++
+	_, _, err = decode(frame)
+	require.ErrorContains(t, err, "corrupt")
 }
 
 // Without certificates nobody listens where other machines could connect, unless told to.

@@ -21,7 +21,7 @@ type link struct {
 }
 
 // leastStriped is the shortest payload that is cut into stripes, in bytes.
-const leastStriped = 256 << 10
+const leastStriped = 96 << 10
 
 // connections is how many a rank opens to each peer. Many peers fill the network with one each, and a stripe gains nothing without a core
 // that writes it and one that reads.
@@ -80,6 +80,9 @@ func (l *link) write(ctx context.Context, frame, body []byte) error {
 		}
 		if len(stripe) > 0 {
 			parts = append(parts, stripe)
+		}
+		if conn, ok := l.conns[i].(*encrypted); ok {
+			return conn.writeAll(parts)
 		}
 		_, err := parts.WriteTo(l.conns[i])
 		return err

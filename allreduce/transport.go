@@ -36,5 +36,5 @@ type Transport interface {
 }
 
 // peerQueue is how many frames of one peer a transport holds. Credits bound what a well-behaved
-// peer has under way: a window of chunks, a window of credits, a few hellos.
+// peer has under way: a window of chunks in each of two streams, their credits, a few hellos.
 const peerQueue = 2*maxWindow + 64

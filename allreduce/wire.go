@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"unsafe"
 )
 
@@ -29,6 +30,7 @@ type Wire uint8
 const (
 	Float32  Wire = iota // 4 bytes, exact
 	BFloat16             // 2 bytes: sign, exponent and 7 bits of the fraction, rounded to nearest even
+	Float8               // 1 byte: FP8 E4M3, rounded to nearest even; multiples of 2^-9 that saturate at 448
 )
 
 func (w Wire) String() string {
@@ -37,34 +39,66 @@ func (w Wire) String() string {
 		return "float32"
 	case BFloat16:
 		return "bfloat16"
+	case Float8:
+		return "float8"
 	}
 	return fmt.Sprintf("wire %d", uint8(w))
 }
 
 // size is the number of bytes of one float.
 func (w Wire) size() int {
-	if w == BFloat16 {
+	switch w {
+	case BFloat16:
 		return 2
+	case Float8:
+		return 1
 	}
 	return 4
 }
 
 // pack writes x into a payload of len(x)*size() bytes, little-endian.
 func (w Wire) pack(payload []byte, x []float32) {
-	if w == BFloat16 {
+	switch w {
+	case BFloat16:
 		packBFloat16(payload, x)
-		return
+	case Float8:
+		packFloat8(payload, x)
+	default:
+		copy(floats(payload), x)
 	}
-	copy(floats(payload), x)
 }
 
 // unpack is the inverse of pack.
 func (w Wire) unpack(dst []float32, payload []byte) {
-	if w == BFloat16 {
+	switch w {
+	case BFloat16:
 		unpackBFloat16(dst, payload)
+	case Float8:
+		unpackFloat8(dst, payload)
+	default:
+		copy(dst, floats(payload))
+	}
+}
+
+// round replaces x by what a receiver unpacks.
+func (w Wire) round(x []float32) {
+	if w == Float32 {
 		return
 	}
-	copy(dst, floats(payload))
+	var packed [2 * scratchInts]byte
+	for part := range slices.Chunk(x, scratchInts) {
+		w.pack(packed[:], part)
+		w.unpack(part, packed[:])
+	}
+}
+
+// packAndRound is pack and round in one pass over x.
+func (w Wire) packAndRound(payload []byte, x []float32) {
+	for part := range slices.Chunk(x, scratchInts) {
+		w.pack(payload, part)
+		w.unpack(part, payload)
+		payload = payload[w.size()*len(part):]
+	}
 }
 
 func packBFloat16Plain(payload []byte, x []float32) {
@@ -89,15 +123,7 @@ func unpackBFloat16Plain(dst []float32, payload []byte) {
 // RoundBFloat16 replaces every x[i] by the nearest number that bfloat16 can hold, the even one of
 // two: what an exchange with that Wire delivers. Numbers that round beyond the largest one, about
 // 3.39e38, become infinite; a NaN stays one.
-func RoundBFloat16(x []float32) {
-	var packed [2 * scratchInts]byte
-	for len(x) > 0 {
-		part := x[:min(len(x), scratchInts)]
-		packBFloat16(packed[:], part)
-		unpackBFloat16(part, packed[:])
-		x = x[len(part):]
-	}
-}
+func RoundBFloat16(x []float32) { BFloat16.round(x) }
 
 // bfloat16 returns the upper half of v, rounded to nearest even.
 func bfloat16(v float32) uint16 {

@@ -60,6 +60,9 @@ func addInTwoPasses(acc []int64, x []float32) uint32 {
 	return found
 }
 
+// AddIntegers adds the first len(dst) sums of src to dst.
+func AddIntegers(dst, src []int64) { addIntegers(dst, src[:len(dst)]) }
+
 // Of converts one of n summands.
 func Of(v float64, n int) (int64, error) {
 	if limit := Max(n); !(v <= limit && v >= -limit) {

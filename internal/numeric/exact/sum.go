@@ -39,3 +39,9 @@ func toFloat32Plain(dst []float32, acc []int64) (largest uint32) {
 	}
 	return largestPlain(dst)
 }
+
+func addIntegersPlain(dst, src []int64) {
+	for i, v := range src {
+		dst[i] += v
+	}
+}

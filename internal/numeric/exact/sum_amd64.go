@@ -22,6 +22,9 @@ func shortAVX2(dst *byte, x *float32, n int, scale float32)
 //go:noescape
 func float32AVX2(dst *float32, acc *int64, n int) (largest uint32)
 
+//go:noescape
+func addIntegersAVX2(dst, src *int64, n int)
+
 // The loops with AVX-512 need a multiple of 16 elements, above 0.
 
 //go:noescape
@@ -112,4 +115,12 @@ func toFloat32(dst []float32, acc []int64) (largest uint32) {
 		largest = max(largest, float32AVX2(&dst[:n][0], &acc[0], n))
 	}
 	return max(largest, toFloat32Plain(dst[n:], acc[n:]))
+}
+
+func addIntegers(dst, src []int64) {
+	n := whole(len(dst))
+	if n > 0 {
+		addIntegersAVX2(&dst[0], &src[0], n)
+	}
+	addIntegersPlain(dst[n:], src[n:])
 }

@@ -163,3 +163,25 @@ done:
 	MOVL AX, largest+24(FP)
 	VZEROUPPER
 	RET
+
+// func addIntegersAVX2(dst, src *int64, n int)
+TEXT ·addIntegersAVX2(SB), NOSPLIT, $0-24
+	MOVQ dst+0(FP), DI
+	MOVQ src+8(FP), SI
+	MOVQ n+16(FP), CX
+
+next:
+	PREFETCHT0 2048(SI)
+	VMOVDQU    (SI), Y0
+	VMOVDQU    32(SI), Y1
+	VPADDQ     (DI), Y0, Y0
+	VPADDQ     32(DI), Y1, Y1
+	VMOVDQU    Y0, (DI)
+	VMOVDQU    Y1, 32(DI)
+	ADDQ       $64, SI
+	ADDQ       $64, DI
+	SUBQ       $8, CX
+	JG         next
+
+	VZEROUPPER
+	RET

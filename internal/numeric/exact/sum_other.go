@@ -11,3 +11,5 @@ func addAndMeasure(acc []int64, x []float32) (largest uint32) { return addInTwoP
 func short(dst []byte, x []float32, scale float32) { shortPlain(dst, x, scale) }
 
 func toFloat32(dst []float32, acc []int64) (largest uint32) { return toFloat32Plain(dst, acc) }
+
+func addIntegers(dst, src []int64) { addIntegersPlain(dst, src) }

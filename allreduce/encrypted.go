@@ -1,0 +1,65 @@
+package allreduce
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/tls"
+	"net"
+	"sync"
+)
+
+// batchBytes is how much of a TLS connection is read or written with one system call. A record has only 16 KiB.
+const batchBytes = 256 << 10
+
+// encrypted is a TLS connection that batches its records.
+type encrypted struct {
+	*tls.Conn
+	below *batched
+}
+
+func encrypt(conn net.Conn, config *tls.Config, calls bool) *encrypted {
+	below := &batched{Conn: conn, in: bufio.NewReaderSize(conn, batchBytes), out: bufio.NewWriterSize(conn, batchBytes)}
+	if calls {
+		return &encrypted{tls.Client(below, config), below}
+	}
+	return &encrypted{tls.Server(below, config), below}
+}
+
+// writeAll writes the records of several parts together. The handshake must be complete.
+func (e *encrypted) writeAll(parts net.Buffers) error {
+	_ = e.below.hold(true) // nothing is buffered yet
+	_, err := parts.WriteTo(e.Conn)
+	return cmp.Or(err, e.below.hold(false))
+}
+
+// Close closes at once. By itself TLS says goodbye first, for which it would wait 5 seconds if the other end is silent.
+func (e *encrypted) Close() error { return e.below.Close() }
+
+// batched is the connection below TLS.
+type batched struct {
+	net.Conn
+	in *bufio.Reader
+
+	mu      sync.Mutex // TLS also writes while it reads, for an alert
+	out     *bufio.Writer
+	holding bool
+}
+
+func (b *batched) Read(p []byte) (int, error) { return b.in.Read(p) }
+
+func (b *batched) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.holding {
+		return b.out.Write(p)
+	}
+	return b.Conn.Write(p)
+}
+
+// hold sends what is buffered, and says whether further writes are.
+func (b *batched) hold(on bool) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.holding = on
+	return b.out.Flush()
+}

@@ -1,0 +1,50 @@
+package allreduce
+
+import "math"
+
+// FP8 E4M3 has a sign, 4 bits of exponent with a bias of 7, and 3 bits of fraction. It has no infinities, and 0x7f is NaN.
+const (
+	float8Largest = 448
+	float8Normal  = 0x1p-6 // the smallest normal number
+	float8Unit    = 0x1p-9 // the smallest subnormal one
+	float8NaN     = 0x7f
+	float8Rebias  = (127 - 7) << 3
+)
+
+func packFloat8Plain(dst []byte, x []float32) {
+	for i, v := range x {
+		dst[i] = float8(v)
+	}
+}
+
+func unpackFloat8Plain(dst []float32, packed []byte) {
+	for i := range dst {
+		dst[i] = widenFloat8(packed[i])
+	}
+}
+
+// float8 returns the nearest code, the even one of two.
+func float8(v float32) byte {
+	sign := byte(math.Float32bits(v)>>24) & 0x80
+	magnitude := math.Float32frombits(math.Float32bits(v) & math.MaxInt32)
+	switch {
+	case magnitude != magnitude:
+		return sign | float8NaN
+	case magnitude < float8Normal:
+		return sign | byte(math.RoundToEven(float64(magnitude)/float8Unit))
+	}
+	b := math.Float32bits(min(magnitude, float8Largest))
+	return sign | byte((b+1<<19-1+b>>20&1)>>20-float8Rebias)
+}
+
+func widenFloat8(code byte) float32 {
+	magnitude := uint32(code & 0x7f)
+	b := (magnitude + float8Rebias) << 20
+	switch {
+	case magnitude == float8NaN:
+		b = math.MaxInt32
+	case magnitude < 8:
+		b = math.Float32bits(float32(magnitude) * float8Unit)
+	}
+	return math.Float32frombits(uint32(code&0x80)<<24 | b)
+}

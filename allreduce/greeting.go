@@ -1,0 +1,82 @@
+package allreduce
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"net"
+)
+
+// greetingBytes is more than any packet holds: a network that drops large ones shows it here.
+const greetingBytes = 16 << 10
+
+// greet returns conn, encrypted if there are certificates, after both ends have proved that they know the token and that
+// they hear each other, who calls first. Others close it.
+func (l *Links) greet(ctx context.Context, conn net.Conn, token token, calls bool) (net.Conn, error) {
+	ctx, cancel := l.patiently(ctx) // who says nothing must not keep the port
+	defer cancel()
+	bare := conn
+	stop := context.AfterFunc(ctx, func() { _ = bare.Close() })
+	if tcp, ok := bare.(*net.TCPConn); ok {
+		_ = tcp.SetKeepAliveConfig(keepAlive) // else the workers find out later
+	}
+	if l.TLS != nil {
+		conn = encrypt(bare, l.TLS, calls)
+	}
+	g := greeter{token: token, calls: calls, plaintext: l.TLS != nil && l.Plaintext}
+	err := g.converse(conn, "calls", "answers", "has heard the answer")
+	if err == nil && g.plaintext {
+		// TLS reads ahead. So the caller, who has spoken last, must not write unencrypted bytes before the other end has left TLS.
+		conn, g.calls = bare, !calls
+		err = g.converse(conn, "has left TLS")
+	}
+	if !stop() {
+		err = errors.Join(context.Cause(ctx), err)
+	}
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
+// greeter is one end of a connection during the greetings.
+type greeter struct {
+	token     token
+	calls     bool // this end speaks first
+	plaintext bool // this end asks for no encryption, and so did all greetings of the other
+}
+
+// converse exchanges a greeting for each turn. A greeting is a proof of the token that does not give it away, a byte that asks
+// for plaintext, and padding.
+func (g *greeter) converse(conn net.Conn, turns ...string) error {
+	for turn, words := range turns {
+		proof := g.token.proof(words)
+		greeting := make([]byte, greetingBytes)
+		if (turn%2 == 0) == g.calls {
+			copy(greeting, proof)
+			if g.plaintext {
+				greeting[len(proof)] = 1
+			}
+			if _, err := conn.Write(greeting); err != nil {
+				return err
+			}
+			continue
+		}
+		if _, err := io.ReadFull(conn, greeting); err != nil {
+			return err
+		}
+		if !hmac.Equal(greeting[:len(proof)], proof) {
+			return errors.New("the other end does not know the token of this connection")
+		}
+		g.plaintext = g.plaintext && greeting[len(proof)] == 1
+	}
+	return nil
+}
+
+func (t token) proof(words string) []byte {
+	h := hmac.New(sha256.New, t[:])
+	_, _ = io.WriteString(h, words) // a hash never fails
+	return h.Sum(nil)
+}

@@ -1,0 +1,203 @@
+package allreduce
+
+import (
+	"context"
+	"sync"
+
+	"github.com/metrixml/metrix/run"
+)
+
+// Bucket is a part of a vector that is summed as a whole. Its fields are the arguments of AllReduce.
+type Bucket struct {
+	Summands Integers
+	Sums     []float32
+	Parts    []int
+	Wire     Wire
+}
+
+// AllReduceBuckets is AllReduce of each bucket, as it arrives, until the channel is closed. All ranks give the same buckets in the
+// same order. Their memory is in use until it returns. After an error it takes no more of them, so the channel should have room for all.
+//
+// Ranks that are apart pipeline the buckets. A bucket goes through four stages, which all work at the same time, each on one
+// bucket after the other:
+//
+//	send summands   ==== main stream ====>  receive summands; sum each chunk on a core of its own
+//	receive sums    <== returned stream ==  send each chunk as soon as it is summed
+//
+// So the link carries the sums of one bucket beside the summands of the next, and is never idle while a bucket is waiting.
+// A stage waits only for an earlier stage of the same chunk, for its own work on an earlier chunk, and for credit of its own stream.
+// Hence no circle of ranks can wait for itself.
+func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string, buckets <-chan Bucket) error {
+	if !r.pipelines() {
+		return eachBucket(ctx, buckets, func(b Bucket) error {
+			return r.AllReduce(ctx, step, phase, b.Summands, b.Sums, b.Parts, b.Wire)
+		})
+	}
+	c := r.call(opAllReduce, step, phase, 8)
+	c.pipelined = true
+	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
+		p := &pipeline{tasks: newTasks(ctx)}
+		p.fail(eachBucket(p.ctx, buckets, func(b Bucket) error { return p.add(r.newFlight(step, phase, b)) }))
+		return p.wait()
+	})
+}
+
+func (r *Ring) pipelines() bool { return r.cfg.World > 1 && useAllToAll(r.cfg) }
+
+// eachBucket calls do for the buckets of a channel, until that is closed.
+func eachBucket(ctx context.Context, buckets <-chan Bucket, do func(Bucket) error) error {
+	for {
+		select {
+		case b, open := <-buckets:
+			if !open {
+				return nil
+			}
+			if err := do(b); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+const (
+	stages = 4
+	// mostFlights bounds the buckets in a pipeline: one whose sums return, one whose summands leave, and one that is ready to follow.
+	mostFlights = 3
+)
+
+// pipeline is the buckets that AllReduceBuckets has started.
+type pipeline struct {
+	*tasks
+	last    [stages]chan struct{} // closed when the latest bucket is through a stage
+	landing []chan struct{}       // one for each bucket, closed when it is through all
+}
+
+// add starts the stages of a bucket, each of which first waits for that of the bucket before.
+func (p *pipeline) add(f *flight) error {
+	if f.summands.invalid != nil {
+		return f.summands.invalid
+	}
+	if len(p.landing) >= mostFlights {
+		if err := await(p.ctx, p.landing[len(p.landing)-mostFlights]); err != nil {
+			return err
+		}
+	}
+	f.summands.prompt = f.begin() // behind another bucket, a wait says nothing about the peer
+	before := p.last
+	for i := range p.last {
+		p.last[i] = make(chan struct{})
+	}
+	done, landed := p.last, make(chan struct{})
+	p.landing = append(p.landing, landed)
+	for i, stage := range f.stages(p.tasks) {
+		p.start(func(ctx context.Context) (err error) {
+			if before[i] != nil {
+				err = await(ctx, before[i])
+			}
+			if err == nil {
+				err = stage(ctx)
+			}
+			if err == nil {
+				close(done[i])
+			}
+			return err
+		})
+	}
+	p.start(func(ctx context.Context) error {
+		defer f.end()
+		for _, stage := range done {
+			if err := await(ctx, stage); err != nil {
+				return err
+			}
+		}
+		for _, chunk := range f.own {
+			f.pool.keep(chunk.packed)
+		}
+		close(landed)
+		return nil
+	})
+	return nil
+}
+
+// flight is a bucket in a pipeline.
+type flight struct {
+	*peerLinks
+	summands, sums *call           // the reduce-scatter and the all-gather, which have the same chunks
+	own            []summedChunk   // of this rank's segment
+	sent           []chan struct{} // see sendSummands
+}
+
+// summedChunk is a chunk of sums that goes to all peers.
+type summedChunk struct {
+	ready  chan struct{} // closed when it is summed and packed
+	packed []byte        // nil if the wire is Float32
+}
+
+func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
+	c := r.call(opAllReduce, step, phase, 8, b.Wire, b.Parts, r.cfg.Apart)
+	c.window = r.links.share
+	c.cut(b.Parts, r.cfg.World, len(b.Sums))
+	back := *c
+	back.x, back.wire, back.size = b.Sums, b.Wire, b.Wire.size()
+	back.stream, back.checksums = formReturned, new(sync.Map)
+	c.sum = b.Summands
+	f := &flight{peerLinks: r.links, summands: c, sums: &back}
+	if c.invalid != nil {
+		return f
+	}
+	f.own = make([]summedChunk, c.chunks(int(r.cfg.Rank)))
+	for k := range f.own {
+		f.own[k].ready = make(chan struct{})
+	}
+	for rank := range r.cfg.World {
+		f.sent = append(f.sent, make(chan struct{}, c.chunks(rank)))
+	}
+	return f
+}
+
+func (f *flight) stages(t *tasks) [stages]func(context.Context) error {
+	return [...]func(context.Context) error{
+		func(ctx context.Context) error { return sendSummands(ctx, f.peerLinks, f.summands, f.sent) },
+		func(ctx context.Context) error { return receiveSummands(ctx, f.peerLinks, f.summands, t, f.pack) },
+		func(ctx context.Context) error { return forEachPeer(ctx, f.peerLinks, f.sendSums) },
+		func(ctx context.Context) error { return receiveSegments(ctx, f.peerLinks, f.sums, f.sent) },
+	}
+}
+
+// pack encodes chunk k of the own sums, the elements x, once for all peers and while it is in the cache.
+func (f *flight) pack(k int, x span) {
+	c, chunk := f.sums, &f.own[k]
+	if c.wire != Float32 {
+		chunk.packed = f.pool.take(f.pool.size)[:c.size*x.len()]
+		c.wire.packAndRound(chunk.packed, c.x[x.lo:x.hi])
+	}
+	close(chunk.ready)
+}
+
+// sendSums sends the chunks of the own sums to a peer as they become ready.
+func (f *flight) sendSums(ctx context.Context, to *peer) error {
+	c := f.sums
+	for k := range f.own {
+		if err := await(ctx, f.own[k].ready); err != nil {
+			return err
+		}
+		x, _ := c.nth(int(f.cfg.Rank), k)
+		if err := f.sendPacked(ctx, to, x, f.own[k].packed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendPacked sends the sums x, whose encoding is packed unless that is nil.
+func (f *flight) sendPacked(ctx context.Context, to *peer, x span, packed []byte) error {
+	if packed == nil || !f.shared.linked(to.rank) {
+		return f.sendOwn(ctx, to, f.sums, x)
+	}
+	if err := f.awaitCredit(ctx, to, f.sums); err != nil {
+		return err
+	}
+	return f.sendBody(ctx, to, f.sums, x, packed, 0)
+}
