@@ -83,6 +83,9 @@ type Training struct {
 	Groups    []optim.Group
 	// Short rounds the gradients of each shard with exact.AddRounded before they are summed.
 	Short bool
+	// Scaled, with Short and Adam or AdamW, scales the network's gradients by the second moment, so that they travel as one byte each.
+	// The engines of package host and the engine xla do that; a step refuses it with others.
+	Scaled bool
 	// ClipValue clamps each summed gradient, ClipNorm scales all of them down to a norm; 0 does nothing.
 	ClipValue, ClipNorm float64
 	// Constrain, if it is not nil, changes Blocks.Weights after every update.

@@ -10,8 +10,8 @@ import (
 
 // backward propagates the gradients of own shards' embeddings, clean and mixed. While only the head is
 // trained the trunk is left out. The trunk's gradients are summed over all workers as the last backward
-// completes them.
-func (s *step) backward(ctx context.Context) error {
+// completes them. If that takes longer than the pass itself, computed is called in between.
+func (s *step) backward(ctx context.Context, computed func()) error {
 	for _, stage := range s.path.heads {
 		if err := stage(ctx); err != nil {
 			return err
@@ -35,7 +35,8 @@ func (s *step) backward(ctx context.Context) error {
 			continue
 		}
 		o := s.reduction.startOverlap(ctx)
-		if err := o.finish(together(shards, func(i int) error { return propagate(i, o.announce) })); err != nil {
+		failed := together(shards, func(i int) error { return propagate(i, o.announce) })
+		if err := o.finish(failed, computed); err != nil {
 			return err
 		}
 	}

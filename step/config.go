@@ -44,6 +44,7 @@ type Config struct {
 	Decay     float64 // of weights, where the network's parameters have any, and of proxies
 	ProxyRate float64 // learning rate of proxies in that of the step
 	Short     bool    // gradients are rounded to travel as fewer bytes
+	Scaled    bool    // implies Short, and scales the network's gradients to travel as one byte each; needs Adam or AdamW
 	// Rate, if it is not nil, is the learning rate of a parameter of the network in that of the step.
 	Rate      func(p model.Param) float64
 	ClipValue float64 // 0 for none

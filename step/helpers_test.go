@@ -99,7 +99,13 @@ func places(t *testing.T, counts ...int) []*Place {
 }
 
 // placesOver is places with a network between them.
-func placesOver(t *testing.T, network func(allreduce.Transport) allreduce.Transport, counts ...int) (out []*Place) {
+func placesOver(t *testing.T, network func(allreduce.Transport) allreduce.Transport, counts ...int) []*Place {
+	t.Helper()
+	return placesWith(t, func(_ *allreduce.Config, inner allreduce.Transport) allreduce.Transport { return network(inner) }, counts...)
+}
+
+// placesWith is placesOver with a network that may change the configuration of each ring.
+func placesWith(t *testing.T, network func(*allreduce.Config, allreduce.Transport) allreduce.Transport, counts ...int) (out []*Place) {
 	t.Helper()
 	var members []run.Shards
 	first := 0
@@ -110,7 +116,8 @@ func placesOver(t *testing.T, network func(allreduce.Transport) allreduce.Transp
 	for rank, transport := range allreduce.Memory(len(counts)) {
 		rc := allreduce.DefaultConfig()
 		rc.Run, rc.Generation, rc.World, rc.Rank = "tiny", 1, len(counts), run.Rank(rank)
-		ring, err := allreduce.New(rc, network(transport))
+		transport = network(&rc, transport)
+		ring, err := allreduce.New(rc, transport)
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, ring.Close()) })
 		out = append(out, NewPlace(ring, rc.Rank, members, testShardRows))

@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Ring connects the workers of a generation, see allreduce.Ring. If it also has that type's method AllReduce, gradients are
-// summed with it: the bits are the same, and short vectors take fewer round trips. Either all ranks have it, or none.
+// Ring connects the workers of a generation, see allreduce.Ring. If it also has that type's methods AllReduce and
+// AllReduceBuckets, gradients are summed with them: the bits are the same, in less time. Either all ranks have them, or none.
 type Ring interface {
 	AllGather(ctx context.Context, step run.Step, phase string, x []float32, parts []int) error
 	AllGatherAs(ctx context.Context, step run.Step, phase string, x []float32, parts []int, wire allreduce.Wire) error
@@ -23,7 +23,18 @@ type allReducer interface {
 	AllReduce(ctx context.Context, step run.Step, phase string, x allreduce.Integers, sums []float32, parts []int, wire allreduce.Wire) error
 }
 
-var _ allReducer = (*allreduce.Ring)(nil)
+// bucketReducer is another one, which sums the buckets of a backward pass in a pipeline.
+type bucketReducer interface {
+	AllReduceBuckets(ctx context.Context, step run.Step, phase string, buckets <-chan allreduce.Bucket) error
+}
+
+var (
+	_ allReducer    = (*allreduce.Ring)(nil)
+	_ bucketReducer = (*allreduce.Ring)(nil)
+)
+
+// gradientsPhase names the all-reduce of gradients in errors.
+const gradientsPhase = "gradients"
 
 // Place is where a worker stands in one generation: its ring, its rank, and who owns which rows of the
 // global batch.
@@ -52,15 +63,14 @@ func (p *Place) Rows() (lo, hi int) { return p.lo, p.hi }
 
 // sumGradients leaves the sums of x over all ranks in sums, on every rank.
 func (p *Place) sumGradients(ctx context.Context, step run.Step, x allreduce.Integers, sums []float32, wire allreduce.Wire) error {
-	const phase = "gradients"
 	parts := p.evenParts(len(sums))
 	if ring, ok := p.Ring.(allReducer); ok {
-		return ring.AllReduce(ctx, step, phase, x, sums, parts, wire)
+		return ring.AllReduce(ctx, step, gradientsPhase, x, sums, parts, wire)
 	}
-	if err := p.Ring.ReduceScatterIntegers(ctx, step, phase, x, parts); err != nil {
+	if err := p.Ring.ReduceScatterIntegers(ctx, step, gradientsPhase, x, parts); err != nil {
 		return err
 	}
-	return p.Ring.AllGatherAs(ctx, step, phase, sums, parts, wire)
+	return p.Ring.AllGatherAs(ctx, step, gradientsPhase, sums, parts, wire)
 }
 
 // span is the rows [lo, hi) of the batch that a rank owns.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -18,7 +19,7 @@ type reduction struct {
 	trained  []engine.Part // of the trunk's weights
 	params   int           // tensors of the network
 	headOnly bool
-	short    bool // gradients are compressed
+	training *engine.Training
 }
 
 // reduceRest sums what backward has not summed yet: gradients, and figures that are never rounded.
@@ -30,14 +31,34 @@ func (r *reduction) reduceRest(ctx context.Context) error {
 	if r.sumsHeadEarly() {
 		rest.Lo = r.blocks.Head.Hi
 	}
-	if !r.short {
+	if !r.training.Short {
 		return r.reduce(ctx, rest, allreduce.Float32)
 	}
-	figures := r.blocks.Proxies.Hi
-	if err := r.reduce(ctx, engine.Part{Lo: rest.Lo, Hi: figures}, allreduce.BFloat16); err != nil {
-		return err
+	b := r.blocks
+	parts := []engine.Part{{Lo: rest.Lo, Hi: b.Proxies.Hi}}
+	if r.training.Scaled {
+		parts = []engine.Part{{Lo: rest.Lo, Hi: b.Head.Hi}, b.Proxies}
 	}
-	return r.reduce(ctx, engine.Part{Lo: figures, Hi: rest.Hi}, allreduce.Float32)
+	for _, part := range parts {
+		if part.Len() == 0 {
+			continue
+		}
+		if err := r.reduce(ctx, part, r.wire(part)); err != nil {
+			return err
+		}
+	}
+	return r.reduce(ctx, engine.Part{Lo: b.Proxies.Hi, Hi: rest.Hi}, allreduce.Float32)
+}
+
+// wire is the format in which the summed gradients of a part return to the workers.
+func (r *reduction) wire(part engine.Part) allreduce.Wire {
+	switch {
+	case gradscale.Of(r.blocks, r.training, part).On():
+		return allreduce.Float8
+	case r.training.Short:
+		return allreduce.BFloat16
+	}
+	return allreduce.Float32
 }
 
 // reduce sums a part of Blocks.Sums over all workers: whole integers travel to the rank that owns a piece,

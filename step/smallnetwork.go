@@ -13,7 +13,7 @@ const fewFloats = 1 << 17
 // sumsAtOnce reports whether the trunk's gradients wait for all else that a step sums, because the network is small:
 // workers then wait for each other once.
 func (r *reduction) sumsAtOnce() bool {
-	return r.place.World > 1 && !r.headOnly && !r.short && len(r.trained) > 0 && len(r.blocks.Sums) <= fewFloats
+	return r.place.World > 1 && !r.headOnly && !r.training.Short && len(r.trained) > 0 && len(r.blocks.Sums) <= fewFloats
 }
 
 // reduceAll sums all of Blocks.Sums.

@@ -97,7 +97,7 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 	}
 	s.residence = t.reside(place, b)
 	s.choosePath()
-	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.cfg.Short}
+	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.settings}
 	return s
 }
 
@@ -118,13 +118,14 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	if err := s.uploadNext(); err != nil {
 		return out, fmt.Errorf("uploading the next batch: %w", err)
 	}
-	if err := s.backward(ctx); err != nil {
+	computed := sync.OnceFunc(func() { s.cfg.Phase("backward") }) // the wait for the all-reduce belongs to the next phase
+	if err := s.backward(ctx, computed); err != nil {
 		return out, fmt.Errorf("backward: %w", err)
 	}
 	if err := finish(); err != nil {
 		return out, fmt.Errorf("loss: %w", err)
 	}
-	s.cfg.Phase("backward")
+	computed()
 	err = s.reduction.reduceRest(ctx)
 	s.cfg.Phase("reduce")
 	if err != nil {

@@ -7,10 +7,12 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/training/rowstore"
+	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
@@ -36,7 +38,7 @@ type Trainer struct {
 	residences map[int]residence    // by the number of own shards
 	ahead      uploaded             // images of the next step
 
-	asReleased *bool
+	settings *engine.Training // of the replica
 
 	// Each step uses them again, because new memory would cost more than what is done with it.
 	rows      []float32 // embeddings of the global batch
@@ -80,7 +82,7 @@ func New(cfg Config) (*Trainer, error) {
 		return nil, err
 	}
 	t.blocks = t.newBlocks()
-	training.Groups, t.asReleased = t.groups(), &training.AsReleased
+	training.Groups, t.settings = t.groups(), training
 	t.trained = optim.Trained(training.Groups, t.blocks.Trunk)
 	o, err := optim.New(cfg.Optimizer, len(t.blocks.Weights), training.Groups)
 	if err != nil {
@@ -95,6 +97,10 @@ func New(cfg Config) (*Trainer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("engine %s: %w", cfg.Engine.Name(), err)
 	}
+	if cfg.Scaled && !gradscale.Supported(t.replica) {
+		refusal := fmt.Errorf("the engine %s cannot send gradients as one byte; set train.wire to short, or use another engine", cfg.Engine.Name())
+		return nil, errors.Join(usererror.Mark(refusal), t.replica.Close())
+	}
 	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
 	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
 		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
@@ -105,7 +111,7 @@ func New(cfg Config) (*Trainer, error) {
 // AsReleased goes on with a run of version 0.1.0, as engine.Training says.
 //
 // Deprecated: set Config.AsReleased, which is known before the replica is opened.
-func (t *Trainer) AsReleased() { *t.asReleased = true }
+func (t *Trainer) AsReleased() { t.settings.AsReleased = true }
 
 // training says how the replica trains, but for the groups.
 func (t *Trainer) training() (*engine.Training, error) {
@@ -115,8 +121,11 @@ func (t *Trainer) training() (*engine.Training, error) {
 		return nil, err
 	}
 	out := &engine.Training{
-		Shards: cfg.Shards, Loss: engine.Supervised{Loss: loss}, Optimizer: cfg.Optimizer, Short: cfg.Short, ClipValue: cfg.ClipValue, ClipNorm: cfg.ClipNorm,
-		AsReleased: cfg.AsReleased, LossShards: cfg.LossShards, Threads: cfg.Threads,
+		Shards: cfg.Shards, Loss: engine.Supervised{Loss: loss}, Optimizer: cfg.Optimizer, Short: cfg.Short || cfg.Scaled, ClipValue: cfg.ClipValue, ClipNorm: cfg.ClipNorm,
+		AsReleased: cfg.AsReleased, LossShards: cfg.LossShards, Threads: cfg.Threads, Scaled: cfg.Scaled,
+	}
+	if cfg.Scaled && cfg.Optimizer.Name != "adam" && cfg.Optimizer.Name != "adamw" {
+		return nil, fmt.Errorf("gradients of one byte are scaled by Adam's second moment, which the optimizer %s lacks; set train.wire to short", cfg.Optimizer.Name)
 	}
 	if cfg.Orthogonal {
 		out.Constrain = t.retract

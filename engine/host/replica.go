@@ -203,11 +203,17 @@ func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 	b := r.blocks
 	switch {
 	case s == model.Head:
-		return add(b.ExactOf(b.Head), b.Head.Of(b.Sums), r.training.Shards, r.training.Short)
+		return r.addShard(b.ExactOf(b.Head), b.Head)
 	case opt.Ready == nil:
-		return add(r.trunk, b.Trunk.Of(b.Sums), r.training.Shards, r.training.Short)
+		return r.addShard(r.trunk, b.Trunk)
 	}
 	return nil
+}
+
+// addShard adds the gradients of a whole shard in a part of Blocks.Sums to exact sums.
+func (r *replica) addShard(sums []int64, part engine.Part) error {
+	scaled := scaleShard(r.blocks, r.training, part)
+	return add(sums, part.Of(r.blocks.Sums), r.training.Shards, r.training.Short && !scaled)
 }
 
 // Reduce implements engine.Replica.
@@ -220,8 +226,12 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 	if r.own > 1 {
 		acc = r.trunk[part.Lo:part.Hi]
 	}
+	scaleShard(b, r.training, part)
 	return Reduce(b, r.training, part, acc, part.Of(b.Sums), sum)
 }
+
+// NestsReduce is for multidevice.NestsReduce.
+func (r *replica) NestsReduce() bool { return true }
 
 // Update implements engine.Replica.
 func (r *replica) Update(lr float64, headOnly bool) error {

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
@@ -24,6 +25,9 @@ func CountForward(b *engine.Blocks, t *engine.Training) error {
 func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32, sum func(engine.Summands) error) error {
 	s := &summands{
 		acc: acc, latest: latest, sums: part.Of(b.Sums), shards: t.Shards, short: t.Short, gradients: min(part.Hi, b.Proxies.Hi) - part.Lo, clip: t.ClipValue,
+	}
+	if gradscale.Of(b, t, part).On() {
+		s.scaled, s.short, s.clip = true, false, 0
 	}
 	if sum == nil {
 		return s.alone()
@@ -57,6 +61,7 @@ func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
 // Update does what engine.Replica says with the weights in Blocks.
 func Update(b *engine.Blocks, t *engine.Training, lr float64, headOnly bool) error {
 	active := Active(b, headOnly)
+	unscale(b, t, active)
 	if err := ClipNorm(b, t, active); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ type summands struct {
 
 	shards    int     // summands of the global batch
 	short     bool    // latest is rounded first, so what is asked for begins where a block of exact.AddRounded does
+	scaled    bool    // all are scaled (package gradscale), and so small integers
 	gradients int     // how many of sums, from the first on, are gradients, which are clipped
 	clip      float64 // to this magnitude, if it is above 0
 }
@@ -32,16 +33,14 @@ func (c *summands) Load(dst []int64, lo int) error {
 // Add implements engine.Summands.
 func (c *summands) Add(dst []int64, lo int) error {
 	if c.acc != nil {
-		for i, v := range c.acc[lo:][:len(dst)] {
-			dst[i] += v
-		}
+		exact.AddIntegers(dst, c.acc[lo:])
 	}
 	return c.addLatest(dst, lo)
 }
 
 // Floats implements allreduce.Convertible. Rounded summands take fewer bytes as integers.
 func (c *summands) Floats(lo, hi int) []float32 {
-	if c.acc != nil || c.short {
+	if c.acc != nil || c.short || c.scaled {
 		return nil
 	}
 	return c.latest[lo:hi]

@@ -46,3 +46,12 @@ func (r *replica) clipFactor(active engine.Part) (float32, error) {
 	}
 	return float32(min(1, limit/norm)), nil
 }
+
+// clipValue is optim.ClipValue.
+func (b *builder) clipValue(x tensor, limit float64) tensor {
+	if limit <= 0 {
+		return x
+	}
+	limit = float64(float32(limit))
+	return b.do("maximum", b.do("minimum", x, b.number(x, limit)), b.number(x, -limit))
+}

@@ -70,7 +70,7 @@ func (g *gradients) Total() (err error) {
 	for i := range g.sums {
 		x := &g.sums[i]
 		if !x.total && g.complete(i) {
-			err = errors.Join(err, g.add(g.ofAll(i), g.training.Short))
+			err = errors.Join(err, g.add(g.ofAll(i), g.rounds(x.part)))
 		}
 		if x.total && g.asked {
 			err = errors.Join(err, g.leave(x))
@@ -195,7 +195,7 @@ func (g *gradients) sumEverywhere() error {
 		if x.total || !g.complete(i) {
 			continue
 		}
-		own, s, err := g.summands(g.ofAll(i), g.training.Short)
+		own, s, err := g.summands(g.ofAll(i), g.rounds(x.part))
 		if err != nil {
 			return err
 		}

@@ -139,7 +139,8 @@ func (g *gradients) release(x *sum) {
 }
 
 // sum adds the gradients of a backward pass to those of the step.
-func (g *gradients) sum(part engine.Part, gradients handle, whole bool) error {
+func (r *replica) sum(part engine.Part, gradients handle, whole bool) error {
+	g := r.gradients
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	x := g.sumOf(part)
@@ -161,8 +162,11 @@ func (g *gradients) sum(part engine.Part, gradients handle, whole bool) error {
 	if !whole {
 		return nil
 	}
+	if err := r.scaleShard(x); err != nil {
+		return err
+	}
 	if collective := g.joined && g.own == 1; !collective && (!g.single() || part.Lo >= g.blocks.Trunk.Hi) { // which converts it
-		if err := g.settle(x, g.training.Short); err != nil {
+		if err := g.settle(x, g.rounds(part)); err != nil {
 			return err
 		}
 	}
@@ -206,6 +210,12 @@ func (g *gradients) settle(x *sum, short bool) error {
 func plus(n int) program {
 	b := &builder{function: &function{}}
 	return b.program(b.do("add", b.input("f32", n), b.input("f32", n)))
+}
+
+// rounding is the program that rounds n gradients.
+func rounding(n int) program {
+	b := &builder{function: &function{}}
+	return b.program(b.round(b.input("f32", n)))
 }
 
 // total is the program that converts the gradients of a whole shard to integers, as package exact

@@ -17,7 +17,7 @@ import (
 func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b, t := g.blocks, g.training
 	if part.Lo < b.Proxies.Hi {
-		g.alone = sum == nil && host.Moves(t)
+		g.alone = sum == nil && host.Moves(t) && !t.Scaled
 	}
 	if g.alone { // the gradients stay where they are
 		part.Lo = max(part.Lo, g.onDevice())
@@ -34,10 +34,26 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 	case part.Lo >= b.Trunk.Hi:
 		return host.Reduce(b, t, part, b.ExactOf(part), nil, sum)
 	case g.single():
-		return host.Reduce(b, t, part, nil, part.Of(b.Sums), sum)
+		return g.reduceFloats(part, sum)
 	}
 	return host.Reduce(b, t, part, g.trunk[part.Lo:part.Hi], nil, sum)
 }
+
+// reduceFloats is Reduce of a single shard's floats. The device has rounded them, so the host must not: its blocks begin elsewhere
+// than those of a leg.
+func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) error) error {
+	b, unrounded := g.blocks, *g.training
+	unrounded.Short = false
+	if sum == nil || !g.training.Short {
+		return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), sum)
+	}
+	return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), func(own engine.Summands) error {
+		return sum(struct{ engine.Summands }{own}) // they travel as integers, which take fewer bytes
+	})
+}
+
+// NestsReduce is for multidevice.NestsReduce.
+func (g *gradients) NestsReduce() bool { return true }
 
 // bring waits until the sums of the network's gradients in a part are at home.
 func (g *gradients) bring(part engine.Part) (err error) {
@@ -52,7 +68,8 @@ func (g *gradients) bring(part engine.Part) (err error) {
 	keepLocked(g, "exact sums", g.blocks.Exact)
 	for i := range g.sums {
 		x := &g.sums[i]
-		if x.part.Lo < part.Hi && part.Lo < x.part.Hi {
+		common := engine.Part{Lo: max(x.part.Lo, part.Lo), Hi: min(x.part.Hi, part.Hi)}
+		if len(trainedIn(g.training, common)) > 0 { // a leg that has only frozen weights in the part may not be complete yet
 			needed = append(needed, x)
 		} else if x.left > 0 || g.joined && !x.total {
 			continue
@@ -77,10 +94,7 @@ func (g *gradients) leave(x *sum) (err error) {
 	}
 	x.away = true
 	if x.whole == nil {
-		if x.shard != nil {
-			err = travel(x, g.client, x.part.Of(g.blocks.Sums), x.shard)
-		}
-		return err
+		return g.carryFloats(x)
 	}
 	all := []*sum{x}
 	if x.total {
@@ -96,6 +110,23 @@ func (g *gradients) leave(x *sum) (err error) {
 	values := make([]int64, x.size())
 	x.unpack = func() { unpack(x.trained, room, values) }
 	return g.carry(values, all)
+}
+
+// carryFloats starts the copy of a single shard's gradients, if there are any. They are rounded as those of several shards are.
+func (g *gradients) carryFloats(x *sum) error {
+	if x.shard == nil {
+		return nil
+	}
+	if g.rounds(x.part) {
+		n := x.part.Len()
+		rounded, err := g.one(g.once(purpose{name: "round", sizes: [4]int{n}}, func() program { return rounding(n) }), x.shard)
+		if err != nil {
+			return err
+		}
+		g.free(x.shard)
+		x.shard = rounded
+	}
+	return travel(x, g.client, x.part.Of(g.blocks.Sums), x.shard)
 }
 
 // carry starts the copy of what devices have of a sum. The first one waits for all.
@@ -165,7 +196,7 @@ func (g *gradients) stay() (err error) {
 	}
 	for i := range g.sums {
 		if x := &g.sums[i]; x.shard != nil {
-			err = errors.Join(err, g.settle(x, g.training.Short))
+			err = errors.Join(err, g.settle(x, g.rounds(x.part)))
 		}
 	}
 	return errors.Join(err, g.checkAll())

@@ -31,6 +31,9 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 			return err
 		}
 	}
+	if err := r.unscaleGiven(active); err != nil {
+		return err
+	}
 	clip, err := r.clipFactor(active)
 	if err != nil {
 		return err
@@ -133,11 +136,7 @@ func (u *update) gradients(active engine.Part) tensor {
 		}
 		zeros(x.part.Lo)
 		at = x.part.Hi
-		v := u.fromUnits(u.argument("i64", x.size(), x.whole))
-		if limit := u.training.ClipValue; limit > 0 {
-			v = u.do("maximum", u.do("minimum", v, u.single(v, limit)), u.single(v, -limit))
-		}
-		parts = append(parts, v)
+		parts = append(parts, u.clipValue(u.fromUnits(u.argument("i64", x.size(), x.whole)), u.training.ClipValue))
 	}
 	zeros(b.Head.Hi)
 	if u.onDevice() < b.Proxies.Hi && len(trainedIn(u.training, b.Proxies)) > 0 {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/gradscale"
 )
 
 // Of returns an engine whose replicas compute on all the devices of engines of one kind.
@@ -284,6 +285,19 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 	}
 	return gather(r.members, nil, part, sum)
 }
+
+// NestsReduce reports whether a replica allows further calls of Reduce, for other parts, while the summands of one are in use.
+// engine.Replica does not ask for that.
+func NestsReduce(r engine.Replica) bool {
+	n, ok := r.(interface{ NestsReduce() bool })
+	return ok && n.NestsReduce()
+}
+
+// NestsReduce is for the function of this name.
+func (r *replica) NestsReduce() bool { return NestsReduce(r.members[0].Replica) }
+
+// ScalesGradients is for gradscale.Supported.
+func (r *replica) ScalesGradients() bool { return gradscale.Supported(r.members[0].Replica) }
 
 // count gives the first device what others have on the host, once in a step.
 func (r *replica) count() {

@@ -1,0 +1,63 @@
+package step
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+)
+
+// bucketFloats is how many gradients are summed over the workers at a time while backward goes on:
+// enough to keep the ring busy, few enough that little is left when the first layer is done.
+const bucketFloats = 2 << 20
+
+// lastFloats is how many gradients of the first layers are a bucket of their own: nothing else goes on while they are summed.
+const lastFloats = 1 << 19
+
+// earlyBuckets are the parts of Blocks.Sums that are summed during the backward pass, in the order in which it completes them.
+func (r *reduction) earlyBuckets() (buckets []engine.Part) {
+	if r.sumsAtOnce() {
+		return nil
+	}
+	if r.sumsHeadEarly() {
+		buckets = append(buckets, r.blocks.Head)
+	}
+	for _, p := range slices.Backward(trainedRanges(r.trained, r.blocks.Trunk.Hi)) {
+		buckets = append(buckets, bucketsOf(p)...)
+	}
+	return buckets
+}
+
+// sumsHeadEarly reports whether the gradients of the head are summed before those of the trunk, and not with all else: if they
+// are many.
+func (r *reduction) sumsHeadEarly() bool {
+	return !r.headOnly && len(r.trained) > 0 && r.blocks.Head.Len() > fewFloats
+}
+
+// trainedRanges covers the trained parts of a trunk of n weights with whole blocks of exact.AddRounded. Frozen weights between two
+// parts are left out if they are many, as those between LoRA's adapters are.
+func trainedRanges(trained []engine.Part, n int) (ranges []engine.Part) {
+	for _, p := range trained {
+		lo, hi := p.Lo/exact.Block*exact.Block, min(n, (p.Hi+exact.Block-1)/exact.Block*exact.Block)
+		last := len(ranges) - 1
+		if last >= 0 && lo-ranges[last].Hi < fewFloats {
+			ranges[last].Hi = hi
+		} else {
+			ranges = append(ranges, engine.Part{Lo: lo, Hi: hi})
+		}
+	}
+	return ranges
+}
+
+// bucketsOf cuts a part into buckets, from its end. It cuts at multiples of lastFloats, and so no block of exact.AddRounded.
+func bucketsOf(p engine.Part) (buckets []engine.Part) {
+	for hi := p.Hi; hi > p.Lo; {
+		lo := max(p.Lo, (hi-1)/bucketFloats*bucketFloats)
+		if hi > lastFloats {
+			lo = max(lo, lastFloats)
+		}
+		buckets = append(buckets, engine.Part{Lo: lo, Hi: hi})
+		hi = lo
+	}
+	return buckets
+}
