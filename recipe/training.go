@@ -42,7 +42,7 @@ type Train struct {
 	CheckpointEverySteps int64  // steps between checkpoints; 0 writes them only with evaluations and at the end
 	Patience             int    // early stopping: the run ends after so many evaluations without a better model; 0 for none
 	Keep                 int    // number of checkpoints to keep
-	Wire                 string // gradient compression: "short" rounds gradients to about 16 bits, which halves the traffic; the result differs from that of "exact", but is still independent of the number of workers
+	Wire                 string // gradient compression: "short" sends about 2 bytes per gradient instead of 4, and "byte", with Adam or AdamW, about 1; each has a result of its own, which is independent of the number of workers
 }
 
 // Eval says what an evaluation measures.
@@ -96,7 +96,7 @@ func (t *Train) fields() []field {
 		intField("checkpoint_every_steps", &t.CheckpointEverySteps, 0, maxCount),
 		intField("patience", &t.Patience, 0, maxEpochs).addedWith("0"),
 		intField("keep", &t.Keep, 1, 1000).initially(3),
-		choice("wire", &t.Wire, "exact", "short").addedWith("exact"),
+		choice("wire", &t.Wire, "exact", "short", "byte").addedWith("exact"),
 	}
 }
 

@@ -48,7 +48,7 @@ func (r *Recipe) problem() *problem {
 	}
 	for _, rule := range []func(*Recipe) *problem{
 		sizesFit, lossExists, lossHasPairs, proxiesCanBeSampled, mixIsPossible, memoryIsPossible, networkExists, rateAndEngineArePossible, semiIsPossible, featuresCanBeKept,
-		allNegativesCanBeMixed,
+		allNegativesCanBeMixed, wireHasAScale,
 	} {
 		if p := rule(r); p != nil {
 			return p
@@ -103,6 +103,14 @@ func sizesFit(r *Recipe) *problem {
 			"data.synth.classes is %d; it must be 0 for none, or at least batch.classes, which is %d", r.Data.Synth.Classes, b.Classes)
 	}
 	return nil
+}
+
+func wireHasAScale(r *Recipe) *problem {
+	if r.Train.Wire != "byte" || r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw" {
+		return nil
+	}
+	return refuse("train.wire optimizer.name",
+		"train.wire is byte; it scales gradients by Adam's second moment, so with optimizer.name %s it must be short or exact", r.Optimizer.Name)
 }
 
 func networkExists(r *Recipe) *problem {

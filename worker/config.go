@@ -35,6 +35,8 @@ type Config struct {
 	// Coordinator is asked for plans. Connect makes the transport of one generation's ring.
 	Coordinator *api.Client
 	Connect     func(allreduce.Config) (allreduce.Transport, error)
+	// Ring keeps the ring algorithm also where each worker has a machine of its own. All workers of a run give the same.
+	Ring bool
 	// Out is the folder of checkpoints, step log and result; rank 0 writes there. It must be the
 	// same folder for all workers (a shared volume) if a resumed run is to find its checkpoint.
 	Out string
@@ -70,7 +72,7 @@ var ErrStopped = errors.New("worker: stopped as asked")
 // connectRing opens the ring of one plan and returns what closes its transport.
 func (c *Config) connectRing(p api.Plan, rank run.Rank) (*allreduce.Ring, func() error, error) {
 	rc := allreduce.DefaultConfig()
-	rc.Run, rc.Generation, rc.Rank, rc.World, rc.Apart = p.Run, p.Generation, rank, p.World(), p.Apart()
+	rc.Run, rc.Generation, rc.Rank, rc.World, rc.Apart = p.Run, p.Generation, rank, p.World(), p.Apart() && !c.Ring
 	t, err := c.Connect(rc)
 	if err != nil {
 		return nil, nil, err

@@ -26,6 +26,9 @@ type generation struct {
 	sent    allreduce.Stats // by the ring, up to the last record
 	began   time.Time
 	asked   bool // for the next one, to write a checkpoint
+
+	networked bool // the ranks are on several machines
+	traffic   traffic
 }
 
 // newGeneration is the place of rank in a plan, whose shards have so many rows.
@@ -34,6 +37,7 @@ func newGeneration(plan api.Plan, rank run.Rank, ring *allreduce.Ring, shardRows
 	var owned []run.Shards
 	for _, m := range plan.Members[:plan.World()] {
 		owned, g.weights = append(owned, m.Shards), append(g.weights, m.Weight)
+		g.networked = g.networked || m.Host != plan.Members[0].Host
 	}
 	g.Place = step.NewPlace(ring, rank, owned, shardRows)
 	return g

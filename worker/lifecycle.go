@@ -92,6 +92,9 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 		t.out.bestNetwork = nil
 	}
 	t.checkpointByClock(g)
+	if err := t.watchNetwork(ctx, g); err != nil {
+		return err
+	}
 	if err := t.compare(ctx, g); err != nil || g.Rank != 0 {
 		return err
 	}

@@ -105,6 +105,7 @@ func stepConfig(cfg *Config, train *dataset.Split, s *sampler.Sampler) (c step.C
 		Decay:      o.WeightDecay, ProxyRate: o.ProxyLRScale, ClipValue: o.ClipValue, ClipNorm: o.ClipNorm, Average: o.Average, Short: r.Train.Wire == "short",
 		Schedule: r.NewSchedule(), PerEpoch: s.StepsPerEpoch(),
 	}
+	c.Scaled = r.Train.Wire == "byte"
 	c.Mix.EmbeddingsWithinShards = c.Mix.WithinShards && !compat.Of(r).EmbeddingsAcrossShards
 	c.AverageWarmup = !compat.Of(r).ConstantEMADecay && !r.Searches()
 	if r.Mix.Wire == "bfloat16" {
@@ -148,4 +149,5 @@ type figures struct {
 	world       int
 	rate        rate
 	logged      time.Time // a step, for people
+	slowNetwork networkWatch
 }

@@ -85,6 +85,7 @@ It prints the URL of a live dashboard with curves, workers and sample neighbours
 	f.IntVar(&o.Restarts, "max-restarts", 3, "maximum number of worker restarts")
 	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun, mpirun or torchrun, or 1)", cli.Positive(&o.tasks))
 	f.StringVar(&o.address, "address", "", rendezvous.AddressUsage)
+	f.Var(&o.Transport, "transport", cli.TransportUsage)
 	f.BoolVar(&o.inPod, "in-pod", false, "be a pod of a self-contained Job, and take flags from the environment")
 	f.Lookup("in-pod").Hidden = true
 	clockFlags(f, &o.Timeout, &o.CheckpointEvery)

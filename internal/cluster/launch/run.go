@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -26,7 +27,8 @@ type Settings struct {
 	Devices         string // of each worker, for its --devices; empty for one
 	Timeout         time.Duration
 	CheckpointEvery time.Duration
-	Cores           int // for all workers of this process; 0 for all that it may use
+	Transport       cli.Transport // empty leaves it to the workers' environment
+	Cores           int           // for all workers of this process; 0 for all that it may use
 
 	Beside    bool // other runs have workers on this machine
 	FirstRank int  // then the local rank of the first worker, which decides on its port and, without Cards, on its GPU

@@ -86,6 +86,9 @@ func newWorkers(t *Run, c *Cluster, own share, note func(string)) *workers {
 	if t.Devices != "" {
 		w.args = append(w.args, "--devices", t.Devices)
 	}
+	if t.Transport != "" {
+		w.args = append(w.args, "--transport", string(t.Transport))
+	}
 	w.stop = sync.OnceFunc(func() { close(w.dismissed) })
 	return w
 }

@@ -37,6 +37,7 @@ import (
 type Process struct {
 	NATS, TLS, Group, HTTP string
 	Insecure               bool
+	Transport              cli.Transport
 	WaitForGroup, Timeout  time.Duration
 	CheckpointEvery        time.Duration
 
@@ -183,11 +184,12 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 		return err
 	}
 	cfg.Host, cfg.Logger = p.Host, log
-	links := &allreduce.Links{NATS: data, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Logger: log}
+	cfg.Ring = p.Transport == cli.TransportNATS
+	links := &allreduce.Links{NATS: data, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Plaintext: p.Transport == cli.TransportTCP, Logger: log}
 	cfg.Connect = func(rc allreduce.Config) (allreduce.Transport, error) {
 		t, err := allreduce.NATS(data, rc)
-		if err != nil {
-			return nil, err
+		if err != nil || cfg.Ring {
+			return t, err
 		}
 		return allreduce.Direct(t, rc, links), nil
 	}

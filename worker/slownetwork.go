@@ -1,0 +1,137 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/internal/gradscale"
+	"github.com/metrixml/metrix/run"
+)
+
+// Workers on several machines compare their times of the last timedSteps steps: after the first steps of a generation, which
+// also compile and connect, and then at intervals.
+const (
+	timedSteps      = 5
+	firstComparison = 9
+	comparisonEvery = 200
+)
+
+const (
+	slowShare = 1. / 3  // of a step, spent waiting for the network
+	fewBytes  = 1 << 20 // in a step: then latency counts, and compression does not help
+)
+
+// stepTraffic is what a worker has measured of a step.
+type stepTraffic struct {
+	seconds float32 // of the whole step
+	waited  float32 // seconds in which it only communicated
+	busy    float32 // seconds in which it communicated, also beside the backward pass
+	bytes   float32 // that it sent
+}
+
+const trafficFloats = 4
+
+// traffic measures the steps of a generation.
+type traffic struct {
+	steps  int
+	recent []stepTraffic
+
+	all, waited time.Duration // up to the last step
+	ring        allreduce.Stats
+}
+
+// observe takes the totals after a step, and reports whether a comparison is due.
+func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
+	all, waited := p.sum(), p.total["gather"]+p.total["scatter"]+p.total["reduce"]
+	busy := ring.Busy - t.ring.Busy
+	t.recent = append(t.recent[max(0, len(t.recent)+1-timedSteps):], stepTraffic{
+		seconds: float32((all - t.all).Seconds()),
+		waited:  float32(min(busy, waited-t.waited).Seconds()),
+		busy:    float32(busy.Seconds()),
+		bytes:   float32(ring.BytesSent - t.ring.BytesSent),
+	})
+	t.all, t.waited, t.ring = all, waited, ring
+	t.steps++
+	return t.steps%comparisonEvery == firstComparison
+}
+
+// typicalTraffic returns the step with the median share of waiting. Of each step it takes the rank that has waited least: the others
+// have also waited for that rank, and it only for the network.
+func typicalTraffic(byRank [][]stepTraffic) stepTraffic {
+	steps := slices.Clone(byRank[0])
+	for _, rank := range byRank[1:] {
+		for i, s := range rank {
+			if s.waited < steps[i].waited {
+				steps[i] = s
+			}
+		}
+	}
+	slices.SortFunc(steps, func(a, b stepTraffic) int { return cmp.Compare(a.waited/a.seconds, b.waited/b.seconds) })
+	return steps[len(steps)/2]
+}
+
+// watchNetwork warns once if the workers spend much of a step waiting for the network.
+func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
+	if !g.networked || !g.traffic.observe(t.phases, g.ring.Stats()) {
+		return nil
+	}
+	byRank, err := gatherTraffic(ctx, g, t.step)
+	if err != nil {
+		return err
+	}
+	if g.Rank == 0 {
+		s := typicalTraffic(byRank)
+		t.slowNetwork.judge(t.log, s, networkRemedy(t.cfg, gradscale.Supported(t.steps.Replica()), s))
+	}
+	return nil
+}
+
+// networkWatch remembers whether the user has been warned.
+type networkWatch struct{ warned bool }
+
+// judge warns if a typical step waits too long.
+func (w *networkWatch) judge(log *slog.Logger, s stepTraffic, remedy string) {
+	if w.warned || s.waited <= slowShare*s.seconds {
+		return
+	}
+	w.warned = true
+	log.Warn(fmt.Sprintf("the workers wait for the network during %.0f %% of a step: each sends %.3g MB at %.0f Mbit/s. %s (docs/scaling.md)",
+		100*s.waited/s.seconds, s.bytes/1e6, 8*s.bytes/s.busy/1e6, remedy))
+}
+
+// gatherTraffic returns the recent steps of all ranks.
+func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepTraffic, error) {
+	const each = timedSteps * trafficFloats
+	all := make([]float32, g.World*each)
+	for i, s := range g.traffic.recent {
+		copy(all[int(g.Rank)*each+i*trafficFloats:], []float32{s.seconds, s.waited, s.busy, s.bytes})
+	}
+	if err := g.ring.AllGather(ctx, step, "step times", all, slices.Repeat([]int{each}, g.World)); err != nil {
+		return nil, err
+	}
+	var steps []stepTraffic
+	for s := range slices.Chunk(all, trafficFloats) {
+		steps = append(steps, stepTraffic{s[0], s[1], s[2], s[3]})
+	}
+	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
+}
+
+// networkRemedy names the setting that helps most. scales says whether the engine can scale gradients.
+func networkRemedy(cfg *Config, scales bool, s stepTraffic) string {
+	r := cfg.Recipe
+	scales = scales && (r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw")
+	switch {
+	case cfg.Ring:
+		return "Without --transport nats, they connect to each other directly"
+	case s.bytes >= fewBytes && scales && r.Train.Wire != "byte":
+		return "A new run with --set train.wire=byte sends one byte per gradient"
+	case s.bytes >= fewBytes && r.Train.Wire == "exact":
+		return "A new run with --set train.wire=short sends two bytes per gradient"
+	}
+	return "Use fewer machines, or start a new run with a larger batch.classes"
+}
