@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# The ring between machines beside gloo: 25 million gradients are summed over 2 and over 4 ranks, as a training
-# step does it, and as many float32 by PyTorch's all_reduce over gloo, in turns. Each rank is a host of its own, with
-# a network and process numbers of its own, so that no two share memory.
+# The all-reduce between machines beside gloo: 25 million gradients are summed over 2 and over 4 ranks, as a training
+# step does it, and as many float32 by PyTorch's all_reduce over gloo, in turns. metrix encrypts them; gloo does not. Each rank
+# is a host of its own, with a network and process numbers of its own, so that no two share memory. bench/link.py times whole steps.
 #
 #   bench/ring.sh [--json]     about 2 minutes on two quiet cores, and once the time to install PyTorch
 #
@@ -10,8 +10,7 @@
 # worker with several devices has them. RATE=1000 limits what each host sends to so many
 # Mbit/s. PYTHON is one that has PyTorch; by default the script makes bin/torch, a virtual environment.
 #
-# TRAIN=yes trains a ResNet-50 instead, as bench/ddp.sh does it, with one thread on each of two hosts, beside PyTorch's
-# DistributedDataParallel with tcmalloc (apt-get install libtcmalloc-minimal4). STEPS (default 3) are timed.
+# TRANSPORT=tcp switches the encryption off.
 #
 # The ratio is above 1 where the ring is faster. Processor seconds are those of all ranks together, the NATS
 # server among them; on a busy machine, compare these. Needs root, iproute2 and util-linux.
@@ -29,6 +28,8 @@ json=''
 }
 rounds=${ROUNDS:-3} worlds=${WORLDS:-2 4} floats=${FLOATS:-25000000} rate=${RATE:-} short=false
 [ "${WIRE:-exact}" = exact ] || short=true
+plaintext=false
+[ "${TRANSPORT:-tls}" = tls ] || plaintext=true
 if [ -z "${PYTHON:-}" ]; then
     PYTHON=$root/bin/torch/bin/python
     "$PYTHON" -c 'import torch' 2>/dev/null || {
@@ -51,14 +52,8 @@ clean() {
 trap clean EXIT
 trap 'exit 1' INT TERM
 
-if [ -n "${TRAIN:-}" ]; then
-    worlds=2
-    (cd "$root" && go build -o "$tmp" ./cmd/... github.com/nats-io/nats-server/v2 && sh engine/onednn/shim/build.sh "$tmp/libmetrix_onednn.so" >/dev/null)
-    "$tmp/metrix" data synth "$tmp/files" --classes 40 --images 12 --side 256 --test-classes 2 >/dev/null 2>&1
-    "$tmp/metrix" data pack "$tmp/files" "$tmp/pack" --side 224 >/dev/null 2>&1
-else
-    (cd "$root" && go build -o "$tmp/ring" ./bench/ring)
-fi
+(cd "$root" && go build -o "$tmp/ring" ./bench/ring)
+"$tmp/ring" -issue -certificates "$tmp/certificates"
 ip netns add "$net" # the switch
 ip -n "$net" link add switch type bridge
 ip -n "$net" link set switch up
@@ -91,43 +86,15 @@ turn() {
         awk -v what="$world $side" 'NR == 1 { s = $1 } { cpu += $2 } END { print what, s, cpu }' | tee -a "$tmp/results" >&2
 }
 
-# train RANK trains on one host. On the first one it prints the seconds of a step and how many of them are waiting.
-train() {
-    local out=$tmp/run
-    if [ "$1" = 0 ]; then
-        rm -rf "$out" "$tmp/state"
-        "$tmp/nats-server" -a 10.77.0.1 >/dev/null 2>&1 &
-        "$tmp/coordinator" --id c0 --data-dir "$tmp/state" --nats nats://10.77.0.1:4222 >/dev/null 2>&1 &
-    fi
-    "$tmp/worker" --nats nats://10.77.0.1:4222 --insecure --recipe "$root/bench/peers/ddp.yaml" --data "$tmp/pack" --out "$out" \
-        --min-workers 2 --threads 1 --set batch.shards=2 --set "train.steps=$((steps + 1))" --set "train.wire=${WIRE:-exact}" \
-        --set data.size=224 --set data.resize=224 --set data.store=224 --set 'data.augment={scale: [1, 1], ratio: [1, 1], flip: 0, color: 0}' \
-        >"$tmp/log$1" 2>&1 || { tail -n 3 "$tmp/log$1" >&2 && return 1; }
-    [ "$1" = 0 ] || return 0
-    python3 - "$out" <<'PYTHON'
-import json, sys
-steps = [json.loads(line) for line in open(sys.argv[1] + "/steps.jsonl")]
-phases = json.load(open(sys.argv[1] + "/result.json"))["phase_seconds"]
-seconds = 40 / [s for s in steps if "images_per_second" in s][-1]["images_per_second"]
-print(seconds, seconds * sum(phases[p] for p in ("gather", "scatter", "reduce")) / sum(phases.values()))
-PYTHON
-}
-export -f train
-export tmp root steps="${STEPS:-3}" WIRE
-
 for ((round = 0; round < rounds; round++)); do
     for world in $worlds; do
-        if [ -n "${TRAIN:-}" ]; then
-            turn 2 ring bash -c 'train RANK'
-            OMP_NUM_THREADS=1 turn 2 gloo env LD_PRELOAD=libtcmalloc_minimal.so.4 THP_MEM_ALLOC_ENABLE=1 "$PYTHON" -W ignore "$root/bench/peers/ddp_train.py" --host RANK --address 10.77.0.1 --threads 1 --steps "$steps"
-            continue
-        fi
-        turn "$world" ring "$tmp/ring" -rank RANK -world "$world" -address 10.77.0.1 -floats "$floats" -short="$short" -summed="${SUMMED:-false}"
+        turn "$world" ring "$tmp/ring" -rank RANK -world "$world" -address 10.77.0.1 -floats "$floats" -short="$short" -summed="${SUMMED:-false}" \
+            -certificates "$tmp/certificates" -plaintext="$plaintext"
         turn "$world" gloo "$PYTHON" -W ignore "$root/bench/peers/gloo.py" RANK "$world" 10.77.0.1 "$floats" 5
     done
 done
 
-sort -k1,1n -k2,2 -k3,3g "$tmp/results" | awk -v json="$json" -v train="${TRAIN:-}" '
+sort -k1,1n -k2,2 -k3,3g "$tmp/results" | awk -v json="$json" '
     { k = $1 " " $2; n[k]++; seconds[k, n[k]] = $3; cpu[k] += $4 }
     !($1 in known) { known[$1]; worlds[++count] = $1 }
     function median(k) { return (seconds[k, int((n[k] + 1) / 2)] + seconds[k, int(n[k] / 2) + 1]) / 2 }
@@ -135,10 +102,6 @@ sort -k1,1n -k2,2 -k3,3g "$tmp/results" | awk -v json="$json" -v train="${TRAIN:
         if (json) printf "{\"ranks\": {"
         for (i = 1; i <= count; i++) {
             ours = worlds[i] " ring"; gloo = worlds[i] " gloo"
-            if (train) {
-                for (who in n) printf "%s: %.2f images/s, %.0f %% of the time is waiting\n", who, 40 / median(who), 100 * cpu[who] / n[who] / median(who)
-                continue
-            }
             if (json) format = "%s\"%d\": {\"seconds\": %.4f, \"gloo_seconds\": %.4f, \"ratio\": %.3f, \"cpu_seconds\": %.3f, \"gloo_cpu_seconds\": %.3f}"
             else format = "%s%d ranks: %.3f s, gloo %.3f s, ratio %.2f; %.2f and %.2f processor seconds\n"
             printf format, (json && i > 1 ? ", " : ""), worlds[i], median(ours), median(gloo), median(gloo) / median(ours), cpu[ours] / n[ours], cpu[gloo] / n[gloo]

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"
@@ -27,30 +29,53 @@ import (
 // bucket is how many gradients a step sums at a time.
 const bucket = 2 << 20
 
+// options are the flags.
+type options struct {
+	address, certificates    string
+	floats, rounds           int
+	short, summed, plaintext bool
+}
+
 func main() {
+	var o options
 	cfg := allreduce.DefaultConfig()
 	cfg.Run, cfg.Generation, cfg.Apart = "bench", 1, true
 	rank := flag.Int("rank", 0, "")
+	issue := flag.Bool("issue", false, "only write the certificates")
 	flag.IntVar(&cfg.World, "world", 2, "")
-	address := flag.String("address", "127.0.0.1", "of rank 0")
-	n := flag.Int("floats", 25_000_000, "")
-	rounds := flag.Int("rounds", 5, "")
-	short := flag.Bool("short", false, "round gradients")
-	summed := flag.Bool("summed", false, "each rank has the sums of several shards, as with several devices")
+	flag.StringVar(&o.address, "address", "127.0.0.1", "of rank 0")
+	flag.StringVar(&o.certificates, "certificates", "", "their folder")
+	flag.IntVar(&o.floats, "floats", 25_000_000, "")
+	flag.IntVar(&o.rounds, "rounds", 5, "")
+	flag.BoolVar(&o.short, "short", false, "round gradients")
+	flag.BoolVar(&o.summed, "summed", false, "each rank has the sums of several shards, as with several devices")
+	flag.BoolVar(&o.plaintext, "plaintext", false, "do not encrypt, as with --transport tcp")
 	flag.Parse()
 	cfg.Rank = run.Rank(*rank)
-	seconds, cpu, err := measure(cfg, *address, *n, *rounds, *short, *summed)
+	if *issue {
+		exitOn(credentials.Issue(o.certificates))
+		return
+	}
+	seconds, cpu, err := measure(cfg, o)
+	exitOn(err)
+	fmt.Printf("%.4f %.4f\n", seconds, cpu)
+}
+
+func exitOn(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "ring:", err)
 		os.Exit(1)
 	}
-	fmt.Printf("%.4f %.4f\n", seconds, cpu)
 }
 
 // measure returns the median time of a sum, and the mean processor time.
-func measure(cfg allreduce.Config, address string, n, rounds int, short, summed bool) (seconds, cpu float64, err error) {
+func measure(cfg allreduce.Config, o options) (seconds, cpu float64, err error) {
+	certificates, err := credentials.Load(filepath.Join(o.certificates, string(credentials.Worker)), credentials.Worker)
+	if err != nil {
+		return 0, 0, err
+	}
 	if cfg.Rank == 0 {
-		s, err := server.NewServer(&server.Options{Host: address, NoSigs: true, NoLog: true, MaxPayload: 2 << 20})
+		s, err := server.NewServer(&server.Options{Host: o.address, NoSigs: true, NoLog: true, MaxPayload: 2 << 20})
 		if err != nil {
 			return 0, 0, err
 		}
@@ -63,7 +88,7 @@ func measure(cfg allreduce.Config, address string, n, rounds int, short, summed 
 			s.WaitForShutdown()
 		}()
 	}
-	nc, err := nats.Connect(address, nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+	nc, err := nats.Connect(o.address, nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	if err != nil {
 		return 0, 0, err
 	}
@@ -74,20 +99,21 @@ func measure(cfg allreduce.Config, address string, n, rounds int, short, summed 
 	if err != nil {
 		return 0, 0, err
 	}
-	t = allreduce.Direct(t, cfg, &allreduce.Links{NATS: nc, Insecure: true, Logger: slog.Default()})
+	t = allreduce.Direct(t, cfg, &allreduce.Links{NATS: nc, TLS: certificates.With(credentials.Worker), Plaintext: o.plaintext, Logger: slog.Default()})
 	ring, err := allreduce.New(cfg, t)
 	if err != nil {
 		return 0, 0, errors.Join(err, t.Close())
 	}
 	var times []float64
+	n := o.floats
 	b := &engine.Blocks{Sums: make([]float32, n)}
 	b.Trunk.Hi, b.Proxies.Hi = n, n
-	if summed {
+	if o.summed {
 		b.Exact = make([]int64, n)
 	}
-	for i := range rounds + 2 { // the first ones connect and fill buffers
+	for i := range o.rounds + 2 { // the first ones connect and fill buffers
 		fillGradients(b.Sums, cfg.Rank)
-		if summed {
+		if o.summed {
 			clear(b.Exact)
 			if err := exact.Add(b.Exact, b.Sums, cfg.World); err != nil {
 				return 0, 0, err
@@ -98,12 +124,12 @@ func measure(cfg allreduce.Config, address string, n, rounds int, short, summed 
 			return 0, 0, err
 		}
 		start, used := time.Now(), processor()
-		if err := sum(ctx, ring, cfg, run.Step(i), b, short); err != nil {
+		if err := sum(ctx, ring, cfg, run.Step(i), b, o.short); err != nil {
 			return 0, 0, err
 		}
 		if i >= 2 {
 			times = append(times, time.Since(start).Seconds())
-			cpu += (processor() - used) / float64(rounds)
+			cpu += (processor() - used) / float64(o.rounds)
 		}
 	}
 	slices.Sort(times)
@@ -126,12 +152,13 @@ func fillGradients(dst []float32, rank run.Rank) {
 	}
 }
 
-// sum adds the gradients of all ranks, bucket after bucket.
+// sum adds the gradients of all ranks, in buckets.
 func sum(ctx context.Context, ring *allreduce.Ring, cfg allreduce.Config, step run.Step, b *engine.Blocks, short bool) error {
 	training, wire := &engine.Training{Shards: cfg.World, ClipValue: 10, Short: short}, allreduce.Float32
 	if short {
 		wire = allreduce.BFloat16
 	}
+	buckets := make(chan allreduce.Bucket, len(b.Sums)/bucket+1)
 	for hi := len(b.Sums); hi > 0; hi -= bucket {
 		part := engine.Part{Lo: max(0, hi-bucket), Hi: hi}
 		pieces := make([]int, cfg.World)
@@ -145,13 +172,15 @@ func sum(ctx context.Context, ring *allreduce.Ring, cfg allreduce.Config, step r
 			acc, latest = b.Exact[part.Lo:part.Hi], nil
 		}
 		err := host.Reduce(b, training, part, acc, latest, func(own engine.Summands) error {
-			return ring.AllReduce(ctx, step, "gradients", own, part.Of(b.Sums), pieces, wire)
+			buckets <- allreduce.Bucket{Summands: own, Sums: part.Of(b.Sums), Parts: pieces, Wire: wire} // those of the host stay valid
+			return nil
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	close(buckets)
+	return ring.AllReduceBuckets(ctx, step, "gradients", buckets)
 }
 
 // processor is the processor time of this process in seconds.
