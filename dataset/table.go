@@ -20,7 +20,7 @@ import (
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// A table is a CSV file whose first line names its columns, a JSON Lines file or a Parquet file. The columns that count are
+// A table is a CSV file whose header names its columns, a JSON Lines file or a Parquet file. The columns that count are
 //
 //	path         of the image: absolute, or relative to the folder of the table; an id without the extension will do
 //	label        its class; images without one are left out
@@ -80,6 +80,9 @@ func (r opener) readTable(set *Set, file string, numbers *tableNumbers, all bool
 	if taken := found.taken(); taken != "" && !slices.ContainsFunc(set.notes, func(note string) bool { return strings.HasSuffix(note, taken) }) {
 		set.note("in %s, %s", filepath.Base(file), taken)
 	}
+	if at := found.place; at.rowLike > 0 {
+		set.note("the header of %s is in line %d; line %d above it has as many cells, but is not read", filepath.Base(file), at.above+1, at.rowLike)
+	}
 	set.withoutImage += found.withoutImage
 	if all && len(found.repeated) > 0 {
 		set.note("these lines of %s repeat earlier ones and get no row, so join by path and not by position: %s", filepath.Base(file), firstOf(found.repeated))
@@ -119,7 +122,7 @@ func (s *Set) place(dir string, items []item) error {
 
 // parseTable reads the lines of a table, which is in UTF-8, or in UTF-16 if its first two bytes say so.
 func (r Reading) parseTable(text io.Reader, name string, numbers *tableNumbers) ([]item, columns, error) {
-	lines, header, err := openLines(transform.NewReader(text, unicode.BOMOverride(transform.Nop)))
+	lines, header, err := r.openLines(transform.NewReader(text, unicode.BOMOverride(transform.Nop)))
 	if err != nil {
 		return nil, columns{}, fmt.Errorf("dataset: %s has no first line that names its columns: %w", name, err)
 	}
@@ -127,6 +130,7 @@ func (r Reading) parseTable(text io.Reader, name string, numbers *tableNumbers) 
 	if filepath.Base(name) == oneHotTable && c.has(columnPath) && r.Label == "" {
 		c = columns{header: c.header, at: map[string]int{columnPath: c.at[columnPath]}, oneHot: true}
 	}
+	c.place = lines.header
 	items, err := c.parseLines(func() ([]string, int, error) {
 		fields, err := lines.Read()
 		return fields, lines.line, err
@@ -156,7 +160,7 @@ func (c *columns) parseLines(next func() ([]string, int, error), name string, nu
 			continue // as spreadsheets write below the last row
 		}
 		if len(fields) != len(c.header) {
-			return nil, fmt.Errorf("%s:%d: the line has %s, and the first line names %d; put cells that contain a separator into quotes",
+			return nil, fmt.Errorf("%s:%d: the line has %s, and the header names %d; put cells that contain a separator into quotes",
 				name, line, count(len(fields), "cell", "cells"), len(c.header))
 		}
 		cell := func(column string) string {

@@ -63,7 +63,7 @@ func TestTableRefusesWithASentence(t *testing.T) {
 		"path,label,split\na,x,train\nb,y,query\nc,y,gallery\nd,y,test": "write query or gallery in place of test",
 		"path,label\na,x\na,y":                                          `image "a" is a duplicate`,
 		"path,label\n,x":                                                "list.csv:2: the path is missing",
-		"path,label\na,x,y":                                             "list.csv:2: the line has 3 cells, and the first line names 2",
+		"path,label\na,x,y":                                             "list.csv:2: the line has 3 cells, and the header names 2",
 	} {
 		_, err := Open(writeTable(t, t.TempDir(), text), LayoutAuto)
 		require.ErrorContains(t, err, want)

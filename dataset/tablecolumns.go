@@ -39,6 +39,7 @@ const oneHotTable = "_classes.csv"
 // columns says where a table has what.
 type columns struct {
 	header   []string
+	place    headerLine     // of the header in a CSV file
 	at       map[string]int // of the columns that are there
 	box      []int          // nil without
 	sizes    bool           // its last two are width and height

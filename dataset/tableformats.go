@@ -49,6 +49,9 @@ func (r Reading) parseJSONLines(text io.Reader, name string, numbers *tableNumbe
 	cells, rows := map[string][]string{}, 0
 	lines := bufio.NewScanner(transform.NewReader(text, unicode.BOMOverride(transform.Nop)))
 	for lines.Buffer(nil, maxTableLine); lines.Scan(); rows++ {
+		if len(cells) == 0 && rows < maxPreamble && isJSONPreamble(lines.Text()) {
+			continue
+		}
 		object, err := parseObject(lines.Bytes())
 		if err != nil && len(bytes.TrimSpace(lines.Bytes())) > 0 {
 			return nil, columns{}, fmt.Errorf("%s:%d: %w; write one on each line", name, rows+1, err)
@@ -63,6 +66,13 @@ func (r Reading) parseJSONLines(text io.Reader, name string, numbers *tableNumbe
 		return nil, columns{}, fmt.Errorf("%s:%d: %w; the limit of a line is %d KiB", name, rows+1, err, maxTableLine>>10)
 	}
 	return r.namedColumns(slices.Sorted(maps.Keys(cells))).parseColumns(cells, rows, name, numbers)
+}
+
+// isJSONPreamble reports whether a line above the first object of a JSON Lines file is a title or a comment.
+func isJSONPreamble(line string) bool {
+	line = strings.TrimSpace(line)
+	isJSON := strings.HasPrefix(line, "[") || strings.Contains(line, "{") || strings.Contains(line, `":`)
+	return strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") || !isJSON && !isImageRow(line, ",")
 }
 
 // parseColumns is parseLines of cells by their columns, which may end early.

@@ -21,6 +21,8 @@ type tableLines struct {
 	*csv.Reader
 	text *io.LimitedReader
 	line int // on which the last one began
+
+	header headerLine
 }
 
 // readAhead is the size of the buffer below the CSV reader.
@@ -49,36 +51,29 @@ func (r carriageReturns) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// openLines finds out what separates the columns of a table, and returns them and what reads the other lines.
-func openLines(r io.Reader) (lines *tableLines, header []string, err error) {
-	text := &io.LimitedReader{R: r, N: readAhead}
+// openLines finds the header of a table and what separates its columns, and returns the columns and what reads the lines below.
+func (r Reading) openLines(file io.Reader) (lines *tableLines, header []string, err error) {
+	text := &io.LimitedReader{R: file, N: readAhead}
 	all := bufio.NewReaderSize(text, readAhead)
 	begin, err := all.Peek(all.Size())
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
-	first, _, endsInLF := strings.Cut(string(begin), "\n")
 	var rest io.Reader = all
-	if !endsInLF {
-		first, _, _ = strings.Cut(first, "\r")
+	end := "\n"
+	if !bytes.Contains(begin, []byte(end)) {
+		end = "\r"
 		rest = carriageReturns{all}
 	}
-	lines = &tableLines{Reader: csv.NewReader(rest), text: text}
+	first := strings.SplitAfterN(string(begin), end, maxPreamble+2)
+	found := r.findHeader(first)
+	if _, err := all.Discard(len(strings.Join(first[:found.above], ""))); err != nil {
+		return nil, nil, err
+	}
+	blank := strings.NewReader(strings.Repeat("\n", found.above)) // so that errors have the line numbers of the file
+	lines = &tableLines{Reader: csv.NewReader(io.MultiReader(blank, rest)), text: text, header: found}
 	lines.FieldsPerRecord = -1
-	if said, ok := strings.CutPrefix(strings.TrimSpace(first), "sep="); ok && len(said) == 1 { // as Excel understands it
-		lines.Comma = rune(said[0])
-		if _, err := all.Discard(len(first) + 1); err != nil {
-			return nil, nil, err
-		}
-		first = ""
-	}
-	for _, separator := range ";\t|" { // Excel writes the first where a comma is the decimal sign
-		try := csv.NewReader(strings.NewReader(first))
-		try.Comma = separator
-		if header, err := try.Read(); err == nil && len(header) > 1 && (Reading{}).findColumns(header).has(columnPath) {
-			lines.Comma = separator
-		}
-	}
+	lines.Comma = found.separator
 	if header, err = lines.Read(); err == nil {
 		lines.ReuseRecord = true
 	}

@@ -25,3 +25,47 @@ func TestALongLineIsRefusedBeforeItIsRead(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, items, 4)
 }
+
+func TestLinesAboveTheHeaderAreSkipped(t *testing.T) {
+	const clean = "file_name,species\na.jpg,a\n#b.jpg,b\n"
+	want, _, err := Reading{}.parseTable(strings.NewReader(clean), "t.csv", &tableNumbers{})
+	require.NoError(t, err)
+	require.Len(t, want, 2)
+	for _, above := range []string{
+		"Product photos,\n,\n", "\n\n", "# Exported: 2026-03-01\n# like x.jpg, y.jpg\n", "# columns: id, path, label\n", "Image,\n", "The 5\" \"photos\n", "sep=,\nPhotos\n",
+	} {
+		for _, separator := range []string{",", ";", "\t", "|"} {
+			for _, end := range []string{"\n", "\r\n", "\r"} {
+				text := strings.NewReplacer(",", separator, "\n", end).Replace(above + clean)
+				items, c, err := Reading{}.parseTable(strings.NewReader(text), "t.csv", &tableNumbers{})
+				require.NoError(t, err, "%q", text)
+				require.Equal(t, want, items, "%q", text)
+				require.Zero(t, c.place.rowLike, "%q", text)
+			}
+		}
+	}
+	objects := "Photos\n# exported {today}\n\n" + `{"path": "a.jpg", "label": "a"}` + "\n" + `{"path": "#b.jpg", "label": "b"}`
+	items, _, err := Reading{}.parseJSONLines(strings.NewReader(objects), "t.jsonl", &tableNumbers{})
+	require.NoError(t, err)
+	require.Equal(t, want, items)
+}
+
+func TestNoRowIsSilentlyTakenForATitle(t *testing.T) {
+	parse := func(text string) ([]item, columns, error) {
+		return Reading{}.parseTable(strings.NewReader(text), "t.csv", &tableNumbers{})
+	}
+	_, _, err := parse("a.jpg,a\npath,label\nz.jpg,z\n")
+	require.ErrorContains(t, err, "its first line has a.jpg, a", "a sorted table")
+
+	items, c, err := parse("File,photos.xlsx\npath,label\nz.jpg,z\n")
+	require.NoError(t, err)
+	require.Len(t, items, 1)
+	require.Equal(t, 1, c.place.rowLike)
+
+	items, _, err = parse("#,path,label\n1,a.jpg,a\n")
+	require.NoError(t, err)
+	require.Len(t, items, 1)
+
+	_, _, err = parse("Photos\n\npath,label\na.jpg,a,b\n")
+	require.ErrorContains(t, err, "t.csv:4:")
+}
