@@ -13,6 +13,10 @@ func (s *resolution) pinBegun() (err error) {
 	if begun == nil {
 		return nil
 	}
+	if rule := s.Eval.Prediction; s.stated("eval.prediction") && rule != begun.Eval.Prediction {
+		return fmt.Errorf("%s: eval.prediction is %s instead of %s, for which the run calibrates its threshold, and cannot change in a run that has begun; "+
+			"start a new run, which gives the same weights", s.given["eval.prediction"], rule, begun.Eval.Prediction)
+	}
 	keys := s.decidedAtStart(begun)
 	eachKey(s.Recipe, "", func(key string, _ field) {
 		if !s.stated(key) {

@@ -296,6 +296,7 @@ func (s *resolution) earlierTraining(ofFeatures bool) []pin {
 				s.limitWarmup("schedule.warmup_limit_epochs")
 			}
 		})},
+		{key: "eval.prediction", upTo: 4, when: true},
 		{key: "mix.hardest", upTo: 4, when: true},
 		{key: "mix.feature.hardest", upTo: 4, when: !stated("mix.hardest"), decide: then(func() { s.mixSome("feature") })},
 	}

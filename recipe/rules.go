@@ -191,6 +191,9 @@ func rules() []rule {
 			applies: func(s R, _ string) bool { return s.Mix.Level == "feature" }, set: func(s R, _ string) { _, s.Mix.Hardest = s.leastMix() }},
 		{key: levelKeys(), value: "as in `mix`; but for images, and for feature maps unless `mix.level` is `feature`, `hardest` 0 becomes 1 or 2", when: always, set: R.takeFromMix, from: mixOrigin},
 		{key: "mix.input.per mix.feature.per mix.embed.per", value: "`class` in place of `step`", when: whenLarger, reach: ofBase, applies: R.levelNeedsMoreDraws, set: to("class"), change: scaled},
+
+		// The prediction of classes.
+		{key: "eval.prediction", value: "`blend`", when: always, set: to("blend")},
 	}
 }
 

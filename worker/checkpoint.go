@@ -164,9 +164,21 @@ func (s *state) load(path string) error {
 	}
 	s.cfg.images.remember(m, files)
 	s.warnOfEngine(m)
+	s.keepPrediction(m)
 	s.lastCheckpoint = s.cfg.folder.Address(path)
 	s.log.Info("restored", "checkpoint", s.lastCheckpoint, "step", s.step)
 	return nil
+}
+
+// keepPrediction takes the prediction rule from a checkpoint of the run. The recipe's hash does not cover it, so a worker that was not
+// told how the run began may have another default.
+func (s *state) keepPrediction(m checkpoint.Manifest) {
+	begun, err := recipe.Parse("recipe of a checkpoint", []byte(m.Recipe), nil)
+	if err == nil && begun.Eval.Prediction != s.cfg.Recipe.Eval.Prediction {
+		r := *s.cfg.Recipe
+		r.Eval.Prediction = begun.Eval.Prediction
+		s.cfg.Recipe = &r
+	}
 }
 
 // continues reports whether a recipe may go on with what another one, given as text, has begun.

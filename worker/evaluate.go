@@ -42,6 +42,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 	if err != nil {
 		return nil, nil, err
 	}
+	e.Images, e.Prediction = t.evaluatedImages(), t.cfg.Recipe.Eval.Prediction
 	if g.Rank == 0 {
 		sample = t.sample(ctx, test.split, test.rows, results)
 		t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.split, test.rows, results))
@@ -74,6 +75,7 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 		return nil
 	}
 	t.out.keepQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.split, test.rows, results))
+	f.Searches.Rule = t.cfg.Recipe.Eval.Prediction
 	return f.Look(ctx, t.plan, test.rows, t.cfg.Threads)
 }
 

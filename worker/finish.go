@@ -61,6 +61,7 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 	}
 	if g.Rank == 0 {
 		t.noteSums()
+		t.showTest(f.Scores)
 	}
 	f.Before, t.findings = t.seenBefore, f
 	return nil

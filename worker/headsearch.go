@@ -59,6 +59,7 @@ func (s *searching) begin(ctx context.Context, g *generation) (advance func() er
 		return nil, nil, fmt.Errorf("model.search: %w", err)
 	}
 	s.plan = s.search.Plan
+	s.search.Prediction = s.cfg.Recipe.Eval.Prediction
 	found, err := s.search.Run(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("model.search: %w", err)

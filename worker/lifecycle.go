@@ -54,7 +54,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 		t.evaluated = false
 		return err
 	}
-	metrics, err := json.Marshal(e.Metrics)
+	metrics, err := json.Marshal(rundir.Reported{Metrics: e.Metrics, Images: e.Images})
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (t *trainer) storedBest() *Evaluation {
 		return nil
 	}
 	m, err := checkpoint.Verify(path)
-	e := &Evaluation{Step: t.best.BestAt, Threshold: trained.ThresholdOf(m)}
+	e := &Evaluation{Step: t.best.BestAt, Threshold: trained.ThresholdOf(m), Prediction: t.cfg.Recipe.Eval.Prediction}
 	if err != nil || json.Unmarshal(m.Metrics, &e.Metrics) != nil {
 		return nil
 	}

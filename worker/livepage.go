@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 )
@@ -104,13 +105,39 @@ func events(rec *StepRecord, sample *history.Neighbours) (b []byte) {
 	if e == nil {
 		return b
 	}
-	scores := []tfevents.Scalar{{Tag: "test/map_at_r", Value: e.Metrics.MAPAtR}, {Tag: "test/r_precision", Value: e.Metrics.RPrecision}}
-	for _, r := range e.Metrics.Recall {
-		scores = append(scores, tfevents.Scalar{Tag: fmt.Sprintf("test/recall_at_%d", r.K), Value: r.Value})
-	}
-	b = append(b, tfevents.Scalars(step, scores...)...)
+	b = append(b, scoreEvents(step, e.Images, e.Metrics)...)
 	if n := sample; n != nil {
 		b = append(b, tfevents.Image(step, "neighbours", n.Width, n.Height, n.Sheet)...)
 	}
 	return b
+}
+
+// scoreEvents are the events of scores, whose tags begin with the kind of their images.
+func scoreEvents(step int64, images string, m retrieval.Metrics) []byte {
+	scores := []tfevents.Scalar{{Tag: images + "/map_at_r", Value: m.MAPAtR}, {Tag: images + "/r_precision", Value: m.RPrecision}}
+	for _, r := range m.Recall {
+		scores = append(scores, tfevents.Scalar{Tag: fmt.Sprintf("%s/recall_at_%d", images, r.K), Value: r.Value})
+	}
+	return tfevents.Scalars(step, scores...)
+}
+
+// showTest adds the scores of the test stage to TensorBoard, unless the evaluations were of the test images already.
+func (t *trainer) showTest(scores *Evaluation) {
+	if scores != nil && t.evaluatedImages() == rundir.OnValidation {
+		t.out.events = append(t.out.events, scoreEvents(int64(scores.Step), rundir.OnTest, scores.Metrics)...)
+	}
+}
+
+// evaluatedImages says which kind of images the evaluations of the run are of.
+func (t *trainer) evaluatedImages() string {
+	r := t.cfg.Recipe
+	switch {
+	case r.Searches() && r.Data.Protocol != recipe.ProtocolAll: // a head search validates within its one step
+		return rundir.OnTest
+	case r.Data.Protocol == recipe.ProtocolAll, r.Data.Protocol == recipe.ProtocolTrain && t.plan != nil && !t.plan.Given:
+		return rundir.OnTraining
+	case t.cfg.Data.HeldOut:
+		return rundir.OnValidation
+	}
+	return rundir.OnTest
 }

@@ -80,7 +80,10 @@ func (s *stepping) embed(ctx context.Context, g *generation) (embedded, error) {
 
 func (s *stepping) calibrate(ctx context.Context, g *generation, e *Evaluation, of embedded) (err error) {
 	if s.step == 0 && (s.inherits() || s.earlierHead && !compat.Of(s.cfg.Recipe).StrictSelection) && s.continuesParent() {
-		return s.defendParent(e)
+		kept, err := s.defendParent(ctx, e)
+		if kept || err != nil {
+			return err
+		}
 	}
 	if e.Sizes, err = s.scoreSizes(ctx, g, of); err != nil {
 		return err
@@ -88,7 +91,7 @@ func (s *stepping) calibrate(ctx context.Context, g *generation, e *Evaluation, 
 	if !s.cfg.Data.HeldOut {
 		return nil
 	}
-	var searches evaluate.Searches
+	searches := evaluate.Searches{Rule: s.cfg.Recipe.Eval.Prediction}
 	queries, gallery := evaluate.Queries(of.split, of.rows)
 	err = searches.Add(ctx, queries, gallery, of.known, s.cfg.Threads)
 	e.Threshold, e.NoThreshold = searches.Calibrate(len(s.classes.Classes))
@@ -109,29 +112,33 @@ func (s *stepping) continuesParent() bool {
 	return parent != nil && len(trained.Compare(r, parent.Recipe).Embedding) == 0
 }
 
-// defendParent makes the model that the earlier run has delivered, with its threshold, the one that step 0 stands for. A later step
-// replaces it only if it leads by a standard error.
-func (s *stepping) defendParent(e *Evaluation) error {
+// defendParent makes the model that the earlier run has delivered the one that step 0 stands for. A later step replaces it only if it
+// leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
+func (s *stepping) defendParent(ctx context.Context, e *Evaluation) (keepsThreshold bool, err error) {
 	now, err := s.steps.State()
 	if err != nil {
-		return err
+		return false, err
 	}
 	whole := s.whole(now)
 	params, buffers := slices.Clone(whole.Params), slices.Clone(whole.Buffers)
 	parent, err := trained.BeginRun(s.cfg.Recipe, s.cfg.Recipe.Model, whole.Network, params, buffers, "")
 	if err != nil {
-		return err
+		return false, err
 	}
 	e.Margin = rundir.ScoresOf(e.Compared()).Margin()
 	if compat.Of(s.cfg.Recipe).SelectsByRecall {
 		e.Margin = e.Compared().Metrics.StandardError()
 	}
-	e.Threshold = trained.ThresholdOf(parent.Manifest)
+	s.standIn = &snapshot{manifest: parent.Manifest, tensors: append(weights.Tensors(whole.Network, params, buffers), parent.Heads...), record: parent.Record, copied: true}
+	delivered, err := trained.Open(ctx, s.cfg.Recipe.Model.Pretrained, nil) // with a threshold that was stored after training
+	if err != nil || delivered.Recipe.Eval.Prediction != s.cfg.Recipe.Eval.Prediction {
+		return false, err
+	}
+	e.Threshold = trained.ThresholdOf(delivered.Manifest)
 	if e.Threshold == nil {
 		e.NoThreshold = "the model of the earlier run, which is kept, has none"
 	}
-	s.standIn = &snapshot{manifest: parent.Manifest, tensors: append(weights.Tensors(whole.Network, params, buffers), parent.Heads...), record: parent.Record, copied: true}
-	return nil
+	return true, nil
 }
 
 // test takes the scores of the best evaluation where that was of the test split, and has nothing to add for new classes.

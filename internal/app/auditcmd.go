@@ -64,7 +64,7 @@ images get their predicted class instead of being dropped.`,
 	f.StringVar(&o.checkpoint, "checkpoint", "", checkpointUsage)
 	f.StringVar(&o.out, "out", "", "folder to write (required)")
 	readingFlags(f, &o.reading)
-	f.Func("worst", "maximum `length` of each list (default 100)", cli.Positive(&o.worst))
+	f.Func("worst", "maximum `length` of each list that is shown; counts and clean.csv cover all (default 100)", cli.Positive(&o.worst))
 	f.BoolVar(&o.relabel, "relabel", false, "in clean.csv, give clearly mislabelled images their predicted class instead of dropping them")
 	f.BoolVar(&o.json, "json", false, "print the lists as one JSON object")
 	o.flags(f)
@@ -106,7 +106,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if set.Layout == dataset.LayoutPack {
 		return cli.Usage(fmt.Errorf("%s is a pack, and clean.csv could not name its images; give the folder that it was made from", data))
 	}
-	e, err := o.open(ctx, cmd, o.checkpoint)
+	e, err := o.open(ctx, cmd, o.checkpoint, nil)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	progress := &counter{say: say}
-	if err := e.WriteIndex(progress.watch(ctx), progress, set, data, file, nil); err != nil {
+	if err := e.WriteIndex(progress.watch(ctx), progress, serve.Source{Set: set, Data: data, Reading: reading}, file, nil); err != nil {
 		return progress.interrupted(err)
 	}
 	index, err := vectors.Read(file)
@@ -167,8 +167,11 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	say.line("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", len(r.Suspects), len(r.Pairs), len(r.Copies))
-	say.line("%d labels are clearly wrong; review the others on the page", r.Sure())
+	say.line("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies)
+	say.line("%d labels are clearly wrong; review the others on the page", r.Counts.Sure)
+	if max(r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies) > o.worst {
+		say.line("The page shows the worst %d of each kind; --worst shows more. The table covers all.", o.worst)
+	}
 	say.line("page        %s\ntable       %s, for metrix train --data", out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable)))
 	say.next("train", out.Address(filepath.Join(o.out, auditTable)))
 	return nil

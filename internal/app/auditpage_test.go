@@ -22,7 +22,7 @@ func TestAuditPageInABrowser(t *testing.T) {
 	require.NoError(t, os.CopyFS(odd, os.DirFS(filepath.Join(data, "train", "1"))))
 	network, _ := savedNetwork(t)
 	folder := filepath.Join(w.dir, "audit")
-	_, _, _, err := execute(NewMetrix(), "audit", network, data, "--out", folder)
+	_, _, _, err := execute(NewMetrix(), "audit", network, data, "--out", folder, "--worst", "1") // so that a suspect is not listed
 	require.NoError(t, err)
 	page, err := os.ReadFile(filepath.Join(folder, "index.html"))
 	require.NoError(t, err)

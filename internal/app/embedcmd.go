@@ -32,9 +32,10 @@ CHECKPOINT is a pretrained model such as facebook/dinov2-small, a run's folder (
 checkpoints (the newest), or one checkpoint. IMAGES is a folder of images, with or without labels, or any other dataset
 (docs/search.md).
 
---update embeds only new and changed images, and removes deleted ones from the file. Removing many, or updating from a
-different folder, also needs --force. After an interruption, the same command resumes. Unreadable images are reported
-and skipped, or keep their existing embedding. The file stores hashes of the model and the preprocessing, so that
+--update embeds only new and changed images, and removes deleted ones from the file. It reads labels as the first
+command did, unless --layout, --pattern or --label is given. Removing many images, or updating from a different
+folder, also needs --force. After an interruption, the same command resumes. Unreadable images are reported and
+skipped, or keep their existing embedding. The file stores hashes of the model and the preprocessing, so that
 embeddings of different models are never mixed.`,
 		Example: `  metrix embed facebook/dinov2-small photos --out photos.npy
   metrix embed runs/photos photos --out photos.npy --update`,
@@ -44,7 +45,7 @@ embeddings of different models are never mixed.`,
 	f := cmd.Flags()
 	f.StringVar(&o.out, "out", "", "file to write: FILE.npy or FILE.parquet (required)")
 	readingFlags(f, &o.reading)
-	f.BoolVar(&o.force, "force", false, "replace the file if it exists; with --update, remove any number of images from it")
+	f.BoolVar(&o.force, "force", false, "replace the file if it exists; with --update, remove or relabel any number of images")
 	f.BoolVar(&o.update, "update", false, "update the file if it exists, embedding only new and changed images")
 	o.flags(f)
 	o.devicesFlag(f, "all")
@@ -63,34 +64,40 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
-	reading, _ := readingFor(folder, images, o.reading)
-	set, err := reading.OpenImages(images)
+	asked := readingIsAsked(cmd)
+	var source serve.Source
+	if known != nil && known.Reading != nil && !asked {
+		source, err = serve.ReopenSource(images, known.Reading)
+	} else {
+		reading, _ := readingFor(folder, images, o.reading)
+		source, err = serve.OpenSource(images, reading)
+	}
 	if err != nil {
 		return cli.Usage(err)
 	}
-	defer set.Close()
-	e, err := o.open(ctx, cmd, folder)
+	defer source.Close()
+	e, err := o.open(ctx, cmd, folder, known)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
 	var update *serve.Update
 	if known != nil {
-		if err := e.Maker.Check(o.out, known.Maker); err == nil {
-			update = &serve.Update{Old: known, Force: o.force}
+		if err := e.Check(o.out, known); err == nil {
+			update = &serve.Update{Old: known, Force: o.force, Rereads: asked}
 		} else if !o.force {
 			return cli.Usage(fmt.Errorf("%w: --force does it", err))
 		}
 	}
-	if set, err = e.Deliver(set); err != nil {
+	if source.Set, err = e.Deliver(source.Set); err != nil {
 		return cli.Usage(err)
 	}
 	say := newPrinter(cmd, false)
-	if text := set.LeftOut(); text != "" {
+	if text := source.LeftOut(); text != "" {
 		say.line("%s", text)
 	}
 	progress := &counter{say: say}
-	if err := e.WriteIndex(progress.watch(ctx), progress, set, images, o.out, update); err != nil {
+	if err := e.WriteIndex(progress.watch(ctx), progress, source, o.out, update); err != nil {
 		return progress.interrupted(err)
 	}
 	say.next("serve", folder, "--index", o.out)

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,10 +38,11 @@ type evalOptions struct {
 	checkpoint, data, split  string
 	reading                  dataset.Reading
 	embeddings, gallery      string
+	index                    string
 	recall                   []int
 	far                      []float64
 	mAP, nmi, geometry, json bool
-	rerank                   bool
+	rerank, calibrate        bool
 }
 
 func newEval() *cobra.Command {
@@ -57,10 +59,15 @@ the test split; if that has the training classes, the training images are the ga
 classes, or the second half if the run used halves. With cameras, same-class, same-camera matches are ignored.
 docs/search.md explains TAR, FAR and the threshold.
 
+--index instead searches the labelled images of DATA in an index, as search and serve do. It prints the accuracy of the
+predicted classes, and the errors at the model's threshold for "unknown". --calibrate also calibrates the threshold on
+these queries, and stores it in the run's checkpoint.
+
 --embeddings scores precomputed embeddings instead: a file of metrix embed, or a safetensors file with the tensors
 "embeddings" (N x d, normalised if necessary) and "labels" (N integers). --gallery names a second such file to search
 in, which must not contain the queries.`,
 		Example: `  metrix eval runs/demo photos --recall 1,10,100,1000
+  metrix eval runs/photos new-photos --index photos.npy --calibrate
   metrix eval --embeddings query.safetensors --gallery gallery.safetensors --json`,
 		Args: cobra.MaximumNArgs(2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
@@ -80,6 +87,9 @@ in, which must not contain the queries.`,
 	f.StringVar(&o.data, "data", "", "dataset, folder or table of images")
 	f.StringVar(&o.embeddings, "embeddings", "", "file of embeddings to score, instead of a checkpoint and data")
 	f.StringVar(&o.gallery, "gallery", "", "file of embeddings to search in (default: the file of --embeddings)")
+	f.StringVar(&o.index, "index", "", "search the images in this file of metrix embed, and not among each other")
+	f.BoolVar(&o.calibrate, "calibrate", false, "with --index, calibrate the threshold on the images and store it in the model")
+	o.thresholdFlag(f)
 	f.StringVar(&o.split, "split", "", "images to evaluate: test, train or all (default: test, or all if there are no splits)")
 	readingFlags(f, &o.reading)
 	f.Float64SliceVar(&o.far, "far", nil, "false accept rates at which to report the TAR (default: 0.001,0.01,0.1 if the model has a threshold)")
@@ -106,9 +116,13 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	case o.embeddings != "":
 		return o.checkEmbeddings(cmd)
 	case o.gallery != "":
-		return errors.New("--gallery needs --embeddings, whose embeddings are the queries")
+		return errors.New("--gallery needs --embeddings, whose embeddings are the queries; to search images in an index, write --index")
 	case o.checkpoint == "" || o.data == "":
 		return errors.New("nothing to evaluate: give a checkpoint and the folder of the images (metrix eval runs/demo photos), or --embeddings")
+	case o.index != "":
+		return o.checkIndex()
+	case o.calibrate:
+		return errors.New("--calibrate needs --index, because a threshold holds only for the index that is searched")
 	}
 	return nil
 }
@@ -120,6 +134,9 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	}
 	if o.embeddings != "" {
 		return o.measureEmbeddings(ctx, cmd)
+	}
+	if o.index != "" {
+		return o.measureIndex(ctx, cmd)
 	}
 	n, err := openNetwork(ctx, o.checkpoint)
 	if err != nil {
@@ -150,9 +167,13 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	report := evalReport{
 		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: rows.Len(), Classes: countClasses(rows), Note: choice.Note,
 	}
-	if report.scores, err = o.measure(ctx, scored{queries, gallery, rows, choice.Known, n.Threshold(), r.Seed}); err != nil {
+	report.scores, err = o.measure(ctx, scored{
+		queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: cmp.Or(o.threshold, n.Threshold()), seed: r.Seed, rule: r.Eval.Prediction,
+	})
+	if err != nil {
 		return err
 	}
+	report.Gallery = choice.DescribeGallery()
 	if o.geometry {
 		train, err := n.EmbedSplit(ctx, all, set.Train, o.threads)
 		if err != nil {
@@ -176,16 +197,22 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	return nil
 }
 
-func printEval(cmd *cobra.Command, e evalReport) error {
-	out := cmd.OutOrStdout()
+// printHeading says what was scored.
+func (e evalReport) printHeading(out io.Writer) {
 	part := "all"
 	if e.Split != evalset.SplitAll {
 		part = e.Split + " split"
 	}
 	fmt.Fprintf(out, "%s (step %d)\n%d images of %d classes, %s of %s\n", e.Checkpoint, e.Step, e.Images, e.Classes, part, e.Data)
+	fmt.Fprintf(out, "gallery: %s\n", e.Gallery)
 	if e.Note != "" {
 		fmt.Fprintln(out, e.Note)
 	}
+}
+
+func printEval(cmd *cobra.Command, e evalReport) error {
+	out := cmd.OutOrStdout()
+	e.printHeading(out)
 	if err := e.print(out); err != nil {
 		return err
 	}
@@ -226,9 +253,14 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 		warn(cmd, "The images have cameras or episodes, which a file of embeddings does not hold, so these are not the scores of their protocol; metrix eval CHECKPOINT DATA gives those.")
 	}
 	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}
-	if report.scores, err = o.measure(ctx, scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}); err != nil {
+	rows := scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed, threshold: o.threshold}
+	if n := notes.Model(ctx); n != nil {
+		rows.rule, rows.threshold = n.Recipe.Eval.Prediction, cmp.Or(o.threshold, n.Threshold())
+	}
+	if report.scores, err = o.measure(ctx, rows); err != nil {
 		return err
 	}
+	report.scores.Gallery = notes.Gallery
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), report)
 	}
@@ -241,6 +273,9 @@ func (o *evalOptions) checkEmbeddings(cmd *cobra.Command) error {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s has no effect with --embeddings, which measures stored embeddings: give only one of them", name)
 		}
+	}
+	if o.index != "" || o.calibrate {
+		return errors.New("--index and --calibrate take a model and images; stored embeddings are searched in a file with --gallery")
 	}
 	if o.nmi && o.gallery != "" {
 		return errors.New("--nmi clusters a single set of embeddings: leave out --gallery or --nmi")
@@ -256,7 +291,7 @@ func printEmbeddings(out io.Writer, e embeddingsReport) error {
 	if e.Gallery != "" {
 		fmt.Fprintf(out, ", searched in %s", e.Gallery)
 	}
-	fmt.Fprintln(out)
+	fmt.Fprintf(out, "\ngallery: %s\n", e.scores.Gallery)
 	for _, path := range e.Normalised {
 		fmt.Fprintf(out, "the rows of %s were not of unit length and have been normalised\n", path)
 	}

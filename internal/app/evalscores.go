@@ -11,11 +11,15 @@ import (
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
 
 // scores are what embeddings are worth.
 type scores struct {
+	// Gallery says in words what the queries were searched in.
+	Gallery string `json:"searched_in,omitempty"`
+
 	Metrics       retrieval.Metrics  `json:"metrics"`
 	StandardError float64            `json:"recall_at_1_standard_error"`
 	Known         *retrieval.Metrics `json:"known_classes,omitempty"`
@@ -25,16 +29,15 @@ type scores struct {
 
 	Reranked *scores `json:"reranked,omitempty"` // the scores above after k-reciprocal re-ranking
 
+	// Accuracy is how often the rule Prediction gives a query its class, without a threshold.
+	Accuracy   *rundir.Rate `json:"accuracy,omitempty"`
+	Prediction string       `json:"prediction,omitempty"`
 	// Threshold is that of the model, with its rates in searches here.
 	Threshold *retrieval.OperatingPoint `json:"threshold,omitempty"`
 	TARAtFAR  []tarAtFAR                `json:"tar_at_far,omitempty"`
-}
-
-// tarAtFAR has the operating points for a false accept rate, see retrieval.Verification.
-type tarAtFAR struct {
-	FAR      float64                  `json:"far"`
-	Pairs    retrieval.OperatingPoint `json:"pairs"`
-	Searches retrieval.OperatingPoint `json:"searches"`
+	// The false accept rates of searches and of pairs are shares of these numbers.
+	Impostors     int   `json:"impostor_searches,omitempty"`
+	ImpostorPairs int64 `json:"impostor_pairs,omitempty"`
 }
 
 // scored are rows to be scored.
@@ -43,6 +46,12 @@ type scored struct {
 	known                 int      // of the queries, the first, are of the classes of the set's training split
 	threshold             *float64 // of the model
 	seed                  uint64   // draws the first centroids of NMI, which clusters all rows
+	rule                  string   // of the model's predictions; empty for the nearest image
+
+	// These are of searches in an index.
+	inIndex  bool
+	indexed  int // of the queries, the first, are of classes that the index has
+	searches *evaluate.Searches
 }
 
 // rank measures the retrieval metrics.
@@ -85,31 +94,16 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 		}
 		opt.Progress(most)
 	}
-	fars := o.far
-	if len(fars) == 0 && rows.threshold == nil {
-		return s, nil
-	} else if len(fars) == 0 {
-		fars = []float64{0.001, 0.01, 0.1}
-	}
-	opt.Progress = progress.Begin(ctx, "queries verified", rows.queries.Len())
-	v, err := retrieval.Verify(ctx, rows.queries, rows.gallery, opt)
-	if err != nil {
-		return s, err
-	}
-	if rows.threshold != nil {
-		s.Threshold = new(v.Searches(*rows.threshold))
-	}
-	for _, far := range fars {
-		s.TARAtFAR = append(s.TARAtFAR, tarAtFAR{far, v.PairsAt(far), v.SearchesAt(far)})
-	}
-	return s, nil
+	err = o.measureRates(ctx, &s, rows)
+	return s, err
 }
 
 func (s scores) rows(title string) [][]string {
 	return report.Rows(title, &rundir.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New})
 }
 
-func (s scores) print(out io.Writer) error {
+// printRanking prints the retrieval metrics and the accuracy.
+func (s scores) printRanking(out io.Writer) error {
 	table := append([][]string{report.Header(s.Metrics)}, s.rows("")...)
 	if s.Reranked != nil {
 		table = append(table, s.Reranked.rows("re-ranked")...)
@@ -123,24 +117,22 @@ func (s scores) print(out io.Writer) error {
 	if s.Metrics.Skipped > 0 {
 		fmt.Fprintf(out, "%d embeddings were not used as queries, because no other one has their class\n", s.Metrics.Skipped)
 	}
-	if t := s.Threshold; t != nil {
-		fmt.Fprintf(out, "the model's threshold for \"unknown\" is %.3f; in these searches it has %s\n", t.Threshold, rates(*t))
+	if s.Accuracy != nil {
+		fmt.Fprintf(out, "accuracy of the predicted class: %v, without a threshold (eval.prediction: %s)\n", s.Accuracy, s.Prediction)
 	}
-	if len(s.TARAtFAR) > 0 {
-		table = [][]string{{"FAR", "TAR of pairs", "threshold", "TAR of searches", "threshold"}}
-		for _, p := range s.TARAtFAR {
-			table = append(table, []string{
-				fmt.Sprintf("%g", p.FAR), report.Percent(p.Pairs.TAR), fmt.Sprintf("%.3f", p.Pairs.Threshold), report.Percent(p.Searches.TAR), fmt.Sprintf("%.3f", p.Searches.Threshold),
-			})
-		}
-		if err := report.Print(out, table); err != nil {
-			return err
-		}
-	}
-	fmt.Fprintf(out, "the search took %.1f s\n", s.SearchSeconds)
 	return nil
 }
 
-func rates(p retrieval.OperatingPoint) string {
-	return fmt.Sprintf("a TAR of %s %% at a FAR of %s %%", report.Percent(p.TAR), report.Percent(p.FAR))
+func (s scores) print(out io.Writer) error {
+	if err := s.printRanking(out); err != nil {
+		return err
+	}
+	if t := s.Threshold; t != nil {
+		fmt.Fprintf(out, "the model's threshold for \"unknown\" is %.3f; in these searches it has %s\n", t.Threshold, rates(*t, s.Impostors))
+	}
+	if err := s.printRates(out); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "the search took %.1f s\n", s.SearchSeconds)
+	return nil
 }

@@ -82,11 +82,14 @@ func sayPlacement(cmd *cobra.Command, at engines.Placement) {
 	}
 }
 
-// open opens a network for embedding.
-func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string) (*serve.Encoder, error) {
+// open opens a network for embedding. If its embeddings will be compared with those of an index, that is not nil.
+func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, index *vectors.Table) (*serve.Encoder, error) {
 	n, err := openNetwork(ctx, name)
 	if err != nil {
 		return nil, err
+	}
+	if index != nil {
+		n.PrepareAs(index.Network, index.Preprocessing)
 	}
 	e, err := o.newEncoder(n)
 	if err != nil {
@@ -101,20 +104,23 @@ func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string) (*
 
 // openIndex opens a network and, if a file is given, vectors that it has made.
 func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, file string) (*serve.Encoder, *vectors.Set, error) {
-	var index *vectors.Set
-	if file != "" {
-		var err error
-		if index, err = vectors.Read(file); err != nil {
-			return nil, nil, cli.Usage(err)
-		}
+	if file == "" {
+		e, err := o.open(ctx, cmd, folder, nil)
+		return e, nil, err
 	}
-	e, err := o.open(ctx, cmd, folder)
-	if err == nil && index != nil {
-		if err = cli.Usage(e.Maker.Check(file, index.Maker)); err != nil {
-			_ = e.Close()
-		}
+	index, err := vectors.Read(file)
+	if err != nil {
+		return nil, nil, cli.Usage(err)
 	}
-	return e, index, err
+	e, err := o.open(ctx, cmd, folder, &index.Table)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := e.Check(file, &index.Table); err != nil {
+		_ = e.Close()
+		return nil, nil, cli.Usage(err)
+	}
+	return e, index, nil
 }
 
 // checkpointUsage says what --checkpoint takes.

@@ -18,8 +18,8 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/usertext"
-	"github.com/metrixml/metrix/retrieval"
 )
 
 // lineInterval is how often progress is written where it cannot be drawn in place.
@@ -69,10 +69,11 @@ func (b *bar) Update(s *api.RunStatus, total int64) {
 	step := int64(s.Step)
 	if s.Last != nil && total > 1 { // the one step of a search has tables of its own
 		score := fmt.Sprintf("R@1 %.1f%%", 100*s.Last.RecallAt1)
-		var m retrieval.Metrics
+		var m rundir.Reported
 		if json.Unmarshal(s.Last.Metrics, &m) == nil && m.SampledFrom > 0 {
 			score += fmt.Sprintf(", standard error %.1f (%d of %d queries)", 100*m.StandardError(), m.Queries+m.Skipped, m.SampledFrom)
 		}
+		score += onImages(s.Last)
 		if score != b.score {
 			b.score = score
 			b.Note(fmt.Sprintf("step %d: %s", s.Last.Step, score))
@@ -229,3 +230,12 @@ func (d *download) Arrived(file string, done, total int64) {
 
 // Note implements hub.Progress.
 func (d *download) Note(text string) { d.Line("Note: %s", text) }
+
+// onImages says which images a score is of, after a space. It is empty for the score of an earlier release.
+func onImages(s *api.Score) string {
+	var m rundir.Reported
+	if json.Unmarshal(s.Metrics, &m) != nil || m.Images == "" {
+		return ""
+	}
+	return " on " + usertext.Line(m.Images) + " images"
+}

@@ -1,9 +1,11 @@
 package app
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/dataset"
@@ -26,6 +28,11 @@ func readingFlags(f *pflag.FlagSet, r *dataset.Reading) {
 	f.StringVar(&r.Layout, "layout", dataset.LayoutAuto, layoutUsage())
 	f.StringVar(&r.Pattern, "pattern", "", patternUsage)
 	f.StringVar(&r.Label, "label", "", labelUsage)
+}
+
+// readingIsAsked reports whether the user has given one of them.
+func readingIsAsked(cmd *cobra.Command) bool {
+	return slices.ContainsFunc([]string{"layout", "pattern", "label"}, cmd.Flags().Changed)
 }
 
 // dataFlags adds them and --protocol to a command that takes a recipe, in which they are keys of data.

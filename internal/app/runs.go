@@ -112,7 +112,7 @@ func printRuns(out io.Writer, runs []api.RunStatus) error {
 	for _, r := range runs {
 		best := "-"
 		if r.Best != nil {
-			best = fmt.Sprintf("%.2f%%", 100*r.Best.RecallAt1)
+			best = fmt.Sprintf("%.2f%%%s", 100*r.Best.RecallAt1, onImages(r.Best))
 		}
 		step := r.Step
 		if r.Checkpoint != nil {

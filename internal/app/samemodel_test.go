@@ -100,7 +100,9 @@ func TestAModelStaysTheSameModel(t *testing.T) {
 			if format == "onnx" { // package weights runs its graph
 				n, err := trained.Open(t.Context(), run, nil)
 				require.NoError(t, err)
-				description, err := json.Marshal(n.Description())
+				m, err := n.Exported()
+				require.NoError(t, err)
+				description, err := json.Marshal(n.Description(m))
 				require.NoError(t, err)
 				file, err := os.ReadFile(out)
 				require.NoError(t, err)

@@ -31,8 +31,8 @@ func newSearch() *cobra.Command {
 		Long: `search embeds each query image and lists its nearest neighbours in an index that metrix embed wrote with the same
 model. The search is exact, by cosine similarity.
 
-If the index has labels, it also predicts the class: that of the nearest neighbour, or "unknown" if the similarity is
-below the threshold calibrated in validation.`,
+If the index has labels, it also predicts the class by the model's rule (eval.prediction), or "unknown" if the
+similarity is below the model's threshold. --top does not change the prediction.`,
 		Example: "  metrix search facebook/dinov2-small --index photos.npy shoe.jpg --page similar.html",
 		Args:    ordered(cobra.MinimumNArgs(2)),
 		RunE:    cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.search(cmd, args[0], args[1:]) }),
@@ -74,12 +74,13 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 		return err
 	}
 	r := serve.Results{Index: o.index, Images: index.Len(), Root: index.Root}
-	hits, err := serve.Nearest(ctx, index, x, o.top, o.threads)
+	r.Results, err = serve.NewIndex(index, e.Recipe.Eval.Prediction).Search(ctx, x, o.top, o.threads)
 	if err != nil {
 		return err
 	}
 	for i, file := range files {
-		r.Results = append(r.Results, serve.Found{Picture: file, Hits: hits[i], Prediction: serve.Predict(hits[i], e.Threshold)})
+		r.Results[i].Picture = file
+		r.Results[i].Prediction.Decide(e.Threshold)
 	}
 	if o.page != "" {
 		if err := r.WritePage(o.page, index); err != nil {

@@ -78,7 +78,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, folder string) (err error) {
 	var shelf *serve.Shelf
 	if index != nil {
 		warn(cmd, index.Outdated(o.index))
-		if shelf, err = serve.NewShelf(o.index, index, seen); err != nil {
+		if shelf, err = serve.NewShelf(o.index, index, e.Recipe.Eval.Prediction, seen); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, shelf.Close()) }()

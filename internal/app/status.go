@@ -74,7 +74,7 @@ func printStatus(out io.Writer, s api.Status) error {
 		}
 		fmt.Fprintln(out)
 		if r.Best != nil {
-			fmt.Fprintf(out, "  best Recall@1 %.2f%% at step %d\n", 100*r.Best.RecallAt1, r.Best.Step)
+			fmt.Fprintf(out, "  best Recall@1 %.2f%% at step %d%s\n", 100*r.Best.RecallAt1, r.Best.Step, onImages(r.Best))
 		}
 		if r.Checkpoint != nil {
 			fmt.Fprintf(out, "  checkpoint of step %d: %s\n", r.Checkpoint.Step, r.Checkpoint.Path)

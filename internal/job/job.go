@@ -67,7 +67,11 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 			return runs, err
 		}
 	}
-	return runs, j.refit(ctx, &runs[len(runs)-1], train)
+	own := &runs[len(runs)-1]
+	if err := j.refit(ctx, own, train); err != nil || !j.Resume {
+		return runs, err
+	}
+	return runs, j.DeliverOverrides(ctx, j.Stored.Address(own.Out), own.Result)
 }
 
 // run stores the split for a run that has not begun, and trains it. Of standalone workers, only rank 0 may write, and does so later.

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -72,6 +73,7 @@ func (own Run) refit(plan *split.Plan) (*Run, error) {
 	if best.Threshold != nil && r.Eval.Threshold == 0 {
 		set = append(set, fmt.Sprint("eval.threshold=", max(-1, min(best.Threshold.Threshold, 1))))
 	}
+	set = append(set, "eval.prediction="+cmp.Or(best.Prediction, "nearest"))
 	all, err := recipe.Parse(r.Name, r.Canonical(), set)
 	if err != nil {
 		return nil, fmt.Errorf("the recipe of the refit: %w", err)

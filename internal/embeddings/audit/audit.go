@@ -90,7 +90,7 @@ type Suspect struct {
 	Other []int `json:"other"`
 }
 
-// Suspects returns the worst suspects, the worst first, with as many similar images of both classes as evidence says.
+// Suspects returns all suspects, the worst first. The worst ones have as many similar images of both classes as evidence says.
 func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, error) {
 	var all []Suspect
 	var margins []float64
@@ -122,11 +122,14 @@ func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, e
 		}
 	}
 	slices.SortStableFunc(all, func(x, y Suspect) int { return cmp.Compare(y.Score, x.Score) })
-	all = all[:min(worst, len(all))]
 	beyond := surer(margins)
 	for k := range all {
 		s := &all[k]
 		s.Sure = s.Score > beyond
+		if k >= worst {
+			s.Own, s.Other = nil, nil
+			continue
+		}
 		s.Own, s.Other = a.nearest(s.Image, s.Own, evidence), a.nearest(s.Image, s.Other, evidence)
 	}
 	return all, nil
@@ -170,7 +173,7 @@ type Pair struct {
 // candidates is how many classes each class is compared with.
 const candidates = 10
 
-// Pairs returns the worst pairs of classes, the worst first, with a few images of each.
+// Pairs returns all pairs of classes, the worst first. The worst ones have a few images of each class.
 func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) {
 	sums := retrieval.Rows{Dim: a.set.Dim}
 	for i, c := range a.classes {
@@ -197,8 +200,7 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 		}
 	}
 	slices.SortStableFunc(all, func(x, y Pair) int { return cmp.Compare(y.Score, x.Score) })
-	all = all[:min(worst, len(all))]
-	for k, p := range all {
+	for k, p := range all[:min(worst, len(all))] {
 		x, y := a.classes[p.classes[0]], a.classes[p.classes[1]]
 		all[k].ImagesA, all[k].ImagesB = a.towards(x.images, y.sum, evidence), a.towards(y.images, x.sum, evidence)
 	}

@@ -73,7 +73,7 @@ func TestCopies(t *testing.T) {
 		}
 		return img, nil
 	}
-	found, err := a.Copies(t.Context(), 10, load)
+	found, err := a.Copies(t.Context(), load)
 	require.NoError(t, err)
 	var pairs [][2]int
 	for _, c := range found {
@@ -93,4 +93,27 @@ func TestSurer(t *testing.T) {
 	require.Equal(t, 0.9, surer([]float64{0.5, 0.1, 0.2, 0.9, 0.3, -0.4, 0.4, 0.6, 0.7, 0.8}))
 	require.Equal(t, math.Inf(1), surer([]float64{-0.1, -0.2, -0.3, -0.4, 0.4, 0.6, 0.7, 0.8, 0.9, 1}))
 	require.Equal(t, math.Inf(1), surer(nil))
+}
+
+func TestTheLengthOfTheListsChangesNeitherCountsNorTable(t *testing.T) {
+	a := onCircle(t, repeat("a", "b", "c"), repeat("train", "train", "train"), 0, 2, 181, 90, 100, 5, 180, 182, 95)
+	a.set.Paths = make([]string, len(a.set.Labels))
+	report := func(worst int) (*Report, []byte) {
+		found, err := a.Suspects(t.Context(), worst, 1)
+		require.NoError(t, err)
+		for i := range found {
+			found[i].Sure = true
+		}
+		r := &Report{Suspects: found}
+		r.shorten(worst)
+		table, err := r.Table(a.set, true)
+		require.NoError(t, err)
+		return r, table
+	}
+	long, whole := report(100)
+	short, table := report(1)
+	require.GreaterOrEqual(t, len(long.Suspects), 3)
+	require.Equal(t, long.Suspects[:1], short.Suspects)
+	require.Equal(t, long.Counts, short.Counts)
+	require.Equal(t, string(whole), string(table))
 }

@@ -28,7 +28,7 @@ const (
 )
 
 // Copies returns the copies, the most equal first. load decodes image i; images that it cannot are left out.
-func (a *Audit) Copies(ctx context.Context, worst int, load func(i int) (*image.RGBA, error)) ([]Copy, error) {
+func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error)) ([]Copy, error) {
 	near, err := a.neighbours(ctx, copyNear, a.set.Len() <= exactImages)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (a *Audit) Copies(ctx context.Context, worst int, load func(i int) (*image.
 	slices.SortFunc(all, func(x, y Copy) int {
 		return cmp.Or(cmp.Compare(x.Difference, y.Difference), slices.Compare(x.Images[:], y.Images[:]))
 	})
-	return all[:min(worst, len(all))], nil
+	return all, nil
 }
 
 // thumbnails fills in the samples of small copies of the images that are keys.

@@ -21,12 +21,24 @@ type Report struct {
 	Suspects []Suspect `json:"suspects"`
 	Pairs    []Pair    `json:"pairs"`
 	Copies   []Copy    `json:"copies"`
+	// Counts are of all findings. The lists above have only the worst.
+	Counts Counts `json:"counts"`
+
+	unlisted []Suspect
+}
+
+// Counts are the numbers of findings.
+type Counts struct {
+	Suspects int `json:"suspects"`
+	Sure     int `json:"sure"` // suspects whose labels are wrong beyond doubt
+	Pairs    int `json:"pairs"`
+	Copies   int `json:"copies"`
 }
 
 // evidence is how many similar images of each class are shown.
 const evidence = 3
 
-// Examine lists the worst findings of each kind. together is that of New.
+// Examine counts the findings of each kind, and lists the worst. together is that of New.
 func Examine(ctx context.Context, index *vectors.Set, pics *serve.Pictures, together bool, worst, threads int) (*Report, error) {
 	a, err := New(index, together, threads)
 	if err != nil {
@@ -39,25 +51,32 @@ func Examine(ctx context.Context, index *vectors.Set, pics *serve.Pictures, toge
 	if r.Pairs, err = a.Pairs(ctx, worst, evidence); err != nil {
 		return nil, err
 	}
-	r.Copies, err = a.Copies(ctx, worst, pics.Image)
-	return r, err
+	if r.Copies, err = a.Copies(ctx, pics.Image); err != nil {
+		return nil, err
+	}
+	r.shorten(worst)
+	return r, nil
 }
 
-// Sure counts the labels that are wrong beyond doubt.
-func (r *Report) Sure() (n int) {
+// shorten counts the findings, and then cuts each list to a length.
+func (r *Report) shorten(length int) {
+	r.Counts = Counts{Suspects: len(r.Suspects), Pairs: len(r.Pairs), Copies: len(r.Copies)}
 	for _, s := range r.Suspects {
 		if s.Sure {
-			n++
+			r.Counts.Sure++
 		}
 	}
-	return n
+	listed := min(length, len(r.Suspects))
+	r.Suspects, r.unlisted = r.Suspects[:listed], r.Suspects[listed:]
+	r.Pairs = r.Pairs[:min(length, len(r.Pairs))]
+	r.Copies = r.Copies[:min(length, len(r.Copies))]
 }
 
 // Table is the data set as a table. Where a label is wrong beyond doubt, there is none, or that of the class which the image
 // looks like. For all suspects, the column was has the old label.
 func (r *Report) Table(index *vectors.Set, relabel bool) ([]byte, error) {
 	suspects := map[int]Suspect{}
-	for _, s := range r.Suspects {
+	for _, s := range slices.Concat(r.Suspects, r.unlisted) {
 		suspects[s.Image] = s
 	}
 	rows := [][]string{{"path", "label", "split", "was", "looks_like", "score"}}
@@ -92,10 +111,15 @@ func (r *Report) WritePage(path string, index *vectors.Set, pics *serve.Pictures
 		"class":   func(i int) string { return index.Labels[i] },
 		"split":   func(i int) string { return index.Splits[i] },
 	}).Parse(auditTemplate))
+	unlisted := []map[string]any{}
+	for _, s := range r.unlisted {
+		unlisted = append(unlisted, map[string]any{"image": s.Image, "like": s.Like, "score": strconv.FormatFloat(s.Score, 'f', 3, 64), "sure": s.Sure})
+	}
 	return serve.WritePage(path, page, struct {
 		*Report
-		All     map[string][]string // for the script, which writes the table anew: a column each
-		Classes []string
-		Relabel bool
-	}{r, map[string][]string{"files": files, "labels": index.Labels, "splits": index.Splits}, slices.Compact(slices.Sorted(slices.Values(index.Labels))), relabel})
+		All      map[string][]string // for the script, which writes the table anew: a column each
+		Unlisted []map[string]any    // for the script, too: the suspects that the page does not show
+		Classes  []string
+		Relabel  bool
+	}{r, map[string][]string{"files": files, "labels": index.Labels, "splits": index.Splits}, unlisted, slices.Compact(slices.Sorted(slices.Values(index.Labels))), relabel})
 }

@@ -104,6 +104,21 @@ func heldOut(plan *split.Plan) Images {
 	return test
 }
 
+// DescribeGallery says in words what the queries are searched in.
+func (c *Images) DescribeGallery() string {
+	const remedy = "; --index searches an index instead"
+	size := len(c.Images) - c.Gallery()
+	switch {
+	case c.Gallery() == 0:
+		return fmt.Sprintf("the same %d images, which are compared with each other%s", size, remedy)
+	case c.Known == c.Queries():
+		return fmt.Sprintf("%d training images of this dataset%s", size, remedy)
+	case c.Known > 0:
+		return fmt.Sprintf("%d images of this dataset, its training images and those of the new classes%s", size, remedy)
+	}
+	return fmt.Sprintf("the %d gallery images of this dataset%s", size, remedy)
+}
+
 // note adds a line to the note, unless it is empty.
 func (c *Images) note(line string) {
 	c.Note = strings.TrimSpace(c.Note + "\n" + line)

@@ -1,6 +1,8 @@
 package evalset
 
 import (
+	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -30,6 +32,30 @@ type Notes struct {
 	Restricted bool     // see vectors.Table
 	Seen       string   // says so if the model was trained on queries
 	Copies     string   // says so if queries have identical files in the gallery
+	Gallery    string   // says what the queries are searched in
+
+	made *origin // of the gallery, or else of the queries; nil if neither says
+}
+
+// origin is the model that made a file of metrix embed.
+type origin struct {
+	vectors.Maker
+	checkpoint string
+}
+
+// Model opens the model that made the embeddings. It returns nil if that is unknown, not on this machine, or no longer the same.
+func (n Notes) Model(ctx context.Context) *trained.Network {
+	if n.made == nil || !filepath.IsAbs(n.made.checkpoint) {
+		return nil
+	}
+	model, err := trained.Open(ctx, n.made.checkpoint, nil)
+	if err != nil {
+		return nil
+	}
+	if network, _ := model.Identity(); network != n.made.Network {
+		return nil
+	}
+	return model
 }
 
 // Read reads queries and what they are searched in: the other file, if there is one, or each other.
@@ -56,9 +82,13 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 	if err != nil {
 		return queries, gallery, notes, err
 	}
-	notes.Seen = s.seen
+	notes.Seen, notes.made = s.seen, s.maker
 	if other == "" {
 		queries, gallery = s.divide()
+		notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", gallery.Len())
+		if gallery.Len() < s.rows.Len() {
+			notes.Gallery = fmt.Sprintf("the %d rows of the file's split gallery", gallery.Len())
+		}
 		if s.sums != nil {
 			notes.Copies = warning(evaluate.Copies(queries, gallery, s.sums[:queries.Len()], s.sums[len(s.sums)-gallery.Len():]))
 		}
@@ -66,7 +96,7 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 	}
 	g, err := read(other)
 	if err == nil && s.maker != nil && g.maker != nil {
-		if err = s.maker.Check(other, *g.maker); err != nil {
+		if err = s.maker.Check(other, g.maker.Maker); err != nil {
 			err = fmt.Errorf("%s cannot be searched in its gallery: %w", file, err)
 		}
 	}
@@ -74,6 +104,8 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 		err = fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model",
 			file, s.rows.Dim, other, g.rows.Dim)
 	}
+	notes.made = cmp.Or(g.maker, s.maker)
+	notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.stored), other)
 	notes.Copies = warning(evaluate.Copies(s.rows, g.rows, s.sums, g.sums))
 	return s.rows, g.rows, notes, err
 }
@@ -111,9 +143,10 @@ type savedRows struct {
 	restricted bool // see vectors.Table
 	seen       string
 	rows       retrieval.Rows
-	parts      []string       // of each row, such as query or gallery; nil: the file says nothing
-	maker      *vectors.Maker // nil likewise
-	sums       []uint64       // of the contents of each row's image; nil likewise
+	parts      []string // of each row, such as query or gallery; nil: the file says nothing
+	stored     int      // rows of a file of metrix embed, of which rows are some
+	maker      *origin  // nil likewise
+	sums       []uint64 // of the contents of each row's image; nil likewise
 }
 
 // readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
@@ -146,8 +179,8 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 	case which != "" && which != SplitAll:
 		return s, fmt.Errorf("--split is %q; it must be test, train or all", which)
 	}
-	maker := set.Maker // a copy, which does not keep the set in memory
-	s.rows.Dim, s.maker, s.restricted = set.Dim, &maker, set.Restricted
+	s.rows.Dim, s.stored = set.Dim, set.Len()
+	s.maker, s.restricted = &origin{set.Maker, set.Checkpoint}, set.Restricted
 	var queries []int
 	for _, i := range bySplit(set.Splits) {
 		name := set.Labels[i]

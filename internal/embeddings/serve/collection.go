@@ -4,10 +4,8 @@ import (
 	"context"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"os"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,10 +15,8 @@ import (
 
 // collection is a file of vectors and the pictures that it was made of.
 type collection struct {
-	*vectors.Set
+	*Index
 	pictures *Pictures
-	classes  map[string][]int32 // rows by label
-	names    []string           // of the classes, sorted
 }
 
 // Shelf has the collection that a server searches. A file that was replaced, such as by embed --update, is loaded in the
@@ -28,6 +24,7 @@ type collection struct {
 type Shelf struct {
 	path  string
 	maker vectors.Maker
+	rule  string // of the predictions
 	now   atomic.Pointer[collection]
 
 	mu   sync.Mutex // held while a file is read; others go on with the last one
@@ -40,9 +37,9 @@ const (
 	pollInterval = time.Second
 )
 
-// NewShelf begins with vectors that were read from a file as it was seen.
-func NewShelf(path string, index *vectors.Set, seen fs.FileInfo) (*Shelf, error) {
-	s := &Shelf{path: path, maker: index.Maker, seen: seen}
+// NewShelf begins with vectors that were read from a file as it was seen. rule is that of NewIndex.
+func NewShelf(path string, index *vectors.Set, rule string, seen fs.FileInfo) (*Shelf, error) {
+	s := &Shelf{path: path, maker: index.Maker, rule: rule, seen: seen}
 	return s, s.put(index)
 }
 
@@ -53,12 +50,7 @@ func (s *Shelf) put(index *vectors.Set) error {
 	if err != nil {
 		return err
 	}
-	c := &collection{Set: index, pictures: p, classes: map[string][]int32{}}
-	for i, label := range index.Labels {
-		c.classes[label] = append(c.classes[label], int32(i))
-	}
-	c.names = slices.DeleteFunc(slices.Sorted(maps.Keys(c.classes)), func(name string) bool { return name == "" })
-	s.now.Store(c)
+	s.now.Store(&collection{NewIndex(index, s.rule), p})
 	return nil
 }
 

@@ -16,7 +16,7 @@ import (
 func TestAReplacedIndexIsFreed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "v.npy")
 	table := vectors.Table{Maker: vectors.Maker{Network: "a"}, Paths: []string{"new.jpg"}, Labels: []string{""}, Splits: []string{""}, Contents: []vectors.Key{{1}}}
-	shelf, err := NewShelf(path, &vectors.Set{Table: vectors.Table{Maker: table.Maker}}, nil)
+	shelf, err := NewShelf(path, &vectors.Set{Table: vectors.Table{Maker: table.Maker}}, "nearest", nil)
 	require.NoError(t, err)
 	old := weak.Make(shelf.current().Set)
 
@@ -35,7 +35,7 @@ func TestALargeIndexIsLoadedInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "v.npy")
 		table := vectors.Table{Maker: vectors.Maker{Network: "a"}, Paths: []string{"new.jpg"}, Labels: []string{"b"}, Splits: []string{""}, Contents: []vectors.Key{{1}}}
-		shelf, err := NewShelf(path, &vectors.Set{Table: vectors.Table{Maker: table.Maker}}, nil)
+		shelf, err := NewShelf(path, &vectors.Set{Table: vectors.Table{Maker: table.Maker}}, "nearest", nil)
 		require.NoError(t, err)
 		p, err := vectors.Begin(path, table.Maker, smallIndex/4)
 		require.NoError(t, err)

@@ -1,8 +1,6 @@
 package serve
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,6 +18,7 @@ type Encoder struct {
 	Path      string // of the checkpoint, or the name of the published network
 	Published bool
 	Name      string // of the run, with the beginning of the network's hash
+	Network   *trained.Network
 	Recipe    *recipe.Recipe
 	Maker     vectors.Maker
 	Placement engines.Placement
@@ -45,10 +44,11 @@ func EncoderOn(n *trained.Network, all []engine.Engine, at engines.Placement, th
 			return nil, err
 		}
 	}
-	e := &Encoder{Path: n.Path, Published: n.Published, Recipe: r, Maker: makerOf(n), Threshold: n.Threshold(), Placement: at}
+	e := &Encoder{Path: n.Path, Published: n.Published, Network: n, Recipe: r, Threshold: n.Threshold(), Placement: at}
 	if e.Encoder, err = n.Encoder(all, threads); err != nil {
 		return nil, err
 	}
+	e.Maker.Network, e.Maker.Preprocessing = n.Identity()
 	e.Name = fmt.Sprintf("%s:%.12s", n.Manifest.Run, e.Maker.Network)
 	return e, nil
 }
@@ -61,28 +61,11 @@ func (e *Encoder) Deliver(set *dataset.Set) (*dataset.Set, error) {
 	return set.With(d)
 }
 
-// makerOf identifies the network of a checkpoint and how its images are prepared. Weights have their names and
-// shapes in their file, and the name of the architecture says what they do not.
-func makerOf(n *trained.Network) vectors.Maker {
-	r := n.Recipe
-	sum := func(parts ...any) string {
-		s := sha256.Sum256([]byte(fmt.Sprintln(parts...)))
-		return hex.EncodeToString(s[:])
+// Check says why the embeddings in a file cannot be compared with those of the encoder; nil if they can.
+func (e *Encoder) Check(file string, index *vectors.Table) error {
+	err := e.Maker.Check(file, index.Maker)
+	if e.Maker.Network != index.Network && e.Network.LacksOrigin() {
+		return fmt.Errorf("%w; if this is an export of that checkpoint, an earlier release wrote it or it was changed since, so export it again", err)
 	}
-	d, decoder := &r.Data, r.Data.Decoder
-	if n.Published { // it takes the best decoder that a machine has
-		decoder = ""
-	}
-	pixels := []any{decoder, d.Store, d.ExifRotation, d.Resize, d.Size, d.Mean, d.Std}
-	if d.Fit != dataset.FitCrop || d.Filter != dataset.FilterBilinear { // files from before there were others have neither
-		pixels = append(pixels, d.Fit, d.Filter)
-	}
-	if d.Width > 0 {
-		pixels = append(pixels, d.Width)
-	}
-	network := []any{r.Model.Arch, n.Manifest.Files["model.safetensors"].SHA256}
-	if r.Model.Head == "none" { // the same weights give other features
-		network = append(network, r.Model.Pool)
-	}
-	return vectors.Maker{Network: sum(network...), Preprocessing: sum(pixels...)}
+	return err
 }

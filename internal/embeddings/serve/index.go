@@ -46,11 +46,13 @@ type indexing struct {
 // WriteIndex embeds all images of a set and writes the file, which the caller has claimed (disk.Claim). Vectors that an
 // interrupted command or the file of an update has are not computed again; they are the same, as the vector of an image depends
 // on nothing but its contents. update may be nil.
-func (e *Encoder) WriteIndex(ctx context.Context, show Progress, set *dataset.Set, data, out string, update *Update) error {
-	images, table, err := listImages(e, set, data)
+func (e *Encoder) WriteIndex(ctx context.Context, show Progress, source Source, out string, update *Update) error {
+	set := source.Set
+	images, table, err := listImages(e, set, source.Data)
 	if err != nil {
 		return err
 	}
+	table.Reading = source.record()
 	w := &indexing{show: show, encoder: e, images: images, table: table, threads: e.Embedders[0].Threads, faint: map[string][]int{}}
 	if w.partial, err = vectors.Begin(out, e.Maker, e.Dim); err != nil {
 		return usererror.Mark(err)

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Prediction answers which class an image is of: that of its nearest labelled image, unless their similarity is below the threshold.
+// Prediction answers which class an image is of: the most similar one by the model's rule, unless that similarity is below the threshold.
 type Prediction struct {
 	Class      *string  `json:"class"` // nil: unknown
 	Nearest    string   `json:"nearest_class"`
@@ -17,22 +17,18 @@ type Prediction struct {
 
 const onlyNearest = `this is only the nearest class, and a stranger gets one too: the model has no threshold for "unknown", which --threshold sets`
 
-// Predict returns the prediction for the hits of a search among all classes; nil if none has a label.
-func Predict(hits []Hit, threshold *float64) *Prediction {
-	for _, h := range hits {
-		if h.Label == "" {
-			continue
-		}
-		p := &Prediction{Nearest: h.Label, Similarity: h.Similarity, Threshold: threshold}
-		if threshold == nil || float64(h.Similarity) >= *threshold {
-			p.Class = &p.Nearest
-		}
-		if threshold == nil {
-			p.Note = onlyNearest
-		}
-		return p
+// Decide gives the prediction its class, unless its similarity is below a threshold. Both may be nil.
+func (p *Prediction) Decide(threshold *float64) {
+	if p == nil {
+		return
 	}
-	return nil
+	p.Threshold = threshold
+	if threshold == nil || float64(p.Similarity) >= *threshold {
+		p.Class = &p.Nearest
+	}
+	if threshold == nil {
+		p.Note = onlyNearest
+	}
 }
 
 // ParseThreshold reads a threshold that a user gives.

@@ -30,7 +30,7 @@ type Server struct {
 	decoding *semaphore.Weighted          // pictures that are being decoded
 	decoded  *semaphore.Weighted          // and those that wait for the network, too
 	embeds   *queue[[]float32, []float32] // pixels to vectors
-	searches *queue[search, []Hit]
+	searches *queue[search, Found]
 }
 
 // search is a vector whose nearest images are wanted, of one class or, if that is empty, of all.
@@ -44,7 +44,7 @@ type search struct {
 func NewServer(e *Encoder, shelf *Shelf, token string, threads int) *Server {
 	s := &Server{
 		encoder: e, shelf: shelf, token: token, threads: threads, decoding: semaphore.NewWeighted(int64(threads)),
-		embeds: newQueue[[]float32, []float32](evaluate.BlockRows), searches: newQueue[search, []Hit](evaluate.BlockRows),
+		embeds: newQueue[[]float32, []float32](evaluate.BlockRows), searches: newQueue[search, Found](evaluate.BlockRows),
 	}
 	s.decoded = semaphore.NewWeighted(int64(2 * s.batches()))
 	return s
@@ -70,7 +70,7 @@ func (s *Server) Compute(ctx context.Context) {
 		})
 	}
 	g.Go(func() error {
-		s.searches.run(ctx, func(all []search) ([][]Hit, error) { return s.find(ctx, all) })
+		s.searches.run(ctx, func(all []search) ([]Found, error) { return s.find(ctx, all) })
 		return nil
 	})
 	if s.shelf != nil {
@@ -80,8 +80,8 @@ func (s *Server) Compute(ctx context.Context) {
 }
 
 // find answers searches. Those of one class are one search, and so are those in all images.
-func (s *Server) find(ctx context.Context, all []search) ([][]Hit, error) {
-	index, hits := s.shelf.current(), make([][]Hit, len(all))
+func (s *Server) find(ctx context.Context, all []search) ([]Found, error) {
+	index, answers := s.shelf.current(), make([]Found, len(all))
 	byClass := map[string][]int{}
 	for i, q := range all {
 		byClass[q.class] = append(byClass[q.class], i)
@@ -92,15 +92,16 @@ func (s *Server) find(ctx context.Context, all []search) ([][]Hit, error) {
 		for _, i := range together {
 			x, top = append(x, all[i].vector...), max(top, all[i].top)
 		}
-		found, err := index.nearestOf(ctx, class, x, top, s.threads)
+		found, err := index.searchIn(ctx, class, x, top, s.threads)
 		if err != nil {
 			return nil, err
 		}
 		for k, i := range together {
-			hits[i] = found[k][:min(all[i].top, len(found[k]))]
+			answers[i] = found[k]
+			answers[i].Hits = found[k].Hits[:min(all[i].top, len(found[k].Hits))]
 		}
 	}
-	return hits, nil
+	return answers, nil
 }
 
 // Handler has the addresses that the server answers.
@@ -221,10 +222,8 @@ func (s *Server) search(r *http.Request) (any, error) {
 	}
 	results := make([]Found, len(q.Input))
 	err = s.embed(r.Context(), q.Input, func(ctx context.Context, i int, x []float32) (err error) {
-		results[i].Hits, err = s.searches.ask(ctx, search{x, q.Top, q.Class})
-		if q.Class == "" {
-			results[i].Prediction = Predict(results[i].Hits, cmp.Or(q.Threshold, s.encoder.Threshold))
-		}
+		results[i], err = s.searches.ask(ctx, search{x, q.Top, q.Class})
+		results[i].Prediction.Decide(cmp.Or(q.Threshold, s.encoder.Threshold))
 		return err
 	})
 	return map[string]any{"results": results, "model": s.encoder.Name}, err
@@ -248,8 +247,8 @@ func (s *Server) searchStored(r *http.Request) (any, error) {
 	if i < 0 {
 		return nil, badRequest{fmt.Errorf("there is no image %q; POST searches for an image of your own", path)}
 	}
-	hits, err := s.searches.ask(r.Context(), search{index.X[i*index.Dim : (i+1)*index.Dim], q.Top, q.Class})
-	return map[string]any{"results": []Found{{Picture: path, Hits: hits}}, "model": s.encoder.Name}, err
+	found, err := s.searches.ask(r.Context(), search{index.X[i*index.Dim : (i+1)*index.Dim], q.Top, q.Class})
+	return map[string]any{"results": []Found{{Picture: path, Hits: found.Hits}}, "model": s.encoder.Name}, err
 }
 
 // image answers with a copy of an image of the index: a small one, or with large=1 one that fills a screen. Numbers can

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 
@@ -13,7 +14,9 @@ import (
 // Update is a file of embeddings that is brought up to date.
 type Update struct {
 	Old   *vectors.Table // of the file
-	Force bool           // any number of images may be removed
+	Force bool           // any number of images may be removed or relabelled
+	// Rereads says that the user has said how the labels are read, so that they may differ from the file's.
+	Rereads bool
 }
 
 // keep gives the images that are there but cannot be read now the embeddings that they had, and returns their number. They
@@ -43,10 +46,36 @@ func (u *Update) keep(t *vectors.Table, unread []int, set *dataset.Set) (kept in
 	return kept
 }
 
-// check refuses a table for which too many images would be removed from the file.
+// check refuses a table for which too many images would be removed from the file, or whose labels are read in another way by accident.
 func (u *Update) check(file string, t *vectors.Table) error {
 	if u == nil || u.Force {
 		return nil
 	}
-	return usererror.Mark(vectors.CheckRemoval(file, u.Old, t))
+	if err := vectors.CheckRemoval(file, u.Old, t); err != nil || u.Rereads {
+		return usererror.Mark(err)
+	}
+	return usererror.Mark(u.checkReading(file, t))
+}
+
+// checkReading refuses to change the label of an image that has not moved, if the cause is the layout and not a corrected label.
+func (u *Update) checkReading(file string, t *vectors.Table) error {
+	old, found := u.Old.Reading, t.Reading.Found
+	why := "it does not record how its labels were read"
+	switch {
+	case old == nil && !inPaths(found), old != nil && old.Found == found, u.Old.Data != t.Data && !inPaths(found):
+		return nil
+	case old != nil:
+		why = "its labels were read in the layout " + old.Found
+	}
+	labels := map[string]string{}
+	for i, label := range u.Old.Labels {
+		labels[u.Old.Place(i)] = label
+	}
+	for i, label := range t.Labels {
+		if before := labels[t.Place(i)]; before != "" && before != label {
+			return fmt.Errorf("the update would relabel images of %s, such as %s from %q to %q: %s, and now the layout %s is detected; "+
+				"say how to read them with --layout, --pattern or --label, or add --force to relabel them", file, t.Paths[i], before, label, why, found)
+		}
+	}
+	return nil
 }

@@ -8,10 +8,16 @@ import (
 // Changes counts what an update does to the images of a file.
 type Changes struct {
 	Added, Changed, Moved, Removed int
+	// Relabelled counts the images that stay or move, and get another label.
+	Relabelled int
 }
 
 func (c Changes) String() string {
-	return fmt.Sprintf("%d added, %d changed, %d moved, %d removed", c.Added, c.Changed, c.Moved, c.Removed)
+	text := fmt.Sprintf("%d added, %d changed, %d moved, %d removed", c.Added, c.Changed, c.Moved, c.Removed)
+	if c.Relabelled > 0 {
+		text += fmt.Sprintf(", %d relabelled", c.Relabelled)
+	}
+	return text
 }
 
 // Place is the absolute path of image i as text, which stays the same when the root of a table moves up or down.
@@ -27,7 +33,8 @@ func Compare(old, now *Table) (c Changes) {
 		}
 		c = Changes{}
 	}
-	before, after, arrived := map[string]bool{}, map[string]Key{}, map[Key]int{}
+	before, after := map[string]bool{}, map[string]int{}
+	arrived, left := newTally(), newTally()
 	for i := range old.Paths {
 		before[old.Place(i)] = true
 	}
@@ -36,25 +43,60 @@ func Compare(old, now *Table) (c Changes) {
 			continue
 		}
 		place := now.Place(i)
-		if after[place] = key; !before[place] {
-			arrived[key]++
+		after[place] = i
+		if !before[place] {
+			arrived.add(key, now.Labels[i])
 			c.Added++
 		}
 	}
+	hasKeys := len(old.Contents) > 0
 	for i := range old.Paths {
-		key, stays := after[old.Place(i)]
-		switch hasKey := len(old.Contents) > 0; {
-		case stays && hasKey && key != old.Contents[i]:
-			c.Changed++
-		case stays:
-		case hasKey && arrived[old.Contents[i]] > 0:
-			arrived[old.Contents[i]]--
-			c.Added, c.Moved = c.Added-1, c.Moved+1
-		default:
+		row, stays := after[old.Place(i)]
+		if !stays {
 			c.Removed++
+			if hasKeys {
+				left.add(old.Contents[i], old.Labels[i])
+			}
+			continue
+		}
+		if hasKeys && now.Contents[row] != old.Contents[i] {
+			c.Changed++
+		}
+		if now.Labels[row] != old.Labels[i] {
+			c.Relabelled++
 		}
 	}
+	c.Moved = common(left.contents, arrived.contents)
+	c.Added -= c.Moved
+	c.Removed -= c.Moved
+	c.Relabelled += c.Moved - common(left.labelled, arrived.labelled)
 	return c
+}
+
+// tally counts images by their contents, and by their contents and label.
+type tally struct {
+	contents map[Key]int
+	labelled map[labelledKey]int
+}
+
+type labelledKey struct {
+	Key
+	label string
+}
+
+func newTally() tally { return tally{map[Key]int{}, map[labelledKey]int{}} }
+
+func (t tally) add(key Key, label string) {
+	t.contents[key]++
+	t.labelled[labelledKey{key, label}]++
+}
+
+// common is the size of the intersection of two multisets.
+func common[K comparable](a, b map[K]int) (n int) {
+	for key, count := range a {
+		n += min(count, b[key])
+	}
+	return n
 }
 
 // CheckRemoval refuses an update from old to now that looks like an accident: images leave because the folder is another one, or

@@ -10,15 +10,16 @@ import (
 func TestChangesAreCounted(t *testing.T) {
 	old := &Table{Root: "/p", Paths: []string{"same", "edited", "renamed", "deleted", "copy", "broken"}, Contents: []Key{{1}, {2}, {3}, {4}, {1}, {5}}}
 	now := &Table{Root: "/", Paths: []string{"p/same", "p/edited", "q/renamed", "q/new", "p/broken"}, Contents: []Key{{1}, {6}, {3}, {7}, {}}}
+	old.Labels, now.Labels = make([]string, 6), make([]string, 5)
 	require.Equal(t, Changes{Added: 1, Changed: 1, Moved: 1, Removed: 3}, Compare(old, now))
 	old.Contents = nil // format 0
 	require.Equal(t, Changes{Added: 2, Removed: 4}, Compare(old, now))
-	require.Equal(t, Changes{Removed: 5}, Compare(old, &Table{Root: "/moved", Paths: []string{"same"}, Contents: []Key{{1}}}))
+	require.Equal(t, Changes{Removed: 5}, Compare(old, &Table{Root: "/moved", Paths: []string{"same"}, Labels: []string{""}, Contents: []Key{{1}}}))
 }
 
 func TestWhichRemovalsAreRefused(t *testing.T) {
 	table := func(root string, n int) *Table {
-		all := &Table{Data: root, Root: root}
+		all := &Table{Data: root, Root: root, Labels: make([]string, n)}
 		for i := range n {
 			all.Paths, all.Contents = append(all.Paths, fmt.Sprint(i)), append(all.Contents, KeyOf(fmt.Append(nil, i)))
 		}
@@ -36,4 +37,12 @@ func TestWhichRemovalsAreRefused(t *testing.T) {
 	} {
 		require.Equal(t, c.refused, CheckRemoval("v.npy", table("/p", c.old), table(c.root, c.now)) != nil, c)
 	}
+}
+
+func TestEveryRelabelledImageIsCounted(t *testing.T) {
+	old := &Table{Paths: []string{"kept", "corrected", "edited", "a/moved", "a/copy", "b/copy"}, Contents: []Key{{1}, {2}, {3}, {4}, {5}, {5}},
+		Labels: []string{"a", "a", "a", "a", "a", "b"}}
+	now := &Table{Paths: []string{"kept", "corrected", "edited", "b/moved", "b/renamed", "a/renamed"}, Contents: []Key{{1}, {2}, {6}, {4}, {5}, {5}},
+		Labels: []string{"a", "", "b", "b", "b", "a"}}
+	require.Equal(t, "0 added, 1 changed, 3 moved, 0 removed, 3 relabelled", Compare(old, now).String())
 }

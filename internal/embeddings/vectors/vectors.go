@@ -71,6 +71,7 @@ type Table struct {
 	Data       string   `json:"data"`                 // what the images were opened from
 	Root       string   `json:"root"`                 // folder that paths start from
 	Restricted bool     `json:"restricted,omitempty"` // cameras or episodes, which the file does not have, restrict what a query is compared with
+	Reading    *Reading `json:"reading,omitempty"`    // nil in the files of earlier releases
 	Paths      []string `json:"paths,omitempty"`      // as disk.Text writes them
 	Labels     []string `json:"labels,omitempty"`     // "" where the class is not known
 	Splits     []string `json:"splits,omitempty"`     // train, test, query or gallery

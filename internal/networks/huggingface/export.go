@@ -72,15 +72,14 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 		return nil, usererror.Mark(fmt.Errorf("%s cannot be written (%w); create its parent, or choose another with --out", folder, errors.Unwrap(err)))
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	if err := write(ctx, temp, n, t, cfg); err != nil {
+	if err := write(ctx, temp, n, n.Description(m), t, cfg); err != nil {
 		return nil, fmt.Errorf("export to %s: %w", folder, err)
 	}
 	return differences(&n.Recipe.Data), publish(temp, folder)
 }
 
 // write writes all files to an empty folder.
-func write(ctx context.Context, folder string, n *trained.Network, t *timmModel, cfg map[string]any) (err error) {
-	own := n.Description()
+func write(ctx context.Context, folder string, n *trained.Network, own pretrained.Export, t *timmModel, cfg map[string]any) (err error) {
 	own.Converted = t.converted
 	if own.Weights, err = writeTensors(filepath.Join(folder, weightsFile), t.tensors); err != nil {
 		return err

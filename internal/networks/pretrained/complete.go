@@ -58,9 +58,13 @@ func overrides(settings map[string]string) (all []string) {
 // recipeOf is a recipe of the network with some settings.
 func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	settings = append(settings, "model.pretrained="+strconv.Quote(n.Name), "model.parent="+n.SHA256)
+	rule := "nearest" // the thresholds that users have found for published models hold for this one
+	if n.export != nil {
+		rule = n.export.recipe.Eval.Prediction
+	}
 	return recipe.ParseWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{From: "the model in " + n.Name, Always: settings}, nil
-	}, n.Name, []byte("{name: "+strconv.Quote(n.short())+", model: {head: none}}"), nil)
+	}, n.Name, []byte("{name: "+strconv.Quote(n.short())+", model: {head: none}, eval: {prediction: "+rule+"}}"), nil)
 }
 
 // Describe returns what the network's files say: what it is, and the pixels that it was trained with. The weights of a model with gaps

@@ -30,6 +30,8 @@ type Export struct {
 	Threshold float64 `json:"threshold,omitempty"`
 	// Classes are those that it was trained on, as a checkpoint's manifest has them; nil if that is unknown.
 	Classes *string `json:"class_hashes,omitempty"`
+	// Origin is nil in the exports of earlier releases.
+	Origin *Origin `json:"origin,omitempty"`
 
 	// These are of a folder.
 	Weights   string   `json:"weights_sha256"`
@@ -38,6 +40,12 @@ type Export struct {
 
 	recipe *recipe.Recipe
 	inFile bool // it comes from the metadata of the weights
+}
+
+// Origin identifies the model that was exported, so that the export can search that model's indexes.
+type Origin struct {
+	Network string `json:"network"` // the hash that those indexes have
+	Seal    string `json:"seal"`    // a hash of the exported tensors, for which alone it holds
 }
 
 // parseExport returns nil for a config.json that metrix has not written.

@@ -33,6 +33,7 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	if err := n.Fill(network, blocks.Weights, blocks.Buffers); err != nil {
 		return nil, err
 	}
+	n.checkOrigin(blocks.Weights, blocks.Buffers)
 	threads = max(1, threads/len(engines))
 	e := &Encoder{Dim: network.Dim, Decode: decode, evenly: engines[0].Name() == "onednn"} // xla would compile each size
 	for _, eng := range engines {

@@ -27,14 +27,11 @@ func (n *Network) Exported() (m weights.Model, err error) {
 	if t := n.Threshold(); t != nil {
 		m.Metadata["threshold"] = strconv.FormatFloat(*t, 'f', 4, 64)
 	}
-	description, err := json.Marshal(n.Description())
-	if err != nil {
-		return m, err
-	}
-	m.Metadata[pretrained.ExportKey] = string(description)
 	if err := n.Fill(network, m.Params, m.Buffers); err != nil {
 		return m, err
 	}
+	n.checkOrigin(m.Params, m.Buffers)
+	metadata := m.Metadata
 	if r.Model.LoRA > 0 {
 		r.Model.LoRA = 0
 		if network, err = r.NewNetwork(); err != nil {
@@ -42,7 +39,10 @@ func (n *Network) Exported() (m weights.Model, err error) {
 		}
 		m = weights.Merge(m, network)
 	}
-	return m, nil
+	description, err := json.Marshal(n.Description(m))
+	m.Metadata = metadata
+	m.Metadata[pretrained.ExportKey] = string(description)
+	return m, err
 }
 
 // exportMetadata says where the network comes from and how to prepare images for it.

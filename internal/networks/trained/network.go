@@ -29,6 +29,13 @@ type Network struct {
 
 	Published  bool // by others
 	FromExport bool // it is published, and metrix export has written it
+
+	export     *recipe.Recipe     // of the run that was exported, or nil
+	origin     *pretrained.Origin // of an export that has one
+	anyDecoder bool               // its indexes do not depend on the JPEG decoder, see pixelsHash
+
+	address   string           // of a checkpoint; that of Path unless it is in an object store
+	amendment rundir.Amendment // of a checkpoint; without a file, what the checkpoint itself says
 }
 
 // Open opens what a user has named: a published network, as pretrained.Find takes it, or a folder of metrix, as
@@ -43,6 +50,9 @@ func Open(ctx context.Context, name string, progress hub.Progress) (*Network, er
 		return n, n.describe(ctx, found)
 	}
 	if n.Path, n.Manifest, n.Recipe, err = rundir.Checkpoint(name); err != nil {
+		return nil, err
+	}
+	if err := n.readAmendment(ctx, name); err != nil {
 		return nil, err
 	}
 	return n, nil
@@ -60,6 +70,10 @@ func (n *Network) describe(ctx context.Context, found *pretrained.Network) (err 
 		n.Recipe.Data.Decoder = dataset.DecoderTurbo
 	}
 	n.Path, n.FromExport = found.Name, found.Exported() != nil
+	if n.FromExport {
+		n.export, n.origin = found.Exported(), found.Export().Origin
+	}
+	n.anyDecoder = n.origin == nil || !found.OwnPixels()
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
 		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: found.SHA256}},
@@ -84,8 +98,13 @@ func (n *Network) EmbedSplit(ctx context.Context, engines []engine.Engine, split
 		return retrieval.Rows{}, err
 	}
 	defer e.Close()
+	return e.EmbedSplit(ctx, split)
+}
+
+// EmbedSplit embeds a whole split.
+func (e *Encoder) EmbedSplit(ctx context.Context, split *dataset.Split) (retrieval.Rows, error) {
 	rows := evaluate.RowsOf(split, e.Dim)
-	if len(engines) == 1 {
+	if len(e.Embedders) == 1 {
 		return rows, e.Embedders[0].Embed(ctx, rows.X, split, 0, len(split.Images))
 	}
 	images := make([]int, len(split.Images))

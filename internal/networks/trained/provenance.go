@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/weights"
 )
 
 // The keys of checkpoint.Manifest.Extra that say what a model has seen and how sure it must be.
@@ -59,9 +60,9 @@ func provenanceOf(e *pretrained.Export) map[string]string {
 	return map[string]string{classesKey: *e.Classes}
 }
 
-// Description is what an export carries of the network.
-func (n *Network) Description() pretrained.Export {
-	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical())}
+// Description is what an export carries of the network. m is what Exported has returned.
+func (n *Network) Description(m weights.Model) pretrained.Export {
+	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(m.Params, m.Buffers)}
 	if threshold := n.Threshold(); threshold != nil {
 		e.Threshold = *threshold
 	}

@@ -19,6 +19,7 @@ type Run struct {
 	Points  []Point  `json:"points"`
 	Scores  []Score  `json:"scores"`
 	Changes []Change `json:"changes"`
+	Images  string   `json:"images,omitempty"` // that the scores are of: test, validation or training; empty if that is unknown
 }
 
 // Point is the mean of some steps.

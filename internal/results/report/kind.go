@@ -9,13 +9,16 @@ import (
 
 // The kinds of images that a run evaluates while it trains. Scores of different kinds never share a column.
 const (
-	onTest       = "test"
-	onValidation = "validation"
-	onTraining   = "training"
+	onTest       = rundir.OnTest
+	onValidation = rundir.OnValidation
+	onTraining   = rundir.OnTraining
 )
 
 // kindOf says which images the evaluations of a run are of. validates counts only if the result does not say.
 func kindOf(r *recipe.Recipe, result *rundir.Result, validates bool) string {
+	if e := result.Final; e != nil && e.Images != "" {
+		return e.Images
+	}
 	if result.Tested != nil {
 		validates = result.Tested.Validated
 	}

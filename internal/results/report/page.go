@@ -86,6 +86,7 @@ func (r *Ran) show() (*watch.Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Images = r.kind()
 	out := &watch.Run{Name: r.Name, History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
 	out.SizesCaption, out.Sizes = SizeTable(r.result)
 	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)

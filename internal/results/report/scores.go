@@ -88,6 +88,8 @@ func AllScores(runs []Ran) (rows [][]string, of []string) {
 		return rows, []string{"These are scores of images that were trained on."}
 	case tested == nil && own.Recipe.Searches():
 		return rows, []string{"These are scores of test images, which had no part in choosing the head."}
+	case tested == nil && own.kind() == onValidation:
+		return rows, []string{"These are scores of the validation images, with which the run chose its best checkpoint, so they are optimistic."}
 	case tested == nil:
 		return rows, []string{"These are scores of the images with which the run chose its best checkpoint, so they are optimistic."}
 	case tested.Validated:
@@ -195,6 +197,9 @@ func SizeTable(r *rundir.Result) (caption string, rows [][]string) {
 	of := "Validation scores"
 	if r.Final.Chosen() == nil && (r.Tested == nil || !r.Tested.Validated) {
 		of = "Test scores"
+	}
+	if r.Final.Images == onTraining {
+		of = "Training scores"
 	}
 	return of + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
 }

@@ -17,7 +17,12 @@ func TradeOff(r *rundir.Result) (caption string, rows [][]string) {
 	if len(points) == 0 {
 		return "", nil
 	}
-	rows = [][]string{{"threshold", "correct matches rejected", "SE", "strangers accepted", "SE"}}
+	return fmt.Sprintf("Thresholds for \"unknown\" on the %s images, with rates in percent. To use one, pass it as --threshold to search or serve.", images), ThresholdTable(points)
+}
+
+// ThresholdTable has a row for each threshold, with its rates in percent.
+func ThresholdTable(points []rundir.Effect) [][]string {
+	rows := [][]string{{"threshold", "correct matches rejected", "SE", "strangers accepted", "SE"}}
 	for _, p := range points {
 		row := []string{fmt.Sprintf("%.4f", p.Threshold), Percent(p.Lost.Share()), Percent(p.Lost.StandardError), "-", "-"}
 		if p.Accepted.Of > 0 {
@@ -25,5 +30,5 @@ func TradeOff(r *rundir.Result) (caption string, rows [][]string) {
 		}
 		rows = append(rows, row)
 	}
-	return fmt.Sprintf("Thresholds for \"unknown\" on the %s images, with rates in percent. To use one, pass it as --threshold to search or serve.", images), rows
+	return rows
 }

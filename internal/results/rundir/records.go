@@ -16,13 +16,22 @@ type Loss struct {
 	Total float64 `json:"total"`
 }
 
-// Evaluation is the retrieval quality of the test split after Step updates.
+// The kinds of images that a run evaluates while it trains.
+const (
+	OnTest       = "test"
+	OnValidation = "validation"
+	OnTraining   = "training"
+)
+
+// Evaluation is the retrieval quality of some images after Step updates.
 type Evaluation struct {
 	Step     run.Step            `json:"step"`
 	Metrics  retrieval.Metrics   `json:"metrics"`
 	Geometry *retrieval.Geometry `json:"geometry,omitempty"`
 	Seconds  float64             `json:"seconds"`
 
+	// Images is OnTest, OnValidation or OnTraining in the step log. Earlier releases left it empty.
+	Images string `json:"images,omitempty"`
 	// Known and New are Metrics apart, if there are queries of both classes that were trained on and of others.
 	Known *retrieval.Metrics `json:"known_classes,omitempty"`
 	New   *retrieval.Metrics `json:"new_classes,omitempty"`
@@ -30,6 +39,8 @@ type Evaluation struct {
 	Sample *Evaluation `json:"sample,omitempty"`
 	// Threshold is the similarity below which a search answers "unknown", with its rates in validation; nil without validation.
 	Threshold *retrieval.OperatingPoint `json:"threshold,omitempty"`
+	// Prediction is the rule that Threshold is for. Earlier releases left it empty, and took the nearest image.
+	Prediction string `json:"prediction,omitempty"`
 	// NoThreshold says why validation has stored none.
 	NoThreshold string `json:"no_threshold,omitempty"`
 	// TradeOff is what other thresholds do in validation.
@@ -40,6 +51,12 @@ type Evaluation struct {
 	Candidates []Candidate `json:"candidates,omitempty"`
 	// Sizes, in the last evaluation, are the scores with fewer dimensions.
 	Sizes []Size `json:"sizes,omitempty"`
+}
+
+// Reported is what the coordinators are told of an evaluation, as api.Score.Metrics.
+type Reported struct {
+	retrieval.Metrics
+	Images string `json:"images,omitempty"` // see Evaluation
 }
 
 // Jobs returns the scores of known classes and of new ones; zeros unless there are both.
@@ -91,6 +108,7 @@ func AddTo(c *history.Run, rec *StepRecord) {
 		c.Step(history.Point{Step: int64(rec.Step), Loss: l.Total, LearningRate: rec.LearningRate, ImagesPerSecond: rec.ImagesPerSecond})
 	}
 	if e := rec.Evaluation; e != nil {
+		c.Images = e.Images
 		c.Score(history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR})
 	}
 }

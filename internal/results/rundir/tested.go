@@ -18,6 +18,11 @@ type Tested struct {
 	Initial *Evaluation `json:"initial,omitempty"`
 	// Related is the number of test queries with a related or near-identical training image.
 	Related int `json:"queries_with_related_training_image"`
+	// Drawn says that the run has drawn the test images from its dataset, which had no test split for it.
+	Drawn bool `json:"drawn,omitempty"`
+	// Accuracy is how often the rule Prediction gives the right class, without a threshold; absent if nothing was searched.
+	Accuracy   Rate   `json:"accuracy,omitzero"`
+	Prediction string `json:"prediction,omitempty"`
 	// Threshold is what the threshold for "unknown" does to the test images. NoThreshold says why validation has stored none.
 	Threshold   *Effect  `json:"threshold,omitempty"`
 	NoThreshold string   `json:"no_threshold,omitempty"`
@@ -30,7 +35,7 @@ type Tested struct {
 // Effect is what a threshold for "unknown" does to some searches.
 type Effect struct {
 	Threshold float64 `json:"threshold"`
-	// Rejected are the images of known classes that it calls "unknown", and Lost those of them whose nearest neighbour is right.
+	// Rejected are the images of known classes that it calls "unknown", and Lost those of them whose class would be right.
 	Rejected Rate `json:"known_rejected"`
 	Lost     Rate `json:"correct_rejected"`
 	// Accepted are the images of classes outside the gallery that get a class; absent if there were none.
@@ -47,8 +52,15 @@ func (e *Effect) String() string {
 
 // Sentences says all of it, after the description.
 func (t *Tested) Sentences() (all []string) {
+	if t.Drawn {
+		all = append(all, "The run drew its own test images, so these scores hold only for images like them; "+
+			"score images of another photo shoot with: metrix eval RUN NEW_IMAGES --index INDEX.")
+	}
 	for _, text := range t.Grouped {
 		all = append(all, "Grouped as related, for every split that the run drew: "+text+".")
+	}
+	if t.Accuracy.Of > 0 {
+		all = append(all, fmt.Sprintf("Without a threshold, search and serve predict the right class for %v test images (eval.prediction: %s).", t.Accuracy, t.Prediction))
 	}
 	if t.Threshold != nil {
 		all = append(all, fmt.Sprintf("Search and serve answer \"unknown\" below a similarity of %.3f. On the test images %v", t.Threshold.Threshold, t.Threshold))

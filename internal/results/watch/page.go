@@ -13,6 +13,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/history"
@@ -105,7 +106,7 @@ func (p *Page) Charts() (list []Chart) {
 			x, y = points(func(p history.Point) float64 { return p.Loss })(c)
 			return x, smooth(y)
 		}},
-		{"Recall@1 on the test classes, percent", func(c *history.Run) (x, y []float64) {
+		{"Recall@1 on the " + p.images() + " images, percent", func(c *history.Run) (x, y []float64) {
 			for _, s := range c.Scores {
 				x, y = append(x, float64(s.Step)), append(y, 100*s.RecallAt1)
 			}
@@ -126,6 +127,20 @@ func (p *Page) Charts() (list []Chart) {
 		}
 	}
 	return list
+}
+
+// Images says which images the run evaluates: test, validation or training images.
+func (r *Run) Images() string { return cmp.Or(r.History.Images, "evaluated") }
+
+// images is Run.Images of all runs that have scores.
+func (p *Page) images() string {
+	var kinds []string
+	for _, r := range p.Runs {
+		if len(r.History.Scores) > 0 && !slices.Contains(kinds, r.Images()) {
+			kinds = append(kinds, r.Images())
+		}
+	}
+	return strings.Join(kinds, " or ")
 }
 
 // smooth returns the means over the last points.
@@ -166,7 +181,7 @@ type Event struct {
 // Events are the evaluations and the changes of workers, the last one first.
 func (r *Run) Events() (list []Event) {
 	for _, s := range r.History.Scores {
-		list = append(list, Event{s.Step, fmt.Sprintf("evaluation: Recall@1 %.1f %%, MAP@R %.1f %%", 100*s.RecallAt1, 100*s.MAPAtR)})
+		list = append(list, Event{s.Step, fmt.Sprintf("evaluation: Recall@1 %.1f %%, MAP@R %.1f %% on the %s images", 100*s.RecallAt1, 100*s.MAPAtR, r.Images())})
 	}
 	for _, c := range r.History.Changes {
 		list = append(list, Event{c.Step, fmt.Sprintf("generation %d with %d worker(s): %s", c.Generation, c.Workers, c.Reason)})

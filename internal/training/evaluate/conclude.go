@@ -65,6 +65,9 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 	scores := cmp.Or(f.Scores, best)
 	result.Test, result.TestKnown, result.TestNew = &scores.Metrics, scores.Known, scores.New
 	t.Related = f.related(plan)
+	t.Prediction, t.Accuracy = r.Eval.Prediction, f.Searches.Accuracy()
+	source, _ := plan.Source()
+	t.Drawn = !plan.Given || source.Halved
 	switch {
 	case f.Scores == nil: // nothing was searched
 	case r.Eval.Threshold != 0:

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -24,16 +25,20 @@ func Known(train, test *dataset.Split) (n int) {
 	return n
 }
 
-// search is the nearest neighbour of a query.
+// search is the prediction for a query.
 type search struct {
 	rundir.Observation
 	similarity float32
 	correct    bool
+	alone      bool // the gallery has no image of its class for it
 }
 
 // Searches are those on which a threshold for "unknown" is calibrated or measured: of known images, whose class the gallery has, and of
 // strangers, whose class is left out of it.
 type Searches struct {
+	Rule string // of eval.prediction
+	All  bool   // every query is searched for, and not only some thousands
+
 	known, strangers []search
 	standIns         []search // known images without their class. Training has pushed the classes apart, so few of them are accepted
 }
@@ -42,21 +47,21 @@ type Searches struct {
 // others are searched for both with their class and without.
 func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, known, threads int) error {
 	own, others := Part(queries, 0, cmp.Or(known, queries.Len())), Part(queries, known, queries.Len())
-	found, err := nearestOf(ctx, own, gallery, false, threads)
+	found, err := s.predict(ctx, own, gallery, false, threads)
 	if s.known = append(s.known, found...); err != nil {
 		return err
 	}
 	if others.Len() > 0 {
 		return s.AddStrangers(ctx, others, gallery, threads)
 	}
-	found, err = nearestOf(ctx, own, gallery, true, threads)
+	found, err = s.predict(ctx, own, gallery, true, threads)
 	s.standIns = append(s.standIns, found...)
 	return err
 }
 
 // AddStrangers adds the searches of queries whose classes were not trained on.
 func (s *Searches) AddStrangers(ctx context.Context, queries, gallery retrieval.Rows, threads int) error {
-	found, err := nearestOf(ctx, queries, gallery, true, threads)
+	found, err := s.predict(ctx, queries, gallery, true, threads)
 	s.strangers = append(s.strangers, found...)
 	return err
 }
@@ -64,9 +69,12 @@ func (s *Searches) AddStrangers(ctx context.Context, queries, gallery retrieval.
 // HasStrangers reports whether there were any.
 func (s *Searches) HasStrangers() bool { return len(s.strangers) > 0 }
 
-// nearestOf searches for at most some thousands of the queries, evenly spread, but not for broken images.
-func nearestOf(ctx context.Context, queries, gallery retrieval.Rows, withoutOwnClass bool, threads int) (all []search, err error) {
-	const most = 2000
+// predict searches for the queries, or for some that are evenly spread, but not for broken images.
+func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows, withoutOwnClass bool, threads int) (all []search, err error) {
+	most := 2000
+	if s.All {
+		most = queries.Len()
+	}
 	var chosen []int32
 	for k, n := 0, min(most, queries.Len()); k < n; k++ {
 		if q := k * queries.Len() / n; queries.Labels[q] >= 0 {
@@ -85,13 +93,11 @@ func nearestOf(ctx context.Context, queries, gallery retrieval.Rows, withoutOwnC
 			}
 		}
 	}
-	found, err := retrieval.Search(ctx, queries, gallery, 0, queries.Len(), 1, retrieval.Options{Threads: threads})
-	for q, near := range found {
-		if len(near) > 0 {
-			all[q].similarity, all[q].correct = near[0].Score, gallery.Labels[near[0].Index] == queries.Labels[q]
-		}
+	opt := retrieval.Options{Threads: threads}
+	if s.All {
+		opt.Progress = progress.Begin(ctx, "classes predicted", len(all))
 	}
-	return all, err
+	return all, NewClassifier(gallery, s.Rule).classify(ctx, all, queries, opt)
 }
 
 const (
@@ -101,18 +107,25 @@ const (
 	MostAccepted = 2.0 / 3
 )
 
-// Calibrate returns the highest threshold that rejects at most MostLost of the correctly recognised images, with one standard error to
-// spare, or else why there is none. classes is the number of those that were trained on.
-func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyNot string) {
+// Threshold returns the highest threshold that rejects at most MostLost of the correctly recognised images, with one standard error to
+// spare, if there are enough of them to show that rate.
+func (s *Searches) Threshold() (threshold float64, enough bool) {
 	correct, groups := s.correct()
+	if float64(len(correct)) < 1/MostLost {
+		return 0, false
+	}
+	return quantile(correct, max(MostLost/2, MostLost-math.Sqrt(MostLost*(1-MostLost)/float64(groups)))), true
+}
+
+// Calibrate returns Threshold if that is of use, or else why there is none. classes is the number of those that were trained on.
+func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyNot string) {
+	threshold, enough := s.Threshold()
 	switch {
 	case !s.HasStrangers() && classes < 3:
 		return nil, "there are too few classes to hold any out as strangers"
-	case float64(len(correct)) < 1/MostLost:
-		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", len(correct))
+	case !enough:
+		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", s.Accuracy().Count)
 	}
-	share := max(MostLost/2, MostLost-math.Sqrt(MostLost*(1-MostLost)/float64(groups)))
-	threshold := quantile(correct, share)
 	e, accepted := s.Effect(threshold), accepts(s.strangers, threshold)
 	if !s.HasStrangers() {
 		accepted = accepts(s.standIns, threshold)
@@ -122,6 +135,43 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 			100*e.Lost.Share(), 100*accepted.Share())
 	}
 	return &retrieval.OperatingPoint{Threshold: threshold, TAR: float64(e.Lost.Of-e.Lost.Count) / float64(len(s.known)), FAR: accepted.Share()}, ""
+}
+
+// Accuracy is how often the class is predicted correctly without a threshold, among the queries whose class the gallery has.
+func (s *Searches) Accuracy() rundir.Rate {
+	var all []rundir.Observation
+	for _, k := range s.known {
+		if !k.alone {
+			all = append(all, k.Is(k.correct))
+		}
+	}
+	return rundir.NewRate(all)
+}
+
+// UseStandIns takes the known images without their class for strangers, unless there are real ones.
+func (s *Searches) UseStandIns() {
+	if !s.HasStrangers() {
+		s.strangers = s.standIns
+	}
+}
+
+// Verify makes the searches of a verification these, with the stand-ins as impostors unless there are strangers.
+func (s *Searches) Verify(v *retrieval.Verification) {
+	v.Genuine, v.Impostor = nil, nil
+	for _, k := range s.known {
+		if k.correct {
+			v.Genuine = append(v.Genuine, k.similarity)
+		} else if !k.alone {
+			v.Genuine = append(v.Genuine, float32(math.Inf(-1)))
+		}
+	}
+	impostors := s.strangers
+	if !s.HasStrangers() {
+		impostors = s.standIns
+	}
+	for _, k := range impostors {
+		v.Impostor = append(v.Impostor, k.similarity)
+	}
 }
 
 // correct returns the similarities of the correctly recognised images in ascending order, and the number of their groups.

@@ -36,6 +36,8 @@ type Search struct {
 	Size     int  // of the embeddings, at most Dim; 0 for Dim
 	Refits   bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
 	Strict   bool // see rundir.Jobs.Worse
+	// Prediction is the rule of eval.prediction for which the threshold is calibrated.
+	Prediction string
 
 	// Stops are the steps after which a trained head is validated, in ascending order; without any, no head is trained.
 	Stops []int64
@@ -232,7 +234,8 @@ func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []spl
 		return err
 	}
 	r.Tested, r.Final = head(0), head(len(folds)-1)
-	var searches evaluate.Searches
+	searches := evaluate.Searches{Rule: s.Prediction}
+	r.Strangers.Rule = s.Prediction
 	for i, f := range validation {
 		if i == 0 {
 			r.Validated = head(len(folds))
@@ -260,7 +263,7 @@ func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []spl
 func (s *Search) dropUseless(ctx context.Context, r *Result) error {
 	strangers := r.Strangers
 	if test := s.Plan.Test; hasNewClasses(test) {
-		strangers, r.Strangers = evaluate.Searches{}, evaluate.Searches{}
+		strangers, r.Strangers = evaluate.Searches{Rule: s.Prediction}, evaluate.Searches{Rule: s.Prediction}
 		queries, gallery, err := s.embed(ctx, r.Tested, test)
 		if err == nil {
 			err = strangers.AddStrangers(ctx, evaluate.Part(queries, test.Known, queries.Len()), gallery, 0)

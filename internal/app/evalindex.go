@@ -1,0 +1,169 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/evalset"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+)
+
+// indexReport is what metrix eval --index prints.
+type indexReport struct {
+	evalReport
+	// Strangers is the number of queries whose class the index lacks. Without any, each query without its own class stands in for one.
+	Strangers int `json:"strangers"`
+	// Errors are those at the threshold; nil if the model has none.
+	Errors   *rundir.Effect  `json:"errors,omitempty"`
+	TradeOff []rundir.Effect `json:"trade_off,omitempty"`
+	// Calibrated is the checkpoint in which --calibrate has stored the threshold of Errors.
+	Calibrated string `json:"calibrated,omitempty"`
+}
+
+// checkIndex refuses flags that say nothing about searches in an index, or that contradict --calibrate.
+func (o *evalOptions) checkIndex() error {
+	switch {
+	case o.geometry || o.nmi:
+		return errors.New("--geometry and --nmi describe one dataset, and no search in an index: leave them out, or --index")
+	case o.calibrate && (o.threshold != nil || len(o.far) > 0):
+		return errors.New("--calibrate chooses the threshold that rejects a tenth of the correct matches: leave out --threshold and --far; " +
+			"metrix train with --resume --set eval.threshold=X stores any other")
+	}
+	return nil
+}
+
+// measureIndex searches labelled queries in an index, as search and serve do.
+func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) error {
+	if o.devices == 0 {
+		o.devices = 1
+	}
+	e, index, err := o.openIndex(ctx, cmd, o.checkpoint, o.index)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	n := e.Network
+	if o.calibrate && n.Published {
+		return cli.Usage(fmt.Errorf("%s is no run, so it cannot store a threshold; calibrate the run and export it again, "+
+			"or leave out --calibrate and pass one of the printed thresholds to search or serve as --threshold", o.checkpoint))
+	}
+	warn(cmd, index.Outdated(o.index))
+	q, err := evalset.OpenQueries(ctx, n, &index.Table, o.data, o.split, o.queryReadings(cmd, n, index.Reading))
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer q.Set.Close()
+	warn(cmd, q.Set.LeftOut())
+	embedded, err := e.EmbedSplit(ctx, q.Split)
+	if err != nil {
+		return err
+	}
+	rows := scored{rule: n.Recipe.Eval.Prediction, threshold: e.Threshold, inIndex: true}
+	rows.queries, rows.gallery, rows.indexed = q.Rows(embedded, index)
+	r := indexReport{Strangers: rows.queries.Len() - rows.indexed, evalReport: evalReport{
+		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries), Note: q.Note,
+	}}
+	if rows.searches, err = o.predict(ctx, rows); err != nil {
+		return err
+	}
+	if o.calibrate {
+		if r.Calibrated, err = calibrate(ctx, n, rows.searches); err != nil {
+			return err
+		}
+		rows.threshold = n.Threshold()
+	}
+	if len(o.recall) == 0 {
+		o.recall = n.Recipe.Eval.Recall
+	}
+	if rows.searches.Accuracy().Of > 0 {
+		if r.scores, err = o.measure(ctx, rows); err != nil {
+			return err
+		}
+	}
+	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, rows.gallery.Len(), countClasses(rows.gallery))
+	rows.searches.UseStandIns()
+	r.TradeOff = rows.searches.TradeOff()
+	if rows.threshold != nil {
+		r.Errors = rows.searches.Effect(*rows.threshold)
+	}
+	if o.json {
+		return printJSON(cmd.OutOrStdout(), r)
+	}
+	return r.print(cmd.OutOrStdout())
+}
+
+// queryReadings lists how the labels of the queries may be read: as the flags say, or else as those of the index or of the model's run.
+func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIndex *vectors.Reading) []dataset.Reading {
+	if readingIsAsked(cmd) {
+		return []dataset.Reading{o.reading}
+	}
+	ofRun, _ := n.Reading(o.data, o.reading)
+	readings := []dataset.Reading{ofRun}
+	if ofIndex != nil {
+		readings = append(readings, serve.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})
+	}
+	return readings
+}
+
+// calibrate stores the threshold that some searches give in a checkpoint, and returns its address.
+func calibrate(ctx context.Context, n *trained.Network, searches *evaluate.Searches) (string, error) {
+	threshold, enough := searches.Threshold()
+	if !enough {
+		return "", cli.Usage(fmt.Errorf("only %d queries get their class, too few to calibrate a threshold; give at least %.0f such queries, and better 50",
+			searches.Accuracy().Count, 1/evaluate.MostLost))
+	}
+	address, err := n.StoreThreshold(ctx, threshold)
+	if err != nil {
+		return "", fmt.Errorf("the calibrated threshold, %.4f, cannot be stored: %w; pass it to search or serve as --threshold", threshold, err)
+	}
+	return address, nil
+}
+
+func (r *indexReport) print(out io.Writer) error {
+	r.printHeading(out)
+	if r.Accuracy != nil {
+		if err := r.printRanking(out); err != nil {
+			return err
+		}
+	}
+	if e := r.Errors; e != nil {
+		fmt.Fprintf(out, "at the threshold %.4f:\n", e.Threshold)
+		if e.Rejected.Of > 0 {
+			fmt.Fprintf(out, "  queries of known classes rejected  %v\n  correct matches rejected           %v\n", e.Rejected, e.Lost)
+		}
+		fmt.Fprintf(out, "  strangers accepted                 %v\n", e.Accepted)
+	} else {
+		fmt.Fprintln(out, "The model has no threshold, so every query gets a class, even a stranger.")
+	}
+	if r.Strangers == 0 {
+		fmt.Fprintln(out, "The index has the classes of all queries, so each was also searched without its class, as a stranger.")
+	}
+	if len(r.TradeOff) > 0 {
+		fmt.Fprintln(out, "other thresholds, with rates in percent:")
+		if err := report.Print(out, report.ThresholdTable(r.TradeOff)); err != nil {
+			return err
+		}
+	}
+	if err := r.printRates(out); err != nil {
+		return err
+	}
+	if r.Calibrated == "" {
+		return nil
+	}
+	fmt.Fprintf(out, "The threshold %.4f was calibrated on these queries, and is stored in %s. Restart servers and repeat exports to use it.\n", r.Errors.Threshold, r.Calibrated)
+	if r.Errors.Accepted.Share() > evaluate.MostAccepted {
+		fmt.Fprintln(out, "Warning: it accepts most strangers, so do not rely on the answer \"unknown\".")
+	}
+	return nil
+}

@@ -1,0 +1,168 @@
+package evalset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Queries are labelled images that are searched in an index. The first Known are of classes that the index has.
+type Queries struct {
+	Images
+	Set *dataset.Set // must be closed
+
+	sums []uint64 // of each query's file
+}
+
+// OpenQueries opens the labelled images at a path: those of the split which, or by default the test split if there is one. Of several
+// ways to read their labels, it takes the first that gives a class of the index.
+func OpenQueries(ctx context.Context, n *trained.Network, index *vectors.Table, data, which string, readings []dataset.Reading) (*Queries, error) {
+	if !slices.Contains([]string{"", splitTest, splitTrain, SplitAll}, which) {
+		return nil, fmt.Errorf("--split is %q; it must be test, train or all", which)
+	}
+	classes := map[string]bool{}
+	for _, label := range index.Labels {
+		classes[label] = true
+	}
+	delete(classes, "")
+	if len(classes) == 0 {
+		return nil, errors.New("the index has no labels, so no class can be predicted; embed a folder with one folder per class")
+	}
+	q, err := readQueries(n, classes, data, which, readings[0])
+	for _, reading := range readings[1:] {
+		if err == nil && q.Known > 0 {
+			break
+		}
+		other, failed := readQueries(n, classes, data, which, reading)
+		if failed == nil && other.Known > 0 {
+			q, other, err = other, q, nil
+		}
+		if other != nil {
+			_ = other.Set.Close() // nothing was written
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := q.noteFlaws(ctx, n, index); err != nil {
+		return nil, errors.Join(err, q.Set.Close())
+	}
+	return q, nil
+}
+
+// readQueries opens the queries in one way, and puts those of the given classes first.
+func readQueries(n *trained.Network, classes map[string]bool, data, which string, reading dataset.Reading) (*Queries, error) {
+	opened, err := reading.OpenImages(data)
+	if err != nil {
+		return nil, err
+	}
+	set, err := opened.With(trained.Delivery(n.Recipe, opened))
+	if err != nil {
+		return nil, errors.Join(err, opened.Close())
+	}
+	q := &Queries{Set: set}
+	hasSplits := set.Test.QueryImages > 0 || !set.Halved && len(set.Train.Images) > 0
+	var from *dataset.Split
+	switch {
+	case which == SplitAll || which == "" && !hasSplits:
+		q.Name, from = SplitAll, everything(set)
+	case !hasSplits:
+		return nil, errors.Join(fmt.Errorf("%s has no splits: leave out --split", data), set.Close())
+	case which == splitTrain:
+		q.Name, from = splitTrain, set.Train
+	default:
+		q.Name, from = splitTest, set.Test
+	}
+	var known, strangers []int
+	unlabelled := 0
+	for i, im := range from.Images[:from.Queries()] {
+		name := from.Classes[im.Class]
+		switch {
+		case name == "":
+			unlabelled++
+		case classes[disk.Text(name)]:
+			known = append(known, i)
+		default:
+			strangers = append(strangers, i)
+		}
+	}
+	if len(known)+len(strangers) == 0 {
+		err := fmt.Errorf("%s has no labelled queries; put them into one folder per class, or say with --pattern or --label where the labels are", data)
+		return nil, errors.Join(err, set.Close())
+	}
+	if unlabelled > 0 {
+		q.note(fmt.Sprintf("%d images have no label and are left out.", unlabelled))
+	}
+	q.Known, q.Split = len(known), from.Select(append(known, strangers...))
+	return q, nil
+}
+
+// noteFlaws notes why the queries may not stand for new images of the index's classes.
+func (q *Queries) noteFlaws(ctx context.Context, n *trained.Network, index *vectors.Table) (err error) {
+	if q.sums, err = split.Hash(ctx, &dataset.Set{Train: q.Split, Test: q.Select(nil)}); err != nil {
+		return err
+	}
+	if q.Known == 0 {
+		q.note(fmt.Sprintf("Warning: the index has none of the queries' classes, such as %q, so all are strangers. If that is wrong, read their labels with --layout, --pattern or --label.", q.Classes[0]))
+	}
+	if !n.Published {
+		record, err := split.ReadRecord(n.Path)
+		if err != nil {
+			return err
+		}
+		if record != nil && record.Seen.Among(q.sums) > 0 {
+			q.note(fmt.Sprintf(seenImages, record.Seen.Among(q.sums), len(q.sums)))
+		}
+	}
+	indexed := map[uint64]bool{}
+	for row := range index.Contents {
+		indexed[contentSum(index, row)] = true
+	}
+	copies := len(slices.DeleteFunc(slices.Clone(q.sums), func(sum uint64) bool { return !indexed[sum] }))
+	if copies > 0 {
+		q.note(fmt.Sprintf("Warning: %d of the %d queries are in the index themselves. They do not find their own files here, but the images of their photo shoot, "+
+			"so new images will score lower.", copies, len(q.sums)))
+	}
+	if q.HasCameras() {
+		q.note("As in search, matches are not filtered by camera.")
+	}
+	return nil
+}
+
+// Rows returns the queries, given their embeddings, and the labelled images of the index, with the same numbers for their classes. No query
+// finds a copy of its own file. Broken queries are left out, and known is Known without them. The vectors of the index are overwritten.
+func (q *Queries) Rows(embedded retrieval.Rows, index *vectors.Set) (queries, gallery retrieval.Rows, known int) {
+	classes, dim := classNumbers{}, index.Dim
+	gallery = retrieval.Rows{X: index.X[:0], Dim: dim}
+	for row, label := range index.Labels {
+		if label == "" {
+			continue
+		}
+		id := int64(-1)
+		if len(index.Contents) > 0 {
+			id = int64(contentSum(&index.Table, row))
+		}
+		gallery.X = append(gallery.X, index.X[row*dim:][:dim]...)
+		gallery.Labels, gallery.IDs = append(gallery.Labels, classes.of(label)), append(gallery.IDs, id)
+	}
+	queries.Dim = dim
+	for i, im := range q.Split.Images {
+		if q.Lost(i) != nil {
+			continue
+		}
+		if i < q.Known {
+			known++
+		}
+		queries.X = append(queries.X, embedded.X[i*dim:][:dim]...)
+		queries.Labels, queries.IDs = append(queries.Labels, classes.of(disk.Text(q.Classes[im.Class]))), append(queries.IDs, int64(q.sums[i]))
+	}
+	return queries, gallery, known
+}

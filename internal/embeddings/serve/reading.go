@@ -1,0 +1,54 @@
+package serve
+
+import (
+	"cmp"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+)
+
+// Source is the images of an index.
+type Source struct {
+	*dataset.Set
+	Data    string          // what they were opened from
+	Reading dataset.Reading // how
+}
+
+func (s Source) record() *vectors.Reading {
+	r := s.Reading
+	return &vectors.Reading{Layout: cmp.Or(r.Layout, dataset.LayoutAuto), Pattern: r.Pattern, Label: r.Label, Legacy: r.Legacy, Found: s.Layout}
+}
+
+// Recorded returns how the labels of an index were read.
+func Recorded(r *vectors.Reading) dataset.Reading {
+	return dataset.Reading{Layout: r.Layout, Pattern: r.Pattern, Label: r.Label, Legacy: r.Legacy}
+}
+
+// OpenSource opens all images at a path.
+func OpenSource(data string, reading dataset.Reading) (Source, error) {
+	set, err := reading.OpenImages(data)
+	return Source{set, data, reading}, err
+}
+
+// ReopenSource is OpenSource that reads labels as those of an index were read. If the images now suggest another layout of paths than
+// the one that was detected then, it keeps that one where it can.
+func ReopenSource(data string, recorded *vectors.Reading) (Source, error) {
+	reading := Recorded(recorded)
+	source, err := OpenSource(data, reading)
+	if err != nil || source.Layout == recorded.Found || !inPaths(recorded.Found) {
+		return source, err
+	}
+	reading.Layout = recorded.Found
+	kept, err := reading.OpenImages(data)
+	if err != nil { // Update.check refuses the other layout if it relabels images
+		return source, nil
+	}
+	err = source.Close()
+	source.Set = kept
+	return source, err
+}
+
+// inPaths reports whether a layout has the labels in the paths of the images.
+func inPaths(layout string) bool {
+	return layout == dataset.LayoutFolder || layout == dataset.LayoutNested || layout == dataset.LayoutNames
+}

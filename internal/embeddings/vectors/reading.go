@@ -1,0 +1,11 @@
+package vectors
+
+// Reading says how the labels of a table were read. The first four fields are those of dataset.Reading.
+type Reading struct {
+	Layout  string `json:"layout,omitempty"`
+	Pattern string `json:"pattern,omitempty"`
+	Label   string `json:"label,omitempty"`
+	Legacy  bool   `json:"legacy,omitempty"`
+	// Found is the layout that the images then had.
+	Found string `json:"found"`
+}

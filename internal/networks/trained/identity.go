@@ -1,0 +1,106 @@
+package trained
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Identity returns the hashes by which an index knows the model that made it: of its architecture and weights, and of its preprocessing.
+// An export has the weights' hash of the model that it was exported from. Encoder checks that claim, so call Identity after it.
+func (n *Network) Identity() (network, preprocessing string) {
+	preprocessing = pixelsHash(&n.Recipe.Data, n.anyDecoder)
+	if n.origin != nil {
+		return n.origin.Network, preprocessing
+	}
+	model := n.Recipe.Model
+	parts := []any{model.Arch, n.Manifest.Files["model.safetensors"].SHA256}
+	if model.Head == "none" { // the same weights give other features
+		parts = append(parts, model.Pool)
+	}
+	return hashOf(parts...), preprocessing
+}
+
+// LacksOrigin reports whether the network is an export that cannot tell which model it was exported from.
+func (n *Network) LacksOrigin() bool { return n.FromExport && n.origin == nil }
+
+// PrepareAs makes the network prepare images as those of an index were, if the index is of a form of this model that differs only in
+// its decoder and its filter: an exported folder has Pillow's pixels, and its run may have others. Any other index changes nothing.
+func (n *Network) PrepareAs(network, preprocessing string) {
+	if own, pixels := n.Identity(); own != network || pixels == preprocessing {
+		return
+	}
+	asTrained := n.Recipe.Data
+	if n.export != nil {
+		run := n.export.Data
+		asTrained.Store, asTrained.Decoder, asTrained.Filter = run.Store, run.Decoder, run.Filter
+	}
+	asPillow := asTrained
+	asPillow.Store, asPillow.Decoder = 0, bestDecoder()
+	if asPillow.Filter == dataset.FilterBilinear {
+		asPillow.Filter = dataset.FilterExact
+	}
+	for _, form := range []recipe.Data{asPillow, asTrained} {
+		for _, anyDecoder := range []bool{true, false} {
+			if pixelsHash(&form, anyDecoder) == preprocessing {
+				n.Recipe.Data, n.anyDecoder = form, anyDecoder
+				return
+			}
+		}
+	}
+}
+
+func bestDecoder() string {
+	if dataset.HasTurbo() {
+		return dataset.DecoderTurbo
+	}
+	return dataset.DecoderGo
+}
+
+// pixelsHash identifies how images are prepared. anyDecoder is for models that take the best decoder that a machine has.
+func pixelsHash(d *recipe.Data, anyDecoder bool) string {
+	decoder := d.Decoder
+	if anyDecoder {
+		decoder = ""
+	}
+	parts := []any{decoder, d.Store, d.ExifRotation, d.Resize, d.Size, d.Mean, d.Std}
+	if d.Fit != dataset.FitCrop || d.Filter != dataset.FilterBilinear { // files from before there were others have neither
+		parts = append(parts, d.Fit, d.Filter)
+	}
+	if d.Width > 0 {
+		parts = append(parts, d.Width)
+	}
+	return hashOf(parts...)
+}
+
+func hashOf(parts ...any) string {
+	sum := sha256.Sum256([]byte(fmt.Sprintln(parts...)))
+	return hex.EncodeToString(sum[:])
+}
+
+// seal is the hash that binds the origin of an export to its architecture and its tensors.
+func seal(model recipe.Model, params, buffers []float32) string {
+	sum := sha256.New()
+	fmt.Fprintln(sum, model.Arch, model.Pool, model.Head)
+	sum.Write(dtype.Bytes(params))
+	sum.Write(dtype.Bytes(buffers))
+	return hex.EncodeToString(sum.Sum(nil))
+}
+
+// checkOrigin makes an export a model of its own if it was changed after the export, as by training in another program.
+func (n *Network) checkOrigin(params, buffers []float32) {
+	if n.origin != nil && n.origin.Seal != seal(n.Recipe.Model, params, buffers) {
+		n.origin = nil
+	}
+}
+
+// originOf is the origin of an export of the network with these tensors.
+func (n *Network) originOf(params, buffers []float32) *pretrained.Origin {
+	network, _ := n.Identity()
+	return &pretrained.Origin{Network: network, Seal: seal(n.Recipe.Model, params, buffers)}
+}

@@ -1,0 +1,31 @@
+package recipe
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/facts"
+)
+
+func TestEarlierRunsKeepTheNearestImage(t *testing.T) {
+	now, err := Load("demo")
+	require.NoError(t, err)
+	require.Equal(t, "blend", now.Eval.Prediction)
+
+	earlier, err := Parse("recipe.yaml", bytes.Replace(now.Canonical(), []byte("  prediction: blend\n"), nil, 1), nil)
+	require.NoError(t, err)
+	require.Equal(t, "nearest", earlier.Eval.Prediction)
+	require.Equal(t, now.Hash(), earlier.Hash())
+
+	resumed, _, _, err := Resolve("demo", nil, facts.All[Recipe]{Begun: earlier})
+	require.NoError(t, err)
+	require.Equal(t, "nearest", resumed.Eval.Prediction)
+	_, _, _, err = Resolve("demo", []string{"eval.prediction=blend"}, facts.All[Recipe]{Begun: earlier})
+	require.ErrorContains(t, err, "eval.prediction is blend instead of nearest")
+
+	version4, err := Load("demo", "version=4")
+	require.NoError(t, err)
+	require.Equal(t, "nearest", version4.Eval.Prediction)
+}
