@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/history"
 )
 
@@ -73,6 +74,19 @@ func TestWhatPeopleSee(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, files, 2, "one of each worker")
 	readWithTensorBoard(t, out)
+}
+
+func TestTensorBoardNamesScoresAfterTheirImages(t *testing.T) {
+	tr := &trainer{}
+	tr.cfg = &Config{Recipe: parse(t), Data: &dataset.Set{HeldOut: true}}
+	written := string(events(&StepRecord{Evaluation: &Evaluation{Images: tr.evaluatedImages()}}, nil))
+	require.Contains(t, written, "validation/map_at_r")
+	require.NotContains(t, written, "test/")
+	tr.showTest(&Evaluation{})
+	require.Contains(t, string(tr.out.events), "test/map_at_r")
+
+	tr.cfg.Recipe = parse(t, "data.protocol=all")
+	require.Equal(t, "training", tr.evaluatedImages())
 }
 
 // readWithTensorBoard has TensorBoard's own package read the events.

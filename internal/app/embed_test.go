@@ -122,7 +122,7 @@ func TestEmbedFindsAllImagesOfAFolder(t *testing.T) {
 func TestEmbedGoesOn(t *testing.T) {
 	network, _ := savedNetwork(t)
 	w := newWorkspace(t)
-	e, err := (&encoding{engine: "auto", threads: 1}).open(t.Context(), NewMetrix(), network)
+	e, err := (&encoding{engine: "auto", threads: 1}).open(t.Context(), NewMetrix(), network, nil)
 	require.NoError(t, err)
 	defer e.Close()
 	set, err := dataset.OpenImages(w.data, "auto")
