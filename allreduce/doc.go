@@ -30,7 +30,7 @@
 //	+--- 3 <------ 2 <-+              then rank i holds the whole sum of segment i
 //
 // Ranks that are all on machines of their own (Config.Apart) do not use the ring, unless they are many: each sends what
-// others need straight to them (alltoall.go).
+// others need straight to them (alltoall.go), and an all-reduce is pipelined over chunks and buckets (pipeline.go).
 //
 // Segments travel in chunks of about 1 MiB: receive, add, send on, so all hops are at work at once,
 // and a chunk that comes in is summed and sent on in the buffer it came in. Broadcast is a chain

@@ -1,4 +1,4 @@
-# What bench/ddp.sh and bench/ring.sh train. They add the data.
+# What bench/ddp.sh trains. It adds the data.
 name: ddp
 model: {arch: resnet50, dim: 512, norm: batch, batchnorm: live}
 loss: {form: multi_similarity}

@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # R@1 with train.wire exact and byte, over three seeds: conv4 from scratch on Omniglot, and a pretrained
-# ResNet-18 that is fine-tuned on Market-1501. About 25 core minutes; a second call resumes it.
+# ResNet-18 that is fine-tuned on the products. About 25 core minutes; a second call resumes it.
 #
-#   bench/real/wire.sh OMNIGLOT MARKET      OMNIGLOT holds images_background and images_evaluation
+#   bench/real/wire.sh OMNIGLOT PRODUCTS
+#
+# OMNIGLOT holds images_background and images_evaluation. PRODUCTS is the table of products_prepare.py.
 set -eu
-omniglot=$(cd "$1" && pwd) market=$2 metrix=${METRIX:-bin/metrix} out=${OUT:-bench/out/wire}
+omniglot=$(cd "$1" && pwd) products=$2 metrix=${METRIX:-bin/metrix} out=${OUT:-bench/out/wire}
 recipes=$(dirname "$0")/scaling
 mkdir -p "$out"
 
@@ -24,4 +26,6 @@ compare() {
 { echo path,label,split && rows images_background train && rows images_evaluation test; } >"$out/omniglot.csv"
 [ -f "$out/omniglot.pack/pack.json" ] || "$metrix" data pack "$out/omniglot.csv" "$out/omniglot.pack" --side 20
 compare omniglot "$out/omniglot.pack" --set train.epochs=6 --set batch.shards=8
-compare finetune "$market" --set batch.classes=16 --set batch.shards=4 --set train.epochs=2
+[ -f "$out/products.pack/pack.json" ] || "$metrix" data pack "$products" "$out/products.pack" --side 32 --decoder turbo
+compare finetune "$out/products.pack" --set data.size=48 --set data.resize=48 --set 'data.augment.ratio=[0.6, 0.74]' \
+    --set batch.classes=32 --set batch.images=2 --set batch.shards=4 --set train.epochs=2
