@@ -115,7 +115,7 @@ func (t *trainer) report() { t.tell("") }
 func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
 		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.seconds(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
-		Doing: doing, Warning: t.collapse.warning,
+		Doing: doing, Warning: cmp.Or(t.collapse.warning, t.slowNetwork.warning),
 	})
 }
 

@@ -87,21 +87,22 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	if g.Rank == 0 {
 		s := typicalTraffic(byRank)
 		t.slowNetwork.judge(t.log, s, networkRemedy(t.cfg, gradscale.Supported(t.steps.Replica()), s))
+		t.report()
 	}
 	return nil
 }
 
-// networkWatch remembers whether the user has been warned.
-type networkWatch struct{ warned bool }
+// networkWatch has the warning for people, once there is one.
+type networkWatch struct{ warning string }
 
 // judge warns if a typical step waits too long.
 func (w *networkWatch) judge(log *slog.Logger, s stepTraffic, remedy string) {
-	if w.warned || s.waited <= slowShare*s.seconds {
+	if w.warning != "" || s.waited <= slowShare*s.seconds {
 		return
 	}
-	w.warned = true
-	log.Warn(fmt.Sprintf("the workers wait for the network during %.0f %% of a step: each sends %.3g MB at %.0f Mbit/s. %s (docs/scaling.md)",
-		100*s.waited/s.seconds, s.bytes/1e6, 8*s.bytes/s.busy/1e6, remedy))
+	w.warning = fmt.Sprintf("the workers wait for the network during %.0f %% of a step: each sends %.3g MB at %.0f Mbit/s. %s (docs/scaling.md)",
+		100*s.waited/s.seconds, s.bytes/1e6, 8*s.bytes/s.busy/1e6, remedy)
+	log.Warn(w.warning)
 }
 
 // gatherTraffic returns the recent steps of all ranks.

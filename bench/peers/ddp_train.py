@@ -75,16 +75,15 @@ class Files:
         return x
 
 
-def gather(y, alone):
-    """All rows in the order of ranks; the own ones stay in the graph. Alone, those of others are zeros."""
+def gather(y):
+    """All rows in the order of ranks; the own ones stay in the graph."""
     parts = [torch.zeros_like(y) for _ in range(dist.get_world_size())]
-    if not alone:
-        dist.all_gather(parts, y.detach())
+    dist.all_gather(parts, y.detach())
     parts[dist.get_rank()] = y
     return torch.cat(parts)
 
 
-def train_step(net, opt, x, labels, o, alone=False):
+def train_step(net, opt, x, labels, o):
     opt.zero_grad(set_to_none=True)
     with torch.autocast("cpu", dtype=torch.bfloat16, enabled=o.bf16):
         y = net(x)
@@ -92,18 +91,9 @@ def train_step(net, opt, x, labels, o, alone=False):
         loss = metrix_loss(y, labels)
     else:
         # DistributedDataParallel averages gradients; each is a summand of the true one.
-        loss = o.world * metrix_loss(gather(y, alone), labels)
+        loss = o.world * metrix_loss(gather(y), labels)
     loss.backward()
     opt.step()
-
-
-def compute(net, opt, images, labels, o):
-    """Seconds of a step that sends nothing."""
-    start = time.perf_counter()
-    with net.no_sync():
-        for _ in range(o.steps):
-            train_step(net, opt, images.next(), labels, o, alone=True)
-    return (time.perf_counter() - start) / o.steps
 
 
 def train(rank, o, meeting):
@@ -133,12 +123,7 @@ def train(rank, o, meeting):
         totals = torch.tensor([cpu, peak])
         dist.all_reduce(totals)
         cpu, peak = totals.tolist()
-    if o.host is not None:
-        waits = max(0, seconds - compute(net, opt, images, labels, o))
-        dist.barrier()
-        if rank == 0:
-            print(f"{seconds:.3f} {waits:.3f}")
-    elif rank == 0:
+    if rank == 0:
         print(f"{BATCH / seconds:.3f} images/s {BATCH / cpu:.3f} images/cpu-s {peak:.0f} MiB torch-{torch.__version__}")
 
 
@@ -149,14 +134,12 @@ def main():
     parser.add_argument("--layout", choices=["nchw", "cl"], default="cl")
     parser.add_argument("--bf16", action="store_true", help="autocast to bfloat16")
     parser.add_argument("--images", help="folder of JPEG files to train on (default: random images in memory)")
-    parser.add_argument("--host", type=int, help="be this rank only, and print seconds of a step and how many of them are waiting")
-    parser.add_argument("--address", help="of the host with rank 0")
     parser.add_argument("--steps", type=int, default=2, help="timed steps, after one that is not")
     o = parser.parse_args()
     if BATCH % o.world:
         parser.error(f"--world {o.world} does not divide {BATCH}")
-    if o.world == 1 or o.host is not None:
-        train(o.host or 0, o, f"tcp://{o.address}:29511")
+    if o.world == 1:
+        train(0, o, None)
         return
     os.environ.setdefault("GLOO_SOCKET_IFNAME", "lo")
     with tempfile.TemporaryDirectory() as folder:

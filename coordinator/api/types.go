@@ -135,7 +135,7 @@ type Progress struct {
 	Fault           string             `json:"fault,omitempty"`   // what somebody has to mend while training goes on, for people
 	Frames          int                `json:"frames,omitempty"`  // as in Basis
 	Doing           string             `json:"doing,omitempty"`   // long work beside the steps, for people
-	Warning         string             `json:"warning,omitempty"` // what is wrong with the model, for people; all workers see the same
+	Warning         string             `json:"warning,omitempty"` // what is wrong with the model or the network, for people
 }
 
 // Status is what the leader knows about the group and its runs.

@@ -92,7 +92,7 @@ func faults(r *api.RunStatus) (all []string) {
 	return all
 }
 
-// modelWarning is what the workers of a run say is wrong with its model, or "". One that has just joined may not know yet.
+// modelWarning is what the workers of a run say is wrong with its model or its network, or "". One that has just joined may not know yet.
 func modelWarning(r *api.RunStatus) (text string) {
 	for _, m := range r.Members {
 		text = cmp.Or(text, m.Progress.Warning)
