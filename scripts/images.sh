@@ -7,6 +7,12 @@ cd "$(dirname "$0")/.."
 [ "${PUSH:-}" != yes ] || [ -n "${REGISTRY:-}" ] || { echo "images: PUSH=yes needs REGISTRY=HOST/PATH" >&2; exit 1; }
 if docker info >/dev/null 2>&1; then
     build=(docker build) images=(docker images)
+    # The Dockerfiles need BuildKit. Docker before version 23 has it built in, but off. Later versions need a plugin, and refuse even --help without it.
+    export DOCKER_BUILDKIT=1
+    docker build --help >/dev/null 2>&1 || {
+        echo "images: this docker has no BuildKit; install the package docker-buildx, or docker-buildx-plugin from Docker's own repository" >&2
+        exit 1
+    }
 elif command -v buildah >/dev/null; then
     build=(buildah build --layers) images=(buildah images)
 else

@@ -1,7 +1,7 @@
 # The worker and the metrix command. They are built without cgo, but the image is not empty, because oneDNN
 # (through its shim) and OpenBLAS are loaded at run time and need the C library. Build from the repository's
 # root:
-#   docker build -f deploy/docker/worker.Dockerfile -t metrix-worker:dev .
+#   DOCKER_BUILDKIT=1 docker build -f deploy/docker/worker.Dockerfile -t metrix-worker:dev .
 FROM --platform=$BUILDPLATFORM golang:1.26-bookworm AS build
 ARG TARGETARCH
 ARG LDFLAGS
