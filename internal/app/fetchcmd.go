@@ -64,7 +64,7 @@ command continues a copy that was interrupted.`,
 // fetch copies a folder from a volume or an object store, and returns the folders of the runs in it.
 func fetch(cmd *cobra.Command, pods kube.Pods, from, to string) ([]string, error) {
 	if pods.Mounted(from) || kube.InSmallStore(from) {
-		cmd.SetContext(kube.Pin(cmd.Context()))
+		cmd.SetContext(kube.Pin(kube.ShowPrompts(cmd.Context(), cmd.ErrOrStderr())))
 	}
 	if pods.Mounted(from) {
 		pods.Namespace = findNamespace(cmd.Context(), pods.Namespace)

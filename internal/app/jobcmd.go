@@ -106,7 +106,7 @@ All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
 
 // submit prints the Jobs, or makes and follows them.
 func (o *jobOptions) submit(cmd *cobra.Command) error {
-	pinned, err := o.Begin(cmd.Context())
+	pinned, err := o.Begin(kube.ShowPrompts(cmd.Context(), cmd.ErrOrStderr()))
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,14 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// emptyNamespace is a kubectl whose namespace has no control plane. The folder "claim" is the command's claim, the file "pod" its temporary
+// emptyNamespace is a kubectl whose namespace has no control plane. The file "claim" is the command's claim, the file "pod" its temporary
 // pod, and the file "job" its one Job, whose pod runs when it is applied. As in Kubernetes, a claim with a pod or a Job is not deleted.
+//
+// It is as strict as the clouds are:
+//   - It admits pods and Jobs by GKE Autopilot's rules for GPUs. With $NO_NODES, the Job's pod does not run.
+//   - While the named pipe "expired" exists, it prompts to sign in, and waits for a line from that.
+//   - A pod can write to the folder "volume" only if it mounts that writable and has an fsGroup, which the class lustre ignores.
+//   - The volume has 1Ti, as on Filestore, and keeps its files when the claim is deleted, as on EFS.
 //
 // The file "calls" counts the calls. In the one that $FATAL names, the client gets $SIGNAL: a call has its effect first, and a copy carries
 // $BYTES bytes. Calls take turns, so that none of a killed client overtakes one of the next.
@@ -25,38 +31,64 @@ export LC_ALL=C
 [ "$3" != config ] || exec echo first
 [ "$3" = --context=first ] || exit 1
 shift 3
+if [ -p expired ]; then
+	echo "To sign in, enter the code C0DE." >&2
+	read -r _ <expired
+	rm expired
+fi
 echo >>calls
 limit=cat
 if [ "$(wc -l <calls)" = "$FATAL" ]; then
 	trap 'kill -$SIGNAL $LOCKED' EXIT
 	limit="dd bs=1 count=$BYTES"
 fi
-mount="s#/mnt/metrix#$PWD/claim#"
+mount="s#/mnt/metrix#$PWD/volume#"
 variable() { sed -n "$mount; s/.*name: $1, value: \"\(.*\)\"}/\1/p" job; }
 refuse() { echo "Error from server $1" >&2; exit 1; }
+admit() {
+	cat >new
+	if grep -Eq 'nvidia.com/gpu"?: ?"' new; then
+		grep -q gke-accelerator new || refuse '(GKE Warden): [denied by autogke-gpu-limitation] you must specify a node selector'
+	elif grep -Eq 'nvidia.com/gpu|gke-accelerator' new; then
+		refuse '(GKE Warden): [denied by autogke-gpu-limitation] the pod does not request to use GPU'
+	fi
+}
+attach() {
+	chmod 555 volume
+	if grep -Eq 'claimName[^}]*readOnly"?: ?false' $1 && grep -Eq 'fsGroup"?:' $1 && ! grep -q lustre claim; then chmod 755 volume; fi
+}
 case "$1 $2" in
-"get pvc") [ ! -d claim ] || echo '{"status": {"phase": "Bound"}}' ;;
+"get pvc") [ ! -f claim ] || echo '{"status": {"phase": "Bound", "capacity": {"storage": "1Ti"}}}' ;;
 "get jobs" | "get jobs,pods")
 	[ -f job ] || { echo '{"items": []}'; exit; }
 	echo '{"items": [{"kind": "Job", "metadata": {"name": "tiny", "annotations": {'$(sed -n 's#^    \(metrix.dev/.*\): \(".*"\)#"\1": \2,#p' job)' "": ""}},
 		"spec": {"completions": 1, "template": {"metadata": {"labels": {"metrix.dev/run": "tiny"}},
 			"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": '$(sed -n 's/.*claimName: \(".*"\).*/\1/p' job)'}}]}}},
 		"status": {"conditions": [{"type": "Complete", "status": "True"}]}}]}' ;;
-"create -f") if grep -q '"kind":"PersistentVolumeClaim"'; then mkdir claim; else [ ! -f pod ] && touch pod; fi || refuse '(AlreadyExists)' ;;
+"create -f")
+	admit
+	if grep -q '"kind":"PersistentVolumeClaim"' new; then kind=claim; else kind=pod; fi
+	[ ! -f $kind ] || refuse '(AlreadyExists)'
+	mv new $kind
+	mkdir -p volume ;;
 "apply -f")
-	[ ! -f job ] || { cat >/dev/null; exit; }
-	cat >job
+	admit
+	[ ! -f job ] || exit 0
+	mv new job
+	[ -z "$NO_NODES" ] || exit 0
+	attach job
 	sed -n "$mount; /^ *metrix.dev\/recipe: /,/^    spec/s/^          //p" job >pod.yaml
 	METRIX_DATA=$(variable METRIX_DATA) METRIX_OUT=$(variable METRIX_OUT) $POD train --in-pod pod.yaml >>pod.log ;;
 "exec -i")
 	[ -f pod ] || refuse '(NotFound)'
+	attach pod
 	shift 7
 	read -r question
 	case $limit in dd*) [ "${question#*'"Pieces":['}" != "$question" ] || exit ;; esac
 	{ printf '%s\n' "$question" | sed "$mount"; [ "$limit" != cat ] && [ "${question#*'"Get":"/'}" != "$question" ] || $limit; } | $POD "$@" | $limit ;;
 "delete pod") rm -f pod ;;
 "delete job") rm -f job ;;
-"delete pvc") [ ! -f job ] && [ ! -f pod ] && [ ! -f stuck ] || refuse '(Timeout)'; rm -rf claim ;;
+"delete pvc") [ ! -f job ] && [ ! -f pod ] && [ ! -f stuck ] || refuse '(Timeout)'; rm -f claim ;;
 esac`
 
 // localJob enters a folder with an emptyNamespace, and with the run "here" that metrix train makes of a local model. It returns the
@@ -73,7 +105,12 @@ func localJob(t *testing.T) (job, shared []string) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("kubectl", []byte(emptyNamespace), 0o755))
 	t.Setenv("PATH", rundir.Absolute(".")+":"+os.Getenv("PATH"))
-	t.Setenv("POD", "env "+asProgram+"=metrix "+exe)
+	pod := "env " + asProgram + "=metrix " + exe
+	if os.Getuid() == 0 { // root would ignore the permissions
+		pod = "setpriv --bounding-set=-all --inh-caps=-all " + pod
+	}
+	t.Setenv("POD", pod)
+	t.Cleanup(func() { _ = os.Chmod("volume", 0o755) }) // so that it can be deleted
 	t.Setenv("XDG_CACHE_HOME", rundir.Absolute("cache"))
 	shared = []string{w.recipe, "--data", w.data, "--workers=1", "--set=train.steps=2", "--set=schedule.name=constant"}
 	says(t, append([]string{"train", "--out=start"}, shared...)...)
@@ -87,7 +124,7 @@ func requireArrived(t *testing.T, out string) {
 	t.Helper()
 	require.Contains(t, out, "report      runs/tiny/report.html\n")
 	requireSameParameters(t, "here", "runs/tiny")
-	for _, pattern := range []string{"claim", "pod", "job", "runs/.*", "cache/metrix/*"} {
+	for _, pattern := range []string{"claim", "volume/*", "pod", "job", "runs/.*", "cache/metrix/*"} {
 		left, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		require.Empty(t, left)
@@ -120,7 +157,7 @@ func TestAJobWithNothingInstalled(t *testing.T) {
 	_, _, code, err := execute(NewMetrix(), append(job, "--set=optimizer.lr=0.5")...)
 	require.ErrorContains(t, err, "runs/tiny contains a run of another recipe: optimizer.lr")
 	require.Equal(t, cli.ExitUsage, code)
-	require.NoDirExists(t, "claim")
+	require.NoFileExists(t, "claim")
 
 	_, want, _, err := rundir.Checkpoint("here")
 	require.NoError(t, err)

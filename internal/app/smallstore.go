@@ -35,8 +35,9 @@ func reachSmallStore(cmd *cobra.Command, namespace string, urls ...string) (stop
 	if !slices.ContainsFunc(urls, kube.InSmallStore) || bucket.HasEndpoint(cmd.Context()) {
 		return func() {}, nil
 	}
-	namespace = findNamespace(cmd.Context(), namespace)
-	variables, unforward, err := kube.ForwardStore(cmd.Context(), namespace)
+	ctx := kube.ShowPrompts(cmd.Context(), cmd.ErrOrStderr())
+	namespace = findNamespace(ctx, namespace)
+	variables, unforward, err := kube.ForwardStore(ctx, namespace)
 	if errors.Is(err, kube.ErrNoStore) {
 		warn(cmd, fmt.Sprintf("Note: %v in the namespace %s.", err, namespace))
 		return func() {}, nil

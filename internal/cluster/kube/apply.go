@@ -22,7 +22,7 @@ func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) err
 	}
 	found := immutable.FindAllStringSubmatch(string(said), -1)
 	if len(found) == 0 || strings.Count(string(said), "Error from server") > len(found) {
-		return fmt.Errorf("the Jobs could not be made: %w", err)
+		return fmt.Errorf("the Jobs could not be made: %w", withAutopilotRemedy(err))
 	}
 	var others []string
 	for _, name := range found {

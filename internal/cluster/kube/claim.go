@@ -55,12 +55,22 @@ func (s *Submission) inUse(claim *object) bool {
 // adopt continues with the claim of an earlier command, whose class and access mode cannot change.
 func (s *Submission) adopt(ctx context.Context, claim *object) error {
 	s.claimed = true
+	s.sayBound(claim)
 	s.volumeOf(ownMount).OneNode = !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	if class := claim.Spec.StorageClassName; s.StorageClass != "" && s.StorageClass != class {
 		return cli.Usage(fmt.Errorf("the claim %s has the storage class %q, which cannot be changed; leave out --storage-class to continue on it, "+
 			"or discard it with the runs that have not been fetched: %s", s.claim, class, deletion(ctx, s.Namespace, s.objects(false))))
 	}
 	return nil
+}
+
+// sayBound says once how large the volume of a claim is. A class may round the request up, to a size that costs much more. claim may be nil.
+func (s *Submission) sayBound(claim *object) {
+	if claim == nil || s.capacity != "" || claim.Status.Capacity.Storage == "" {
+		return
+	}
+	s.capacity = claim.Status.Capacity.Storage
+	s.Say("volume      %s, bound to the claim %s", s.capacity, s.claim)
 }
 
 // findClaim returns the command's own claim, or nil. It waits for one that is being deleted.
@@ -82,6 +92,7 @@ func (s *Submission) removeClaim(ctx context.Context) error {
 			s.claim, err, advice(ctx, s.Namespace, "describe", "pvc", s.claim))
 	}
 	s.claimed = false
+	s.capacity = ""
 	return nil
 }
 

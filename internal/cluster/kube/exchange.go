@@ -85,7 +85,7 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 	defer cancel(nil)
 	watchdog := time.AfterFunc(t.silence, func() { cancel(errSilent) })
 	defer watchdog.Stop()
-	cmd, explain := command(ctx, t.job.Namespace, "exec", "-i", t.name, "-c", "worker", "--", "metrix", "job", "--in-pod", "-")
+	cmd, explain := command(ctx, watchdog, t.job.Namespace, "exec", "-i", t.name, "-c", "worker", "--", "metrix", "job", "--in-pod", "-")
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return err

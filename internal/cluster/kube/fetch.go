@@ -31,6 +31,7 @@ func (s *Submission) collect(ctx context.Context) error {
 		return err
 	}
 	s.claimed = found != nil
+	s.sayBound(found)
 	if !s.fetches {
 		return nil
 	}
@@ -43,7 +44,7 @@ func (s *Submission) collect(ctx context.Context) error {
 	if !s.claimed || allFailed {
 		return s.fetch(ctx, nil)
 	}
-	pod := s.temporary(ctx, s.key(), Visit{})
+	pod := s.temporary(ctx, s.key(), Visit{Writes: ownMount})
 	err = pod.start(ctx)
 	if err == nil {
 		s.stored, err = pod.entries(ctx, ownRuns)

@@ -27,9 +27,11 @@ type Follower struct {
 	stories map[*Job]story
 	rolls   map[*Job]*roll
 
+	unreachable error // why the last look has failed
+
 	// These ask at most once in a look.
-	runs     func() ([]api.RunStatus, error)
-	warnings func() []object
+	runs      func() ([]api.RunStatus, error)
+	obstacles func() []object
 }
 
 // Follow returns when all Jobs are over. Those that have failed then have a Failure.
@@ -47,7 +49,7 @@ func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 			return nil
 		}
 		if f.Timeout > 0 && time.Since(active) >= f.Timeout {
-			return fmt.Errorf("nothing has trained for %v (--timeout); %s: %s. The Jobs remain, and the same command attaches to them", f.Timeout, jobs[0].Name, f.last[jobs[0].Name])
+			return f.giveUp(jobs[0])
 		}
 		select {
 		case <-tick.C:
@@ -56,6 +58,15 @@ func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 			return cli.ErrInterrupted
 		}
 	}
+}
+
+// giveUp is the error after Timeout, in which no worker was seen to run.
+func (f *Follower) giveUp(job *Job) error {
+	if f.unreachable != nil {
+		return fmt.Errorf("the cluster cannot be asked (%w), and no worker was seen for %v (--timeout). The Jobs may still train; "+
+			"sign in again or restore the connection, and repeat the command to attach to them", f.unreachable, f.Timeout)
+	}
+	return fmt.Errorf("nothing has trained for %v (--timeout); %s: %s. The Jobs remain, and the same command attaches to them", f.Timeout, job.Name, f.last[job.Name])
 }
 
 // reset forgets what was said.
@@ -68,8 +79,9 @@ func (f *Follower) reset() {
 // look tells how the Jobs stand. It returns those that are not over, and whether the workers of one run.
 func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running bool) {
 	objects, err := f.list(ctx, "jobs,pods", "worker")
+	f.unreachable = err
 	f.runs = sync.OnceValues(func() ([]api.RunStatus, error) { return f.ask(ctx) })
-	f.warnings = sync.OnceValue(func() []object { return warnings(ctx, f.Namespace) })
+	f.obstacles = sync.OnceValue(func() []object { return obstacles(ctx, f.Namespace) })
 	for _, job := range jobs {
 		s := jobState{text: fmt.Sprint("not known: ", err)}
 		if err == nil {
@@ -124,7 +136,7 @@ func (f *Follower) note(job *Job, objects []object, running bool) {
 		if _, unscheduled := o.condition("PodScheduled", "False"); unscheduled && job.Queue != "" {
 			f.once(prefix, "Kueue suspends the whole Job if a worker finds no node for long (waitForPodsReady); ask for fewer --workers, and for the others with --more")
 		}
-		if why, _ := whyPending(&o, job.Volumes, f.warnings); why != "" && running {
+		if why, _ := whyPending(&o, job.Volumes, f.obstacles); why != "" && running {
 			f.once(prefix, "a worker is pending: "+why)
 		}
 		for _, c := range o.Status.ContainerStatuses {
@@ -170,7 +182,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 		if o.Status.Phase == "Running" && (started.IsZero() || o.Status.StartTime.Before(started)) {
 			started = o.Status.StartTime
 		}
-		if why, placed := whyPending(&o, job.Volumes, f.warnings); why != "" && (placed || waits == "") { // a pod that has room knows more
+		if why, placed := whyPending(&o, job.Volumes, f.obstacles); why != "" && (placed || waits == "") { // a pod that has room knows more
 			waits = why
 		}
 	}

@@ -151,6 +151,14 @@ func TestPendingPodsAreExplainedAndNotAwaitedForEver(t *testing.T) {
 	require.ErrorContains(t, f.Follow(t.Context(), jobs), "(--timeout); demo: FailedMount: no such Secret")
 }
 
+func TestExpiredCredentialsDoNotPassForAJobThatNeverTrained(t *testing.T) {
+	scripted(t, `echo 'error: You must be logged in to the server (Unauthorized)' >&2; exit 1`)
+	f := Follower{Every: time.Millisecond, Timeout: time.Nanosecond, Out: io.Discard}
+	err := f.Follow(t.Context(), []*Job{{Pods: &Pods{}, Name: "demo"}})
+	require.ErrorContains(t, err, "(Unauthorized)")
+	require.ErrorContains(t, err, "The Jobs may still train; sign in again")
+}
+
 const someLog = `2026-01-02T03:04:09Z   step 7 of 90  loss 1.5000  80 images/s  5s left
 2026-01-02T03:04:01Z demo-plain: without mixing
 2026-01-02T03:04:02Z   step 80 of 90  loss 1.0000

@@ -12,7 +12,9 @@ import (
 )
 
 // idlePatch turns a worker's pod into one that sleeps. It ends by itself if the command that waits for it is killed and never repeated.
-const idlePatch = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {kueue.x-k8s.io/queue-name: null}}, spec: {terminationGracePeriodSeconds: 1,
+// Until then it must not keep its node: an autoscaler spares a pod without a controller, unless that is safe to evict.
+const idlePatch = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {kueue.x-k8s.io/queue-name: null},
+  annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}}, spec: {terminationGracePeriodSeconds: 1,
   containers: [{name: worker, command: null, args: null, resources: {requests: {ephemeral-storage: null}}}]}}`
 
 // resources returns the cores and the memory of the pod, given those of the flags. They are at most a worker's, which a LimitRange admits.
@@ -42,6 +44,9 @@ func (t *Temporary) manifest() (string, error) {
 	}
 	pod, _ := merge(job.Spec.Template, patch).(fields)
 	spec, _ := pod["spec"].(fields)
+	if t.offGPUNodes {
+		leaveGPUNodes(spec)
+	}
 	containers, _ := spec["containers"].([]any)
 	for _, c := range containers {
 		if worker, _ := c.(fields); nameOf(worker) == "worker" {

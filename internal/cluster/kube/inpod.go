@@ -29,6 +29,9 @@ type Question struct {
 	Put      string // is the folder for Files, of which the bytes of Pieces follow the question
 	Files    []File
 	Pieces   []Piece
+
+	Empty   bool // asks to delete the inputs and the runs Fetched on the claim at List. An older image only lists it.
+	Fetched []string
 }
 
 // Answer is the reply.
@@ -39,6 +42,7 @@ type Answer struct {
 	Entries     map[string]Entry
 	Files       []File
 	Lacking     []Piece // of the folder Put
+	Emptied     bool
 	Text, Error string
 }
 
@@ -109,6 +113,9 @@ func (q Question) answer(in io.Reader, other func(Question) (Answer, error)) (a 
 		a.Lacking, err = accept(q.Put, q.Files, q.Pieces, in)
 	case q.Describe != "":
 		a.Files, err = describe(q.Describe)
+	case q.Empty:
+		err = empty(q.List, q.Fetched)
+		a.Emptied = err == nil
 	case q.List != "":
 		a.Entries, err = entries(q.List)
 	case q.Volume != nil:

@@ -18,8 +18,13 @@ const longestError = 1500
 
 // kubectl runs it in a namespace. What it printed is returned also with an error.
 func kubectl(ctx context.Context, namespace, in string, args ...string) (string, error) {
+	return call(ctx, nil, namespace, in, args...)
+}
+
+// call is kubectl with the limit of command.
+func call(ctx context.Context, limit *time.Timer, namespace, in string, args ...string) (string, error) {
 	var out strings.Builder
-	cmd, explain := command(ctx, namespace, args...)
+	cmd, explain := command(ctx, limit, namespace, args...)
 	cmd.Stdin, cmd.Stdout = strings.NewReader(in), &out
 	err := explain(cmd.Run())
 	return out.String(), err
@@ -28,27 +33,35 @@ func kubectl(ctx context.Context, namespace, in string, args ...string) (string,
 // queryTimeout limits a question to the API server. kubectl's own --request-timeout makes it forget the credentials of a pod.
 const queryTimeout = 30 * time.Second
 
+var errNoAnswer = errors.New("the cluster has not answered in time")
+
 // query is kubectl for a command that should answer at once.
 func query(ctx context.Context, namespace string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	return kubectl(ctx, namespace, "", args...)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := time.AfterFunc(queryTimeout, func() { cancel(errNoAnswer) })
+	defer limit.Stop()
+	return call(ctx, limit, namespace, "", args...)
 }
 
 // command prepares kubectl for a namespace of the pinned cluster. explain turns an error of running it into one for people.
-func command(ctx context.Context, namespace string, args ...string) (cmd *exec.Cmd, explain func(error) error) {
+// limit, if not nil, is the timer that ends ctx. It is put off while the user signs in.
+func command(ctx context.Context, limit *time.Timer, namespace string, args ...string) (cmd *exec.Cmd, explain func(error) error) {
 	place := []string{"--namespace", namespace}
 	if name := pinned(ctx); name != "" {
 		place = append(place, "--context="+name)
 	}
-	var said strings.Builder
+	said := newStderr(ctx, limit)
 	cmd = exec.CommandContext(ctx, "kubectl", append(place, args...)...)
-	cmd.Stderr = &said
+	cmd.Stderr = said
 	cmd.WaitDelay = 5 * time.Second
 	return cmd, func(err error) error {
-		switch text := strings.TrimSpace(said.String()); {
+		text := said.end(err == nil && args[0] != "config") // which needs no credentials
+		switch {
 		case errors.Is(err, exec.ErrNotFound):
 			return cli.Usage(errors.New("--wait needs kubectl; install it, or leave out --wait and take what is printed to where it is"))
+		case err != nil && errors.Is(context.Cause(ctx), errNoAnswer):
+			return errors.New(strings.TrimSuffix(fmt.Sprintf("kubectl %s: %v: %v", args[0], errNoAnswer, refusal(text)), ": "))
 		case err != nil && ctx.Err() != nil:
 			return fmt.Errorf("kubectl %s: %w", args[0], ctx.Err())
 		case err != nil && text != "":

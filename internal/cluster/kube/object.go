@@ -34,6 +34,7 @@ type object struct {
 	Status struct {
 		Phase, Reason     string
 		Succeeded         int
+		Capacity          struct{ Storage string } // of a claim
 		StartTime         time.Time
 		Conditions        []struct{ Type, Status, Message string }
 		ContainerStatuses []struct {
@@ -48,9 +49,9 @@ type object struct {
 	}
 
 	// These belong to an event.
-	InvolvedObject  struct{ Kind, Name, UID string }
-	Reason, Message string
-	LastTimestamp   string
+	InvolvedObject        struct{ Kind, Name, UID string }
+	Type, Reason, Message string
+	LastTimestamp         string
 }
 
 type podVolume struct {

@@ -7,15 +7,45 @@ import (
 	"strings"
 )
 
-// warnings returns the warning events of a namespace. Without them, only less is known.
-func warnings(ctx context.Context, namespace string) []object {
-	events, _ := list(ctx, namespace, "events", "--field-selector", "type=Warning")
-	slices.SortStableFunc(events, func(a, b object) int { return cmp.Compare(a.LastTimestamp, b.LastTimestamp) })
+const claimKind = "PersistentVolumeClaim"
+
+// obstacles returns the events of a namespace that can say why a pod is pending, the most telling last. Without them, only less is known.
+func obstacles(ctx context.Context, namespace string) []object {
+	warnings, _ := list(ctx, namespace, "events", "--field-selector", "type=Warning")
+	warnings = slices.DeleteFunc(warnings, func(e object) bool { return e.InvolvedObject.Kind == claimKind })
+	slices.SortStableFunc(warnings, byTime)
+	claims, _ := list(ctx, namespace, "pvc")
+	claims = slices.DeleteFunc(claims, func(c object) bool { return c.bound() })
+	return append(claimEvents(ctx, namespace, claims...), warnings...)
+}
+
+// claimEvents returns the events that say why some claims have no volume, the most telling last.
+//
+// Kubernetes hands a claim to its provisioner with the Normal event ExternalProvisioning, and repeats that until there is a volume.
+// If the provisioner is not installed, no other event follows.
+func claimEvents(ctx context.Context, namespace string, claims ...object) []object {
+	if len(claims) == 0 {
+		return nil
+	}
+	weight := func(e object) int {
+		if e.Type == "Warning" {
+			return 3
+		}
+		return map[string]int{"Provisioning": 2, "ExternalProvisioning": 1}[e.Reason]
+	}
+	events, _ := list(ctx, namespace, "events", "--field-selector", "involvedObject.kind="+claimKind)
+	events = slices.DeleteFunc(events, func(e object) bool {
+		about := func(claim object) bool { return claim.Metadata.UID == e.InvolvedObject.UID } // an earlier claim may have had the same name
+		return weight(e) == 0 || !slices.ContainsFunc(claims, about)
+	})
+	slices.SortStableFunc(events, func(a, b object) int { return cmp.Or(weight(a)-weight(b), byTime(a, b)) })
 	return events
 }
 
+func byTime(a, b object) int { return cmp.Compare(a.LastTimestamp, b.LastTimestamp) }
+
 // whyPending says what keeps a pod with some volumes from starting, and whether it has a node. The reason is empty if none is known.
-func whyPending(pod *object, volumes []Volume, warnings func() []object) (why string, placed bool) {
+func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why string, placed bool) {
 	if pod.Status.Phase != "Pending" {
 		return "", false
 	}
@@ -25,10 +55,10 @@ func whyPending(pod *object, volumes []Volume, warnings func() []object) (why st
 		}
 	}
 	_, placed = pod.condition("PodScheduled", "True")
-	for _, e := range slices.Backward(warnings()) {
+	for _, e := range slices.Backward(obstacles()) {
 		about := e.InvolvedObject
 		ofPod := about.Kind == "Pod" && about.Name == pod.Metadata.Name && e.Reason != "FailedScheduling"
-		ofClaim := about.Kind == "PersistentVolumeClaim" && !placed && slices.ContainsFunc(volumes, func(v Volume) bool { return v.Claim == about.Name })
+		ofClaim := about.Kind == claimKind && !placed && slices.ContainsFunc(volumes, func(v Volume) bool { return v.Claim == about.Name })
 		if ofPod || ofClaim {
 			return e.Reason + ": " + e.Message, placed
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,9 +21,10 @@ import (
 const classlessLooks = 5
 
 var (
-	// missingClass and stillProvisioning find messages of the event ProvisioningFailed. The second has gRPC's codes for a call that goes on.
-	missingClass      = regexp.MustCompile(`storageclass\.storage\.k8s\.io ".*" not found`)
-	stillProvisioning = regexp.MustCompile(`DeadlineExceeded|deadline exceeded|Aborted|Unavailable|Canceled`)
+	// missingClass and refusedMode find messages of the event ProvisioningFailed. Any other failure may pass, as that of a new node whose
+	// driver has not registered yet. CSI calls the access mode a volume capability.
+	missingClass = regexp.MustCompile(`storageclass\.storage\.k8s\.io ".*" not found`)
+	refusedMode  = regexp.MustCompile(`(?i)access.?mode|capabilit|multi.?(node|writer)|ReadWrite(Once|Many)`)
 )
 
 // errNoClass says that a claim can never get a volume.
@@ -52,10 +54,16 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 		err = s.provision(ctx, true)
 	}
 	if errors.Is(err, errNoClass) {
-		err = errors.Join(cli.Usage(err), s.removeClaim(ctx))
-		s.dropBookmark(ctx)
+		err = s.discardClaim(ctx, err)
 	}
 	return true, err
+}
+
+// discardClaim deletes a claim that is empty and of no use for a reason, which it returns.
+func (s *Submission) discardClaim(ctx context.Context, reason error) error {
+	err := errors.Join(cli.Usage(reason), s.removeClaim(ctx))
+	s.dropBookmark(ctx)
+	return err
 }
 
 // provision makes the claim, if need be in place of an empty one, and finds out whether it gets a volume.
@@ -76,6 +84,7 @@ func (s *Submission) provision(ctx context.Context, replace bool) error {
 		case claim == nil:
 			return s.claimDeleted()
 		case claim.bound():
+			s.sayBound(claim)
 			return nil
 		case claim.Spec.StorageClassName != "":
 			return s.bind(ctx)
@@ -115,11 +124,11 @@ func (s *Submission) bind(ctx context.Context) error {
 		case claim == nil:
 			return s.claimDeleted()
 		case claim.bound():
+			s.sayBound(claim)
 			return nil
 		}
 		pod, _ := t.look(ctx) // the events may tell
-		events := warnings(ctx, s.Namespace)
-		events = slices.DeleteFunc(events, func(e object) bool { return e.InvolvedObject.UID != claim.Metadata.UID }) // an earlier claim had the same name
+		events := claimEvents(ctx, s.Namespace, *claim)
 		if err := refusalOf(claim, pod, events); err != nil {
 			return err
 		}
@@ -132,7 +141,7 @@ func (s *Submission) bind(ctx context.Context) error {
 	return fmt.Errorf("the claim %s has had no volume for %v (--timeout): %s", s.claim, s.Timeout, why)
 }
 
-// refusalOf is errNoClass or unshared if the warnings about a claim, or its first pod, show that waiting is of no use. pod may be nil.
+// refusalOf is errNoClass or unshared if the events of a claim, or its first pod, show that waiting is of no use. pod may be nil.
 func refusalOf(claim, pod *object, events []object) error {
 	shared := slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	for _, e := range events {
@@ -140,7 +149,7 @@ func refusalOf(claim, pod *object, events []object) error {
 		case e.Reason != "ProvisioningFailed":
 		case missingClass.MatchString(e.Message):
 			return fmt.Errorf("the cluster has no storage class %s; %w", claim.Spec.StorageClassName, errNoClass)
-		case shared && !stillProvisioning.MatchString(e.Message):
+		case shared && refusedMode.MatchString(strings.ReplaceAll(e.Message, strconv.Quote(claim.Spec.StorageClassName), "")):
 			return unshared(e.Message)
 		}
 	}
@@ -151,4 +160,29 @@ func refusalOf(claim, pod *object, events []object) error {
 		return unshared("it has no free one")
 	}
 	return nil
+}
+
+// errUnwritable says that pods may not write to the command's own claim.
+var errUnwritable = errors.New("choose another --storage-class, or name a user who may write there in a --patch: " +
+	"{spec: {securityContext: {runAsUser: UID, runAsGroup: GID}}}")
+
+// checkVolume says the size of the volume that a pod has mounted, and has the pod make the folder of the runs on it. Only writing tells
+// whether pods may: most drivers ignore fsGroup for ReadWriteMany, and some, such as that of EFS, also ignore who the pod is.
+func (s *Submission) checkVolume(ctx context.Context, pod *Temporary) error {
+	if s.capacity == "" {
+		claim, _ := getClaim(ctx, s.Namespace, s.claim) // collect looks again
+		s.sayBound(claim)
+	}
+	a, err := pod.Ask(ctx, Question{Put: ownRuns})
+	if a.Error != "" && a.Protocol != copyProtocol {
+		return errOtherVersion
+	}
+	if err == nil || !strings.Contains(err.Error(), "permission denied") {
+		return err
+	}
+	class := "its storage class"
+	if s.StorageClass != "" {
+		class = "the storage class " + s.StorageClass
+	}
+	return fmt.Errorf("pods cannot write to the claim %s (%v), because %s does not give its volumes to their fsGroup; %w", s.claim, err, class, errUnwritable)
 }

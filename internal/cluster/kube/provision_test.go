@@ -27,7 +27,7 @@ case "$1 $2" in
 	if [ -e pod ] && [ $(wc -l <looks) -gt 2 ] && { [ -z "$NEVER" ] || ! many; }; then phase=Bound; fi
 	sed 's/"metadata":{/&"uid":"'$uid'",/; s/}$/,"status":{"phase":"'$phase'"}}/' claim ;;
 "get pods") echo '{"items": [{"status": {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "'"$ROOM"'"}]}}]}' ;;
-"get events") [ -z "$REFUSAL" ] || printf '{"items": [{"reason": "ProvisioningFailed", "message": %s, "involvedObject": {"uid": "many"}}]}' "$REFUSAL" ;;
+"get events") [ -z "$REFUSAL" ] || printf '{"items": [{"type": "Warning", "reason": "ProvisioningFailed", "message": %s, "involvedObject": {"uid": "many"}}]}' "$REFUSAL" ;;
 esac`
 
 func TestTheClaimIsSharedIfItsClassAllowsThat(t *testing.T) {
@@ -38,7 +38,9 @@ func TestTheClaimIsSharedIfItsClassAllowsThat(t *testing.T) {
 	}{
 		"a shared class":       {class: "nfs", mode: "ReadWriteMany"},
 		"a slow one":           {class: "nfs", refusal: "rpc error: code = DeadlineExceeded", mode: "ReadWriteMany"},
-		"a class of disks":     {class: "gp3", refusal: "code = InvalidArgument desc = not supported", never: true, mode: "ReadWriteOnce", says: "all 2 pods run on one node"},
+		"a new node":           {class: "multi-node", refusal: `failed to provision volume with StorageClass "multi-node": no topology key found`, mode: "ReadWriteMany"},
+		"a class of GCE disks": {class: "pd", refusal: "specified multi writer with mount access type", never: true, mode: "ReadWriteOnce"},
+		"a class of disks":     {class: "gp3", refusal: "code = InvalidArgument desc = Volume capabilities not supported", never: true, mode: "ReadWriteOnce", says: "all 2 pods run on one node"},
 		"static volumes":       {class: "local", room: "2 node(s) didn't find available persistent volumes to bind", never: true, mode: "ReadWriteOnce", says: "no free one"},
 		"a class that is none": {class: "x", refusal: `storageclass.storage.k8s.io "x" not found`, never: true, says: "no storage class x; name a storage class with --storage-class"},
 		"no default class":     {says: "no default storage class"},
@@ -74,6 +76,28 @@ func TestTheClaimIsSharedIfItsClassAllowsThat(t *testing.T) {
 			require.Contains(t, contents(t, "pods"), `"command":["sleep","0"]`)
 			require.Contains(t, contents(t, "pods"), `"nvidia.com/gpu":"1"`)
 		})
+	}
+}
+
+// Of the events of claims, only those count whose claim still waits for its volume.
+func TestAPendingClaimIsExplained(t *testing.T) {
+	event := func(kind, reason, uid string) string {
+		return fmt.Sprintf(`{"type": %q, "reason": %q, "message": "...", "involvedObject": {"kind": %q, "name": "data", "uid": %q}}`, kind, reason, claimKind, uid)
+	}
+	handed := event("Normal", "ExternalProvisioning", "new")
+	for _, test := range []struct{ phase, events, want string }{
+		{"Pending", handed, "ExternalProvisioning: ..."},
+		{"Pending", event("Normal", "Provisioning", "new") + "," + handed, "Provisioning: ..."},
+		{"Pending", event("Warning", "ProvisioningFailed", "new") + "," + handed, "ProvisioningFailed: ..."},
+		{"Pending", event("Warning", "ProvisioningFailed", "old") + "," + event("Normal", "WaitForFirstConsumer", "new"), ""},
+		{"Bound", handed, ""},
+	} {
+		scripted(t, fmt.Sprintf(`case $2 in pvc) echo '{"items": [{"metadata": {"uid": "new"}, "status": {"phase": %q}}]}' ;; events) echo '{"items": [%s]}' ;; esac`,
+			test.phase, test.events))
+		var pod object
+		pod.Status.Phase = "Pending"
+		why, _ := whyPending(&pod, []Volume{{Claim: "data"}}, func() []object { return obstacles(t.Context(), "team") })
+		require.Equal(t, test.want, why)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Release ends a command whose Execute has succeeded. Unless a Job has failed, it deletes the Jobs on the command's own claim, and the
-// claim unless that has other runs or Jobs.
+// claim with its files unless that has other runs or Jobs.
 func (s *Submission) Release(ctx context.Context) error {
 	if s.claim != "" {
 		if err := s.releaseClaim(ctx); err != nil {
@@ -33,9 +33,7 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 		return err
 	}
 	defer end()
-	if s.fetcher != nil {
-		s.fetcher.delete(ctx)
-	}
+	defer s.dismissFetcher(ctx)
 	if s.failed() {
 		return nil
 	}
@@ -72,7 +70,18 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 		s.Say("Note: the claim %s stays, because it has runs that this command has not fetched.", s.claim)
 		return nil
 	}
+	if err := s.emptyClaim(ctx); err != nil {
+		return err
+	}
+	s.dismissFetcher(ctx)
 	return s.removeClaim(ctx)
+}
+
+func (s *Submission) dismissFetcher(ctx context.Context) {
+	if s.fetcher != nil {
+		s.fetcher.delete(ctx)
+		s.fetcher = nil
+	}
 }
 
 // jobsLeft names the Jobs that the command has made or, if planned, will make, and all others that keep its claim from being deleted.
@@ -114,7 +123,9 @@ func (s *Submission) Left(ctx context.Context) string {
 		sentences = append(sentences, fmt.Sprintf("%d Job(s), which Kubernetes deletes a day after their end", jobs))
 	}
 	if s.claimed {
-		sentences = append(sentences, "the claim "+s.claim+", from which a repeated command continues")
+		sentences = append(sentences, "the claim "+strings.TrimSuffix(s.claim+" of "+s.capacity, " of ")+", from which a repeated command continues")
+	} else if s.retained {
+		sentences = append(sentences, "the files of the deleted claim "+s.claim+" if its storage class keeps them, since the image is too old to delete them")
 	}
 	if s.copied && s.claim == "" {
 		sentences = append(sentences, "the copies of local files in "+s.inputFolder())
@@ -125,6 +136,9 @@ func (s *Submission) Left(ctx context.Context) string {
 	text := fmt.Sprintf("left        in the namespace %s: %s", s.Namespace, strings.Join(sentences, "; "))
 	if objects := s.objects(false); len(objects) > 0 {
 		text += "\nto delete   " + deletion(ctx, s.Namespace, objects)
+	}
+	if s.claimed && s.capacity != "" {
+		text += "\nNote: EFS, and a class with the reclaim policy Retain, keep the files of a claim that is deleted in this way."
 	}
 	return text
 }

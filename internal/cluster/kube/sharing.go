@@ -70,7 +70,7 @@ func (s *Submission) share(runs []Planned) error {
 func (s *Submission) sayOneNode(v Volume) {
 	remedy := "use a --volume with ReadWriteMany"
 	if v.Claim == s.claim {
-		remedy = "give --storage-class a class that offers ReadWriteMany, such as one of NFS, EFS, Filestore or Azure Files"
+		remedy = "give --storage-class a class that offers ReadWriteMany, such as one of NFS, EFS, Filestore or NFS shares of Azure Files"
 	}
 	if s.pods > 1 {
 		s.Say("Note: the claim %s is ReadWriteOnce, so all %d pods run on one node, as far as it has room. For several nodes, %s.", v.Claim, s.pods, remedy)

@@ -71,9 +71,11 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		return nil, nil, ErrNoStore
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	cmd, _ := command(ctx, namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
-	var said strings.Builder
-	cmd.Stderr, cmd.WaitDelay = &said, time.Second
+	late := time.AfterFunc(forwardPatience, cancel)
+	defer late.Stop()
+	cmd, _ := command(ctx, late, namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
+	said := cmd.Stderr.(*stderr)
+	cmd.WaitDelay = time.Second
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -82,9 +84,7 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		cancel()
 		return nil, nil, err
 	}
-	late := time.AfterFunc(forwardPatience, cancel)
 	line, _ := bufio.NewReader(out).ReadString('\n') // without one, kubectl has ended
-	late.Stop()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -98,8 +98,9 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 	if stop = func() { cancel(); <-ended }; address == nil {
 		stop()
 		return nil, nil, fmt.Errorf("kubectl cannot forward a port to the object store in the namespace %s (%w); see whether its pod s3-0 runs",
-			namespace, refusal(strings.TrimSpace(line+said.String())))
+			namespace, refusal(strings.TrimSpace(line+said.end(false))))
 	}
+	said.end(true)
 	variables["AWS_ENDPOINT_URL"] = "http://" + address[1]
 	return variables, stop, nil
 }

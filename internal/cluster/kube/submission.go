@@ -37,8 +37,10 @@ type Submission struct {
 	lent          []hub.Name // the models that the pod could not download
 	inputs        []*input
 	stored        map[string]Entry // the runs on the command's own claim, after the Jobs have ended
-	fetcher       *Temporary       // that has fetched them; Release deletes it, after the summary
+	fetcher       *Temporary       // that has fetched them; Release empties the claim with it, after the summary
 	claim, output string           // the command's own claim, if it needs one, and the output that it is named after
+	capacity      string           // of that claim's volume, once it is known
+	retained      bool             // the claim was not emptied before its deletion
 
 	applied, claimed, copied bool // what is in the cluster: the Jobs, the own claim, inputs
 }

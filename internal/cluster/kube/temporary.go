@@ -15,6 +15,8 @@ type Temporary struct {
 	job     *Job // from whose template the pod is made
 	visit   Visit
 	silence time.Duration // after which the connection counts as dead
+
+	offGPUNodes bool // the cluster admits only pods with GPUs to the workers' nodes
 }
 
 // Visit says what a temporary pod needs.
@@ -36,7 +38,7 @@ func (p Pods) temporary(ctx context.Context, key string, v Visit) *Temporary {
 	j := &Job{Pods: &p, Planned: Planned{Out: v.Writes}, Run: name, CPULimit: p.CPU}
 	j.Idle = !v.Binds || p.Queue != "" // a queue would not count its GPUs
 	j.useSmallStore(ctx, v.Small)
-	return &Temporary{name, j, v, longestSilence}
+	return &Temporary{name: name, job: j, visit: v, silence: longestSilence}
 }
 
 // visit starts the temporary pod of a key, whose turn the caller has, and deletes it after use.
@@ -62,20 +64,28 @@ func (t *Temporary) start(ctx context.Context) error {
 }
 
 func (t *Temporary) cannotStart(err error) error {
-	return fmt.Errorf("the temporary pod cannot start in the namespace %s: %w", t.job.Namespace, err)
+	return fmt.Errorf("the temporary pod cannot start in the namespace %s: %w", t.job.Namespace, withAutopilotRemedy(err))
 }
 
 // create makes the pod, in place of one that a killed command has left.
 func (t *Temporary) create(ctx context.Context) error {
-	text, err := t.manifest()
-	if err != nil {
-		return err
+	err := t.submit(ctx)
+	if err != nil && t.job.Idle && strings.Contains(err.Error(), gpuRule) {
+		t.offGPUNodes = true
+		err = t.submit(ctx)
 	}
-	_, err = kubectl(ctx, t.job.Namespace, text, "create", "-f", "-")
 	if err == nil || !strings.Contains(err.Error(), "(AlreadyExists)") && !strings.Contains(err.Error(), "exceeded quota") { // which the old pod may use up
 		return err
 	}
 	if err := remove(ctx, t.job.Namespace, "pod", t.name); err != nil {
+		return err
+	}
+	return t.submit(ctx)
+}
+
+func (t *Temporary) submit(ctx context.Context) error {
+	text, err := t.manifest()
+	if err != nil {
 		return err
 	}
 	_, err = kubectl(ctx, t.job.Namespace, text, "create", "-f", "-")
@@ -108,7 +118,7 @@ func (t *Temporary) await(ctx context.Context) error {
 		case pod == nil:
 			return errors.New("it has ended or was deleted; --image must name an image of metrix's workers")
 		default:
-			reason, _ := whyPending(pod, j.Volumes, func() []object { return warnings(ctx, j.Namespace) })
+			reason, _ := whyPending(pod, j.Volumes, func() []object { return obstacles(ctx, j.Namespace) })
 			why = cmp.Or(reason, "it is starting")
 		}
 		if err := pause(ctx, time.Until(next)); err != nil {

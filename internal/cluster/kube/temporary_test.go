@@ -36,6 +36,24 @@ func TestTheTemporaryPodStaysWithinTheWorkersResources(t *testing.T) {
 	}
 }
 
+func TestTheTemporaryPodKeepsNoNodeWithGPUs(t *testing.T) {
+	pods := Pods{GPUs: 1, Pool: map[string]string{"cloud.google.com/gke-accelerator": "nvidia-l4", "kubernetes.io/arch": "arm64"}}
+	require.NoError(t, pods.Patch.Read(file(t, `{metadata: {annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false"}},
+  spec: {tolerations: [{key: spot}], affinity: {nodeAffinity: {key: nvidia.com/gpu.product}}}}`)))
+	pod := pods.temporary(t.Context(), "key", Visit{})
+	text, err := pod.manifest()
+	require.NoError(t, err)
+	require.Contains(t, text, `safe-to-evict":"true"`)
+	require.Contains(t, text, `"key":"nvidia.com/gpu"`, "a cluster may have no other nodes")
+
+	pod.offGPUNodes = true
+	text, err = pod.manifest()
+	require.NoError(t, err)
+	require.NotContains(t, text, "nvidia")
+	require.Contains(t, text, `"nodeSelector":{"kubernetes.io/arch":"arm64"}`)
+	require.Contains(t, text, `"tolerations":[{"key":"spot"}]`)
+}
+
 func TestCommandsTakeTurnsAndDeleteOnlyAbandonedPacks(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 )
@@ -36,7 +37,7 @@ func (s *Submission) copyIn(ctx context.Context) error {
 	if s.claim != "" {
 		created, err = s.provideClaim(ctx)
 	}
-	if err != nil || len(s.inputs) == 0 {
+	if err != nil || len(s.inputs) == 0 && s.StorageClass == "" { // a worker must be the first to mount a claim that is not bound yet
 		return err
 	}
 	if !created || !s.fetches { // a run that has begun there leaves out images that were added
@@ -44,10 +45,19 @@ func (s *Submission) copyIn(ctx context.Context) error {
 			s.Runs[i].Outline.All = "all"
 		}
 	}
-	return s.visit(ctx, s.key(), Visit{Writes: s.inputFolder()}, func(pod *Temporary) error { return s.upload(ctx, pod) })
+	err = s.visit(ctx, s.key(), Visit{Writes: s.inputFolder()}, func(pod *Temporary) error { return s.upload(ctx, pod) })
+	if created && errors.Is(err, errUnwritable) {
+		return s.discardClaim(ctx, err)
+	}
+	return err
 }
 
 func (s *Submission) upload(ctx context.Context, pod *Temporary) error {
+	if s.claim != "" {
+		if err := s.checkVolume(ctx, pod); err != nil {
+			return err
+		}
+	}
 	there, err := pod.entries(ctx, s.inputFolder())
 	if err != nil {
 		return err

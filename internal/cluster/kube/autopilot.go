@@ -1,0 +1,42 @@
+package kube
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// GKE Autopilot makes a node for what a pod selects, and its admission webhook refuses pods whose selectors and requests disagree.
+
+// gpuRule is the name of the webhook's rule for GPUs, as its refusals quote it.
+const gpuRule = "autogke-gpu-limitation"
+
+// machineLabel finds the labels that select a kind of machine or GPU.
+var machineLabel = regexp.MustCompile(`(cloud\.google|nvidia)\.com/`)
+
+// leaveGPUNodes takes from the spec of a pod what would put it on a node with GPUs.
+func leaveGPUNodes(spec fields) {
+	names := func(value any) bool { return machineLabel.MatchString(fmt.Sprint(value)) }
+	if tolerations, ok := spec["tolerations"].([]any); ok {
+		spec["tolerations"] = slices.DeleteFunc(tolerations, names)
+	}
+	selector, _ := spec["nodeSelector"].(fields)
+	maps.DeleteFunc(selector, func(label string, _ any) bool { return names(label) })
+	affinity, _ := spec["affinity"].(fields)
+	if names(affinity["nodeAffinity"]) {
+		delete(affinity, "nodeAffinity")
+	}
+}
+
+// withAutopilotRemedy adds the flag that helps to a refusal of the webhook. Other errors stay as they are.
+func withAutopilotRemedy(err error) error {
+	switch text := err.Error(); {
+	case strings.Contains(text, gpuRule) && strings.Contains(text, "must specify"):
+		return fmt.Errorf("%w; name the GPU, as in --node-selector cloud.google.com/gke-accelerator=nvidia-l4", err)
+	case strings.Contains(text, "autogke-pod-limit-constraints") && strings.Contains(text, "ephemeral-storage"):
+		return fmt.Errorf("%w; give --disk 10", err)
+	}
+	return err
+}
