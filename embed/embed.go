@@ -19,6 +19,8 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/retrieval"
 )
 
 // Embedder is an open network. It is safe for concurrent use; calls wait for each other.
@@ -78,7 +80,30 @@ func (e *Embedder) Embed(images []image.Image) ([][]float32, error) {
 	return e.EmbedContext(context.Background(), images)
 }
 
-// Threshold returns the similarity below which the nearest neighbour of an image says nothing of its class, if the model has one.
+// Predict predicts the class of each query from a gallery with labels, by the model's rule, as `metrix search` does. It returns the
+// nearest row of that class, with the similarity of the class as its score. Each call prepares the gallery anew, so give it many queries.
+func (e *Embedder) Predict(ctx context.Context, queries, gallery retrieval.Rows) ([]retrieval.Neighbor, error) {
+	if queries.Dim != e.Dim() || gallery.Dim != e.Dim() || gallery.Len() == 0 || len(gallery.Labels) != gallery.Len() {
+		return nil, fmt.Errorf("embed: queries and gallery need rows of %d values, and the gallery at least one row, each with a label", e.Dim())
+	}
+	classifier := evaluate.NewClassifier(gallery, e.network.Recipe.Eval.Prediction)
+	queries.IDs, queries.Episodes = nil, nil // every row of the gallery counts
+	near, err := retrieval.Search(ctx, queries, gallery, 0, queries.Len(), classifier.Candidates(), retrieval.Options{})
+	if err != nil {
+		return nil, err
+	}
+	chosen := make([]retrieval.Neighbor, len(near))
+	for q, list := range near {
+		if len(list) == 0 {
+			return nil, fmt.Errorf("embed: query %d or the gallery holds NaN", q)
+		}
+		chosen[q] = classifier.Choose(queries.X[q*queries.Dim:][:queries.Dim], list, nil)
+	}
+	return chosen, nil
+}
+
+// Threshold returns the score of Predict below which the class of an image is unknown, if the model has one. With the rule "nearest"
+// (eval.prediction), that score is the similarity of the nearest neighbour.
 func (e *Embedder) Threshold() (similarity float64, ok bool) {
 	if t := e.network.Threshold(); t != nil {
 		return *t, true

@@ -10,6 +10,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -19,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/embed"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/weights"
 )
 
@@ -102,6 +104,12 @@ func TestEmbed(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	_, calibrated := e.Threshold()
 	assert.False(t, calibrated)
+	gallery := retrieval.Rows{X: slices.Concat(vectors[:2]...), Dim: e.Dim(), Labels: []int32{7, 8}}
+	chosen, err := e.Predict(t.Context(), retrieval.Rows{X: vectors[1], Dim: e.Dim()}, gallery)
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, chosen[0].Index)
+	_, err = e.Predict(t.Context(), gallery, retrieval.Rows{X: gallery.X, Dim: e.Dim()})
+	assert.ErrorContains(t, err, "each with a label")
 	none, err := e.Embed(nil)
 	require.NoError(t, err)
 	assert.Empty(t, none)
