@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -96,6 +97,9 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	r.TradeOff = rows.searches.TradeOff()
 	if rows.threshold != nil {
 		r.Errors = rows.searches.Effect(*rows.threshold)
+	}
+	if text, err := json.Marshal(r); err == nil { // printJSON reports the error
+		cli.Announce("scores", string(text))
 	}
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)

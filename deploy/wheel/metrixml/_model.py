@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import collections
+import json
 import os
 import threading
 import weakref
@@ -13,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from ._images import Image, batches, encode, is_image
-from ._process import call, flags
+from ._process import MetrixError, call, flags
 from ._server import Server
 from ._train import DataFrame, dataset
 from ._weights import Weights
@@ -60,7 +61,8 @@ class Model:
         self._server = self._start("")
         if not isinstance(source, Weights):
             facts = self._server.process.facts
-            self._weights = Weights(facts.get("checkpoint") or facts["pretrained"], "checkpoint" in facts)
+            in_bucket = "://" in os.fspath(source)
+            self._weights = Weights(facts.get("checkpoint") or facts["pretrained"], "checkpoint" in facts, in_bucket)
         _models.add(self)
 
     def __reduce__(self) -> tuple[type[Model], tuple[object, ...]]:
@@ -140,6 +142,34 @@ class Model:
         hits = Hits(found["hits"] or [])
         hits.prediction = found.get("prediction")
         return hits
+
+    def evaluate(
+        self,
+        queries: str | os.PathLike[str] | DataFrame,
+        index: str | os.PathLike[str],
+        *,
+        threshold: float | None = None,
+        calibrate: bool = False,
+    ) -> dict[str, Any]:
+        """Searches a labelled folder, table or DataFrame in an index, and returns the object of `metrix eval --json`.
+
+        `accuracy` has the `count` of right classes `of` the queries. `errors` has the rates at the threshold, if there
+        is one. calibrate calibrates the threshold on these queries, and stores it in the run's checkpoint.
+        """
+        options = flags(index=index, threshold=threshold, calibrate=calibrate)
+        with self._lock:
+            if calibrate and not self._weights.is_original():
+                raise MetrixError(
+                    "the threshold cannot be stored, since the model's checkpoint is in a bucket or no longer in its run; "
+                    "load the run again, or use metrix eval --calibrate"
+                )
+            with self._weights.source() as source:
+                facts = call(["eval", *self._flags, *options, "--", source, dataset(queries)], self._progress)
+            if calibrate:
+                self._weights.reload_threshold()
+                self._server.close()  # the next call starts one with the new threshold
+        scores: dict[str, Any] = json.loads(facts["scores"])
+        return scores
 
     def export(self, out: str | os.PathLike[str], *, format: str | None = None, force: bool = False) -> Path:
         """Writes the model as "onnx", "safetensors" or "huggingface", by default by the extension, and returns its path."""

@@ -27,6 +27,9 @@ def _record(line: Mapping[str, Any]) -> dict[str, float]:
     evaluation = line.get("evaluation", {})
     for key, prefix in ("metrics", ""), ("known_classes", "known_"), ("new_classes", "new_"):
         record.update(_scores(evaluation.get(key), prefix))
+    if "images" in evaluation:
+        named = [name for name in record if "recall_at_" in name or name.endswith("map_at_r")]
+        record.update({f"{evaluation['images']}/{name}": record[name] for name in named})
     return record
 
 

@@ -82,6 +82,20 @@ def test_search_is_that_of_the_command(run, model, command):
     assert len(model.search(query, model.index("few", "few.parquet"))) == 4
 
 
+def test_a_calibrated_threshold_reaches_searches_and_copies(run):
+    shutil.copytree(run.path, "copy")
+    with metrixml.load("copy") as model:
+        index = model.index("photos", "all.npy")
+        scores = model.evaluate("photos", index, calibrate=True)
+        assert scores["accuracy"]["of"] == 40
+        threshold = scores["errors"]["threshold"]
+        assert model.search("photos/café 3/a.jpg", index).prediction["threshold"] == threshold
+        shutil.rmtree("copy")
+        assert model.evaluate("photos", index)["errors"] == scores["errors"]
+        with pytest.raises(metrixml.MetrixError, match="cannot be stored"):
+            model.evaluate("photos", index, calibrate=True)
+
+
 def test_bad_input_is_named_and_leaves_the_model_usable(model):
     good = "photos/café 0/a.jpg"
     with pytest.raises(metrixml.MetrixError, match=r"^recipe\.yaml cannot be used"):
