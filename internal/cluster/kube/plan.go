@@ -169,6 +169,9 @@ func (p *Planned) changes(j *job.Job, r, old *recipe.Recipe) string {
 		old.Engine.Precision = r.Engine.Precision
 	}
 	changes := r.Changes(old)
+	if t := r.Eval.Threshold; t != 0 && t != old.Eval.Threshold { // the hash lacks it, and no pod would store it
+		changes = append(changes, fmt.Sprintf("eval.threshold is %g instead of %g (metrix train with --resume stores it)", t, old.Eval.Threshold))
+	}
 	return strings.Join(changes[:min(3, len(changes))], ", ")
 }
 

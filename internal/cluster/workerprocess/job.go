@@ -144,7 +144,7 @@ func (p *Process) execute(ctx, waiting context.Context, client *api.Client, take
 	if err != nil {
 		return err
 	} else if own == nil {
-		return takePart(p, nil)
+		return errors.Join(takePart(p, nil), p.deliverThreshold(ctx))
 	}
 	_, err = job.Execute(ctx, own, func(ctx context.Context, r job.Run) (_ *rundir.Result, err error) {
 		stage, j := *p, own
@@ -164,5 +164,20 @@ func (p *Process) execute(ctx, waiting context.Context, client *api.Client, take
 		}
 		return result, err
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return p.deliverThreshold(ctx)
+}
+
+// deliverThreshold gives the model of a finished run the threshold that this worker's recipe states, which its best checkpoint may predate.
+func (p *Process) deliverThreshold(ctx context.Context) error {
+	if p.supervised() || p.Recipe == nil || p.Recipe.Eval.Threshold == 0 {
+		return nil
+	}
+	result, err := rundir.FetchResult(ctx, p.Out)
+	if err != nil { // the run goes on, or its result is on the host of rank 0
+		return nil
+	}
+	return job.Request{Recipe: p.Recipe, Set: p.Set}.DeliverOverrides(ctx, p.Out, result)
 }

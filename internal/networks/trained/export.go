@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
@@ -53,8 +54,16 @@ func exportMetadata(m checkpoint.Manifest, r *recipe.Recipe) map[string]string {
 		"resize": strconv.Itoa(r.Data.Resize), "size": strconv.Itoa(r.Data.Size), "width": strconv.Itoa(r.Data.Transform().Bounds().X),
 		"channels": "RGB", "layout": "NCHW",
 		"filter": r.Data.Filter, "fit": r.Data.Fit, "exif_rotation": r.Data.ExifRotation, "preprocessing": Preprocessing(&r.Data),
-		"similarity": "dot product of unit embeddings",
+		"similarity": "dot product of unit embeddings", "prediction": predictionInWords(r.Eval.Prediction),
 	}
+}
+
+// predictionInWords says which similarity of a class decides the prediction, and is compared with the threshold.
+func predictionInWords(rule string) string {
+	if rule == evaluate.Blend {
+		return "blend: the mean of the cosine similarities of a class's nearest image and of its centroid"
+	}
+	return "nearest: the cosine similarity of a class's nearest image"
 }
 
 // Preprocessing says in words how pictures become the network's input, so that a program in another language can do it.
