@@ -36,7 +36,7 @@ def trial(folder: Path, work: Path, seed: int, flags: list[str]) -> dict[str, fl
             place.mkdir(parents=True, exist_ok=True)
             shutil.copy(image, place)
     run = work / "run"
-    metrix("train", work / "indexed", "--out", run, *flags)
+    metrix("train", work / "indexed", "--out", run, "--set=eval.prediction=nearest", *flags)
     (gallery, known), (queries, labels) = embed(run, work / "indexed"), embed(run, work / "unseen")
     scores = queries @ gallery.T
     nearest, stranger = scores.max(1), ~np.isin(labels, known)
