@@ -70,7 +70,7 @@ func TestEvalInAnIndexCountsWhatSearchAnswers(t *testing.T) {
 
 func TestARateThatTheQueriesCannotShowIsMarked(t *testing.T) {
 	file := writeEmbeddings(t, embeddingsOf(2, 1, 0, 0.8, 0.6, 0, 1, -0.6, 0.8), labelsOf(0, 0, 1, 1))
-	points := evaluateEmbeddings(t, "--embeddings", file, "--far", "0.24,0.25").TARAtFAR
+	points := evaluateEmbeddings(t, file, "--far", "0.24,0.25").TARAtFAR
 	require.Equal(t, []bool{true, true, false, false}, []bool{points[0].TooFewPairs, points[0].TooFewQueries, points[1].TooFewPairs, points[1].TooFewQueries})
 	require.Regexp(t, `(?s)0.24 +- +- +- +-\s.*1 in 4 for pairs, or 1 in 4 for searches`, says(t, "eval", "--embeddings", file, "--far", "0.24"))
 }
