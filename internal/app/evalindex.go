@@ -137,7 +137,9 @@ func calibrate(ctx context.Context, n *trained.Network, searches *evaluate.Searc
 func (r *indexReport) print(out io.Writer) error {
 	r.printHeading(out)
 	if r.Accuracy != nil {
-		if err := r.printRanking(out); err != nil {
+		ranking := r.scores
+		ranking.Metrics.Skipped = max(0, ranking.Metrics.Skipped-r.Strangers) // these count below
+		if err := ranking.printRanking(out); err != nil {
 			return err
 		}
 	}

@@ -75,12 +75,25 @@ func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (
 	}
 	if err == nil {
 		q.Out = out
+		p.takeThreshold(q.Recipe)
 		j, err = p.unfinished(progress.With(ctx, progress.Log(p.log)), q)
 	}
 	if ctx.Err() != nil {
 		return nil, cli.ErrInterrupted
 	}
 	return j, p.refused(ctx, client, err)
+}
+
+// takeThreshold gives the coordinator's recipe the threshold that metrix train has written to the output folder. The coordinator of a
+// resumed run keeps its first recipe as long as the hash is the same, and the hash lacks that key.
+func (p *Process) takeThreshold(r *recipe.Recipe) {
+	if !p.supervised() {
+		return
+	}
+	written, _ := rundir.Begun(p.Out) // an object store has none here
+	if written != nil && written.Hash() == r.Hash() {
+		r.Eval.Threshold = written.Eval.Threshold
+	}
 }
 
 // unfinished prepares the job, unless the worker comes too late for it. A worker that finds the result of a finished run in its output folder

@@ -98,6 +98,9 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, of strin
 		run.Name = report.Title(run.Recipe)
 		var sentences []string
 		table, sentences = report.AllScores([]report.Ran{run})
+		if n.ThresholdIsNewer() {
+			sentences = append(sentences, "The threshold was then calibrated on other queries, so these rates are not those of the exported threshold.")
+		}
 		of = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
 		if refit || run.Recipe.Searches() && run.Recipe.Data.Refit != "no" {
 			of += "\n\nWhere images were held out, the exported model was then refitted on all of them."

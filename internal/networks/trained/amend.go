@@ -51,6 +51,11 @@ func (n *Network) amend(ctx context.Context, a rundir.Amendment) error {
 	return nil
 }
 
+// ThresholdIsNewer reports whether the threshold was stored after training, so that the run's results do not describe it.
+func (n *Network) ThresholdIsNewer() bool {
+	return !reflect.DeepEqual(n.amendment.Threshold, n.amendment.OfRun)
+}
+
 // StoreThreshold gives the checkpoint another threshold for "unknown", and returns the checkpoint's address.
 func (n *Network) StoreThreshold(ctx context.Context, threshold float64) (address string, err error) {
 	a := n.amendment
