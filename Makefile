@@ -70,6 +70,7 @@ fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 chaos: ## train runs whose workers, tasks, servers, connections and disks suffer FAULTS random faults (default 300); all must give the same result
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
 	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/app
+	@METRIX_CHAOS_FAULTS=all $(GO) test -count=1 -timeout 0 -run TestARunThatIsKilledAfterAnyWrite ./internal/job/local
 
 bench: ## run the benchmarks and measure their memory
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKG)
