@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ebitengine/purego"
-
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/multidevice"
 )
@@ -141,18 +139,6 @@ func (p *Plugin) toolkit() string {
 	return ""
 }
 
-// Preload loads NVIDIA's libraries from the Python packages beside the plugin. It comes before anything else in the process
-// asks for them, because the first library of a name is the one that all get. That includes the parts of cuDNN on which its other
-// parts depend: the loader would prefer those in LD_LIBRARY_PATH.
-func (p *Plugin) Preload() {
-	for _, name := range []string{"cudart", "nvrtc", "nvJitLink", "cublasLt", "cublas", "cusparse", "cusolver", "cufft", "cupti", "nccl", "cudnn", "cudnn_graph", "cudnn_ops"} {
-		found, _ := filepath.Glob(filepath.Join(p.root, "nvidia", "*", "lib", "lib"+name+".so.*"))
-		for _, path := range found {
-			_, _ = purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL) // the plugin says what it misses
-		}
-	}
-}
-
 // Open takes a device into use, that numbered ordinal if there are several GPUs. The engine is closed with
 // io.Closer. All engines of a process must be opened for the same GPUs.
 func (p *Plugin) Open(precision engine.Precision, ordinal int) (engine.Engine, error) {
@@ -195,6 +181,9 @@ func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*de
 		return nil, errors.New("xla: only GPUs compute in tf32: use f32 on the CPU")
 	}
 	p.Preload()
+	if err := p.checkUnmixed(); err != nil {
+		return nil, err
+	}
 	clients, err := openClients(p, ordinals)
 	for _, c := range clients {
 		devices = append(devices, &device{c, precision})

@@ -28,11 +28,19 @@ type Library struct {
 	handle uintptr
 }
 
-// open loads the first library there is; it stays loaded. The error is that of the first file that is
+// onlyLoaded is Linux's RTLD_NOLOAD.
+const onlyLoaded = 4
+
+// open returns the library that the process has, or loads the first there is; it stays loaded. The error is that of the first file that is
 // there and cannot be loaded, or else of the first name.
 func open(names ...string) (Library, error) {
 	runtime.LockOSThread() // the loader keeps its message for the thread that it failed on
 	defer runtime.UnlockOSThread()
+	for _, name := range names { // beside the cuBLAS 13 that an engine has loaded, the system's cuBLAS 12 is not the one in use
+		if handle, err := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_GLOBAL|onlyLoaded); err == nil && os.Getenv(EnvLibraries) == "" {
+			return Library{Path: name, handle: handle}, nil
+		}
+	}
 	var broken, absent error
 	for _, name := range names {
 		for _, path := range places(name) {
