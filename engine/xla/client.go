@@ -30,6 +30,8 @@ type compiled struct {
 	written   sync.Map // see once
 	constants sync.Map // see invocation.constant
 	firstRuns firstRuns
+	locks     locks
+	packs     sync.Mutex // see uploadPacked
 }
 
 // purpose is all that the text of a program depends on.
@@ -231,27 +233,6 @@ func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, 
 	}{client: c.client, data: unsafe.SliceData(x), kind: kind, dims: &length, dimCount: 1, semantics: semantics, device: c.device}
 	err = call(c.plugin, bufferFromHost, &args)
 	return args.buffer, args.done, err
-}
-
-// area is memory of the host.
-type area struct {
-	header
-	client handle
-	data   handle
-	size   uintptr // for lockMemory only
-	_      room
-}
-
-// lock keeps a vector where it is in the host's memory, so that the device copies without the host's help. Not all plugins can.
-func lock[E element](c *client, x []E) (unlock func()) {
-	if c.minor < lockingMinor || len(x) == 0 {
-		return func() {}
-	}
-	data := handle(unsafe.SliceData(x))
-	if err := call(c.plugin, lockMemory, &area{client: c.client, data: data, size: uintptr(len(x)) * unsafe.Sizeof(x[0])}); err != nil {
-		return func() {}
-	}
-	return func() { _ = call(c.plugin, unlockMemory, &area{client: c.client, data: data}) }
 }
 
 // download copies a buffer from the device, once it has been computed. It must be as long as dst.

@@ -45,9 +45,19 @@ func unpack[E element](p packing, x, values []E) {
 	}
 }
 
+// uploadPacked copies the trained parts of x to the device. Devices take turns where each needs a packed copy on the host.
+func uploadPacked(c *client, p packing, x []float32) (handle, error) {
+	if len(p) > 1 {
+		c.packs.Lock()
+		defer c.packs.Unlock()
+	}
+	return uploadLong(c, packed(p, x))
+}
+
 // downloadPacked copies a packed vector of the device to its places in x.
 func downloadPacked(c *client, p packing, x []float32, from handle) error {
 	values := packed(p, x)
+	defer lock(c, values)()
 	err := download(c, values, from)
 	if err == nil && len(p) > 1 {
 		unpack(p, x, values)

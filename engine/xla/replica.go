@@ -72,7 +72,7 @@ func giveGroups(replicas ...*replica) (err error) {
 		if numbers == nil {
 			numbers = groupNumbers(r.training.Groups, r.trained.size())
 		}
-		if r.groups, err = upload(r.client, numbers); err != nil {
+		if r.groups, err = uploadLong(r.client, numbers); err != nil {
 			return err
 		}
 	}
@@ -102,22 +102,30 @@ func (r *replica) take() (err error) {
 		return nil
 	}
 	r.drop()
-	send := func(x []float32) (sent handle) {
+	state := cmp.Or(r.leader, b)
+	if r.training != nil { // they go back and forth throughout a run
+		keepLocked(r.gradients, "weights", b.Weights)
+	}
+	if len(r.trained) == 1 { // otherwise packed copies travel in their place
+		keepLocked(r.gradients, "moments", host.Moments(state))
+		keepLocked(r.gradients, "averages", b.Averages)
+	}
+	send := func(p packing, x []float32) (sent handle) {
 		if err == nil {
-			sent, err = upload(r.client, x)
+			sent, err = uploadPacked(r.client, p, x)
 		}
 		return sent
 	}
-	r.buffers = send(b.Buffers)
+	r.buffers, err = upload(r.client, b.Buffers)
 	if len(r.trained) > 0 {
-		for state := range slices.Chunk(host.Moments(cmp.Or(r.leader, b)), len(b.Weights)) {
-			r.moments = append(r.moments, send(packed(r.trained, state)))
+		for moment := range slices.Chunk(host.Moments(state), len(b.Weights)) {
+			r.moments = append(r.moments, send(r.trained, moment))
 		}
 		if len(b.Averages) > 0 {
-			r.averages = send(packed(r.trained, b.Averages))
+			r.averages = send(r.trained, b.Averages)
 		}
 	}
-	r.weights = send(b.Weights)
+	r.weights = send(packing{{Hi: len(b.Weights)}}, b.Weights)
 	r.version, r.ahead = b.Version, false
 	return err
 }
@@ -137,8 +145,6 @@ func (r *replica) Fetch() (err error) {
 	if err := r.checkEarlier(); err != nil || !r.ahead || r.version != b.Version {
 		return err
 	}
-	keepLocked(r.gradients, "weights", b.Weights)
-	keepLocked(r.gradients, "moments", host.Moments(b))
 	err = download(r.client, b.Weights, r.weights)
 	for i, state := range r.moments {
 		err = errors.Join(err, downloadPacked(r.client, r.trained, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))

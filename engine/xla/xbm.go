@@ -24,7 +24,7 @@ func (x *comparison) memoryRows() (vector, error) {
 	if follows && fresh > 0 && fresh < int64(size) {
 		now, err = x.enqueue(int(stored.enqueued%int64(size)), int(fresh))
 	} else {
-		now, err = upload(x.client, append(slices.Clone(b.Memory), make([]float32, x.memory*b.Dim-len(b.Memory))...))
+		now, err = uploadLong(x.client, append(slices.Clone(b.Memory), make([]float32, x.memory*b.Dim-len(b.Memory))...))
 	}
 	x.free(stored.at)
 	*stored = storedMemory{vector{now, x.memory * b.Dim}, x.Enqueued}

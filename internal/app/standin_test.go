@@ -63,6 +63,12 @@ eval: {recall: [1]}
 		require.NoError(t, err)
 		require.Equal(t, "bf16", begun.Engine.Precision, "the run records that it takes tensor cores")
 	})
+	t.Run("weights reach the GPUs without page-locked copies", func(t *testing.T) {
+		output, err := metrix(append(train, run+"-wide", "--devices", "8", "--set", "model.width=128", "--set", "mix.level=none")...)
+		require.NoError(t, err, output)
+		const weightsMiB = 14
+		require.Less(t, slices.Max(slices.Concat(machine.Trace(t)["pool"]...)), weightsMiB)
+	})
 	t.Run("each run of a parallel sweep has its own GPU", func(t *testing.T) {
 		output, err := metrix("sweep", w.recipe, "--data", w.data, "--out", run+"-sweep", "--seeds", "2", "--parallel", "8", "--set", "mix.level=none")
 		require.NoError(t, err, output)

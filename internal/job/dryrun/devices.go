@@ -1,6 +1,8 @@
 package dryrun
 
 import (
+	"math/bits"
+
 	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -12,6 +14,22 @@ const (
 	gpuFrozenBytes  = 8
 	gpuTrainedBytes = 56
 )
+
+// What XLA's plugin for NVIDIA GPUs takes on the host, measured on the stub driver (internal/standin). Its compiler needs more for a
+// deeper network. The real driver's memory is not included.
+const (
+	pluginBytes          = 350 << 20
+	pluginBytesPerTensor = 2 << 20
+)
+
+// pluginMemory is the host memory of the plugin, given the bytes of the images that are on their way to the GPUs at a time. They pass through
+// a page-locked pool, which doubles when it is full and has gaps. Weights and gradients are locked where they are, and need no more.
+func pluginMemory(n *model.Network, images int64) []Bytes {
+	return []Bytes{
+		{"XLA's plugin", pluginBytes + pluginBytesPerTensor*int64(len(n.Params))},
+		{"page-locked buffers", 1 << bits.Len64(uint64(images+images/2))},
+	}
+}
 
 // OnGPUs completes the plan of r for workers with so many GPUs each. Memory is then the host's alone.
 func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int) error {

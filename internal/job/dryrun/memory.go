@@ -77,14 +77,17 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
 	}
 	heap = append(heap, Bytes{"opening the dataset", max(0, openingBytes*all-Total(heap))})
+	evaluated := pixels * min(2*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))
 	reserved := int64(0) // allocated but not resident; it still raises the garbage collector's heap target
 	if gpus > 0 {
-		heap = append(heap, Bytes{"images of an evaluation", pixels * min(2*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))})
+		heap = append(heap, Bytes{"images of an evaluation", evaluated})
 		reserved = 4 * int64(n.NumParams()) * int64(gpus-1) / 2 // each further GPU has room for gradients, which counts by half
 	}
 	garbage := (Total(heap) + reserved) * cli.GCPercent / 100 * 2 / 3 // a short run has none, and a long one all
 	if gpus == 0 {
 		heap = append(heap, Bytes{"activations", held * (1 + images) * activations(r, n)})
+	} else {
+		heap = append(heap, pluginMemory(n, max(evaluated, 2*held*loaded))...)
 	}
 	return append(heap, Bytes{"garbage", garbage}, Bytes{"the program", programBytes})
 }

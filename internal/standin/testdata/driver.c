@@ -1,5 +1,6 @@
 // A stand-in for NVIDIA's driver, CUDA runtime, cuBLAS and NCCL on a machine with eight H100s. Kernels do nothing, and every
 // copy to the host delivers floats of 0.25. Each launch is a line "launch PID GPU" in the file STANDIN_TRACE, unless that is empty.
+// A line "pool PID MIB" has the page-locked memory that the process has allocated so far.
 // Launches fail on the GPU whose number is in STANDIN_BROKEN, and cuInit returns the code in STANDIN_INIT.
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -18,12 +19,15 @@ static const size_t MEMORY = 80ul << 30, PAGE = 2 << 20;
 // A context is the number of its GPU plus one.
 static __thread uintptr_t context;
 
+static int report(const char *event, int value) {
+    if (!getenv("STANDIN_TRACE") || !*getenv("STANDIN_TRACE")) return 0;
+    int trace = open(getenv("STANDIN_TRACE"), O_WRONLY | O_APPEND | O_CREAT, 0600);
+    dprintf(trace, "%s %d %d\n", event, getpid(), value);
+    return close(trace);
+}
 static int launch(void) {
     if (getenv("STANDIN_BROKEN") && atoi(getenv("STANDIN_BROKEN")) == (int)context - 1) return LAUNCH_FAILED;
-    if (!*getenv("STANDIN_TRACE")) return 0;
-    int trace = open(getenv("STANDIN_TRACE"), O_WRONLY | O_APPEND | O_CREAT, 0600);
-    dprintf(trace, "launch %d %d\n", getpid(), (int)context - 1);
-    return close(trace);
+    return report("launch", (int)context - 1);
 }
 int cuLaunchKernel(void) { return launch(); }
 int cuLaunchKernelEx(void) { return launch(); }
@@ -100,7 +104,14 @@ CREATES(cuMemCreate)
 int cuMemGetInfo_v2(size_t *unused, size_t *total) { *unused = *total = MEMORY; return 0; }
 int cuMemAlloc_v2(void **address, size_t size) { *address = allocate(context, size); return 0; }
 int cuMemAddressReserve(void **address, size_t size) { return cuMemAlloc_v2(address, size); }
-int cuMemHostAlloc(void **address, size_t size) { *address = allocate(0, size); return 0; }
+// Page-locked memory is resident, whether it has been written or not.
+static void makeResident(char *address, size_t size) {
+    for (size_t at = 0; at < size; at += 4096) __sync_fetch_and_or(address + at, 0);
+}
+int cuMemHostAlloc(void **address, size_t size) {
+    makeResident(*address = allocate(0, size), size);
+    return report("pool", used[0] >> 20);
+}
 int cuModuleGetGlobal_v2(void **address, size_t *size) {
     if (size) *size = PAGE;
     return cuMemAlloc_v2(address, PAGE);
@@ -123,6 +134,7 @@ int cuMemHostRegister_v2(void *address, size_t size) {
     if (unused == PINS) code = OUT_OF_MEMORY;
     if (!code) pins[unused] = (struct pin){address, size};
     pthread_mutex_unlock(&pinning);
+    if (!code) makeResident(address, size);
     return code;
 }
 int cuMemHostUnregister(void *address) {

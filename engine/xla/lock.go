@@ -1,0 +1,78 @@
+package xla
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"unsafe"
+)
+
+// XLA's plugin for GPUs copies other memory than page-locked one through a staging buffer of its whole size. Those buffers come from a
+// page-locked pool that never shrinks. So long vectors are locked where they are, and devices copy them without the host's help.
+
+// area is memory of the host.
+type area struct {
+	header
+	client handle
+	data   handle
+	size   uintptr // for lockMemory only
+	_      room
+}
+
+// locks are the page-locked vectors of a plugin's devices. One lock serves all devices, and the driver refuses a second one.
+type locks struct {
+	mu    sync.Mutex
+	areas []*lockedArea
+}
+
+// lockedArea is one of them.
+type lockedArea struct {
+	data  handle
+	size  uintptr
+	users int
+}
+
+func (a *lockedArea) contains(data handle, size uintptr) bool {
+	return uintptr(a.data) <= uintptr(data) && uintptr(data)+size <= uintptr(a.data)+a.size
+}
+
+// lock page-locks a vector, unless it is part of one that is locked, until all who asked have called unlock. Not all plugins can.
+func lock[E element](c *client, x []E) (unlock func()) {
+	if c.minor < lockingMinor || len(x) == 0 {
+		return func() {}
+	}
+	data, size := handle(unsafe.SliceData(x)), uintptr(len(x))*unsafe.Sizeof(x[0])
+	l := &c.locks
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.areas, func(a *lockedArea) bool { return a.contains(data, size) })
+	if i < 0 {
+		if err := call(c.plugin, lockMemory, &area{client: c.client, data: data, size: size}); err != nil {
+			return func() {}
+		}
+		i = len(l.areas)
+		l.areas = append(l.areas, &lockedArea{data: data, size: size})
+	}
+	a := l.areas[i]
+	a.users++
+	return sync.OnceFunc(func() { c.release(a) })
+}
+
+// release unlocks an area if this was its last user.
+func (c *client) release(a *lockedArea) {
+	l := &c.locks
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a.users--
+	if a.users == 0 {
+		l.areas = slices.DeleteFunc(l.areas, func(other *lockedArea) bool { return other == a })
+		_ = call(c.plugin, unlockMemory, &area{client: c.client, data: a.data})
+	}
+}
+
+// uploadLong is upload without a staging buffer, for vectors as long as the weights. It waits for the copy.
+func uploadLong[E element](c *client, x []E) (handle, error) {
+	defer lock(c, x)()
+	sent, done, err := lend(c, x)
+	return sent, cmp.Or(err, c.await(done))
+}
