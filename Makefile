@@ -125,8 +125,8 @@ kube-test: ## train on the cluster of the kubectl context CONTEXT while pods and
 upgrade-check: ## replace the coordinators of the previous release (or of the commit FROM) by these while a run goes on
 	@scripts/upgrade-check.sh
 
-images: ## build the container images with docker or buildah; IMAGES="coordinator worker worker-gpu"
-	@scripts/images.sh
+images: ## build the container images with docker or buildah; IMAGES="coordinator worker worker-gpu"; CUDA=12 or 13
+	@scripts/images.sh $(if $(CUDA),--build-arg CUDA=$(CUDA))
 
 release: export METRIX_SETUP_PIP = yes
 release: setup ## write an archive and a wheel to bin/release; needs micromamba, or PLATFORM=linux/arm64 or darwin/arm64

@@ -46,8 +46,8 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if err != nil {
 		return nil, err
 	}
-	if at.Unused != "" {
-		said.Note(at.Unused)
+	if note := at.Note(); note != "" {
+		said.Note(note)
 	}
 	e := &Embedder{network: n, engines: all, notes: said, free: make(chan struct{}, 1)}
 	e.free <- struct{}{}

@@ -22,16 +22,33 @@ default_prefix() {
     fi
 }
 
-# default_cuda prints 13 for the GPUs of compute capability 10 and 11, on which the cuBLAS of CUDA 12 is unsafe. CUDA 12 needs no recent driver.
-default_cuda() {
-    local capabilities
-    capabilities=$(timeout 60 nvidia-smi --query-gpu=compute_cap --format=csv,noheader 2>/dev/null) || true
-    if grep -q '^1[01]\.' <<<"$capabilities"; then echo 13; else echo 12; fi
+# choose_cuda sets cuda to the major version for this machine. CUDA 12 needs no recent driver, but its cuBLAS is unsafe on compute
+# capability 10 and 11. Without a GPU, as on a login node, the version that is installed stays.
+choose_cuda() {
+    local gpus unsafe driver
+    gpus=$(timeout 60 nvidia-smi --query-gpu=compute_cap,driver_version --format=csv,noheader 2>/dev/null) || gpus=
+    unsafe=$(grep -m 1 '^1[01]\.' <<<"$gpus") || true
+    driver=$(sed -nE 's/.*, ([0-9]+)\..*/\1/p' <<<"$unsafe")
+    if [ -n "${CUDA:-}" ]; then
+        cuda=$CUDA
+        [ -z "$unsafe" ] || [ "$cuda" != 12 ] || say "warning: the cuBLAS of CUDA 12 can silently corrupt results on this GPU; CUDA=13 does not"
+    elif [ -n "$unsafe" ]; then
+        cuda=13
+        [ "${driver:-580}" -ge 580 ] || fail "this GPU needs CUDA 13, because the cuBLAS of CUDA 12 can silently corrupt its results," \
+            "but its driver is of version $driver. Update the driver to 580, or install NVIDIA's package cuda-compat and give CUDA=13"
+    elif [ -n "$gpus" ]; then
+        cuda=12
+    else
+        cuda=$(sed -nE 's/^jax-cuda([0-9]+)-.*/\1/p' "$folder/bin/xla/packages.txt" 2>/dev/null) || true
+        cuda=${cuda:-12}
+        say "nvidia-smi lists no GPU here, so this installs CUDA $cuda; a B200, GB200 or B300 needs CUDA=13"
+    fi
 }
 
 # install_plugin replaces the folder xla only when all packages have arrived.
 install_plugin() {
-    local cuda=${CUDA:-$(default_cuda)} python=${PYTHON:-python3} packages
+    local cuda python=${PYTHON:-python3} packages
+    choose_cuda
     packages=$(sed -n "s/^cuda$cuda //p" deploy/gpu-packages.txt)
     [ -n "$packages" ] || fail "CUDA is '$cuda'; it must be 12 or 13"
     if [ "$packages" = "$(cat "$folder/bin/xla/packages.txt" 2>/dev/null)" ]; then

@@ -1,6 +1,7 @@
 # The worker and the metrix command for NVIDIA GPUs, with XLA's plugin and the CUDA libraries that it needs. The driver comes
 # from the node. Building needs no GPU. Build from the repository's root:
-#   docker build -f deploy/docker/worker-gpu.Dockerfile -t metrix-worker-gpu:dev .
+#   DOCKER_BUILDKIT=1 docker build -f deploy/docker/worker-gpu.Dockerfile -t metrix-worker-gpu:dev .
+# A B200, GB200 or B300 needs --build-arg CUDA=13, because the cuBLAS of CUDA 12 can silently corrupt its results.
 FROM golang:1.26-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libdnnl-dev
 ARG LDFLAGS
@@ -11,8 +12,10 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache
  && sh engine/onednn/shim/build.sh /out/libmetrix_onednn.so
 
 FROM python:3.12-slim-bookworm AS plugin
+ARG CUDA=12
 COPY deploy/gpu-packages.txt .
-RUN sed -n 's/^cuda12 //p' gpu-packages.txt >packages.txt \
+RUN sed -n "s/^cuda$CUDA //p" gpu-packages.txt >packages.txt \
+ && { [ -s packages.txt ] || { echo "CUDA is '$CUDA'; it must be 12 or 13" >&2; exit 1; }; } \
  && pip install --no-cache-dir --require-hashes --target /xla -r packages.txt
 
 FROM debian:bookworm-slim

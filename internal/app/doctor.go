@@ -179,6 +179,9 @@ func printDoctor(out io.Writer, r *engines.Report) error {
 	if r.Device != "" {
 		line("device", "%s", r.Device)
 	}
+	if r.Hazard != "" {
+		line("warning", "%s", r.Hazard)
+	}
 	if err := w.Flush(); err != nil {
 		return err
 	}

@@ -77,8 +77,8 @@ func (o *encoding) thresholdFlag(f *pflag.FlagSet) {
 // sayPlacement names the engine and the device on standard error, since standard output is for the results.
 func sayPlacement(cmd *cobra.Command, at engines.Placement) {
 	warn(cmd, at.String())
-	if at.Unused != "" {
-		warn(cmd, "Note: "+at.Unused)
+	if note := at.Note(); note != "" {
+		warn(cmd, "Note: "+note)
 	}
 }
 

@@ -32,6 +32,8 @@ type Report struct {
 	Used  string `json:"used,omitempty"`
 	// Device is what Used computes on.
 	Device string `json:"device,omitempty"`
+	// Hazard is that of its Placement.
+	Hazard string `json:"hazard,omitempty"`
 }
 
 // Program is this binary.
@@ -102,6 +104,7 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	if eng.Name() == "xla" && tried != nil {
 		return r, errors.Join(tried, Close(eng))
 	}
-	r.Used, r.Device = eng.Name(), placed(eng.Name(), e.Precision, device).Device()
+	at := placed(eng.Name(), e.Precision, device)
+	r.Used, r.Device, r.Hazard = eng.Name(), at.Device(), at.Hazard
 	return r, Close(eng)
 }

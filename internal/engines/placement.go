@@ -1,11 +1,13 @@
 package engines
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/engine/cuda"
@@ -15,10 +17,11 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The two sentences of a Placement begin with these words, by which a supervisor finds them in the log of its worker.
+// The sentences of a Placement begin with these words, by which a supervisor finds them in the log of its worker.
 const (
-	Computing = "computing on "
-	NoGPU     = "no GPU is used"
+	Computing  = "computing on "
+	NoGPU      = "no GPU is used"
+	Corrupting = "results can be silently corrupted"
 )
 
 // Placement says where an engine computes.
@@ -27,17 +30,27 @@ type Placement struct {
 	GPUs              []int // by their numbers among the visible ones; none on the CPU
 	// Unused says why GPUs are not used, and what to do. It is empty if they are used, or if there are none.
 	Unused string
+	// Hazard says why the GPUs' libraries cannot be trusted, and what to install. It is empty if they can.
+	Hazard string
 }
+
+// Note is what a user must be told beside the device; empty if there is nothing.
+func (p Placement) Note() string { return cmp.Or(p.Unused, p.Hazard) }
 
 // IsGPU reports whether the engine of a name computes on GPUs here.
 func IsGPU(name string) bool { return name == "cuda" || name == "xla" && Accelerated() }
 
 // placed is the Placement of an engine that was opened for some devices.
 func placed(name, precision string, devices ...int) Placement {
+	p := Placement{Engine: name, Precision: precision}
 	if !IsGPU(name) {
-		devices = nil
+		return p
 	}
-	return Placement{Engine: name, Precision: precision, GPUs: devices}
+	p.GPUs = devices
+	if slices.ContainsFunc(probe.Devices(), hasTensorMemory) {
+		p.Hazard = cuBLASHazard(probe.Look())
+	}
+	return p
 }
 
 // Device names the CPU, or the GPUs and their model.
@@ -67,8 +80,8 @@ func (p Placement) String() string {
 // Log writes both sentences to the log of a worker.
 func (p Placement) Log(log *slog.Logger) {
 	log.Info(p.String())
-	if p.Unused != "" {
-		log.Warn(p.Unused)
+	if note := p.Note(); note != "" {
+		log.Warn(note)
 	}
 }
 

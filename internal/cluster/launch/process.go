@@ -88,7 +88,7 @@ type tailWriter struct {
 var unsavedStep = regexp.MustCompile(` unsaved_step=(\d{1,18}) `)
 
 // placement matches the quoted messages in which a worker says where it computes.
-var placement = regexp.MustCompile(` msg=("(?:` + engines.Computing + `|` + engines.NoGPU + `)(?:[^"\\]|\\.)*")`)
+var placement = regexp.MustCompile(` msg=("(?:` + engines.Computing + `|` + engines.NoGPU + `|` + engines.Corrupting + `)(?:[^"\\]|\\.)*")`)
 
 func (t *tailWriter) Write(b []byte) (int, error) {
 	_, _ = t.to.Write(b) // a full disk must not end the process, which a broken pipe would

@@ -122,7 +122,7 @@ func (w *workers) relay(text string) {
 	if again || slices.Contains(w.run.Told, text) {
 		return
 	}
-	if strings.HasPrefix(text, engines.NoGPU) {
+	if !strings.HasPrefix(text, engines.Computing) {
 		w.note("Note: " + text)
 	} else if !w.quiet {
 		w.note(text)
