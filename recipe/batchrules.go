@@ -14,12 +14,28 @@ func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unl
 // rows do, and no worker can have less.
 const cachedShards = 4
 
-// fittedBase is the batch of the first file, with no more classes than there are.
+// fittedBase is the batch of the first file, with no more classes than there are. Shards that the smaller batch has by default are
+// taken to be meant for it.
 func (s *resolution) fittedBase() Batch {
-	b, classes := s.base.Batch, s.trainingClasses()
+	b, classes := s.baseBatch(), s.trainingClasses()
 	if classes == 0 || classes >= b.Classes {
 		return b
 	}
+	if b.Shards == 0 {
+		return s.fitBatch(b, classes)
+	}
+	usual := b
+	usual.Shards = 0
+	usual = s.fitBatch(usual, classes)
+	usual.Shards = s.defaultShardsOf(usual)
+	if usual.Shards == b.Shards {
+		return usual
+	}
+	return s.fitBatch(b, classes)
+}
+
+// fitBatch is smallerBatch, with classes that fill the default shards of cached features.
+func (s *resolution) fitBatch(b Batch, classes int) Batch {
 	if s.KeepsFeatures() && b.Shards == 0 && b.Micro == 0 {
 		classes -= classes % min(classes, cachedShards)
 	}
@@ -64,11 +80,7 @@ func (s *resolution) baseRows() int {
 
 // baseIsTooLarge reports whether the data has lowered the batch of the first file, and that has a value for a key.
 func (s *resolution) baseIsTooLarge(key string) bool {
-	return s.fittedBase().Classes < s.base.Batch.Classes && s.value(key) == s.base.value(key)
-}
-
-func (s *resolution) baseShardsShrink(key string) bool {
-	return s.inBase(key) && s.baseIsTooLarge(key)
+	return s.fittedBase().Classes < s.baseBatch().Classes && s.value(key) == s.base.value(key)
 }
 
 func (s *resolution) fitBase(key string) {
@@ -79,9 +91,7 @@ func (s *resolution) fitBase(key string) {
 	case "batch.shards":
 		s.Batch.Shards = b.Shards
 	default:
-		if s.inBase(key) {
-			s.remarks[key] = s.smallerThan(s.Batch.Classes)
-		}
+		s.remarkIfStated(key, s.smallerThan(s.Batch.Classes))
 		s.Batch.Classes = b.Classes
 	}
 }
@@ -111,7 +121,8 @@ func (s *resolution) smallerThan(classes int) string {
 func (s *resolution) otherBatch() bool {
 	b, base := s.Batch, s.base.Batch
 	limited := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
-	return b.Classes != base.Classes || b.Images != base.Images || limited
+	followsData := s.searchesManyClasses("") || s.tunesOnSmallClasses("")
+	return b.Classes != base.Classes || b.Images != base.Images || limited || followsData
 }
 
 // divides reports whether the batch can be cut into so many shards.
@@ -194,6 +205,15 @@ const (
 func (s *resolution) defaultShards() int {
 	shards, _ := s.usualShards()
 	return shards
+}
+
+// defaultShardsOf is defaultShards for another batch.
+func (s *resolution) defaultShardsOf(b Batch) int {
+	other := *s
+	other.Recipe = new(*s.Recipe)
+	other.Batch = b
+	other.Batch.GradientCache = s.Batch.GradientCache
+	return other.defaultShards()
 }
 
 func (s *resolution) shardsOrigin(string) string {

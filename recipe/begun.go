@@ -39,6 +39,7 @@ func (s *resolution) pinBegun() (err error) {
 
 // decidedAtStart lists stated keys whose values the facts at the start of the run have replaced. These are not measured again.
 func (s *resolution) decidedAtStart(begun *Recipe) (keys []string) {
+	s.keepBegunParams(begun)
 	inFile := func(key string) {
 		if s.statedBy(fromFile, key) {
 			keys = append(keys, key)

@@ -105,7 +105,7 @@ func (s *resolution) imagesAreElsewhere() bool {
 // squeezes decides data.fit auto, and says why. The model of an earlier run keeps its preprocessing.
 func (s *resolution) squeezes(key string) bool {
 	ofMetrix := s.initial != nil && !s.published()
-	if s.auto[key] == "" || s.Data.Fit == dataset.FitSqueeze || s.Data.Width > 0 || ofMetrix {
+	if !s.isAuto(key) || s.Data.Fit == dataset.FitSqueeze || s.Data.Width > 0 || ofMetrix {
 		return false
 	}
 	return s.areElongated(key)

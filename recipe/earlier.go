@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipes"
 )
 
@@ -149,6 +150,28 @@ func (s *resolution) replacedParams() map[string]float64 {
 		maps.Copy(params, p.values)
 	}
 	return params
+}
+
+// keepBegunParams lets a run go on that began when a layer with a loss's name and parameters dropped all that stood beside no name.
+func (s *resolution) keepBegunParams(begun *Recipe) {
+	merged := map[string]float64{}
+	form := ""
+	for _, p := range s.params {
+		if len(p.values) == 0 || p.form != "" && p.form != form {
+			clear(merged)
+		}
+		form = cmp.Or(p.form, form)
+		if p.form == "" || p.form == s.Loss.Form {
+			maps.Copy(merged, p.values)
+		}
+	}
+	loss, _ := metrix.Find(begun.Loss.Form)
+	resolved := map[string]float64{}
+	maps.Copy(resolved, loss.Preferred)
+	maps.Copy(resolved, merged)
+	if s.Version == 5 && maps.Equal(resolved, begun.Loss.Params) {
+		s.Loss.Params = merged
+	}
 }
 
 // rowsOfLastFile is the batch size for which the value of a key was chosen, where the values of all files follow the batch.

@@ -30,6 +30,7 @@ func worlds() []world {
 		{name: "photographs", classes: 500, images: 9, aspect: 1.3},
 		{name: "few wide classes", classes: 11, images: 500, aspect: 3},
 		{name: "a pack on GPUs", classes: 5000, images: 3, aspect: 1, gpus: true, pack: map[string]string{"data.store": "64", "data.decoder": "go", "data.exif_rotation": `"off"`}},
+		{name: "small classes", classes: 900, images: 3, aspect: 1},
 		{name: "from a fine-tuned run", classes: 40, images: 20, aspect: 2, from: "runs/tuned"},
 		{name: "from a run from scratch", classes: 40, images: 20, aspect: 1, from: "runs/scratch"},
 	}
@@ -182,14 +183,19 @@ func (c scene) outcome() string {
 	return string(r.Canonical())
 }
 
-// scenes draws valid commands: each recipe in some worlds, with up to three overrides. METRIX_LAW_ROUNDS=n in the environment draws n times as many.
-func scenes(t *testing.T, draw *random.Rand) (all []scene) {
+// lawRounds is 1. METRIX_LAW_ROUNDS=n in the environment draws n times as many commands.
+func lawRounds() int {
 	rounds := 1
 	_, _ = fmt.Sscan(os.Getenv("METRIX_LAW_ROUNDS"), &rounds)
+	return rounds
+}
+
+// scenes draws valid commands: each recipe in some worlds, with up to three overrides.
+func scenes(t *testing.T, draw *random.Rand) (all []scene) {
 	for _, path := range lawRecipes(t) {
 		files, err := load(path)
 		require.NoError(t, err)
-		for range rounds {
+		for range lawRounds() {
 			w := worlds()[draw.IntN(len(worlds()))]
 			c := scene{input{path: path, files: files, facts: w.facts(t)}, w.name}
 			for range draw.IntN(4) {
@@ -311,7 +317,7 @@ func TestAResumedRunTakesAnOverrideOrRefusesItByName(t *testing.T) {
 }
 
 func TestARunResumesWithAModelThatFromHasReplaced(t *testing.T) {
-	known, set := worlds()[3].facts(t), []string{"model.pretrained=a/resnet"}
+	known, set := worlds()[4].facts(t), []string{"model.pretrained=a/resnet"}
 	begun, _, _, err := Resolve("finetune", set, known)
 	require.NoError(t, err)
 	known.Begun = begun

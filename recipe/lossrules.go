@@ -16,8 +16,8 @@ func (s *resolution) loss() metrix.Row {
 }
 
 // tunesMultiSimilarity reports whether the hyperparameters were written for multi-similarity, as commands for earlier releases have them.
-func (s *resolution) tunesMultiSimilarity(key string) bool {
-	ownParams := s.inBase(key) && s.inBase("loss.params")
+func (s *resolution) tunesMultiSimilarity(string) bool {
+	ownParams := s.base.Loss.Form == "supcon" && maps.Equal(s.base.Loss.Params, s.Loss.Params) // a mistake, which validation reports
 	if s.Loss.Form != "supcon" || ownParams {
 		return false
 	}

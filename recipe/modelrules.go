@@ -14,7 +14,7 @@ import (
 
 // The rules about the initial model, the trunk and the head.
 
-// findModel asks for the facts of the initial model, unless the first file is resolved for it already.
+// findModel asks for the facts of the initial model, unless the first file is a resolved recipe for it.
 func (s *resolution) findModel(string) {
 	from := s.facts.From
 	s.Model.Pretrained = cmp.Or(from, s.Model.Pretrained)
@@ -38,7 +38,7 @@ func (s *resolution) findModel(string) {
 	s.fineTunes = from == "" || !m.Checkpoint || m.Recipe.Model.Pretrained != ""
 }
 
-// baseHasModel reports whether the first file identifies the initial model, so that its files are not needed to resolve the recipe.
+// baseHasModel reports whether the first file has all that the initial model's files would say.
 func (s *resolution) baseHasModel() bool {
 	m, base := s.Model, s.base.Model
 	return s.baseModel && s.facts.Settled(base.Pretrained) && s.facts.Settled(m.Pretrained) && (m.Parent != "" || m.Pretrained == base.Pretrained)
@@ -48,7 +48,7 @@ func (s *resolution) baseHasModel() bool {
 func (s *resolution) closeGaps() error {
 	var notes []string
 	for _, gap := range s.initial.Gaps {
-		if slices.ContainsFunc(gap.Keys, func(key string) bool { return !s.stated(key) }) {
+		if slices.ContainsFunc(gap.Keys, s.isOpen) {
 			return gap.Err
 		}
 		if gap.Note != "" {

@@ -2,6 +2,7 @@ package recipe
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 
@@ -30,11 +31,31 @@ type input struct {
 	set   []string
 	facts facts.All[Recipe]
 	fill  Completer // may be nil
+
+	beganOnSmallClasses bool // is assumed of the run that is resumed, whose classes are not counted again
 }
 
 // resolve is the resolver: it stacks the layers, pins what a begun run or an earlier version has decided, and applies the rules. It reads
 // and writes nothing, so equal layers and equal facts give equal recipes.
+//
+// The values of the first file are scaled from its batch, whose default follows the sizes of the classes. A resumed run may have begun
+// with either default.
 func (in input) resolve() (*resolution, error) {
+	s, err := in.resolveOnce()
+	if in.facts.Begun == nil || err == nil && s.continuesBegun() {
+		return s, err
+	}
+	in.beganOnSmallClasses = true
+	other, otherErr := in.resolveOnce()
+	if otherErr == nil && other.continuesBegun() {
+		return other, nil
+	}
+	return s, err
+}
+
+func (s *resolution) continuesBegun() bool { return len(s.Hindrances(s.facts.Begun)) == 0 }
+
+func (in input) resolveOnce() (*resolution, error) {
 	s, err := in.stack(in.files)
 	if err != nil {
 		return nil, err
@@ -68,6 +89,7 @@ func (in input) resolve() (*resolution, error) {
 // stack puts the files and then the overrides one above the other, and settles the version.
 func (in input) stack(files []layer) (*resolution, error) {
 	s := newResolution(in.facts)
+	s.beganOnSmallClasses = in.beganOnSmallClasses
 	for i, l := range files {
 		if err := s.apply(l, fromFile); err != nil {
 			return nil, err
@@ -110,11 +132,12 @@ type resolution struct {
 	layers     int
 	statements map[string]statement
 	params     []statedParams
-	base       Recipe // after the first file, without any rule
-	writtenOut bool   // the first file sets every key, as a run's recipe.yaml does
-	baseModel  bool   // it identifies its initial model
-	filesRows  int    // the batch size after the last file
-	resized    bool   // the overrides have changed that
+	base       Recipe            // after the first file, without any rule
+	writtenOut bool              // the first file sets every key, as a run's recipe.yaml does
+	baseModel  bool              // it has all that its initial model would give
+	baseKeys   map[string]string // that it sets, with their places
+	filesRows  int               // the batch size after the last file
+	resized    bool              // the overrides have changed that
 
 	fixed        map[string]bool       // keys that no rule may change
 	pins         []pin                 // of an earlier version
@@ -126,6 +149,8 @@ type resolution struct {
 	fineTunes   bool                 // the run begins from a pretrained model
 	sizes       *[]int               // of the training classes; nil until they are counted
 	weightScale *float64             // nil until it is measured
+
+	beganOnSmallClasses bool // see input
 
 	reasons map[string]string // for each key that a rule has set, its origin
 	remarks map[string]string // what the rules have to tell the user, by key
@@ -154,7 +179,8 @@ func newResolution(known facts.All[Recipe]) *resolution {
 func (s *resolution) keepBase() {
 	s.base = *s.Recipe
 	s.writtenOut = s.isComplete()
-	s.baseModel = s.writtenOut || s.stated("model.parent")
+	s.baseModel = s.writtenOut
+	s.baseKeys = maps.Clone(s.given)
 	if s.writtenOut && s.possibleSearch() != s.Model.Search { // Parse must return what Canonical has written
 		s.fixed["model.search"] = true
 	}
@@ -176,7 +202,7 @@ func (s *resolution) decide() {
 	}
 }
 
-// reaches reports whether a rule may set a key. This is the only place where it matters whether a key was written.
+// reaches reports whether a rule may set a key.
 func (s *resolution) reaches(r rule, key string, pinned bool) bool {
 	switch {
 	case s.fixed[key]:
@@ -230,7 +256,3 @@ func (s *resolution) assign(key, value, where string) {
 	}
 	s.fail(err)
 }
-
-// allows reports whether a key has a value or can still get it. Of two keys whose defaults depend on each other, the first asks this
-// about the second, whose default then follows.
-func (s *resolution) allows(key, value string) bool { return !s.stated(key) || s.value(key) == value }

@@ -11,8 +11,9 @@ import (
 
 // A key's constant default is declared with its field. Everything else that decides a value is a row of rules.
 //
-// A rule reads facts, the first file, and the values of keys that have no row below it. It never asks whether or where a key was
-// written. That is why stating a resolved value changes nothing, and why --set equals a file (docs/concepts/resolving.md).
+// A rule reads facts, the first file, and the values of keys that have no row below it. What else it may know about the layers is in
+// layerqueries.go: whether a value is still open, and for which batch it was chosen. No rule can tell an override from a file that
+// extends the recipe. laws_test.go and firstfile_test.go check the laws of docs/concepts/resolving.md.
 
 // reach says which values a rule may replace.
 type reach int
@@ -127,10 +128,11 @@ func rules() []rule {
 			set: func(s R, _ string) { s.Model.Search = s.possibleSearch() }, change: "cut to what the run can do", because: R.whyLessSearch},
 
 		// The size of the batch.
-		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("2")},
-		{key: "batch.images", value: "2", when: whenSmallClasses, applies: R.tunesOnSmallClasses, set: to("2")},
+		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: R.takePairs},
+		{key: "batch.images", value: "2", when: whenSmallClasses, applies: R.tunesOnSmallClasses, set: R.takePairs},
 		{key: "batch.classes", value: "128", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("128")},
-		{key: "batch.classes", value: "32", when: whenSmallClasses + "; and `batch.images` is 2", applies: R.tunesOnPairs, set: to("32")},
+		{key: "batch.classes", value: "32", when: whenSmallClasses + "; and `batch.images` is 2", applies: R.tunesOnPairs,
+			set: func(s R, _ string) { s.Batch.Classes = pairClasses }},
 		{key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses, reach: ofBase,
 			applies: R.baseIsTooLarge, set: R.fitBase, from: R.dataOrigin, change: fitted},
 		{key: "batch.classes", value: "as many as there are", when: whenFewClasses, reach: everyValue,
@@ -148,7 +150,8 @@ func rules() []rule {
 			applies: R.microDoesNotFit, set: R.fitMicro, change: "lowered to divide the batch", because: R.whyDivide},
 		{key: "batch.gradient_cache", value: "`on`", when: whenMicro, applies: micro, set: to("on")},
 		{key: "batch.shards", value: "[as few as keep the hardware busy](../concepts/resolving.md#the-default-shards)", when: always, set: func(s R, _ string) { s.Batch.Shards = s.defaultShards() }, from: R.shardsOrigin},
-		{key: "batch.shards", value: "lowered with the batch", when: whenFewClasses, reach: ofBase, applies: R.baseShardsShrink, set: R.fitBase, change: fitted},
+		{key: "batch.shards", value: "lowered with the batch", when: whenFewClasses + ", and the value is not the default for that batch", reach: ofBase,
+			applies: R.baseIsTooLarge, set: R.fitBase, change: fitted},
 		{key: "batch.shards", value: "as many as keep at least the classes that a shard of the first file has", when: whenLarger, reach: ofBase,
 			applies: R.grows, set: R.scaleShards, change: scaled},
 		{key: "batch.shards", value: "the batch size divided by `batch.micro`", when: "`batch.micro` differs from that of the first file", reach: ofBase,

@@ -55,19 +55,6 @@ func (s *resolution) growth(key string) float64 {
 
 func (s *resolution) grows(key string) bool { return s.growth(key) > 1 }
 
-// rowsOfLayer is the batch size for which the value of a key was chosen. What extends the first file is for the run's own batch.
-func (s *resolution) rowsOfLayer(key string) int {
-	switch {
-	case !s.scaled():
-		return s.rows()
-	case !s.stated(key):
-		return s.Optimizer.LRBatchSize
-	case s.inBase(key):
-		return s.base.rows()
-	}
-	return s.rows()
-}
-
 // length is the section train for the rules. A run may be resumed with another one, which must not move other keys.
 func (s *resolution) length() Train {
 	if begun := s.facts.Begun; begun != nil {
@@ -166,11 +153,10 @@ func (s *resolution) limitWarmup(string) {
 // keeps the statistics of batch norm, the mixup partners and the memory of a shard about as they were.
 func (s *resolution) scaleShards(key string) {
 	b := &s.Batch
-	statement, stated := s.statements[key]
-	if !stated || b.Micro > 0 {
+	if s.isOpen(key) || b.Micro > 0 {
 		return
 	}
-	if shards := s.shardsOf(max(1, b.Classes*b.Shards/statement.classes), 1); shards > b.Shards {
+	if shards := s.shardsOf(max(1, b.Classes*b.Shards/s.classesOfLayer(key)), 1); shards > b.Shards {
 		b.Shards = shards
 	}
 }
@@ -182,7 +168,7 @@ func (s *resolution) needsMoreDraws(key string) bool {
 // levelNeedsMoreDraws is needsMoreDraws for a level's own value. One that comes from mix.per has been scaled there.
 func (s *resolution) levelNeedsMoreDraws(key string) bool {
 	level, _ := levelOf(key)
-	return s.stated(key) && s.grows(key) && s.drawsPerStep(s.Mix.levels()[level])
+	return !s.isOpen(key) && s.grows(key) && s.drawsPerStep(s.Mix.levels()[level])
 }
 
 // drawsPerStep reports whether a level would gain from a draw for each class. Mixes within a class are no Metrix.

@@ -58,6 +58,14 @@ func (s *resolution) tunesOnSmallClasses(key string) bool {
 	return sizes[len(sizes)/2] < usualImages
 }
 
+// The default batch on small classes.
+const (
+	pairClasses = 32
+	pairImages  = 2
+)
+
+func (s *resolution) takePairs(string) { s.Batch.Images = pairImages }
+
 func (s *resolution) tunesOnPairs(key string) bool {
-	return s.Batch.Images == 2 && s.tunesOnSmallClasses(key)
+	return s.Batch.Images == pairImages && s.tunesOnSmallClasses(key)
 }

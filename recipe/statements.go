@@ -1,9 +1,10 @@
 package recipe
 
 import (
-	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/metrixml/metrix/metrix"
 )
 
 // layerKind is the kind of layer that has set a key. No rule looks at it; notes and the pins of earlier versions do.
@@ -25,6 +26,7 @@ type statement struct {
 // statedParams are the hyperparameters of the loss in one layer.
 type statedParams struct {
 	values   map[string]float64
+	source   layerKind
 	form     string // the loss that the layer names beside them, or empty
 	override bool   // it is --set loss.params.NAME
 }
@@ -46,7 +48,7 @@ func (s *resolution) apply(l layer, from layerKind) error {
 		s.params = nil
 	}
 	if slices.Contains(s.touched, "loss.params") {
-		p := statedParams{values: s.Loss.Params, override: from != fromFile && l.whole == ""}
+		p := statedParams{values: s.Loss.Params, source: from, override: from != fromFile && l.whole == ""}
 		if slices.Contains(s.touched, "loss.form") {
 			p.form = s.Loss.Form
 		}
@@ -55,20 +57,36 @@ func (s *resolution) apply(l layer, from layerKind) error {
 	return nil
 }
 
-// mergeParams joins the hyperparameters of the loss of all layers, name by name. An empty mapping clears them. So does a layer that
-// names a new loss with its parameters. Those that stand beside the name of another loss are dropped.
+// mergeParams joins the hyperparameters of the loss of all layers, name by name. An empty mapping clears them. A layer that names a loss
+// with its parameters drops the earlier ones that are not for that loss; in this, all overrides count as one layer.
 func (s *resolution) mergeParams() map[string]float64 {
-	merged, form := map[string]float64{}, ""
+	var kept []statedParams
 	for _, p := range s.params {
-		if len(p.values) == 0 || p.form != "" && p.form != form {
-			clear(merged)
-		}
-		form = cmp.Or(p.form, form)
+		kept = slices.DeleteFunc(kept, func(earlier statedParams) bool {
+			form := p.form
+			if p.source == fromOverride && earlier.source == fromFile && s.statedBy(fromOverride, "loss.form") {
+				form = s.Loss.Form
+			}
+			return len(p.values) == 0 || form != "" && !earlier.areFor(form)
+		})
+		kept = append(kept, p)
+	}
+	merged := map[string]float64{}
+	for _, p := range kept {
 		if p.form == "" || p.form == s.Loss.Form {
 			maps.Copy(merged, p.values)
 		}
 	}
 	return merged
+}
+
+// areFor reports whether the hyperparameters stand beside the name of a loss, or beside no name and fit that loss.
+func (p statedParams) areFor(form string) bool {
+	if p.form != "" {
+		return p.form == form
+	}
+	_, err := metrix.NewForm(form, p.values)
+	return err == nil
 }
 
 // stated reports whether a layer has set a key.

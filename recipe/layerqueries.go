@@ -1,0 +1,59 @@
+package recipe
+
+// This file has all that rules may ask about the layers, beside the values of the first file. The answers are the same for an override
+// and for a file that extends the recipe.
+
+// isOpen reports whether no layer has given a key a value.
+func (s *resolution) isOpen(key string) bool { return !s.stated(key) }
+
+// isAuto reports whether a layer has given a key the value auto.
+func (s *resolution) isAuto(key string) bool { return s.auto[key] != "" }
+
+// allows reports whether a key has a value or can still get it. Of two keys whose defaults depend on each other, the first asks this
+// about the second, whose default then follows.
+func (s *resolution) allows(key, value string) bool { return s.isOpen(key) || s.value(key) == value }
+
+// remarkIfStated leaves a note for a user who has set a key.
+func (s *resolution) remarkIfStated(key, note string) {
+	if s.stated(key) {
+		s.remarks[key] = note
+	}
+}
+
+// baseBatch is the batch of the first file. What that leaves out has its default for the data, so stating a default does not move it.
+func (s *resolution) baseBatch() Batch {
+	b := s.base.Batch
+	small := s.beganOnSmallClasses || s.tunesOnSmallClasses("")
+	if s.Version < 5 || !small {
+		return b
+	}
+	if s.baseKeys["batch.images"] == "" {
+		b.Images = pairImages
+	}
+	if s.baseKeys["batch.classes"] == "" && b.Images == pairImages {
+		b.Classes = pairClasses
+	}
+	return b
+}
+
+// rowsOfLayer is the batch size for which the value of a key was chosen. What extends the first file is for the run's own batch.
+func (s *resolution) rowsOfLayer(key string) int {
+	switch {
+	case !s.scaled():
+		return s.rows()
+	case s.isOpen(key):
+		return s.Optimizer.LRBatchSize
+	case s.inBase(key):
+		b := s.baseBatch()
+		return b.Classes*b.Images + s.base.Semi.Unlabelled
+	}
+	return s.rows()
+}
+
+// classesOfLayer is the number of classes of the batch for which a stated value was chosen.
+func (s *resolution) classesOfLayer(key string) int {
+	if s.inBase(key) && s.Version >= 5 {
+		return s.baseBatch().Classes
+	}
+	return s.statements[key].classes
+}
