@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Differences is a table of the data and of the keys of the recipe in which runs differ, with corner in its header; nil if there are none.
+// Differences is a table of the data, the keys of the recipe and the engines in which runs differ, with corner in its header; nil if there are none.
 func Differences(corner string, runs []Ran) [][]string {
 	var recipes []*recipe.Recipe
 	header, data := []string{corner}, []string{"dataset"}
@@ -18,6 +18,7 @@ func Differences(corner string, runs []Ran) [][]string {
 		data = append(data, r.Data)
 	}
 	rows := append(recipe.Differences(recipes...), dataDifferences(runs)...)
+	rows = append(rows, engineDifference(runs)...)
 	if slices.ContainsFunc(runs, func(r Ran) bool { return r.Data != runs[0].Data }) {
 		rows = append([][]string{data}, rows...)
 	}
@@ -44,6 +45,25 @@ func dataDifferences(runs []Ran) (rows [][]string) {
 		}
 	}
 	return rows
+}
+
+// engineDifference returns a row of the engines that have computed the runs, if they differ. Each rounds in its own way, and a recipe
+// with engine.name auto does not say which it was. That of an unfinished run is unknown.
+func engineDifference(runs []Ran) [][]string {
+	row := []string{"engine"}
+	known := map[string]bool{}
+	for _, r := range runs {
+		if r.result == nil || r.result.Engine == "" {
+			row = append(row, "unknown")
+			continue
+		}
+		row = append(row, r.result.Engine)
+		known[r.result.Engine] = true
+	}
+	if len(known) < 2 {
+		return nil
+	}
+	return [][]string{row}
 }
 
 // refitOf returns data.refit of r, or of the run whose twin r is.
