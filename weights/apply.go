@@ -41,7 +41,7 @@ func (r Report) String() string {
 // before the names ("module.backbone.") is found out and left aside. On an error, which names some of what
 // does not fit, nothing has been changed.
 //
-// It panics if a block is shorter than the network needs.
+// With nil blocks it only compares names and shapes. Otherwise it panics if a block is shorter than the network needs.
 func Apply(network *model.Network, params, buffers []float32, tensors []checkpoint.Tensor) (Report, error) {
 	switch {
 	case network.Tokens:
@@ -81,8 +81,10 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	if err := a.problem(network); err != nil {
 		return Report{}, err
 	}
-	for _, c := range a.copies {
-		copy(c.dst, c.src)
+	if params != nil || buffers != nil {
+		for _, c := range a.copies {
+			copy(c.param.Slice(c.block), c.data)
+		}
 	}
 	a.report.Loaded = len(a.copies)
 	return a.report, nil
@@ -127,9 +129,15 @@ func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error
 // applier collects what fits and what does not.
 type applier struct {
 	byName                    map[string]checkpoint.Tensor
-	copies                    []struct{ dst, src []float32 }
+	copies                    []pendingCopy
 	missing, misshapen, extra []string
 	report                    Report
+}
+
+// pendingCopy is a tensor for a parameter or statistic in a block.
+type pendingCopy struct {
+	param       model.Param
+	block, data []float32
 }
 
 // embedding is the name of the layer that gives a network its number of dimensions.
@@ -166,7 +174,7 @@ func (a *applier) want(p model.Param, block []float32) {
 	case !slices.Equal(t.Shape, p.Shape) || len(t.Data) != p.Size:
 		a.misshapen = append(a.misshapen, fmt.Sprintf("%s is %v instead of %v", p.Name, t.Shape, p.Shape))
 	default:
-		a.copies = append(a.copies, struct{ dst, src []float32 }{p.Slice(block), t.Data})
+		a.copies = append(a.copies, pendingCopy{p, block, t.Data})
 	}
 }
 

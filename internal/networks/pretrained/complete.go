@@ -189,11 +189,12 @@ func (n *Network) recognise(ctx context.Context) (model.Spec, error) {
 	return model.Spec{}, fmt.Errorf("%s: no config.json describes the weights, and they fit none of metrix's architectures as it is; set model.arch", n.Name)
 }
 
+// fits compares the names and shapes of tensors with those of an architecture. It allocates no parameters.
 func fits(spec model.Spec, tensors []checkpoint.Tensor) bool {
 	network, err := model.Build(spec)
 	if err != nil {
 		return false
 	}
-	_, err = weights.Apply(network, make([]float32, network.NumParams()), make([]float32, network.NumBuffers()), tensors)
+	_, err = weights.Apply(network, nil, nil, tensors)
 	return err == nil
 }
