@@ -29,6 +29,10 @@ func (s *Set) holdsWebP() bool {
 		return true
 	}
 	return slices.ContainsFunc(sampleOf(maxSampled, s.Train, s.Test).inOrder(), func(im imageRef) bool {
+		tree, _ := im.split.source().(fileTree)
+		if entry, known := tree.known(im.split.File(im.index)); known {
+			return entry.WebP
+		}
 		format, _ := im.split.source().header(im.split, im.index)
 		return format == "WebP"
 	})

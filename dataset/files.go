@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
 // Files tell whether machines have the same pictures under the names of an index. There are two answers:
@@ -56,6 +57,11 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	c := &Files{parts: [2]*splitFiles{{split: &train}, {split: &test}}}
 	for _, p := range c.parts {
 		p.split.files = p
+		tree, mutable := p.split.source().(fileTree)
+		if hashes := filehash.From(ctx); mutable && hashes != nil {
+			tree.hashes = hashes
+			p.split.origin = tree
+		}
 	}
 	return &out, c, c.Refresh(ctx)
 }

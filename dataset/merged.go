@@ -69,7 +69,7 @@ func (t fileTree) errRepeated(dir, name string) error {
 
 // merge returns the view in which dir holds the files of archives, and its own tables and notes.
 func (t fileTree) merge(dir string, archives []unpacking) (fileTree, error) {
-	view := fileTree{t.Merged(dir)}
+	view := fileTree{Tree: t.Merged(dir)}
 	var err error
 	t.walk(dir, func(file string) bool {
 		rel, _ := filepath.Rel(dir, file) // The file lies below dir.

@@ -54,7 +54,7 @@ func (r Reading) detects() bool {
 
 // within calls open with a new tree, which the set then owns.
 func (r Reading) within(open func(opener, string) (*Set, error), path string) (*Set, error) {
-	t := fileTree{new(archive.Tree)}
+	t := fileTree{Tree: new(archive.Tree)}
 	wantsTable := r.Layout == LayoutTable
 	if wantsTable { // a table is always found where there is one
 		r.Layout = LayoutAuto

@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
 // source stores images, and is safe for concurrent use. Its methods concern image i of a split s, and read fails with a *FileError.
@@ -34,11 +35,50 @@ type pixelSource interface {
 func (s *Split) source() source { return cmp.Or[source](s.origin, fileTree{}) }
 
 // fileTree finds images by their paths, which may lead into archives. Unlike a pack, it has no checksums: Files watches it for changes.
-type fileTree struct{ *archive.Tree }
+type fileTree struct {
+	*archive.Tree
+	hashes *filehash.Table // if not nil, it gets the hash of every file that is read, and sum reads only the others
+}
 
 func (t fileTree) size(s *Split, i int) int64 { return t.fileSize(s.File(i)) }
 
 func (t fileTree) read(s *Split, i int) ([]byte, error) {
+	key, keyed := t.hashKey(s.File(i))
+	data, err := t.readFile(s, i)
+	if keyed && err == nil {
+		t.hashes.Put(key, entryOf(data))
+	}
+	return data, err
+}
+
+func entryOf(data []byte) filehash.Entry {
+	kind, err := codec.Readable(data[:min(len(data), codec.SniffBytes)])
+	return filehash.Entry{Hash: sha256.Sum256(data), WebP: err == nil && kind.Name == "WebP"}
+}
+
+// known returns the entry of a file in t.hashes, if it has one.
+func (t fileTree) known(file string) (filehash.Entry, bool) {
+	key, keyed := t.hashKey(file)
+	if !keyed {
+		return filehash.Entry{}, false
+	}
+	return t.hashes.Get(key)
+}
+
+// hashKey returns the key of a file in t.hashes, if there are both.
+func (t fileTree) hashKey(file string) (key filehash.Key, keyed bool) {
+	if t.hashes == nil {
+		return key, false
+	}
+	_, _, info, err := archive.Holder(file)
+	if err != nil {
+		return key, false
+	}
+	m := markOf(info)
+	return filehash.KeyOf(file, m.size, m.modified, m.changed, m.inode), true
+}
+
+func (t fileTree) readFile(s *Split, i int) ([]byte, error) {
 	data, err := t.ReadFile(s.File(i), maxBytes)
 	if err != nil {
 		return nil, &FileError{File: s.File(i), Broken: errors.Is(err, archive.ErrDamaged), Err: err}
@@ -47,8 +87,18 @@ func (t fileTree) read(s *Split, i int) ([]byte, error) {
 }
 
 func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
-	data, err := t.read(s, i)
-	return sha256.Sum256(data), err
+	key, keyed := t.hashKey(s.File(i))
+	if keyed {
+		if entry, known := t.hashes.Get(key); known {
+			return entry.Hash, nil
+		}
+	}
+	data, err := t.readFile(s, i)
+	entry := entryOf(data)
+	if keyed && err == nil {
+		t.hashes.Put(key, entry)
+	}
+	return entry.Hash, err
 }
 
 func (t fileTree) header(s *Split, i int) (format string, size image.Point) {

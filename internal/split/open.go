@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -27,6 +28,8 @@ type Opener struct {
 	mu   sync.Mutex
 	sets map[opening]*dataset.Set
 	sums map[*dataset.Set][]uint64
+
+	hashes filehash.Table // of the files of head searches
 }
 
 type opening struct {
@@ -73,6 +76,9 @@ func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*data
 	if err != nil {
 		return nil, nil, err
 	}
+	if r.Searches() && plan.Hashes == nil {
+		plan.Hashes = &o.hashes
+	}
 	set, err := plan.Divide()
 	return set, plan, cmp.Or(err, ctx.Err())
 }
@@ -90,7 +96,11 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 			if set, err = o.asBegun(ctx, &stored, set, from, r); err != nil {
 				return nil, err
 			}
-			return stored.apply(set, from.Stored, r)
+			plan, err := stored.apply(set, from.Stored, r)
+			if err == nil {
+				plan.Hashes = stored.Hashes
+			}
+			return plan, err
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
@@ -110,7 +120,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if plan.Given && !plan.OwnValidation && r.Data.Validation == 0 && !r.Searches() && !recorded { // nothing is drawn, so no file is waited for
 		return plan, nil
 	}
-	sums, err := o.hash(ctx, set)
+	sums, err := o.hash(o.keepingHashes(ctx, r), set)
 	if err != nil {
 		return nil, err
 	}
@@ -132,6 +142,14 @@ func draw(set *dataset.Set, r *recipe.Recipe) (_ *Plan, err error) {
 		return nil, err
 	}
 	return New(set, r)
+}
+
+// keepingHashes returns a context in which the hashes of the files are kept, if the workers of a recipe need them all before they begin.
+func (o *Opener) keepingHashes(ctx context.Context, r *recipe.Recipe) context.Context {
+	if !r.Searches() {
+		return ctx
+	}
+	return filehash.With(ctx, &o.hashes)
 }
 
 func (o *Opener) hash(ctx context.Context, set *dataset.Set) (sums []uint64, err error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -36,6 +37,8 @@ type Plan struct {
 	Grouped, Ungrouped []string
 	// Sums identify the files by their contents, as dataset.Files.Sums does; nil if they were not read.
 	Sums []uint64
+	// Hashes has the whole hashes, by which features are cached. It is nil unless the head is searched.
+	Hashes *filehash.Table
 	// Settled says that near-duplicates change the groups no more. Inherited says that the split is that of the run from which this one starts.
 	Settled, Inherited bool
 	// Stored says that the run's folder has this plan. Folded says that the run validates on its folds, and not on whole classes or the test split.

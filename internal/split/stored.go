@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -27,6 +28,8 @@ type storedSplit struct {
 	Inherited bool     `json:"inherited,omitempty"`
 	// ByIndex says that the split was decided without reading the files. The sums of the images were added during the run, if at all.
 	ByIndex bool `json:"by_index,omitempty"`
+	// Hashes is Plan.Hashes. It spares the workers a pass over the files.
+	Hashes *filehash.Table `json:"file_hashes,omitempty"`
 	// Images are in the order of the pool. If the splits are given and nothing was drawn, earlier releases listed none.
 	Images []storedImage `json:"images,omitempty"`
 }
@@ -55,6 +58,7 @@ func Store(out string, plan *Plan) error {
 	s := storedSplit{
 		Format: rundir.SplitFormat, Digest: set.Digest(), Annotations: annotations(set, r), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
 		Grouped: plan.Grouped, Ungrouped: plan.Ungrouped, Settled: plan.Settled, Inherited: plan.Inherited, ByIndex: plan.Sums == nil,
+		Hashes: plan.Hashes,
 	}
 	if !plan.Given || !s.ByIndex || len(plan.Pool.Images) <= mostListed {
 		s.Images = plan.list()
