@@ -52,6 +52,9 @@ func (s *Split) replace(i int, why *FileError) (*image.RGBA, error) {
 		}
 		return img, err
 	}
+	if class == noClass {
+		return nil, fmt.Errorf("%w; no other unlabelled image can take its place", why)
+	}
 	return nil, fmt.Errorf("%w; no other image of class %s can take its place", why, s.Classes[class])
 }
 

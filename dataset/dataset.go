@@ -29,7 +29,7 @@ const (
 // Image is one image of a split.
 type Image struct {
 	Path  string // relative to Split.Root, with forward slashes
-	Class int    // dense, 0..len(Split.Classes)-1
+	Class int    // dense, 0..len(Split.Classes)-1; -1 for what Set.WithUnlabelled adds
 	Super int    // super class: as the index gives it, or numbered from 1; 0 where the layout has none
 
 	// Camera numbers the cameras of a set from 1; 0 where they are unknown. A query is not compared with the images of its class
@@ -104,6 +104,8 @@ type Set struct {
 	labelFiles   string // labelFiles is the extension of the label files that gave the classes, if any did.
 	withoutImage int    // withoutImage counts the rows of Parquet files whose image is null.
 
+	unlabelled unlabelledRows
+
 	from   *Set // whose files it shares, see HoldOut and Divide
 	pooled bool // its paths are those of the pool of from
 }
@@ -112,7 +114,9 @@ type Set struct {
 func (s *Split) ByClass() [][]int {
 	out := make([][]int, len(s.Classes))
 	for i, im := range s.Images {
-		out[im.Class] = append(out[im.Class], i)
+		if im.Class != noClass {
+			out[im.Class] = append(out[im.Class], i)
+		}
 	}
 	return out
 }

@@ -143,7 +143,7 @@ func (t fileTree) walk(dir string, visit func(file string) bool) bool {
 
 // remarks are the notes, after that on the layout.
 func (s *Set) remarks() []string {
-	notes := slices.Concat([]string{s.ambiguity}, s.notes, s.placeholderLabels())
+	notes := slices.Concat([]string{s.ambiguity}, s.notes, s.placeholderLabels(), []string{s.unlabelled.note()})
 	if s.withoutImage > 0 {
 		notes = append(notes, count(s.withoutImage, "row is", "rows are")+" left out, in which the image is null")
 	}

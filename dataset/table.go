@@ -23,7 +23,7 @@ import (
 // A table is a CSV file whose header names its columns, a JSON Lines file or a Parquet file. The columns that count are
 //
 //	path         of the image: absolute, or relative to the folder of the table; an id without the extension will do
-//	label        its class; images without one are left out
+//	label        its class; images without one are left out, see Set.WithUnlabelled
 //	split        train, val, test, query or gallery; without this column the first half of the sorted classes is the training split
 //	camera       that took the image, for re-identification
 //	group        of related images, such as a video
@@ -41,9 +41,12 @@ func (t fileTree) isTable(path string) bool {
 
 // openTable opens a table; all says that images without a label are wanted, too.
 func (r opener) openTable(file string, all bool) (*Set, error) {
-	set := &Set{tree: r.tree, Name: strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)), Layout: LayoutTable}
+	set := &Set{tree: r.tree, Name: tableName(file), Layout: LayoutTable}
 	items, err := r.readTable(set, file, &tableNumbers{}, all)
 	if err != nil {
+		return nil, err
+	}
+	if set.unlabelled.table, err = filepath.Abs(file); err != nil {
 		return nil, err
 	}
 	numberRows(items, all)
@@ -51,6 +54,10 @@ func (r opener) openTable(file string, all bool) (*Set, error) {
 		return nil, fmt.Errorf("dataset: %s: %w", file, err)
 	}
 	return set, nil
+}
+
+func tableName(file string) string {
+	return strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 }
 
 // noLabels is the error of a table that is well formed, but has no labels.
@@ -89,7 +96,8 @@ func (r opener) readTable(set *Set, file string, numbers *tableNumbers, all bool
 	}
 	if !all {
 		listed := len(items)
-		if items = slices.DeleteFunc(items, func(it item) bool { return it.class.name == "" }); len(items) == 0 {
+		items = set.dropUnlabelled(items)
+		if len(items) == 0 {
 			return nil, noLabels{fmt.Errorf("dataset: %s lists %s, and none has a %s; it must have a line for each image", file, count(listed, "image", "images"), columnLabel)}
 		}
 	}

@@ -24,7 +24,12 @@ func (r *Recipe) NewSampler(train *dataset.Split) (*sampler.Sampler, error) {
 		cfg.SuperClasses, cfg.Supers = r.Batch.SuperClasses, supers
 	}
 	if r.Semi.Labelled == 1 {
-		return sampler.New(cfg, train.ByClass(), nil)
+		unlabelled := withoutLabel(train)
+		if len(unlabelled) < cfg.Unlabelled {
+			return nil, fmt.Errorf("semi.unlabelled is %d, but the data has %d training images without a label; give a table with at least as many "+
+				"(a pack has none), or hide labels with semi.labelled", cfg.Unlabelled, len(unlabelled))
+		}
+		return sampler.New(cfg, train.ByClass(), unlabelled)
 	}
 	split, err := semi.SplitLabels(r.Seed, r.Semi.Labelled, r.Semi.Least, train.ByClass())
 	if err != nil {
@@ -33,11 +38,23 @@ func (r *Recipe) NewSampler(train *dataset.Split) (*sampler.Sampler, error) {
 	return sampler.New(cfg, split.Classes, split.Unlabelled)
 }
 
+// withoutLabel returns the images that dataset.Set.WithUnlabelled has added.
+func withoutLabel(train *dataset.Split) (images []int) {
+	for i, im := range train.Images {
+		if im.Class < 0 {
+			images = append(images, i)
+		}
+	}
+	return images
+}
+
 // supersOf returns the super class of each class.
 func supersOf(train *dataset.Split) []int {
 	supers := make([]int, len(train.Classes))
 	for _, im := range train.Images {
-		supers[im.Class] = im.Super
+		if im.Class >= 0 {
+			supers[im.Class] = im.Super
+		}
 	}
 	return supers
 }

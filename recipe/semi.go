@@ -2,12 +2,12 @@ package recipe
 
 import "github.com/metrixml/metrix/semi"
 
-// Semi is semi-supervised training (docs/semi.md): only some training images keep their labels, and unlabelled
-// images are added to each batch.
+// Semi is semi-supervised training (docs/semi.md): unlabelled images are added to each batch. They are a table's
+// rows without a label, or training images whose labels are hidden.
 type Semi struct {
 	Labelled   float64 // fraction of the training images that keep their label; 1 for ordinary training
 	Least      int     // minimum number of labelled images of a class that has any
-	Unlabelled int     // number of unlabelled images added to each batch; must be divisible by batch.shards
+	Unlabelled int     // number of unlabelled images added to each batch: a table's rows without a label, or those of semi.labelled if that is below 1; must be divisible by batch.shards
 	Weight     float64 // weight of the loss of the mined triplets; the supervised loss has weight 1
 	Neighbors  int     // number of nearest neighbours in the graph that propagates affinities
 	Damping    float64 // how far affinities are propagated (gamma in docs/semi.md)
@@ -46,9 +46,8 @@ func semiIsPossible(r *Recipe) *problem {
 	s, n := r.Semi, r.Semi.Unlabelled
 	switch {
 	case n == 0:
-	case s.Labelled == 1:
-		return refuse("semi.unlabelled semi.labelled",
-			"semi.unlabelled is %d; it must be 0 unless semi.labelled is below 1, which leaves unlabelled images", n)
+	case s.Labelled == 1 && r.KeepsFeatures():
+		return refuse("semi.unlabelled model.features", "semi.unlabelled is %d; rows without a label have no cached features, so train the trunk, as the recipe finetune does", n)
 	case n%r.Batch.Shards != 0:
 		return refuse("semi.unlabelled batch.shards", "semi.unlabelled is %d; batch.shards, which is %d, must divide it", n, r.Batch.Shards)
 	case r.Mix.Level != "none" && r.Mix.Level != "embed":

@@ -52,7 +52,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 	}
 	unfitted := t.step == 0 && headsearch.IsShort(t.cfg.Recipe)
 	if t.cfg.Recipe.Eval.Geometry == "yes" && !unfitted {
-		train, err := t.embedSplit(ctx, g, t.cfg.Data.Train, "training embeddings")
+		train, err := t.embedSplit(ctx, g, labelledImages(t.cfg.Data.Train), "training embeddings")
 		if err != nil {
 			return nil, nil, err
 		}
@@ -62,6 +62,16 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 	}
 	e.Seconds = time.Since(begin).Round(time.Millisecond).Seconds()
 	return e, sample, nil
+}
+
+// labelledImages returns a training split without the images that have no label.
+func labelledImages(train *dataset.Split) *dataset.Split {
+	labelled := slices.Concat(train.ByClass()...)
+	if len(labelled) == len(train.Images) {
+		return train
+	}
+	slices.Sort(labelled)
+	return train.Select(labelled)
 }
 
 // look scores the test images with all workers. Rank 0, which writes the result, adds what else their embeddings show.

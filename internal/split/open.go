@@ -80,6 +80,9 @@ func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*data
 		plan.Hashes = &o.hashes
 	}
 	set, err := plan.Divide()
+	if err == nil && r.Semi.Unlabelled > 0 && r.Semi.Labelled == 1 {
+		set = set.WithUnlabelled()
+	}
 	return set, plan, cmp.Or(err, ctx.Err())
 }
 

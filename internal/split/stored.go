@@ -100,7 +100,7 @@ func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
 	copy(read, p.KnownSums())
 	for _, part := range []*dataset.Split{divided.Train, divided.Test} {
 		for i, sum := range sums[:len(part.Images)] {
-			if sum != 0 {
+			if sum != 0 && part.Images[i].Class >= 0 { // unlabelled images are not in the pool
 				read[divided.Place(part, i)] = sum
 			}
 		}

@@ -1,0 +1,34 @@
+package dataset
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRowsWithoutALabelAreCountedAndCanBeTrainedOn(t *testing.T) {
+	dir := t.TempDir()
+	set, err := Open(writeTable(t, dir, `path,label,split
+known/a1.jpg,a,train
+other/x.jpg,,train
+known/a2.jpg,a,train
+known/b1.jpg,b,test
+known/y.jpg,,
+known/b2.jpg,b,test
+known/hidden.jpg,,test
+`), LayoutAuto)
+	require.NoError(t, err)
+	require.Equal(t, []string{"a1.jpg=a", "a2.jpg=a"}, paths(set.Train))
+	require.Contains(t, set.Notes(), "3 rows have no label, and are left out; semi.unlabelled trains on the 2 that are not in a validation or test split")
+
+	all := set.WithUnlabelled()
+	require.Equal(t, []int32{0, 0, -1, -1}, all.Train.Labels())
+	require.Equal(t, filepath.Join(dir, "other", "x.jpg"), all.Train.File(2))
+	require.Equal(t, filepath.Join(dir, "known", "y.jpg"), all.Train.File(3))
+	require.Equal(t, set.Train.ByClass(), all.Train.ByClass())
+	require.Equal(t, set.Pool().Images, all.Pool().Images)
+	require.Equal(t, set.Place(set.Test, 1), all.Place(all.Test, 1))
+	require.NotEqual(t, set.Digest(), all.Digest(), "workers must agree on them")
+	require.Len(t, set.Train.Images, 2)
+}
