@@ -105,7 +105,7 @@ func (s *stepping) inherits() bool { return s.plan != nil && s.plan.Inherited }
 // continuesParent reports whether the run begins with the embeddings of an earlier run. Only then may step 0 stand for that run.
 func (s *stepping) continuesParent() bool {
 	r := s.cfg.Recipe
-	parent, _ := split.FindParent(r.Model.Pretrained) // loading it says what is wrong
+	parent, _ := trained.FindParent(r.Model.Pretrained) // loading it says what is wrong
 	if compat.Of(r).AnyParentIsKept && !headsearch.IsShort(r) {
 		return parent != nil || s.inherits()
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -121,7 +122,7 @@ func (p *preparation) findData(ctx context.Context) (err error) {
 // source says where the images of a recipe are, and from which run it starts.
 func (p *preparation) source(r *recipe.Recipe) split.Source {
 	if name := cmp.Or(r.Model.Pretrained, p.From); p.parent == nil {
-		p.parent = sync.OnceValues(func() (*split.Parent, error) { return split.FindParent(name) })
+		p.parent = sync.OnceValues(func() (*split.Parent, error) { return trained.FindParent(name) })
 	}
 	return split.Source{Data: cmp.Or(p.Data, r.Data.Path), Parent: p.parent, Note: func(text string) { p.Say("Note: %s", text) }}
 }

@@ -2,14 +2,12 @@ package split
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -18,21 +16,6 @@ type Parent struct {
 	Manifest checkpoint.Manifest
 	Recipe   *recipe.Recipe
 	Record   *Record // nil in checkpoints of the first releases
-}
-
-// FindParent returns the run that --from or model.pretrained names, or nil if that is no run.
-func FindParent(name string) (p *Parent, err error) {
-	if name == "" {
-		return nil, nil
-	}
-	path, m, r, err := rundir.Checkpoint(rundir.BeforeRefit(name))
-	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
-		return nil, err
-	} else if err != nil { // a published model, or loading it says what is wrong
-		return nil, nil
-	}
-	record, err := readRecord(path, m)
-	return &Parent{m, r, record}, err
 }
 
 // Start returns the model from which a run starts, and which of its earlier heads: with an inherited split, one that has seen neither the

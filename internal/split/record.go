@@ -146,10 +146,11 @@ func ReadRecord(folder string) (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return readRecord(path, m)
+	return RecordIn(path, m)
 }
 
-func readRecord(path string, m checkpoint.Manifest) (_ *Record, err error) {
+// RecordIn is RecordOf the checkpoint at a path, whose manifest has been read.
+func RecordIn(path string, m checkpoint.Manifest) (_ *Record, err error) {
 	var tensors []checkpoint.Tensor
 	if _, has := m.Files[RecordFile+".safetensors"]; has {
 		if tensors, err = checkpoint.ReadFile(filepath.Join(path, RecordFile+".safetensors")); err != nil {

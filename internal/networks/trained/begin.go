@@ -1,7 +1,6 @@
 package trained
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/hub"
-	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -60,7 +58,7 @@ func (s *Start) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []fl
 // Begin is LoadPretrained in which an earlier head, if it is named and the checkpoint has it, takes the place of the final one.
 func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head string) (s Start, err error) {
 	path := m.Pretrained
-	manifest, files, err := readPretrained(path, m.Parent)
+	manifest, files, err := loadWeights(m)
 	if errors.Is(err, hub.ErrAway) || errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return s, fmt.Errorf("model.pretrained: %w", err)
 	}
@@ -131,29 +129,6 @@ func ownPositions(m checkpoint.Manifest, stored []checkpoint.Tensor, n *model.Ne
 		return nil, fmt.Errorf("its position embeddings are not square and cannot be resized: set data.size to %d and data.width to %d", size.Y, size.X)
 	}
 	return stored[at].Data, nil
-}
-
-// readPretrained returns a manifest without files for a published network.
-func readPretrained(path, parent string) (m checkpoint.Manifest, files map[string][]checkpoint.Tensor, err error) {
-	if n, err := pretrained.Find(context.Background(), path, nil); err != nil {
-		return m, nil, err
-	} else if n != nil {
-		tensors, err := n.Tensors(context.Background(), parent)
-		if n.Exported() != nil {
-			m.Recipe = string(n.Exported().Canonical())
-			m.Extra = provenanceOf(n.Export())
-		}
-		return m, map[string][]checkpoint.Tensor{rundir.ModelFile: tensors}, err
-	}
-	if path, err = rundir.FindCheckpoint(path); err != nil {
-		return m, nil, err
-	}
-	if parent != "" {
-		if hash, err := checkpoint.Hash(path); err != nil || hash != parent {
-			return m, nil, errors.Join(err, fmt.Errorf("%s is not the checkpoint %.12s from which the run began", path, parent))
-		}
-	}
-	return checkpoint.Load(path)
 }
 
 // FillTensors copies stored tensors into the views of the same name. Every view must be there with its shape.

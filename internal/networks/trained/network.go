@@ -41,15 +41,15 @@ type Network struct {
 // Open opens what a user has named: a published network, as pretrained.Find takes it, or a folder of metrix, as
 // rundir.FindCheckpoint does. The files of either are checked. progress may be nil.
 func Open(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
-	found, err := pretrained.Find(ctx, name, progress)
+	files, err := openModel(ctx, name, progress)
 	if err != nil {
 		return nil, err
 	}
-	n := &Network{Published: found != nil}
+	n := &Network{Published: files.published != nil, Path: files.checkpoint}
 	if n.Published {
-		return n, n.describe(ctx, found)
+		return n, n.describe(ctx, files.published)
 	}
-	if n.Path, n.Manifest, n.Recipe, err = rundir.Checkpoint(name); err != nil {
+	if n.Manifest, n.Recipe, err = files.verify(); err != nil {
 		return nil, err
 	}
 	if err := n.readAmendment(ctx, name); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // WeightScale measures facts.All.WeightScale. It is 0 for weights that cannot be read: Begin says why, before any training.
 func WeightScale(m recipe.Model) float64 {
-	_, files, err := readPretrained(m.Pretrained, m.Parent)
+	_, files, err := loadWeights(m)
 	if err != nil {
 		return 0
 	}
