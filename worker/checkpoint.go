@@ -58,7 +58,7 @@ func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
 
 // modelTensors are the parameters, statistics and proxies by name: views, not copies.
 func (s *state) modelTensors(now step.State) []checkpoint.Tensor {
-	m := s.whole(now)
+	m := s.training.Whole(now)
 	tensors := weights.Tensors(m.Network, m.Params, m.Buffers)
 	if p := now.Proxies; len(p) > 0 {
 		tensors = append(tensors, checkpoint.Tensor{Name: proxiesName, Shape: []int{len(p) / s.network.Dim, s.network.Dim}, Data: p})
@@ -142,7 +142,7 @@ func (s *state) load(path string) error {
 	}
 	err = s.steps.Averaged(run.Step(m.Step), func() error {
 		err := errors.Join(trained.FillTensors(s.modelTensors(now), files[rundir.ModelFile]), trained.FillTensors(s.optimizerTensors(now), files[optimizerFile]))
-		s.written(now)
+		s.training.Written(now)
 		return err
 	})
 	if err != nil {
@@ -178,6 +178,7 @@ func (s *state) keepPrediction(m checkpoint.Manifest) {
 		r := *s.cfg.Recipe
 		r.Eval.Prediction = begun.Eval.Prediction
 		s.cfg.Recipe = &r
+		s.training.Recipe = &r
 	}
 }
 
@@ -193,7 +194,7 @@ var ErrOtherRecipe = errors.New("belongs to another recipe or seed; choose anoth
 // loadPretrained starts the network from the weights that a recipe names. The embedding layer is left
 // at its random start where they have none of its shape.
 func (s *state) loadPretrained() error {
-	m, head := split.Start(s.cfg.Recipe, s.plan, s.cfg.Data.HeldOut)
+	m, head := split.Start(s.cfg.Recipe, s.training.Plan, s.cfg.Data.HeldOut)
 	if m.Pretrained == "" {
 		return nil
 	}
@@ -201,12 +202,12 @@ func (s *state) loadPretrained() error {
 	if err != nil {
 		return err
 	}
-	whole := s.whole(now)
+	whole := s.training.Whole(now)
 	start, err := trained.BeginRun(s.cfg.Recipe, m, whole.Network, whole.Params, whole.Buffers, head)
 	s.inherited, s.seenBefore = trained.ClassesOf(start.Manifest), start.Record.SeenWith(head)
-	s.earlierHead = head != "" && len(start.Heads) > 0
+	s.training.FromEarlierHead = head != "" && len(start.Heads) > 0
 	copy(now.Proxies, start.Proxies(s.cfg.Recipe, s.classes, len(now.Proxies)))
-	s.written(now)
+	s.training.Written(now)
 	if err == nil {
 		s.log.Info("pretrained", "weights", m.Pretrained, "applied", start.Report.String())
 	}

@@ -1,4 +1,4 @@
-// Package worker trains a run together with other workers. Package step computes the steps; this package does
+// Package worker trains a run together with other workers. A training method leads from step to step; this package does
 // the rest: it joins the run, connects to the other workers, evaluates, and writes the step log and checkpoints.
 //
 // # Vocabulary
@@ -18,12 +18,11 @@
 // A trainer has parts that can be read by themselves:
 //
 //	state      what all workers hold alike: weights, step, best score; how they compare and hand it over, save and load it
-//	method     training steps, or a head search: what leads to the next state, and how the best one is tested
+//	method     what leads to the next state, and how the best one is tested (internal/method)
 //	timetable  after which steps an evaluation or a checkpoint is due, and when the run is over
 //	output     what is due in the output folder, and what happens if it cannot be written
 //	shown      what people see while the run goes on
 //	figures    how fast this worker is, and for whom it waits
-//	trunk      the features of all images, if the recipe keeps them
 //
 // # Invariants
 //

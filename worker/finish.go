@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/method"
 	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 // finish ends a run that has done its last step. Rank 0 writes the result and tells the coordinator;
@@ -52,10 +54,13 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 
 // test is the test stage, if the workflow has one.
 func (t *trainer) test(ctx context.Context, g *generation) error {
-	if !split.HasStage(split.TestStage, t.cfg.Recipe, t.plan) {
+	if !split.HasStage(split.TestStage, t.cfg.Recipe, t.training.Plan) {
 		return nil
 	}
-	f, err := t.method.test(phase.With(ctx, t.showPhases()), g)
+	ctx = phase.With(ctx, t.showPhases())
+	f, err := t.method.Test(ctx, t.group(g), t.best, func(f *evaluate.Findings, test method.Embedded) error {
+		return t.look(ctx, g, f, test)
+	})
 	if err != nil {
 		return fmt.Errorf("test: %w", err)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/sampler"
 	"github.com/metrixml/metrix/step"
 )
 
@@ -47,31 +46,6 @@ func newGeneration(plan api.Plan, rank run.Rank, ring *allreduce.Ring, shardRows
 func (g *generation) rows() int {
 	lo, hi := g.Rows()
 	return hi - lo
-}
-
-// deal cuts n units of work into a range for each rank, in proportion to their speed as shards are dealt;
-// evenly if there are fewer than ranks.
-func (g *generation) deal(n int) []engine.Part {
-	parts := make([]engine.Part, g.World)
-	shares, err := sampler.Assign(n, g.weights)
-	for r := range parts {
-		if err != nil {
-			parts[r].Lo, parts[r].Hi = run.Part(n, run.Rank(r), g.World)
-		} else {
-			lo := int(shares[r].First)
-			parts[r] = engine.Part{Lo: lo, Hi: lo + shares[r].Count}
-		}
-	}
-	return parts
-}
-
-// lengths is the number of floats of each part, width floats a unit.
-func lengths(parts []engine.Part, width int) []int {
-	n := make([]int, len(parts))
-	for i, p := range parts {
-		n[i] = p.Len() * width
-	}
-	return n
 }
 
 // generation trains as one member of a fixed ring until the run is over or the ring breaks.
@@ -141,7 +115,7 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 // train runs the steps that are left, with evaluations and checkpoints between them.
 func (t *trainer) train(ctx context.Context, g *generation) error {
 	t.generations++
-	if g.World != t.world && t.source.Accelerated {
+	if g.World != t.world && t.training.Batches.Accelerated {
 		shards := *t.cfg.Recipe
 		shards.Engine.Precision = "bf16" // only the command knows whether the GPUs have it, and advises on it
 		for _, advice := range shards.GPUAdvice(g.World * engine.Devices(t.steps.Replica())) {
@@ -149,16 +123,13 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 		}
 	}
 	t.world = g.World
-	if t.trunk != nil {
-		if err := t.gatherFeatures(ctx, g); err != nil {
-			return err
-		}
-	}
-	advance, end, err := t.method.begin(ctx, g)
+	t.inTraining = g
+	stepper, err := t.method.Start(ctx, t.group(g))
+	t.report() // the long work of the start is over
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer stepper.Close()
 	for {
 		select {
 		case <-t.cfg.Stop: // a goroutine passes this on to ctx, and short steps can outrun it
@@ -177,7 +148,11 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 		if t.times.over(&t.state) {
 			return t.finish(ctx, g)
 		}
-		if err := advance(); err != nil {
+		out, err := stepper.Advance(ctx, t.group(g))
+		if err != nil {
+			return err
+		}
+		if err := t.afterStep(ctx, g, out); err != nil {
 			return err
 		}
 	}

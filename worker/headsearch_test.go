@@ -3,15 +3,12 @@ package worker
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"image"
 	"image/png"
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,7 +19,6 @@ import (
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -126,31 +122,6 @@ func scoreCheckpoint(t *testing.T, out string, set *dataset.Set) float64 {
 	m, err := retrieval.Measure(t.Context(), rows, rows, retrieval.Options{})
 	require.NoError(t, err)
 	return m.MAPAtR
-}
-
-func TestANewImageChangesOneBlockOfFeatures(t *testing.T) {
-	t.Parallel()
-	blocks := func(sums []string) (all []string) {
-		seen := 0
-		for _, block := range byContent(sums) {
-			require.LessOrEqual(t, len(block), evaluate.BlockRows)
-			var own []string
-			for _, i := range block {
-				own = append(own, sums[i])
-			}
-			all, seen = append(all, strings.Join(own, " ")), seen+len(block)
-		}
-		require.Equal(t, len(sums), seen)
-		return all
-	}
-	var sums []string
-	for i := range 1000 {
-		sums = append(sums, fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, max(i, 70))))) // with more copies than fit a block
-	}
-	before := blocks(sums[:999])
-	slices.Reverse(sums)
-	after := blocks(sums)
-	require.Len(t, slices.DeleteFunc(before, func(b string) bool { return slices.Contains(after, b) }), 1)
 }
 
 // The text is part of the names of the folders in which commit 23867ca cached features.

@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -138,7 +139,7 @@ func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 	t.Parallel()
 	cfg := &Config{Data: copyImages(t, ownImages(t)), Recipe: parse(t)}
 	require.NoError(t, cfg.openImages(t.Context()))
-	im, s, file := cfg.images, state{cfg: cfg, method: &searching{}}, cfg.Data.Test.File(0)
+	im, s, file := cfg.images, state{cfg: cfg, method: usesAllImages{}}, cfg.Data.Test.File(0)
 	defer im.close()
 	begun, err := im.sums(t.Context())
 	require.NoError(t, err)
@@ -235,3 +236,8 @@ func TestOverwrittenImages(t *testing.T) {
 		}
 	}
 }
+
+// usesAllImages is a method whose first step reads every image, as a head search does.
+type usesAllImages struct{ method.Method }
+
+func (usesAllImages) Used(images []int, _ run.Step) []int { return images }

@@ -86,5 +86,5 @@ func (s *state) used(images []int, before run.Step) []int {
 	if len(images) == 0 || before == 0 {
 		return nil
 	}
-	return s.method.used(images, before)
+	return s.method.Used(images, before)
 }

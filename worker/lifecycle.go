@@ -188,7 +188,7 @@ func (t *trainer) result() *Result {
 			r.BestCheckpoint = best
 		}
 	}
-	evaluate.Conclude(r, t.cfg.Recipe, t.plan, t.findings)
+	evaluate.Conclude(r, t.cfg.Recipe, t.training.Plan, t.findings)
 	return r
 }
 

@@ -132,9 +132,9 @@ func (t *trainer) showTest(scores *Evaluation) {
 func (t *trainer) evaluatedImages() string {
 	r := t.cfg.Recipe
 	switch {
-	case r.Searches() && r.Data.Protocol != recipe.ProtocolAll: // a head search validates within its one step
+	case t.training.ValidatesWithinStep && r.Data.Protocol != recipe.ProtocolAll:
 		return rundir.OnTest
-	case r.Data.Protocol == recipe.ProtocolAll, r.Data.Protocol == recipe.ProtocolTrain && t.plan != nil && !t.plan.Given:
+	case r.Data.Protocol == recipe.ProtocolAll, r.Data.Protocol == recipe.ProtocolTrain && t.training.Plan != nil && !t.training.Plan.Given:
 		return rundir.OnTraining
 	case t.cfg.Data.HeldOut:
 		return rundir.OnValidation

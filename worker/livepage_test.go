@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/history"
 )
 
@@ -78,6 +79,7 @@ func TestWhatPeopleSee(t *testing.T) {
 
 func TestTensorBoardNamesScoresAfterTheirImages(t *testing.T) {
 	tr := &trainer{}
+	tr.training = &method.Training{}
 	tr.cfg = &Config{Recipe: parse(t), Data: &dataset.Set{HeldOut: true}}
 	written := string(events(&StepRecord{Evaluation: &Evaluation{Images: tr.evaluatedImages()}}, nil))
 	require.Contains(t, written, "validation/map_at_r")

@@ -1,37 +1,86 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/internal/method"
+	"github.com/metrixml/metrix/internal/method/finetune"
+	"github.com/metrixml/metrix/internal/method/probe"
+	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/run"
 )
 
-// method is how a run leads from its initial model to its best one: by training steps, or by a head search. Membership, evaluations,
-// the step log and checkpoints are the same for both.
-type method interface {
-	// begin readies a generation. advance then leads to the state of the next step, until end is called.
-	begin(ctx context.Context, g *generation) (advance func() error, end func(), err error)
-	// embed returns the images that the state at hand is evaluated on, with their embeddings.
-	embed(ctx context.Context, g *generation) (embedded, error)
-	// calibrate adds the threshold for "unknown" to their evaluation, and what else the method knows.
-	calibrate(ctx context.Context, g *generation, e *Evaluation, of embedded) error
-	// test scores the best model on the test images.
-	test(ctx context.Context, g *generation) (*evaluate.Findings, error)
-	// heads are the tensors that a checkpoint has beside the network.
-	heads() []checkpoint.Tensor
-	// fitted returns the sums of the images that the model is fitted on after step 0, given those of all, as dataset.Files orders them.
-	fitted(sums []uint64) []uint64
-	// used returns those of some images, by their place in that order, that the first steps of the run have read.
-	used(images []int, steps run.Step) []int
+// newMethod selects the training method of the recipe. No other function of this package asks which one that is.
+func (t *trainer) newMethod(cfg *Config) (method.Method, *method.Training, error) {
+	c := method.Config{
+		Run: cfg.Run, Recipe: cfg.Recipe, Data: cfg.Data, Plan: cfg.Plan,
+		Engine: cfg.Engine, Threads: cfg.Threads, AsReleased: cfg.asReleased, Scratch: cmp.Or(cfg.Scratch, cfg.Out),
+		Cache: method.FeatureCache{Folder: cfg.Features, Corrections: cfg.featureCorrections, Arithmetic: arithmetic(), Numerics: numerics},
+		Log:   cfg.Logger, Monitor: monitor{t}, Loaded: &t.progress.done, Checkpoints: savedModels{&t.state},
+	}
+	if cfg.Recipe.Searches() {
+		return probe.New(c)
+	}
+	return finetune.New(c)
 }
 
-// embedded is a split with its embeddings. Its first known queries are of classes that are trained on.
-type embedded struct {
-	split *dataset.Split
-	rows  retrieval.Rows
-	known int
+// group is what a method may know of a generation, at the step of the state.
+func (s *state) group(g *generation) *method.Group {
+	return &method.Group{Place: g.Place, Collectives: g.ring, Speeds: g.weights, Step: s.step}
 }
+
+// monitor implements method.Monitor.
+type monitor struct{ t *trainer }
+
+func (m monitor) WithProgress(ctx context.Context) context.Context {
+	return phase.With(ctx, m.t.showPhases())
+}
+
+func (m monitor) WithLiveness(ctx context.Context) context.Context {
+	return counted{ctx, &m.t.progress.done}
+}
+
+func (m monitor) TimeStep(ctx context.Context, load func() error, compute func(context.Context) error) error {
+	t := m.t
+	t.phases.start()
+	if err := load(); err != nil {
+		return err
+	}
+	t.phases.done("load")
+	return t.instruments.span(ctx, "step", t.inTraining, t.cfg.Run, t.step, func(ctx context.Context) error {
+		t.phases.trace = ctx
+		return compute(ctx)
+	})
+}
+
+func (m monitor) EndPhase(name string) { m.t.phases.done(name) }
+
+func (m monitor) BeginPhase(what string, total int) func(int) { return m.t.beginPhase(what, total) }
+
+// savedModels implements method.Checkpoints.
+type savedModels struct{ s *state }
+
+func (m savedModels) HoldInitial() error {
+	s := m.s
+	now, err := s.steps.State()
+	if err != nil {
+		return err
+	}
+	now.Proxies = nil
+	manifest, err := s.manifest(nil)
+	s.standIn = &snapshot{manifest: manifest, tensors: s.modelTensors(now)}
+	s.standIn.copy()
+	return err
+}
+
+func (m savedModels) ReplaceInitial(manifest checkpoint.Manifest, tensors []checkpoint.Tensor, record *split.Record) {
+	m.s.standIn = &snapshot{manifest: manifest, tensors: tensors, record: record, copied: true}
+}
+
+// Readable is true for all ranks that write to a disk: any of them may have been rank 0, with a folder of its own.
+func (m savedModels) Readable(rank run.Rank) bool { return rank == 0 || m.s.cfg.Kept == nil }
+
+func (m savedModels) FindBest(at run.Step) (string, error) { return m.s.cfg.folder.FindBest(int64(at)) }

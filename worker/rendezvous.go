@@ -145,7 +145,7 @@ func (s *state) introduce(ctx context.Context, g *generation, phase string) (all
 	if err != nil {
 		return nil, nil, err
 	}
-	blocks = append(now.Blocks(), s.trunk.weights()...)
+	blocks = s.training.Blocks(now)
 	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Images: 1}
 	for _, b := range blocks {
 		own.Sum = crc32.Update(own.Sum, crc32.MakeTable(crc32.Castagnoli), dtype.Bytes(b))

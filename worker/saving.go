@@ -105,7 +105,7 @@ func (o *output) save(copies bool) error {
 			o.copied = slices.Grow(o.copied[:0], n)[:n]
 			s.checkpoint.copyTo(o.copied, o.cfg.Threads)
 		}
-		s.hashed = hashedOf(s.checkpoint.files[rundir.ModelFile], len(o.whole(now).Network.Params))
+		s.hashed = hashedOf(s.checkpoint.files[rundir.ModelFile], len(o.training.Whole(now).Network.Params))
 		o.savedAt, o.wanted = time.Now(), false
 	}
 	if n := s.best; n != nil && n.record == nil {

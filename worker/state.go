@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -21,12 +22,11 @@ type state struct {
 	cfg        *Config
 	log        *slog.Logger
 	network    *model.Network // that the steps train
-	trunk      *trunk         // with model.features keep, else nil
-	method     method
-	plan       *split.Plan     // nil if the run was given only its splits; it then has no test stage
-	classes    *dataset.Split  // that are trained on
-	inherited  trained.Classes // that the weights were trained on when this process took them
-	seenBefore split.Seen      // by the initial model
+	method     method.Method
+	training   *method.Training // what the method trains; its Plan is nil if the run has no test stage
+	classes    *dataset.Split   // that are trained on
+	inherited  trained.Classes  // that the weights were trained on when this process took them
+	seenBefore split.Seen       // by the initial model
 	form       metrix.Form
 	steps      *step.Trainer // weights, statistics, the optimizer's state
 
@@ -36,7 +36,6 @@ type state struct {
 	lastLoss       Loss
 	last           StepRecord       // of the last step, so that any rank can write it down
 	best           rundir.Selection // every rank knows it, as any may have to save the next one
-	earlierHead    bool             // the run began from a head that lacks the refit of its run
 	standIn        *snapshot        // is saved as the best model of step 0, in place of the state at hand; nil for most runs
 	faults         int              // how often it was not what others had, and may have been wrong
 	doubt          string           // why this worker may be faulty, for people
@@ -47,10 +46,7 @@ type state struct {
 func (s *state) initialize() error {
 	s.step, s.evaluated, s.restored = 0, false, true
 	s.best = rundir.Selection{Best: -1}
-	if s.trunk != nil {
-		s.trunk.initialize(s.cfg.Recipe.Seed)
-	}
-	return s.steps.Initialize()
+	return s.training.Initialize()
 }
 
 // parameterHash is the SHA-256 of parameters and proxies as they are saved, as hexadecimal digits; empty if a device that
@@ -60,7 +56,7 @@ func (s *state) parameterHash() string {
 	err := s.steps.Averaged(s.step, func() error {
 		now, err := s.steps.State()
 		if err == nil {
-			sum.Write(dtype.Bytes(s.whole(now).Params))
+			sum.Write(dtype.Bytes(s.training.Whole(now).Params))
 			sum.Write(dtype.Bytes(now.Proxies))
 		}
 		return err

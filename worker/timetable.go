@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -12,9 +13,8 @@ type timetable struct {
 	twoHeads     bool     // the last step replaces the head, and model selection compares the two
 }
 
-func newTimetable(r *recipe.Recipe, epoch int) timetable {
-	_, last := r.Whitening()
-	return timetable{train: r.Train, epoch: run.Step(epoch), total: run.Step(r.Steps(epoch)), twoHeads: last && !r.DeliversLast()}
+func newTimetable(t *method.Training) timetable {
+	return timetable{train: t.Recipe.Train, epoch: run.Step(t.Sampler.StepsPerEpoch()), total: t.Total, twoHeads: t.EvaluatesBeforeLast}
 }
 
 // evaluates reports whether the state after so many steps is evaluated.
@@ -25,7 +25,7 @@ func (t *timetable) evaluates(step run.Step) bool {
 // regular reports whether a step has one of the evaluations that early stopping counts: before the first step, after the last, and as
 // often as the recipe says.
 func (t *timetable) regular(step run.Step) bool {
-	return step == 0 || step == t.total || every(run.Step(t.train.EvalEverySteps), step) || every(run.Step(t.train.EvalEveryEpochs)*t.epoch, step)
+	return method.IsEvaluated(t.train, step, t.epoch, t.total)
 }
 
 // saves reports whether the recipe asks for a checkpoint of the state after so many steps.

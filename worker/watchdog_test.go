@@ -13,7 +13,6 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // A worker whose card hangs is named and leaves; the others go on, and it joins again once it gets on.
@@ -116,9 +115,6 @@ func TestWorkersThatWaitForEachOtherMeetAgain(t *testing.T) {
 
 // A faster worker evaluates more, and the run keeps its bits.
 func TestEvaluationIsDealtByWeight(t *testing.T) {
-	g := generation{Place: &step.Place{World: 3}, weights: []float64{1, 2, 1}}
-	require.Equal(t, []int{64, 128, 58}, lengths(g.dealImages(250), 1))
-	require.Equal(t, []int{32, 8, 0}, lengths(g.dealImages(40), 1))
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)

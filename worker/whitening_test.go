@@ -61,7 +61,13 @@ func TestFineTuningEndsWithWhitening(t *testing.T) {
 
 func TestTheTrainedHeadIsEvaluatedBeforeTheWhitening(t *testing.T) {
 	evaluated := func(settings ...string) (steps []run.Step) {
-		times := newTimetable(whiteningRecipe(t, slices.Concat(whitensTwice, []string{"train.steps=9", "train.eval_every_epochs=1"}, settings)...), 5)
+		cfg := trainerConfig(t, t.TempDir())
+		cfg.Recipe = whiteningRecipe(t, slices.Concat(whitensTwice, []string{"train.steps=9", "train.eval_every_epochs=1"}, settings)...)
+		tr, err := newTrainer(cfg)
+		require.NoError(t, err)
+		require.NoError(t, tr.close())
+		times := tr.times
+		times.epoch = 5
 		for step := range times.total + 1 {
 			if times.evaluates(step) {
 				steps = append(steps, step)

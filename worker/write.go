@@ -44,7 +44,7 @@ func (o *output) holdBest(e *Evaluation) error {
 	if n != nil && o.step == 0 {
 		trained.ClassesOf(n.manifest).Write(&m, nil)
 	} else {
-		n = &snapshot{tensors: append(o.modelTensors(now), o.method.heads()...)}
+		n = &snapshot{tensors: append(o.modelTensors(now), o.method.Heads(o.step)...)}
 	}
 	n.manifest, o.bestNetwork, o.standIn = m, n, nil
 	return err
@@ -53,18 +53,18 @@ func (o *output) holdBest(e *Evaluation) error {
 // recordAt says which images the model of a step has seen; nil if this worker is to stop before it knows them.
 func (o *output) recordAt(step int64) *split.Record {
 	if step == 0 {
-		return split.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, nil)
+		return split.NewRecord(o.cfg.Recipe, o.training.Plan, o.seenBefore, nil)
 	}
 	if sums := o.cfg.images.known(); sums != nil {
-		return split.NewRecord(o.cfg.Recipe, o.plan, o.seenBefore, o.method.fitted(sums))
+		return split.NewRecord(o.cfg.Recipe, o.training.Plan, o.seenBefore, o.method.Fitted(sums))
 	}
 	return nil
 }
 
 // noteSums tells the split what is in the files, so that the stored split identifies the data. It waits until they are hashed.
 func (s *state) noteSums() {
-	if s.plan != nil {
-		s.plan.NoteSums(s.cfg.Data, s.cfg.images.known())
+	if s.training.Plan != nil {
+		s.training.Plan.NoteSums(s.cfg.Data, s.cfg.images.known())
 	}
 }
 
@@ -76,11 +76,11 @@ func (o *output) writeDue(g *generation, wait bool) error {
 	if o.checkpoint { // it waits for the sums anyway
 		o.noteSums()
 	}
-	if o.plan != nil && !o.plan.Stored {
-		if err := split.Store(o.cfg.Out, o.plan); err != nil {
+	if o.training.Plan != nil && !o.training.Plan.Stored {
+		if err := split.Store(o.cfg.Out, o.training.Plan); err != nil {
 			return err
 		}
-		o.plan.Stored = true
+		o.training.Plan.Stored = true
 	}
 	if n := o.bestNetwork; n != nil && n.manifest.Step != int64(o.best.BestAt) { // another rank 0 had a better one since
 		o.bestNetwork = nil
@@ -118,7 +118,7 @@ func (o *output) checkpointOf(now step.State) (*contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(o.modelTensors(now), o.method.heads()...), optimizerFile: o.optimizerTensors(now)}
+	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(o.modelTensors(now), o.method.Heads(o.step)...), optimizerFile: o.optimizerTensors(now)}
 	o.cfg.images.describe(&m, files)
 	o.recordAt(m.Step).Write(&m, files)
 	return &contents{m, files}, nil

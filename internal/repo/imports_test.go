@@ -69,7 +69,7 @@ func TestAWorkerKnowsNothingOfWhatStartsIt(t *testing.T) {
 
 func TestFoldersOfInternalImportDownwards(t *testing.T) {
 	var above []string
-	for _, folder := range []string{"app", "cluster", "job", "embeddings", "networks", "training", "split", "results", "engines", "storage", "numeric"} {
+	for _, folder := range []string{"app", "cluster", "job", "embeddings", "method", "networks", "training", "split", "results", "engines", "storage", "numeric"} {
 		folder = "internal/" + folder
 		require.DirExists(t, root+"/"+folder)
 		for name, p := range packages(t) {

@@ -1,4 +1,4 @@
-package worker
+package method
 
 import (
 	"cmp"
@@ -15,14 +15,14 @@ import (
 	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 )
 
 // computeAll deals the blocks of a split to the workers, and gathers their features.
-func (t *trunk) computeAll(ctx context.Context, g *generation, split *dataset.Split, k *featureRows) (err error) {
-	ctx = phase.With(ctx, t.show)
+func (t *frozenTrunk) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
+	ctx = t.cfg.Monitor.WithProgress(ctx)
 	if k.blocks == nil {
 		blocks := inOrder(len(split.Images))
 		if !t.bySplit() {
@@ -33,7 +33,7 @@ func (t *trunk) computeAll(ctx context.Context, g *generation, split *dataset.Sp
 		}
 		k.blocks, k.done = blocks, make([]bool, len(blocks))
 	}
-	parts, width := g.deal(len(k.blocks)), t.network.Features.Size()
+	parts, width := g.Deal(len(k.blocks)), t.network.Features.Size()
 	compute := t.compute
 	if r := t.cfg.Recipe; r.Searches() && !compat.Of(r).FeaturesByBatch && featurecache.BatchInvariant(t.cfg.Engine) {
 		compute = t.computeByImage
@@ -49,7 +49,7 @@ func (t *trunk) computeAll(ctx context.Context, g *generation, split *dataset.Sp
 	for _, i := range order {
 		wire = append(wire, k.rows[i*width:][:width]...)
 	}
-	if err := g.ring.AllGather(ctx, 0, "features", wire, sizes); err != nil {
+	if err := g.AllGather(ctx, 0, "features", wire, sizes); err != nil {
 		return err
 	}
 	k.put(order, wire)
@@ -65,7 +65,7 @@ func (k *featureRows) put(images []int, rows []float32) {
 }
 
 // compute makes the features of some blocks of a split: those that neither this worker nor its disk has.
-func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
+func (t *frozenTrunk) compute(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
 	e := evaluate.Embedder{Network: t.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
 	defer func() {
 		if e.Replica != nil {
@@ -74,7 +74,7 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 		t.blocks.Sums, t.blocks.Exact = nil, nil
 	}()
 	store := t.store(e.Frozen)
-	cached := phase.Begin(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
+	cached := progress.Begin(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
 	for b := p.Lo; b < p.Hi; b++ {
 		if k.done[b] {
 			cached(len(k.blocks[b]))
@@ -84,7 +84,7 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 		rows := make([]float32, len(images)*e.Width())
 		var sums []string
 		if k.sums == nil {
-			if sums, err = sumsOf(phase.With(ctx, nil), split, images, t.cfg.Threads); err != nil {
+			if sums, err = sumsOf(progress.With(ctx, nil), split, images, t.cfg.Threads); err != nil {
 				return err
 			}
 		}
@@ -93,7 +93,7 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 		}
 		if !store.Load(rows, sums) {
 			if e.Replica == nil {
-				t.cfg.Logger.Info("computing the features of images", "blocks", p.Len())
+				t.cfg.Log.Info("computing the features of images", "blocks", p.Len())
 				if e.Replica, err = t.open(e.Frozen); err != nil {
 					return err
 				}
@@ -106,7 +106,7 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 				return err
 			}
 			if err := save(store, rows, split, images, sums); err != nil {
-				t.cfg.Logger.Warn("features cannot be cached for other runs", "error", err)
+				t.cfg.Log.Warn("features cannot be cached for other runs", "error", err)
 				store = nil
 			}
 		}
@@ -119,9 +119,9 @@ func (t *trunk) compute(ctx context.Context, split *dataset.Split, k *featureRow
 
 // computeByImage is compute with the cache that embed, eval and audit share, on all devices of the worker. Several blocks go through the
 // trunk in one call, so that a GPU computes one while the next is decoded.
-func (t *trunk) computeByImage(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) error {
+func (t *frozenTrunk) computeByImage(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) error {
 	images := len(slices.Concat(k.blocks[p.Lo:p.Hi]...))
-	cached := phase.Begin(ctx, "images with cached features", images)
+	cached := progress.Begin(ctx, "images with cached features", images)
 	devices := multidevice.Devices(t.cfg.Engine)
 	calls := k.missing(p, min(evaluate.CachedRows, images/len(devices)), cached)
 	devices = devices[:min(len(devices), len(calls))]
@@ -135,7 +135,7 @@ func (t *trunk) computeByImage(ctx context.Context, split *dataset.Split, k *fea
 		defer replica.Close()
 		r := t.cfg.Recipe
 		e := evaluate.Embedder{Replica: replica, Network: t.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
-		e.Cache = featurecache.OpenRows(t.cfg.Features, r, t.network, t.blocks, t.cfg.Engine)
+		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, t.network, t.blocks, t.cfg.Engine)
 		for call := device; call < len(calls); call = len(devices) + int(next.Add(1)) - 1 {
 			images := k.imagesOf(calls[call])
 			rows := make([]float32, len(images)*e.Width())
@@ -195,7 +195,7 @@ func (k *featureRows) sumsOf(images []int) []string {
 }
 
 // open opens a replica that gives features: frozen, as one that trains does.
-func (t *trunk) open(frozen bool) (engine.Replica, error) {
+func (t *frozenTrunk) open(frozen bool) (engine.Replica, error) {
 	c := engine.Config{Network: t.network, Blocks: t.blocks, Threads: t.cfg.Threads}
 	if frozen {
 		t.blocks.Train(nil, 0)
@@ -206,7 +206,7 @@ func (t *trunk) open(frozen bool) (engine.Replica, error) {
 
 // unchanged makes sure that some images are still what their sums say.
 func unchanged(ctx context.Context, split *dataset.Split, images []int, sums []string) error {
-	now, err := sumsOf(phase.With(ctx, nil), split, images, 1)
+	now, err := sumsOf(progress.With(ctx, nil), split, images, 1)
 	for at := 0; at < len(images) && err == nil; at++ {
 		if now[at] != sums[at] {
 			err = &dataset.FileError{File: split.File(images[at]), Err: errors.New("it has changed since training began")}
@@ -226,7 +226,7 @@ func save(store *featurecache.Store, rows []float32, split *dataset.Split, image
 // sumsOf identifies some images of a split.
 func sumsOf(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
 	sums := make([]string, len(images))
-	hashed := phase.Begin(ctx, "images hashed", len(images))
+	hashed := progress.Begin(ctx, "images hashed", len(images))
 	return sums, parallel.Each(ctx, threads, len(sums), func(i int) error {
 		defer hashed(1)
 		return cmp.Or(ctx.Err(), dataset.Persistently(ctx, func() (err error) {
@@ -237,8 +237,8 @@ func sumsOf(ctx context.Context, split *dataset.Split, images []int, threads int
 }
 
 // store is the one of this network; nil if nothing is to be kept.
-func (t *trunk) store(frozen bool) *featurecache.Store {
-	if t.cfg.Features == "" {
+func (t *frozenTrunk) store(frozen bool) *featurecache.Store {
+	if t.cfg.Cache.Folder == "" {
 		return nil
 	}
 	sum := sha256.New()
@@ -250,8 +250,8 @@ func (t *trunk) store(frozen bool) *featurecache.Store {
 		fmt.Fprintln(sum, p.Name, p.Shape, p.Stage)
 	}
 	m := t.cfg.Recipe.Model
-	for _, name := range t.cfg.featureCorrections() {
+	for _, name := range t.cfg.Cache.Corrections() {
 		fmt.Fprintln(sum, name)
 	}
-	return featurecache.Open(t.cfg.Features, sum.Sum(nil), m.Arch, m.Pool, m.Registers, featurecache.Preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), arithmetic(), numerics)
+	return featurecache.Open(t.cfg.Cache.Folder, sum.Sum(nil), m.Arch, m.Pool, m.Registers, featurecache.Preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), t.cfg.Cache.Arithmetic, t.cfg.Cache.Numerics)
 }

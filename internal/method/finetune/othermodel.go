@@ -1,4 +1,4 @@
-package worker
+package finetune
 
 import (
 	"context"
@@ -8,11 +8,8 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/networks/trained"
-	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/split"
-	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -50,52 +47,20 @@ func (m *otherModel) head() []float32 {
 	return m.blocks.Weights[headOffset(m.network):m.network.NumParams()]
 }
 
-// embedOther embeds a split with all workers.
-func (s *stepping) embedOther(ctx context.Context, g *generation, m *otherModel, images *dataset.Split, phase string) (_ retrieval.Rows, err error) {
+// embedOther embeds a split with all ranks.
+func (f *fineTuning) embedOther(ctx context.Context, g *method.Group, m *otherModel, images *dataset.Split, phase string) (_ retrieval.Rows, err error) {
 	network, blocks := m.network, m.blocks
-	if s.trunk != nil { // the features are cached
+	if f.Recipe.KeepsFeatures() {
 		if network, err = m.recipe.NewHead(); err != nil {
 			return retrieval.Rows{}, err
 		}
 		blocks = engine.NewBlocks(network, 0)
 		copy(blocks.Weights, m.blocks.Head.Of(m.blocks.Weights))
 	}
-	replica, err := s.cfg.Engine.Open(engine.Config{Network: network, Blocks: blocks, Threads: s.cfg.Threads})
+	replica, err := f.Engine.Open(engine.Config{Network: network, Blocks: blocks, Threads: f.Threads})
 	if err != nil {
 		return retrieval.Rows{}, fmt.Errorf("%s: %w", phase, err)
 	}
 	defer func() { err = errors.Join(err, replica.Close()) }()
-	return s.embedWith(ctx, g, replica, network, images, phase)
-}
-
-// testInitial scores the pretrained model on the test images, or the model of the earlier run as that was tested. There are no scores if
-// a worker cannot load it any more.
-func (s *stepping) testInitial(ctx context.Context, g *generation, test embedded) (*Evaluation, error) {
-	r := s.cfg.Recipe
-	if !s.continuesParent() {
-		r = headsearch.FullSize(r)
-	}
-	m, why := newOtherModel(r)
-	if why == nil {
-		start, _ := split.Start(s.cfg.Recipe, s.plan, true)
-		why = m.load(start, split.HeadBeforeRefit)
-	}
-	has, err := g.whoHas(ctx, why == nil)
-	if err != nil {
-		return nil, err
-	}
-	if slices.Contains(has, false) {
-		s.log.Warn("the initial model is not tested, since a worker cannot load it", "error", why)
-		return nil, nil
-	}
-	rows, err := s.embedOther(ctx, g, m, test.split, "embeddings of the initial model")
-	if err != nil {
-		return nil, err
-	}
-	queries, gallery := evaluate.Queries(test.split, rows)
-	results, err := s.score(ctx, g, queries, gallery, test.split.HasCameras())
-	if err != nil {
-		return nil, err
-	}
-	return rundir.NewEvaluation(0, results, queries, test.known, r.Eval.Recall), nil
+	return f.EmbedWith(ctx, g, replica, network, images, phase)
 }

@@ -1,0 +1,18 @@
+// Package method defines what a training method is, and has what all methods share: the model and its optimizer, the batches, cached
+// features, and the embedding and scoring of a split. Package finetune trains in steps, and package probe fits a head on cached features.
+//
+// # Vocabulary
+//
+// A Method leads a Training from one step to the next. It does so together with the same method in other processes, which are a Group.
+// Whoever calls it (package worker) counts the steps, selects the best model, and writes checkpoints.
+//
+//	Start ──> Evaluate ──> Advance, Advance … ──> Evaluate ──> … ──> Test
+//
+// # Invariants
+//
+//   - All ranks make the same calls, and call the same collectives in the same order.
+//   - No result depends on the size of the group.
+//   - A call that fails leaves the model as it was. The caller then starts again with another group, and repeats that call.
+//
+// The conformance test of this package checks the last two for every method.
+package method

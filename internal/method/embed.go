@@ -1,0 +1,94 @@
+package method
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// AddGeometry adds the geometry of the embeddings to their evaluation, if the recipe asks for it.
+func (t *Training) AddGeometry(ctx context.Context, g *Group, e *rundir.Evaluation, test Embedded) error {
+	if t.Recipe.Eval.Geometry != "yes" {
+		return nil
+	}
+	train, err := t.Embed(ctx, g, labelledImages(t.Data.Train), "training embeddings")
+	if err != nil {
+		return err
+	}
+	e.Geometry, err = evaluate.Geometry(ctx, test.Rows, train, t.Recipe, t.Threads)
+	if err != nil {
+		return fmt.Errorf("evaluation: %w", err)
+	}
+	return nil
+}
+
+// labelledImages returns a training split without the images that have no label.
+func labelledImages(train *dataset.Split) *dataset.Split {
+	labelled := slices.Concat(train.ByClass()...)
+	if len(labelled) == len(train.Images) {
+		return train
+	}
+	slices.Sort(labelled)
+	return train.Select(labelled)
+}
+
+// Embed embeds a split with all ranks and gathers the rows.
+func (t *Training) Embed(ctx context.Context, g *Group, split *dataset.Split, phase string) (retrieval.Rows, error) {
+	return t.EmbedWith(ctx, g, t.Steps.Replica(), t.Network, split, phase)
+}
+
+// EmbedWith is Embed with any network, which is only a head if features are cached.
+func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Replica, network *model.Network, split *dataset.Split, phase string) (retrieval.Rows, error) {
+	n, dim := len(split.Images), network.Dim
+	rows := evaluate.RowsOf(split, dim)
+	parts := g.dealImages(n)
+	lo, hi := parts[g.Rank].Lo, parts[g.Rank].Hi
+	e := evaluate.Embedder{Replica: replica, Network: network, Transform: t.Batches.Transform, Threads: t.Threads, Pixels: &t.pixels}
+	if err := t.trunk.embed(ctx, &e, rows.X[lo*dim:hi*dim], split, lo, hi); err != nil {
+		return rows, fmt.Errorf("evaluation: %w", err)
+	}
+	for i := lo; i < hi; i++ {
+		if why := split.Lost(i); why != nil {
+			t.Log.Warn("a test image is broken and left out of the scores", "error", why)
+		}
+	}
+	return rows, g.AllGather(ctx, g.Step, phase, rows.X, Lengths(parts, dim))
+}
+
+// Score ranks this rank's part of the queries against the gallery and gathers everybody's results.
+func (t *Training) Score(ctx context.Context, g *Group, queries, gallery retrieval.Rows, mAP bool) ([]retrieval.Result, error) {
+	n := queries.Len()
+	parts := g.Deal(n)
+	lo, hi := parts[g.Rank].Lo, parts[g.Rank].Hi
+	opt := retrieval.Options{Threads: t.Threads, MAP: mAP, Progress: progress.Begin(ctx, "queries ranked", hi-lo)}
+	mine, err := retrieval.Evaluate(ctx, queries, gallery, lo, hi, opt)
+	if err != nil {
+		return nil, fmt.Errorf("evaluation: %w", err)
+	}
+	wire := make([]float32, n*retrieval.EncodedWidth)
+	copy(wire[lo*retrieval.EncodedWidth:], retrieval.Encode(mine))
+	if err := g.AllGather(ctx, g.Step, "evaluation results", wire, Lengths(parts, retrieval.EncodedWidth)); err != nil {
+		return nil, err
+	}
+	results := retrieval.Decode(wire)
+	if !opt.MAP {
+		return results, nil
+	}
+	full := make([]float32, n)
+	for i, r := range mine {
+		full[lo+i] = r.FullAP
+	}
+	err = g.AllGather(ctx, g.Step, "average precisions", full, Lengths(parts, 1))
+	for i := range results {
+		results[i].FullAP = full[i]
+	}
+	return results, err
+}

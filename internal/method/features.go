@@ -1,0 +1,150 @@
+package method
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/model"
+)
+
+// frozenTrunk has the cached features of a run with model.features cached. The steps train a head whose inputs are these features. Each
+// rank computes those of a part of the images, and all ranks have all. Checkpoints have the whole network.
+type frozenTrunk struct {
+	cfg     *Config
+	network *model.Network // the whole
+	blocks  *engine.Blocks // its weights and statistics; those of the head are copied from the steps when they are asked for
+	pool    *dataset.Split // all images of the set, whatever the run holds out
+	images  map[*dataset.Split]*featureRows
+}
+
+// featureRows are the features of a split.
+type featureRows struct {
+	rows   []float32
+	sums   []string // of the images
+	blocks [][]int
+	done   []bool // blocks that this worker has
+	whole  bool   // it has all of them
+}
+
+func newFrozenTrunk(cfg *Config) (*frozenTrunk, error) {
+	n, err := cfg.Recipe.NewNetwork()
+	if err != nil {
+		return nil, err
+	}
+	return &frozenTrunk{cfg: cfg, network: n, blocks: engine.NewBlocks(n, 0), pool: cfg.Data.Pool(), images: map[*dataset.Split]*featureRows{}}, nil
+}
+
+// weights are those that are not trained.
+func (t *frozenTrunk) weights() [][]float32 {
+	return [][]float32{t.blocks.Trunk.Of(t.blocks.Weights), t.blocks.Buffers}
+}
+
+// GatherFeatures gives all ranks the features of the training and the evaluation images, if features are cached.
+func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
+	if t.trunk == nil {
+		return nil
+	}
+	for _, split := range []*dataset.Split{t.Data.Test, t.Data.Train} {
+		if err := t.trunk.prepare(ctx, g, split, split == t.Data.Train); err != nil {
+			return err
+		}
+	}
+	t.Batches.Features = t.trunk.images[t.Data.Train].rows
+	t.Batches.Width = t.Network.Input.Size()
+	return nil
+}
+
+// GatherFeaturesOf readies a selection of the images for Embed, if features are cached.
+func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *dataset.Split) error {
+	if t.trunk == nil {
+		return nil
+	}
+	return t.trunk.prepare(ctx, g, split, false)
+}
+
+// PoolFeatures returns the cached features of all images, after GatherFeatures.
+func (t *Training) PoolFeatures() []float32 { return t.trunk.images[t.trunk.pool].rows }
+
+// prepare gives all workers the features of a split.
+func (t *frozenTrunk) prepare(ctx context.Context, g *Group, split *dataset.Split, training bool) error {
+	from := t.pool
+	if t.bySplit() {
+		from = split
+	}
+	if !training || t.bySplit() { // the test split comes first, and has brought the pool
+		if err := t.gather(ctx, g, from); err != nil {
+			return fmt.Errorf("features: %w", err)
+		}
+	}
+	if t.images[split] == nil {
+		t.images[split] = &featureRows{rows: t.fromPool(split, training)}
+	}
+	return nil
+}
+
+// bySplit says that the features of each split are computed by themselves and in their order.
+func (t *frozenTrunk) bySplit() bool {
+	return compat.Of(t.cfg.Recipe).FeaturesBySplit
+}
+
+// fromPool returns the features of a split. In training, another image of its class takes the place of a broken one.
+func (t *frozenTrunk) fromPool(split *dataset.Split, training bool) (rows []float32) {
+	width, pool := t.network.Features.Size(), t.images[t.pool].rows
+	whole := map[int][]float32{} // of each class
+	for i, im := range split.Images {
+		row := pool[t.cfg.Data.Place(split, i)*width:][:width]
+		if rows = append(rows, row...); !evaluate.IsZero(row) {
+			whole[im.Class] = row
+		}
+	}
+	for i, im := range split.Images {
+		if row := rows[i*width:][:width]; training && evaluate.IsZero(row) {
+			copy(row, whole[im.Class])
+		}
+	}
+	return rows
+}
+
+// gather gives all workers the features of all images of a split. What one of them has is sent to those who join; what none
+// has is computed by all, each a part.
+func (t *frozenTrunk) gather(ctx context.Context, g *Group, split *dataset.Split) error {
+	width, k := t.network.Features.Size(), t.images[split]
+	if k == nil {
+		k = &featureRows{rows: make([]float32, len(split.Images)*width)}
+		t.images[split] = k
+	}
+	has, err := g.WhoHas(ctx, k.whole)
+	switch {
+	case err != nil:
+	case slices.Contains(has, true):
+		err = g.Broadcast(ctx, 0, "features", has, k.rows)
+	default:
+		err = t.computeAll(ctx, g, split, k)
+	}
+	k.whole = k.whole || err == nil
+	return err
+}
+
+// embed writes the embeddings of images [lo, hi) of a split to dst, from their features if these are cached.
+func (t *frozenTrunk) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
+	if t == nil {
+		return e.Embed(ctx, dst, split, lo, hi)
+	}
+	width := e.Network.Input.Size()
+	features := t.images[split].rows[lo*width : hi*width]
+	err := e.EmbedEach(ctx, dst, hi-lo, func(_ context.Context, row []float32, i int) error {
+		copy(row, features[i*width:])
+		return nil
+	})
+	for i := range hi - lo {
+		if evaluate.IsZero(features[i*width : (i+1)*width]) { // of a broken image
+			clear(dst[i*e.Width() : (i+1)*e.Width()])
+		}
+	}
+	return err
+}

@@ -1,0 +1,52 @@
+package repo
+
+import (
+	"go/ast"
+	"path"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestMethodsKnowNothingOfWorkersOrCoordinators(t *testing.T) {
+	for _, name := range []string{"internal/method", "internal/method/finetune", "internal/method/probe"} {
+		deps := packages(t)[name].deps
+		assert.NotEmpty(t, deps)
+		for _, dep := range deps {
+			assert.False(t, below(dep, "worker", "coordinator"), "%s links %s", name, dep)
+		}
+	}
+}
+
+// callers returns the functions of a package that call a function or method with one of some names.
+func callers(t *testing.T, dir string, names ...string) (found []string) {
+	for _, s := range sources(t) {
+		if s.test || path.Dir(s.path) != dir {
+			continue
+		}
+		for _, decl := range s.tree.Decls {
+			f, isFunction := decl.(*ast.FuncDecl)
+			ast.Inspect(decl, func(n ast.Node) bool {
+				call, ok := n.(*ast.CallExpr)
+				if !ok {
+					return true
+				}
+				selector, ok := call.Fun.(*ast.SelectorExpr)
+				if ok && isFunction && slices.Contains(names, selector.Sel.Name) {
+					found = append(found, f.Name.Name)
+				}
+				return true
+			})
+		}
+	}
+	return slices.Compact(found)
+}
+
+func TestOneFunctionOfWorkerSelectsTheMethod(t *testing.T) {
+	assert.Equal(t, []string{"newMethod"}, callers(t, "worker", "Searches", "KeepsFeatures", "Whitening", "IsShort"))
+}
+
+func TestAModelIsOpenedInOnePlace(t *testing.T) {
+	assert.Equal(t, []string{"openModel", "openRun"}, callers(t, "internal/networks/trained", "Find", "FindCheckpoint"))
+}
