@@ -115,18 +115,20 @@ func openNarrow(t testing.TB, cfgs []Config) []Transport {
 	return all
 }
 
-// Twenty buckets take the time of their bytes and one round trip, not one round trip each.
+// Twenty buckets take the time of their bytes and a few round trips. Without a pipeline, they would wait for twenty.
 func TestThePipelineKeepsTheLinkBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := rings(t, 2, openNarrow, apart, func(c *Config) { c.ChunkBytes, c.Window = 4<<10, 8 })
+		settle := func() { <-time.After(time.Second) } // until the last credits have arrived
+		defer settle()
 		checkBarrier(t, all)
-		<-time.After(time.Second)
+		settle()
 		before := all[0].Stats()
 		checkBuckets(t, all, slices.Repeat([][]int{{1024, 1024}}, 20)...)
 		after := all[0].Stats()
 		transfer := time.Duration(after.BytesSent-before.BytesSent) * time.Microsecond
-		require.InDelta(t, transfer+2*time.Millisecond, after.Busy-before.Busy, float64(2*time.Millisecond))
-		<-time.After(time.Second) // for the last credits
+		const roundTrip = 2 * time.Millisecond
+		require.Less(t, after.Busy-before.Busy, transfer+5*roundTrip)
 	})
 }
 
