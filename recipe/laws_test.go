@@ -104,7 +104,7 @@ func otherValues() map[string][]string {
 		"data.size": {"56", "112"}, "data.width": {"0", "56"}, "data.resize": {"256"}, "data.mean": {"[0, 0, 0]"}, "data.std": {"[1, 1, 1]"},
 		"data.augment.scale": {"[0.5, 1]"}, "data.augment.ratio": {"[1, 1]"}, "data.synth.classes": {"100"},
 		"model.arch": {"conv4", "resnet18", "vit_s14"}, "model.dim": {"24", "384", "512"}, "model.width": {"16", "64"}, "model.frozen": {"layer1"}, "model.cut": {"pool"},
-		"model.pretrained": {`""`, "a/resnet", "a/vit", "runs/tuned"}, "model.parent": {`""`},
+		"model.pretrained": {`""`, "a/resnet", "a/vit", "runs/tuned"}, "model.parent": {`""`}, "model.registers": {"0", "4"},
 		"loss.form": {"supcon", "multi_similarity", "nca", "arcface", "proxy_anchor"}, "loss.params": {"{}", "{margin: 0.3}", "{gamma: 40}", "{temperature: 0.2}"},
 		"mix.hardest": {"0", "2"}, "batch.classes": {"4", "8", "12", "64", "256"}, "batch.images": {"2", "8"}, "batch.shards": {"0", "1", "2", "3", "8"}, "batch.micro": {"0", "16", "24"},
 		"optimizer.lr": {"1e-5", "0.003"}, "optimizer.lr_batch_size": {"0", "32"}, "optimizer.betas": {"[0.9, 0.99]"}, "optimizer.average": {"0.99"},
