@@ -14,7 +14,7 @@
 //
 // The program has every command of metrix. `train` starts its workers as processes of the same program, and
 // `worker` is what the pods of a cluster run. All workers of a run must be the same program: recipes hold the
-// names of what is registered and its constants, not what it computes. docs/extending.md has the whole story,
+// names of what is registered and its constants, not what it computes. docs/guides/extending.md has the whole story,
 // examples/extend one of each.
 package app
 

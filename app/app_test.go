@@ -135,9 +135,9 @@ func TestTheExamplesOfTrainingAndSearchingCompile(t *testing.T) {
 	}
 }
 
-// docs/extending.md shows the example's main.
+// docs/guides/extending.md shows the example's main.
 func TestPageShowsTheProgram(t *testing.T) {
-	page, err := os.ReadFile("../docs/extending.md")
+	page, err := os.ReadFile("../docs/guides/extending.md")
 	require.NoError(t, err)
 	code, err := os.ReadFile("../examples/extend/main.go")
 	require.NoError(t, err)

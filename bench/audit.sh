@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# How many wrong labels metrix audit finds: the table of docs/search.md. Gives 5 % of the images of a set in the SOP
+# How many wrong labels metrix audit finds: the table of docs/guides/search.md. Gives 5 % of the images of a set in the SOP
 # layout the label of another class of their split, trains on that, and audits it with the network that came out.
 # Prints, for lists of several lengths, the share of wrong labels among the listed images (precision), the share of
 # all wrong labels that are listed (recall), and how often the class that the image looks like is the true one.

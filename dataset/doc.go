@@ -21,7 +21,7 @@
 // split (Set.Halved). With "nested", each folder that holds images is a class, and with "names" the class is in the
 // name of the file (Reading). "auto" finds out. In all, the order of
 // Images is a function of the files alone.
-// docs/datasets.md shows them and says where the sets come from; Synth makes small ones in each layout.
+// docs/reference/datasets.md shows them and says where the sets come from; Synth makes small ones in each layout.
 //
 // Two more are a "table" of paths and labels, and a "pack", which holds what Pack made of a set: the original files, or their
 // pixels, decoded and resized once.
@@ -54,6 +54,6 @@
 //
 // # Cost
 //
-// bench/data.sh measures how many training crops a core delivers from files and from packs, and docs/performance.md has its figures.
+// bench/data.sh measures how many training crops a core delivers from files and from packs, and docs/reference/performance.md has its figures.
 // A Cache keeps decoded pixels, 4 bytes each, within a budget.
 package dataset

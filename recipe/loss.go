@@ -6,11 +6,11 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Loss chooses the loss and its hyperparameters; docs/losses.md lists them.
+// Loss chooses the loss and its hyperparameters; docs/reference/losses.md lists them.
 type Loss struct {
 	Form       string             // name of the loss
-	Params     map[string]float64 // hyperparameters of the loss (docs/losses.md)
-	Reduction  string             // how the terms are averaged (docs/method.md); "default" is the usual reduction of this loss
+	Params     map[string]float64 // hyperparameters of the loss (docs/reference/losses.md)
+	Reduction  string             // how the terms are averaged (docs/concepts/method.md); "default" is the usual reduction of this loss
 	SampleRate float64            // fraction of the classes whose proxies take part in a step (Partial FC): those of the batch, and others at random; 0 for no sampling
 	Shards     int                // number of parts in which the loss is evaluated, at most batch.shards, which 0 stands for; fewer are faster and round differently
 }

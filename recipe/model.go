@@ -10,13 +10,13 @@ import (
 // Model describes the trunk and the head.
 type Model struct {
 	Arch       string  // architecture of the trunk
-	Dim        int     // embedding dimension. With the head "residual", fewer than the trunk has features are a PCA projection (docs/finetune.md)
+	Dim        int     // embedding dimension. With the head "residual", fewer than the trunk has features are a PCA projection (docs/guides/finetune.md)
 	Norm       string  // normalisation layers of the trunk: "group" for conv4, "batch" for ResNets, "layer" for vision transformers and ConvNeXt
 	Width      int     // channels of the first block, or the hidden size of a transformer: 32 for conv4, 64 for ResNets, 384 for vit_s16, 768 for vit_b16
-	Pool       string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/weights.md)
+	Pool       string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/guides/models.md)
 	Head       string  // embedding head after the pooling: a "linear" layer; "norm_linear", with a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a zero-initialised linear layer that is added to them
-	Features   string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/finetune.md)
-	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto"), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/finetune.md). The resolved recipe has only what the run can do
+	Features   string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/guides/finetune.md)
+	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto"), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/guides/finetune.md). The resolved recipe has only what the run can do
 	Registers  int     // for vision transformers, number of register tokens; 4 for DINOv2 "with registers" and DINOv3
 	Positions  string  // how the position embeddings of a pretrained vision transformer are interpolated to data.size: "antialiased" as in timm, or "plain" as in transformers' Dinov2Model
 	LoRA       int     // LoRA rank of the attention layers of a vision transformer, whose other weights are then frozen; 0 for none
@@ -24,7 +24,7 @@ type Model struct {
 	Frozen     string  // freezes the layers up to and including this layer, block or stage, such as "blocks.5"; empty to train all
 	BatchNorm  string  // "live" batch norm uses the statistics of each shard, "frozen" the running statistics; no effect on group norm
 	Cut        string  // layer or stage after which feature maps are mixed, such as "layer3"; the default is the last one before the pooling
-	Pretrained string  // initial weights: a pretrained model such as facebook/dinov2-small, its files, or the folder of another run (docs/weights.md); random initialisation if empty
+	Pretrained string  // initial weights: a pretrained model such as facebook/dinov2-small, its files, or the folder of another run (docs/guides/models.md); random initialisation if empty
 	Parent     string  // hash that the weights in model.pretrained must have; set when a run begins
 }
 

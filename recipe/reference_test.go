@@ -19,9 +19,9 @@ var update = flag.Bool("update", false, "write docs/reference/recipe.md and docs
 const head = `# The keys of a recipe
 
 A recipe is a YAML configuration file, such as recipes/demo.yaml. A key that it does not set has the default below, or a
-[dependent default](#dependent-defaults). [How a recipe is resolved](../concepts/resolving.md) explains extends, --set and --explain.
+[dependent default](#dependent-defaults). [How a recipe is resolved](../guides/recipes.md) explains extends, --set and --explain.
 The trunk (backbone) is the network before the head.
-` + "`metrix help recipe KEY`" + ` explains a key or a section, also those of a program that [extends](../extending.md) metrix.
+` + "`metrix help recipe KEY`" + ` explains a key or a section, also those of a program that [extends](../guides/extending.md) metrix.
 
 **Editors** with a YAML language server (VS Code, Neovim, JetBrains and others) complete and check recipes with the
 schema [recipe.schema.json](../recipe.schema.json), if the recipe names it in its first line:
@@ -59,7 +59,7 @@ func TestReference(t *testing.T) {
 			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", k.Path, k.Default, k.Meaning, k.Values)
 		}
 	}
-	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](../concepts/resolving.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
+	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](../guides/recipes.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
 	b.WriteString("\n| key | default | if |\n|---|---|---|\n")
 	for _, d := range Dependents() {
 		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", d.Key, d.Default, d.When)

@@ -13,7 +13,7 @@ import (
 //
 // A rule reads facts, the first file, and the values of keys that have no row below it. What else it may know about the layers is in
 // layerqueries.go: whether a value is still open, and for which batch it was chosen. No rule can tell an override from a file that
-// extends the recipe. laws_test.go and firstfile_test.go check the laws of docs/concepts/resolving.md.
+// extends the recipe. laws_test.go and firstfile_test.go check the laws of docs/guides/recipes.md.
 
 // reach says which values a rule may replace.
 type reach int
@@ -118,7 +118,7 @@ func rules() []rule {
 		{key: "loss.form", value: "`supcon`", when: whenLargeSearch, applies: R.searchesManyClasses, set: to("supcon")},
 		{key: "loss.form", value: "`multi_similarity` in place of `supcon`", when: "`loss.params` fit only that loss", reach: ofBase,
 			applies: R.tunesMultiSimilarity, set: R.takeMultiSimilarity, change: "replaced to fit loss.params"},
-		{key: "loss.params", value: "as in [losses.md](../losses.md), for each that is not set", when: "the first file is not a resolved recipe", reach: everyValue,
+		{key: "loss.params", value: "as in [losses.md](losses.md), for each that is not set", when: "the first file is not a resolved recipe", reach: everyValue,
 			applies: R.hasPreferredParams, set: R.addPreferredParams, change: "with the loss's defaults"},
 		{key: "schedule.name", value: "`cosine`", when: whenPretrained, applies: pretrained, set: to("cosine")},
 		{key: "schedule.warmup_epochs", value: "1", when: whenPretrained, applies: pretrained, set: to("1")},
@@ -149,7 +149,7 @@ func rules() []rule {
 		{key: "batch.micro", value: "the next lower one that does", when: whenIndivisive, reach: everyValue,
 			applies: R.microDoesNotFit, set: R.fitMicro, change: "lowered to divide the batch", because: R.whyDivide},
 		{key: "batch.gradient_cache", value: "`on`", when: whenMicro, applies: micro, set: to("on")},
-		{key: "batch.shards", value: "[as few as keep the hardware busy](../concepts/resolving.md#the-default-shards)", when: always, set: func(s R, _ string) { s.Batch.Shards = s.defaultShards() }, from: R.shardsOrigin},
+		{key: "batch.shards", value: "[as few as keep the hardware busy](../guides/recipes.md#the-default-shards)", when: always, set: func(s R, _ string) { s.Batch.Shards = s.defaultShards() }, from: R.shardsOrigin},
 		{key: "batch.shards", value: "lowered with the batch", when: whenFewClasses + ", and the value is not the default for that batch", reach: ofBase,
 			applies: R.baseIsTooLarge, set: R.fitBase, change: fitted},
 		{key: "batch.shards", value: "as many as keep at least the classes that a shard of the first file has", when: whenLarger, reach: ofBase,
@@ -168,7 +168,7 @@ func rules() []rule {
 		{key: "optimizer.lr_scaling", value: "`auto`", when: always, set: to("auto")},
 		{key: "optimizer.proxy_lr_scale", value: "the published one, but at most 10", when: always,
 			set: func(s R, _ string) { s.Optimizer.ProxyLRScale = min(s.publishedProxyScale(), 10) }},
-		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a trunk with batch norm and [large weights](../finetune.md#the-trunks-learning-rate)",
+		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a trunk with batch norm and [large weights](../guides/finetune.md#the-backbones-learning-rate)",
 			when: whenPretrained, applies: pretrained, set: func(s R, _ string) { s.Optimizer.TrunkLRScale = s.defaultTrunkScale() }},
 		{key: "optimizer.trunk_lr_scale", value: "such that a pretrained trunk's learning rate does not grow beyond 4 times its default",
 			when: whenLarger + ", `optimizer.lr_scaling` is `auto`, and the optimizer is Adam", reach: ofBase, applies: R.limitsTrunkRate, set: R.limitTrunkRate, change: scaled},

@@ -5,10 +5,10 @@ import (
 	"strconv"
 )
 
-// A recipe follows its batch size (docs/scaling.md). Its defaults and the values of its first file were chosen for a base batch size. The
+// A recipe follows its batch size (docs/guides/scaling.md). Its defaults and the values of its first file were chosen for a base batch size. The
 // learning rate is scaled where it is used, so that a resolved recipe still shows the rate that was chosen. The rules replace the others.
 
-// The constants of the rules. docs/results.md measures the rules as a whole, and says which of them are untested.
+// The constants of the rules. docs/reference/results.md measures the rules as a whole, and says which of them are untested.
 const (
 	maxAutoFactor      = 4   // by which lr_scaling auto multiplies the learning rate
 	leastBeta1         = 0.8 // to which Adam's betas are lowered

@@ -2,7 +2,7 @@ package recipe
 
 import "github.com/metrixml/metrix/semi"
 
-// Semi is semi-supervised training (docs/semi.md): unlabelled images are added to each batch. They are a table's
+// Semi is semi-supervised training (docs/concepts/semi.md): unlabelled images are added to each batch. They are a table's
 // rows without a label, or training images whose labels are hidden.
 type Semi struct {
 	Labelled   float64 // fraction of the training images that keep their label; 1 for ordinary training
@@ -10,7 +10,7 @@ type Semi struct {
 	Unlabelled int     // number of unlabelled images added to each batch: a table's rows without a label, or those of semi.labelled if that is below 1; must be divisible by batch.shards
 	Weight     float64 // weight of the loss of the mined triplets; the supervised loss has weight 1
 	Neighbors  int     // number of nearest neighbours in the graph that propagates affinities
-	Damping    float64 // how far affinities are propagated (gamma in docs/semi.md)
+	Damping    float64 // how far affinities are propagated (gamma in docs/concepts/semi.md)
 	Form       string  // loss of the mined triplets
 	Margin     float64 // margin of the triplet loss
 	Angle      float64 // angle of the angular loss in degrees

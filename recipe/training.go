@@ -6,7 +6,7 @@ import "github.com/metrixml/metrix/optim"
 type Optimizer struct {
 	Name         string    // optimizer
 	LR           float64   // peak learning rate
-	LRBatchSize  int       // base batch size in images, for which optimizer.lr and the other hyperparameters were chosen; another batch size scales them (docs/scaling.md). 0 scales nothing
+	LRBatchSize  int       // base batch size in images, for which optimizer.lr and the other hyperparameters were chosen; another batch size scales them (docs/guides/scaling.md). 0 scales nothing
 	LRScaling    string    // learning rate scaling rule: with the square root of the batch size ("sqrt"), the same up to a factor of 4, and less for a pretrained trunk ("auto"), in proportion to it ("linear"), or "none"
 	WeightDecay  float64   // weight decay; not applied to biases and norms
 	Momentum     float64   // momentum of sgd

@@ -1,5 +1,5 @@
 # Trains: a small convolutional network from scratch on the icons of recipes/icons.yaml, with
-#   labels for 10 % of the images only (docs/semi.md).
+#   labels for 10 % of the images only (docs/concepts/semi.md).
 # Reproduces: no published result. It shows semi-supervised training on images that are small
 #   enough for two cores. --set semi.unlabelled=0 trains on the labelled images alone.
 # Score: R@1 17.3 untrained, 22.0 +- 0.5 after training, 21.7 +- 0.3 with the labelled images

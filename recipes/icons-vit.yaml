@@ -4,7 +4,7 @@
 # Score: R@1 33.2 pretrained, 58.4 +- 0.6 after training (3 seeds, data.decoder=turbo).
 # Time: two minutes on two cores of an AMD EPYC (Zen 3) with oneDNN.
 # Command: metrix train recipes/icons-vit.yaml --data DIR
-#   after fetching the weights (docs/weights.md).
+#   after fetching the weights (docs/guides/models.md).
 extends: base/vit_s16.yaml
 name: icons-vit
 data:

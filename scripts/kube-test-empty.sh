@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Does on a Kubernetes cluster what the beginning of docs/kubernetes.md says, with the role edit in an empty namespace with restricted
+# Does on a Kubernetes cluster what the beginning of docs/guides/kubernetes.md says, with the role edit in an empty namespace with restricted
 # pods: trains on a local folder, fine-tunes that run while its leader is killed, and trains the paper's table with a tiny model.
 # Every run must have the parameters of this machine, nothing may be left, and the files of a colleague must keep their owner and mode.
 #

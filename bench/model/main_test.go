@@ -10,7 +10,7 @@ import (
 )
 
 func TestTheManualHasTheEstimatesOfTheModel(t *testing.T) {
-	page, err := os.ReadFile("../../docs/scaling.md")
+	page, err := os.ReadFile("../../docs/guides/scaling.md")
 	require.NoError(t, err)
 	for _, print := range []func(io.Writer){printThroughput, printFineTuning} {
 		var table strings.Builder

@@ -3,7 +3,7 @@
     python bench/peers/fewer_tokens_pml.py TABLE OUT [--pixels 84]
 
 TABLE is one of bench/real/small_tables.py. The baseline has the settings that were chosen for finetune_pml.py. Each variant trains on one
-thread and stores its result in OUT, so that repeating the command skips it. It prints a table of docs/results.md.
+thread and stores its result in OUT, so that repeating the command skips it. It prints a table of docs/reference/results.md.
 """
 
 import argparse

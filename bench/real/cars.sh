@@ -3,7 +3,7 @@
 # last step with the parameter hashes. Repeat the command to resume it. Needs Python 3.11 or newer, with pip.
 #
 #   bench/real/cars.sh CLONE [SEEDS]      CLONE is one of github.com/fmejbah/car_dataset1; SEEDS defaults to those of
-#                                         docs/results.md: 2 for the contrastive loss, 1 for multi-similarity
+#                                         docs/reference/results.md: 2 for the contrastive loss, 1 for multi-similarity
 set -eu
 clone=${1:?usage: bench/real/cars.sh CLONE [SEEDS]} metrix=${METRIX:-bin/metrix} out=${OUT:-bench/out/cars}
 if [ ! -f "$out/data/cars.csv" ]; then

@@ -1,4 +1,4 @@
-# A ResNet-18 on Market-1501 in a short schedule, to compare kinds of mixup (docs/results.md).
+# A ResNet-18 on Market-1501 in a short schedule, to compare kinds of mixup (docs/reference/results.md).
 name: market-short
 seed: 1
 data:

@@ -1,6 +1,6 @@
-"""Trains the runs on thousands of products, and prints their tables of docs/results.md.
+"""Trains the runs on thousands of products, and prints their tables of docs/reference/results.md.
 
-    python bench/real/products.py TABLES MARKET OUT [--jobs 2] [--only TEXT] [--recorded] [--plot docs/accuracy.png]
+    python bench/real/products.py TABLES MARKET OUT [--jobs 2] [--only TEXT] [--recorded] [--plot docs/images/accuracy.png]
 
 TABLES has the tables of `products_prepare.py --market` and of `small_tables.py cars`. MARKET is the folder Market-1501-v15.09.15.
 Run it in the checkout, after `make build`, with the Python of accuracy.py, transformers and matplotlib. Each run uses one core.
@@ -125,7 +125,7 @@ class Experiment:
         needed = {run.data for run in runs} | {peer.table for peer in peers}
         missing = sorted(name for name in needed if name.endswith(".csv") and not (self.tables / name).is_file())
         if missing:
-            sys.exit(f"{self.tables} lacks {', '.join(missing)}; docs/results.md has the commands that write the tables")
+            sys.exit(f"{self.tables} lacks {', '.join(missing)}; docs/reference/results.md has the commands that write the tables")
         self.pack("validation.pack", self.tables / "validation.csv", 20)
         self.pack("test.pack", self.tables / "test.csv", 20)
         self.pack("market.pack", market, 32)

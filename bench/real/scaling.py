@@ -1,4 +1,4 @@
-"""Measures accuracy against batch size, with and without Metrix. Prints the tables of docs/results.md and draws the plot of docs/scaling.md.
+"""Measures accuracy against batch size, with and without Metrix. Prints the tables of docs/reference/results.md and draws the plot of docs/guides/scaling.md.
 
     python3 bench/real/scaling.py OMNIGLOT GROCERY MARKET [--out bench/out/scaling] [--jobs 2]
 

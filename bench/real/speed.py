@@ -1,4 +1,4 @@
-"""Times `metrix train finetune` with its defaults beside PyTorch, in alternating rounds. Prints the first table of docs/performance.md.
+"""Times `metrix train finetune` with its defaults beside PyTorch, in alternating rounds. Prints the first table of docs/reference/performance.md.
 
     python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--compile]
 

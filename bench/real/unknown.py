@@ -1,4 +1,4 @@
-"""Checks the threshold for "unknown" on images that a run has never seen (docs/results.md).
+"""Checks the threshold for "unknown" on images that a run has never seen (docs/reference/results.md).
 
     python bench/real/unknown.py FOLDER [--seeds 3] [flags of metrix train]
 

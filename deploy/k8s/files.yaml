@@ -1,4 +1,4 @@
-# An idle pod for "kubectl cp" to and from a volume (docs/kubernetes.md). Fill in the workers' image and the name of the claim.
+# An idle pod for "kubectl cp" to and from a volume (docs/guides/kubernetes.md). Fill in the workers' image and the name of the claim.
 # To write to a volume that has files, set runAsUser and runAsGroup to their owner.
 apiVersion: v1
 kind: Pod

@@ -17,5 +17,5 @@
 //
 // A user's own Gorgonia graph can be the trunk, or any other layer: declare a model.External layer
 // and bring its graph with Register. What Gorgonia gets wrong, and how this package avoids it, is in
-// docs/gorgonia.md.
+// engine/gorgonia/README.md.
 package gorgonia

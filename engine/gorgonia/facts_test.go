@@ -9,7 +9,7 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// These tests hold docs/gorgonia.md to the truth: each shows a fault of Gorgonia that this package
+// These tests hold engine/gorgonia/README.md to the truth: each shows a fault of Gorgonia that this package
 // goes around. One that fails after an update says that the way around may go.
 
 func TestGorgoniaSumsSeveralAxesWrongly(t *testing.T) {

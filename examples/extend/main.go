@@ -1,6 +1,6 @@
 // Extend is the metrix command with one of each extension: a loss, two architectures (one made of metrix's
 // layers, one a Gorgonia graph), an optimizer and the layout of a data set. Recipes name them like the
-// built-in ones; recipe.yaml does. docs/extending.md explains it.
+// built-in ones; recipe.yaml does. docs/guides/extending.md explains it.
 package main
 
 import (

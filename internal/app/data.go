@@ -34,7 +34,7 @@ func newData() *cobra.Command {
   table    a CSV, JSON Lines or Parquet file with the columns path and label, and optionally split, camera, super_class and a bounding box
 
 Zip archives, tar archives, WebDataset shards and Hugging Face Parquet files are read in place: give the file, or the
-folder of the download. The layout is detected. docs/datasets.md says where to get the public datasets.`,
+folder of the download. The layout is detected. docs/reference/datasets.md says where to get the public datasets.`,
 	}
 	cmd.AddCommand(newDataSynth(), newDataVerify(), newDataInfo(), newDataPack())
 	return onlyCommands(cmd)

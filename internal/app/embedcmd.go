@@ -30,7 +30,7 @@ func newEmbed() *cobra.Command {
 
 CHECKPOINT is a pretrained model such as facebook/dinov2-small, a run's folder (its best checkpoint), a folder of
 checkpoints (the newest), or one checkpoint. IMAGES is a folder of images, with or without labels, or any other dataset
-(docs/search.md).
+(docs/guides/search.md).
 
 --update embeds only new and changed images, and removes deleted ones from the file. It reads labels as the first
 command did, unless --layout, --pattern or --label is given. Removing many images, or updating from a different

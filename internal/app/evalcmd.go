@@ -57,7 +57,7 @@ their class are not used as queries.
 CHECKPOINT is a run's folder, or a pretrained model such as facebook/dinov2-small for a zero-shot evaluation. eval scores
 the test split; if that has the training classes, the training images are the gallery. Without splits it scores all
 classes, or the second half if the run used halves. With cameras, same-class, same-camera matches are ignored.
-docs/search.md explains TAR, FAR and the threshold.
+docs/guides/search.md explains TAR, FAR and the threshold.
 
 --index instead searches the labelled images of DATA in an index, as search and serve do. It prints the accuracy of the
 predicted classes, and the errors at the model's threshold for "unknown". --calibrate also calibrates the threshold on

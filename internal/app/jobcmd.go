@@ -30,7 +30,7 @@ func newJob() *cobra.Command {
 		Use:   "job RECIPES...|IMAGES",
 		Short: "Train on a Kubernetes cluster, or print the Jobs that do",
 		Long: `job trains each run as a Kubernetes Job with the name of its recipe. Many runs can train at the same time.
-It needs kubectl and an image of the workers, and nothing installed in the cluster (docs/kubernetes.md).
+It needs kubectl and an image of the workers, and nothing installed in the cluster (docs/guides/kubernetes.md).
 
 With --wait, it makes the Jobs and reports their status until all have ended: which step they have reached, or why they do
 not start, and then the summary of metrix train. Data, models and --out can then be on this machine: they are copied through

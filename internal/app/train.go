@@ -36,9 +36,9 @@ func newTrain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "train RECIPE|FOLDER",
 		Short: "Train on a folder of images, or a recipe",
-		Long: `train FOLDER trains on images that are labelled by folder, by file name or in a table (docs/data.md). It caches the
+		Long: `train FOLDER trains on images that are labelled by folder, by file name or in a table (docs/guides/data.md). It caches the
 features of a frozen pretrained backbone, selects a head by validation, tests it on held-out images and refits it on all
-(docs/finetune.md). With --from, it fine-tunes all layers of an earlier run.
+(docs/guides/finetune.md). With --from, it fine-tunes all layers of an earlier run.
 
 train RECIPE trains a recipe file, or a built-in recipe such as demo. It starts a NATS server, a coordinator and the
 worker processes, shows progress, evaluates, and writes checkpoints, a step log and a report.
@@ -47,11 +47,11 @@ Training is bitwise reproducible; --workers changes only the speed. Failed worke
 checkpoint and stops, and --resume gives the same result as an uninterrupted run. A second Ctrl-C stops at once.
 
 --resume can also change the number of workers, batch.gradient_cache, eval.recall and the keys of train (except the
-number of steps with the cosine schedule); docs/concepts/resolving.md has the whole list. To change anything else, start a new
+number of steps with the cosine schedule); docs/guides/recipes.md has the whole list. To change anything else, start a new
 run from the weights with --from.
 
 Under srun, mpirun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
-Without a launcher, start the command on each machine with --tasks N (docs/cluster.md). SIGUSR1 writes a checkpoint.
+Without a launcher, start the command on each machine with --tasks N (docs/guides/cluster.md). SIGUSR1 writes a checkpoint.
 
 It prints the URL of a live dashboard with curves, workers and sample neighbours.
 'metrix help recipe' explains the keys of recipes.`,

@@ -72,7 +72,7 @@ func TestDocumentsNameMakeTargetsThatExist(t *testing.T) {
 }
 
 func TestProjectFilesAreThere(t *testing.T) {
-	for _, name := range []string{"LICENSE", "CONTRIBUTING.md", "Makefile", ".ci/run", "docs/kubernetes.md"} {
+	for _, name := range []string{"LICENSE", "CONTRIBUTING.md", "Makefile", ".ci/run", "docs/guides/kubernetes.md"} {
 		assert.True(t, exists(name), name)
 	}
 	for _, name := range []string{".ci/run", "scripts/setup.sh", "scripts/check.sh", "scripts/fuzz.sh", "scripts/test.sh", "scripts/gpu-test.sh", "scripts/gpu-check.sh"} {

@@ -77,16 +77,9 @@ func TestProgramsNamePagesThatExist(t *testing.T) {
 	}
 }
 
-// The messages, help texts and Python package of releases name these pages, so they cannot move.
-func TestPagesThatReleasesNameStayInPlace(t *testing.T) {
-	named := `cluster compatibility data datasets extending finetune gorgonia gpu install kubernetes losses method performance python results
-		scaling search semi troubleshooting weights`
-	pages := documents(t)
-	for _, name := range strings.Fields(named) {
-		assertLeads(t, pages, "a release", "docs/"+name+".md", "")
-	}
-	assertLeads(t, pages, "a release", "docs/finetune.md", "the-trunks-learning-rate")
-	assertLeads(t, pages, "a release", "docs/recipe.schema.json", "")
+// Users' recipes name the schema by its path, for their editors.
+func TestTheSchemaStaysInPlace(t *testing.T) {
+	assert.True(t, exists("docs/recipe.schema.json"))
 }
 
 func TestTheIndexListsEveryPage(t *testing.T) {

@@ -241,7 +241,7 @@ func TestPodsAreAdmitted(t *testing.T) {
 	}
 }
 
-// What docs/kubernetes.md says of a run can be done: apply, and again without effect; more workers while it
+// What docs/guides/kubernetes.md says of a run can be done: apply, and again without effect; more workers while it
 // trains; another recipe only as another Job.
 func TestRunIsAppliedAndChanged(t *testing.T) {
 	ctx := t.Context()

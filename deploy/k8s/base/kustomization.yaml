@@ -14,7 +14,7 @@ configMapGenerator:
   - name: nats-config
     files: [nats.conf, roles.conf]
 
-# Build and push your own (docs/kubernetes.md), then pin what you pushed by its digest:
+# Build and push your own (docs/guides/kubernetes.md), then pin what you pushed by its digest:
 #   kustomize edit set image metrix-coordinator=REGISTRY/metrix-coordinator@sha256:...
 images:
   - {name: nats, newTag: 2.15.2-alpine}

@@ -11,7 +11,7 @@ ROOT = Path(__file__).parents[3]
 
 
 def example(word):
-    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/python.md").read_text("utf-8"), re.DOTALL)
+    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python.md").read_text("utf-8"), re.DOTALL)
     (code,) = [block for block in blocks if word in block]
     names = {}
     exec(f"import metrixml\n{code}", names)  # noqa: S102 (the code of the manual is what is tested)

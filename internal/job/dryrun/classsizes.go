@@ -14,7 +14,7 @@ func (d *Plan) AboutClassSizes(r *recipe.Recipe, train *dataset.Split) []string 
 	return slices.Concat(d.longTail(r, classes, len(train.Images)), d.singleImages(r, classes), d.hardNegatives(r, classes))
 }
 
-// hardNegatives advises against multi-similarity where docs/results.md has measured its loss: a large batch of small classes.
+// hardNegatives advises against multi-similarity where docs/reference/results.md has measured its loss: a large batch of small classes.
 func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 	const largeBatch, enoughImages = 512, 4
 	small := 0
@@ -27,7 +27,7 @@ func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("%d %% of the classes have fewer than %d images. On such data, multi-similarity lost more accuracy at a large batch "+
-		"than SupCon (docs/scaling.md); try --set loss.form=supcon", 100*small/len(classes), enoughImages)}
+		"than SupCon (docs/guides/scaling.md); try --set loss.form=supcon", 100*small/len(classes), enoughImages)}
 }
 
 // longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.

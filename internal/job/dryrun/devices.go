@@ -58,7 +58,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int) error {
 	return nil
 }
 
-// fusedBytes is the workspace of a fused step, or 0 if the recipe prevents fusion (docs/gpu.md).
+// fusedBytes is the workspace of a fused step, or 0 if the recipe prevents fusion (docs/guides/gpu.md).
 func (d *Plan) fusedBytes(r *recipe.Recipe, n *model.Network, form metrix.Form) int64 {
 	if all, _ := allNegatives(r, n); all == 0 || r.Mix.Level != metrix.LevelFeature || r.Memory.Size > 0 || r.LossShards() != r.Batch.Shards ||
 		form.Listwise != nil || form.Virtual || form.Anchors == metrix.Proxy && form.Centers > 1 {

@@ -19,7 +19,7 @@ type Pod struct {
 	Disk  int64 // bytes, without cached images
 }
 
-// What a core loads in a second, by docs/performance.md.
+// What a core loads in a second, by docs/reference/performance.md.
 const (
 	packedPixels  = 3450 * 224 * 224
 	turboPixels   = 417 * 224 * 224

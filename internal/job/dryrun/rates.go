@@ -67,7 +67,7 @@ func (d *Plan) Schedule() string {
 	return fmt.Sprintf("%s; %d steps, %d of them warm-up%s", text, d.Steps, min(r.WarmupSteps, d.Steps), r.others)
 }
 
-// With fewer steps than these, a larger batch can lose accuracy (docs/results.md). Group norm needs more steps than batch norm.
+// With fewer steps than these, a larger batch can lose accuracy (docs/reference/results.md). Group norm needs more steps than batch norm.
 const (
 	enoughSteps              = 300
 	enoughStepsWithGroupNorm = 1000
@@ -90,6 +90,6 @@ func (d *Plan) FewSteps(r *recipe.Recipe) []string {
 	if r.Schedule.Name == "step" {
 		remedy += " and a proportionally larger schedule.every_epochs"
 	}
-	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, a large batch can lose accuracy (docs/scaling.md). %s, or --set %s",
+	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, a large batch can lose accuracy (docs/guides/scaling.md). %s, or --set %s",
 		d.Batch.Rows, d.Steps, enough, otherwise, remedy)}
 }

@@ -1,7 +1,7 @@
 // Package bucket keeps files in object stores: s3://BUCKET/FOLDER names a folder there as a path does on a disk.
 //
 // An object is written whole or not at all, and can be neither appended to nor renamed. Programs that extend metrix can
-// bring other stores than S3 (Register, docs/extending.md).
+// bring other stores than S3 (Register, docs/guides/extending.md).
 package bucket
 
 import (
@@ -43,7 +43,7 @@ func Open(ctx context.Context, address string) (*Folder, error) {
 	case u.Scheme == "file":
 		f.store = OpenDir(u.Path)
 	case len(others) == 0:
-		return nil, fmt.Errorf("%s cannot be opened: only s3:// is built in; docs/extending.md says how a program gets other stores", address)
+		return nil, fmt.Errorf("%s cannot be opened: only s3:// is built in; docs/guides/extending.md says how a program gets other stores", address)
 	default:
 		f.store, err = others[0](ctx, u.String())
 	}
