@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/internal/results/summary"
 )
 
 // The kinds of images that a run evaluates while it trains. Scores of different kinds never share a column.
@@ -14,25 +14,8 @@ const (
 	onTraining   = rundir.OnTraining
 )
 
-// kindOf says which images the evaluations of a run are of. validates counts only if the result does not say.
-func kindOf(r *recipe.Recipe, result *rundir.Result, validates bool) string {
-	if e := result.Final; e != nil && e.Images != "" {
-		return e.Images
-	}
-	if result.Tested != nil {
-		validates = result.Tested.Validated
-	}
-	switch {
-	case r.Data.Protocol == recipe.ProtocolAll:
-		return onTraining
-	case validates && !r.Searches(): // the evaluations of a head search are of the test images
-		return onValidation
-	}
-	return onTest
-}
-
-func (r *Run) kind() string { return kindOf(r.Recipe, r.Result, r.Validates) }
-func (r Ran) kind() string  { return kindOf(r.Recipe, r.result, r.Validates) }
+func (r *Run) kind() string { return summary.EvaluatedImages(r.Recipe, r.Result, r.Validates) }
+func (r Ran) kind() string  { return summary.EvaluatedImages(r.Recipe, r.result, r.Validates) }
 
 // kinds returns those that the finished runs of a table have.
 func kinds(rows []*Row) (all []string) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -138,6 +139,18 @@ func ReadOwn(ctx context.Context, folders []string) (runs []Ran, err error) {
 		runs[i].Name = Title(runs[i].Recipe)
 	}
 	return runs, nil
+}
+
+// Summarize returns the summary of the runs that ReadOwn has read.
+func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
+
+func source(runs []Ran) summary.Source {
+	own := runs[len(runs)-1]
+	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result}
+	if len(runs) > 1 {
+		from.Twin = runs[0].result
+	}
+	return from
 }
 
 // WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.

@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -49,15 +50,7 @@ func ResultTable(runs []Ran) [][]string {
 }
 
 // initial names the model of step 0.
-func (r Ran) initial() string {
-	switch first := r.result.Untrained; {
-	case first != nil && first.Margin > 0:
-		return "earlier run"
-	case r.Recipe.Model.Pretrained != "":
-		return "pretrained"
-	}
-	return "untrained"
-}
+func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
 
 // TestTable is the test scores of the best models of the runs whose evaluations were for validation; nil if there are none.
 func TestTable(runs []Ran) (rows [][]string) {

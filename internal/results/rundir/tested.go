@@ -28,6 +28,10 @@ type Tested struct {
 	NoThreshold string   `json:"no_threshold,omitempty"`
 	Grouped     []string `json:"grouped,omitempty"` // the related images that the split kept together
 	Warnings    []string `json:"warnings,omitempty"`
+	// Advice has the Warnings with their codes and remedies. Earlier releases stored none.
+	Advice []Warning `json:"advice,omitempty"`
+	// Refitted says that a head search has fitted its head again after the test, with the test images.
+	Refitted bool `json:"refitted,omitempty"`
 	// TradeOff is what other thresholds do to the test images.
 	TradeOff []Effect `json:"trade_off,omitempty"`
 }

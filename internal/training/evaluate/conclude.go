@@ -3,7 +3,6 @@ package evaluate
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -59,7 +58,7 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 	t := &rundir.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Initial: f.Initial, Grouped: plan.Grouped}
 	result.Tested = t
 	if f.Untested != nil {
-		t.Warnings = []string{"the best model could not be tested: " + f.Untested.Error()}
+		warn(t, caveat{code: "untested", clause: "the best model could not be tested: " + f.Untested.Error(), remedy: "Score it with `metrix eval RUN`."})
 		return
 	}
 	scores := cmp.Or(f.Scores, best)
@@ -79,9 +78,17 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 		t.NoThreshold = cmp.Or(best.NoThreshold, "the run had no validation images; data.validation holds some out")
 	}
 	t.TradeOff = f.Searches.TradeOff()
-	t.Warnings = slices.Concat(split.NotComparable(plan.Notes()), copiesInTest(plan), f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), doubts(t.Threshold))
+	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
+	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", split.NotComparable(plan.Notes()))...)
+	warn(t, caveats("copies", "Remove them, and train again.", copiesInTest(plan))...)
+	warn(t, slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), doubts(t.Threshold))...)
 	if !f.Validated && !r.Searches() && result.Final != nil && best.Step > 0 && best.Step != result.Final.Step {
-		t.Warnings = append(t.Warnings, "the best step was selected on the test split, so its scores are optimistic; --set data.validation=0.1 selects on a validation set")
+		warn(t, caveat{
+			code:   "selected_on_scored",
+			clause: "the best step was selected on the test split, so its scores are optimistic",
+			detail: "; --set data.validation=0.1 selects on a validation set",
+			remedy: "Select it on a validation set: --set data.validation=0.1",
+		})
 	}
 }
 
@@ -100,72 +107,4 @@ func (f *Findings) related(plan *split.Plan) (n int) {
 		}
 	}
 	return n
-}
-
-// leaks are the reasons for which the scores may not hold on new images.
-func (f *Findings) leaks(plan *split.Plan, t *rundir.Tested) (all []string) {
-	const remedy = "name the recording in a column `group`, or with --pattern '^(?P<label>[^/]+)/(?P<group>REGEXP)'"
-	if t.Related > 0 {
-		all = append(all, fmt.Sprintf("%d of the %d test queries have a near-identical or related training image, so new images will score lower", t.Related, len(plan.Test.Queries)))
-	}
-	for _, text := range plan.Ungrouped {
-		all = append(all, "no split could keep these together, as too few classes have other images; if they are related, new images will score lower: "+text)
-	}
-	if r := f.Related; r.Sequences() && !plan.Given {
-		all = append(all, fmt.Sprintf("files with consecutive names are alike, as frames of one recording are: %.0f %% of the images have their nearest match within two places, "+
-			"against %.0f %% by chance. The scores and the threshold will not hold on new recordings; %s", 100*r.Consecutive, 100*r.Chance, remedy))
-	}
-	return append(all, split.Leaks(f.Before, plan)...)
-}
-
-// fewUnits is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.
-const fewUnits = 10
-
-// fewGroups says so if the queries are of few groups, or if a few large ones outweigh the others (Kish's effective number).
-func fewGroups(plan *split.Plan) []string {
-	queries, sizes, squares := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))], map[int32]int{}, 0
-	for _, q := range queries {
-		squares += 2*sizes[plan.Groups[q]] + 1
-		sizes[plan.Groups[q]]++
-	}
-	if len(sizes) == len(queries) || len(queries)*len(queries) >= fewUnits*squares {
-		return nil
-	}
-	which := "test queries"
-	if len(queries) < len(plan.Test.Queries) {
-		which += " of known classes"
-	}
-	return []string{fmt.Sprintf("the %s are of %d groups, which weigh as much as %d of equal size, so new recordings can differ by more than two standard errors",
-		which, len(sizes), len(queries)*len(queries)/squares)}
-}
-
-// imbalance says so if the scores stand for few classes.
-func imbalance(plan *split.Plan, e *rundir.Evaluation) (all []string) {
-	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
-	if e.Known == nil {
-		kinds[plan.Protocol] = &e.Metrics
-	}
-	for _, kind := range []string{recipe.ProtocolKnown, recipe.ProtocolNew} {
-		m := kinds[kind]
-		if m != nil && m.Classes > 1 && m.LargestClass > max(0.5, 1.5/float64(m.Classes)) {
-			all = append(all, fmt.Sprintf("one class has %.0f %% of the queries of %s classes; the mean over classes of Recall@1 is %.1f", 100*m.LargestClass, kind, 100*m.MacroRecall))
-		}
-		if m != nil && kind == recipe.ProtocolNew && m.Classes < fewUnits {
-			all = append(all, fmt.Sprintf("only %d new classes were held out, so with other classes the scores can differ by more than two standard errors", m.Classes))
-		}
-	}
-	return all
-}
-
-// doubts says so if a threshold does not do on the test images what it was calibrated for.
-func doubts(e *rundir.Effect) (all []string) {
-	if e != nil && e.Lost.Share()-2*e.Lost.StandardError > MostLost {
-		all = append(all, "the threshold rejects more than a tenth of the correctly recognised test images, which differ from the validation images; --threshold of search and serve sets a lower one")
-	}
-	if e != nil && e.Accepted.Share() > MostAccepted {
-		all = append(all, "the threshold accepts most strangers among the test images, so do not rely on the answer \"unknown\"")
-	} else if e != nil && e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
-		all = append(all, fmt.Sprintf("the strangers are of only %d classes, so the threshold's rates can differ by more than two standard errors; strangers that resemble a known class are accepted far more often", e.Accepted.Classes))
-	}
-	return all
 }

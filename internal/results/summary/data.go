@@ -1,0 +1,44 @@
+package summary
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+// Data describes the dataset of a run. The counts are 0 if the run's folder does not list its images.
+type Data struct {
+	Name        string `json:"name,omitempty"`
+	Images      int    `json:"images,omitempty"`
+	Classes     int    `json:"classes,omitempty"`
+	Training    int    `json:"training_images,omitempty"` // with those for validation
+	Test        int    `json:"test_images,omitempty"`
+	Description string `json:"description,omitempty"` // of the test
+}
+
+func (s Source) data() (d Data) {
+	if path := s.Recipe.Data.Path; path != "" {
+		d.Name = filepath.Base(path)
+	}
+	if t := s.Result.Tested; t != nil {
+		d.Description = t.Description
+	}
+	var stored struct {
+		Images []struct{ Label, Split string }
+	}
+	if rundir.ReadSplit(context.Background(), s.Folder, &stored) != nil { // the first releases stored no split
+		return d
+	}
+	classes := map[string]bool{}
+	for _, image := range stored.Images {
+		classes[image.Label] = true
+		if image.Split == "test" {
+			d.Test++
+		}
+	}
+	d.Images = len(stored.Images)
+	d.Classes = len(classes)
+	d.Training = d.Images - d.Test
+	return d
+}

@@ -1,0 +1,109 @@
+// Package summary says what came of a run: its data, its scores before and after training, and what needs attention. The terminal, the
+// report, the dashboard and --json all show this one summary. It is derived from the run's folder, of any release, and is never stored.
+package summary
+
+import (
+	"cmp"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// The states of a run.
+const (
+	Finished   = "finished"
+	Unfinished = "unfinished"
+	Failed     = "failed"
+)
+
+// Warning is something that needs attention, with what to do about it.
+type Warning = rundir.Warning
+
+// Run is the summary of a run. Its texts can contain the user's names, unescaped.
+type Run struct {
+	Name     string `json:"name"`
+	State    string `json:"state"`
+	Failure  string `json:"failure,omitempty"`
+	Method   string `json:"method"`   // head search, head training, fine-tuning or training from scratch
+	Backbone string `json:"backbone"` // the pretrained model, or else the architecture
+	Data     Data   `json:"data"`
+
+	ScoresOf string       `json:"scores_of"`       // rundir.OnTest, OnValidation or OnTraining
+	Baseline string       `json:"baseline"`        // names the model before training: pretrained, untrained or earlier run
+	Model    string       `json:"model,omitempty"` // names the model after training: the chosen head, or its step
+	Scores   []Comparison `json:"scores,omitempty"`
+	Verdict  string       `json:"verdict"` // the result in one sentence
+
+	Threshold  *rundir.Effect     `json:"threshold,omitempty"` // for "unknown", with its rates on the test images
+	Warnings   []Warning          `json:"warnings,omitempty"`  // the most important first
+	Remarks    []string           `json:"remarks,omitempty"`   // sentences that ask for nothing
+	Candidates []rundir.Candidate `json:"candidates,omitempty"`
+}
+
+// Source is what a summary is derived from.
+type Source struct {
+	Folder  string // on this machine
+	Recipe  *recipe.Recipe
+	Result  *rundir.Result // so far
+	Twin    *rundir.Result // of the run without mixup; nil if there is none
+	Failure string         // the error that ended the run, if one did
+}
+
+// New summarises a run.
+func New(from Source) *Run {
+	r := from.Recipe
+	s := &Run{
+		Name: r.Name, State: from.state(), Failure: from.Failure, Method: method(r), Backbone: backbone(r), Data: from.data(),
+		Baseline: Baseline(r, from.Result), Model: from.model(), Warnings: from.warnings(), Remarks: from.remarks(),
+	}
+	s.ScoresOf, s.Scores = from.scores()
+	if t := from.Result.Tested; t != nil {
+		s.Threshold = t.Threshold
+	}
+	if final := from.Result.Final; final != nil {
+		s.Candidates = final.Candidates
+	}
+	s.Verdict = from.verdict(s)
+	return s
+}
+
+func (s Source) state() string {
+	switch {
+	case s.Failure != "":
+		return Failed
+	case s.Result.Finished:
+		return Finished
+	}
+	return Unfinished
+}
+
+func method(r *recipe.Recipe) string {
+	switch {
+	case r.Searches():
+		return "head search"
+	case r.KeepsFeatures():
+		return "head training"
+	case r.Model.Pretrained != "":
+		return "fine-tuning"
+	}
+	return "training from scratch"
+}
+
+func backbone(r *recipe.Recipe) string {
+	if filepath.IsAbs(r.Model.Pretrained) {
+		return filepath.Base(r.Model.Pretrained)
+	}
+	return cmp.Or(r.Model.Pretrained, r.Model.Arch)
+}
+
+// Baseline names the model of step 0.
+func Baseline(r *recipe.Recipe, result *rundir.Result) string {
+	switch first := result.Untrained; {
+	case first != nil && first.Margin > 0:
+		return "earlier run"
+	case r.Model.Pretrained != "":
+		return "pretrained"
+	}
+	return "untrained"
+}

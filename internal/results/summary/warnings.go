@@ -1,0 +1,116 @@
+package summary
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+func (s Source) warnings() []Warning {
+	return slices.Concat(s.trainingWarnings(), s.testWarnings())
+}
+
+func warn(code, text, remedy string) Warning { return Warning{Code: code, Text: text, Remedy: remedy} }
+
+func (s Source) trainingWarnings() (all []Warning) {
+	switch {
+	case s.state() == Failed:
+	case s.state() == Unfinished:
+		all = append(all, warn("unfinished", "The run is not finished.", "Repeat its command with --resume."))
+	case s.keepsInitial():
+		all = append(all, s.noGain())
+	case s.MixupMayHelp():
+		all = append(all, warn("overfitting", fmt.Sprintf("Recall@1 fell after step %d (overfitting).", s.Result.Best.Step),
+			"Try embedding mixup: --set mix.level=embed --set mix.weight=1"))
+	}
+	if n := s.Result.Replaced; n > 0 {
+		all = append(all, warn("corrupt_images", fmt.Sprintf("Corrupt images were replaced in the batches, %d in all.", n),
+			"List them with `metrix data verify`."))
+	}
+	return all
+}
+
+// noGain is the warning of a run that keeps its initial model.
+func (s Source) noGain() Warning {
+	e := s.delivered()
+	switch c := e.Chosen(); {
+	case c != nil && c.Known.Queries+c.New.Queries == 0:
+		return warn("no_validation", "There are too few images to validate a head.", "Add images to each class.")
+	case c != nil:
+		return warn("no_gain", "No head beat the pretrained model in validation.", "Add images, or fine-tune all layers with --from.")
+	case e.Margin > 0:
+		return warn("no_gain", "No checkpoint clearly beat the earlier run, whose model has not seen any images added since.",
+			"Add those to its index, or train for more steps.")
+	}
+	return warn("no_gain", "No checkpoint clearly beat the initial model.", "Train for more steps, or with another learning rate.")
+}
+
+// MixupMayHelp reports whether a head that was trained without mixup lost a point of Recall@1 after its best step. Mixup helps where
+// the recall of a head falls, and costs points where it rises.
+func (s Source) MixupMayHelp() bool {
+	best, final := s.Result.Best, s.Result.Final
+	if best == nil || final == nil || s.Recipe.Searches() || !s.Recipe.KeepsFeatures() || s.Recipe.Mix.Level != "none" {
+		return false
+	}
+	if _, whitensLast := s.Recipe.Whitening(); whitensLast && best.Step >= final.Step-1 { // the last step is no training
+		return false
+	}
+	mixed := *s.Recipe
+	mixed.Mix.Level = "embed"
+	return best.Compared().RecallAt1()-final.Compared().RecallAt1() >= 0.01 && mixed.Validate() == nil
+}
+
+func (s Source) testWarnings() (all []Warning) {
+	const scoreOthers = "Score other images with `metrix eval RUN IMAGES`."
+	t := s.Result.Tested
+	switch images, _, after := s.evaluations(); {
+	case after == nil:
+	case images == rundir.OnTraining:
+		all = append(all, warn("training_scores", "These are scores of images that were trained on.", scoreOthers))
+	case t == nil && !s.Recipe.Searches() && after.Step > 0:
+		all = append(all, warn("selected_on_scored", "These images also selected the best checkpoint, so the scores are optimistic.", scoreOthers))
+	}
+	if t == nil {
+		return all
+	}
+	all = append(all, t.Advice...)
+	if len(t.Advice) == 0 {
+		for _, clause := range t.Warnings {
+			all = append(all, Warning{Text: usertext.Sentence(clause)})
+		}
+	}
+	if t.NoThreshold != "" && len(t.TradeOff) > 0 {
+		all = append(all, warn("no_threshold", `No threshold is stored, so search never answers "unknown".`,
+			"Pick one from the report's table, and pass it as --threshold."))
+	}
+	if t.Drawn {
+		all = append(all, warn("drawn_test", "The run drew its own test images, so the scores hold only for images like them.",
+			"Score another photo shoot with `metrix eval RUN NEW_IMAGES --index INDEX`."))
+	}
+	return all
+}
+
+func (s Source) remarks() (all []string) {
+	t := s.Result.Tested
+	if t == nil {
+		return nil
+	}
+	all = append(all, "Tested: "+t.Description+".")
+	for _, text := range t.Grouped {
+		all = append(all, "Kept together in every split: "+text+".")
+	}
+	if t.Accuracy.Of > 0 {
+		all = append(all, fmt.Sprintf("Without a threshold, search predicts the right class for %v test images (eval.prediction: %s).", t.Accuracy, t.Prediction))
+	}
+	if t.Threshold != nil {
+		all = append(all, fmt.Sprintf(`Search answers "unknown" below a similarity of %.3f. On the test images %v`, t.Threshold.Threshold, t.Threshold))
+	} else if t.NoThreshold != "" {
+		all = append(all, `No threshold for "unknown" is stored: `+t.NoThreshold+".")
+	}
+	if s.Result.Refit != nil || t.Refitted && !s.keepsInitial() {
+		all = append(all, "The delivered model was then refitted, with the held-out images. The scores are those before the refit.")
+	}
+	return all
+}

@@ -1,0 +1,141 @@
+package evaluate
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// caveat is a reason to doubt the test scores. Logs have its clause and its detail, and the summary of a run its clause and its remedy.
+type caveat struct{ code, clause, detail, remedy string }
+
+// caveats makes one of each clause.
+func caveats(code, remedy string, clauses []string) (all []caveat) {
+	for _, clause := range clauses {
+		all = append(all, caveat{code: code, clause: clause, remedy: remedy})
+	}
+	return all
+}
+
+// warn records caveats with the test.
+func warn(t *rundir.Tested, all ...caveat) {
+	for _, c := range all {
+		t.Warnings = append(t.Warnings, c.clause+c.detail)
+		t.Advice = append(t.Advice, rundir.Warning{Code: c.code, Text: usertext.Sentence(c.clause), Remedy: c.remedy})
+	}
+}
+
+// leaks are the reasons for which the scores may not hold on new images.
+func (f *Findings) leaks(plan *split.Plan, t *rundir.Tested) (all []caveat) {
+	if t.Related > 0 {
+		all = append(all, caveat{
+			code:   "related_images",
+			clause: fmt.Sprintf("%d of the %d test queries have a near-identical or related training image, so new images will score lower", t.Related, len(plan.Test.Queries)),
+			remedy: "Find them with `metrix audit`, and keep them in one split.",
+		})
+	}
+	for _, text := range plan.Ungrouped {
+		all = append(all, caveat{
+			code:   "ungrouped",
+			clause: "no split could keep these together, as too few classes have other images; if they are related, new images will score lower: " + text,
+			remedy: "Add images from other recordings.",
+		})
+	}
+	if r := f.Related; r.Sequences() && !plan.Given {
+		const how = "the recording in a column `group`, or with --pattern '^(?P<label>[^/]+)/(?P<group>REGEXP)'"
+		all = append(all, caveat{
+			code:   "sequences",
+			clause: "files with consecutive names are alike, as frames of one recording are",
+			detail: fmt.Sprintf(": %.0f %% of the images have their nearest match within two places, against %.0f %% by chance. "+
+				"The scores and the threshold will not hold on new recordings; name %s", 100*r.Consecutive, 100*r.Chance, how),
+			remedy: "For scores that hold on new recordings, name " + how,
+		})
+	}
+	return append(all, caveats("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))...)
+}
+
+// fewUnits is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.
+const fewUnits = 10
+
+// fewGroups says so if the queries are of few groups, or if a few large ones outweigh the others (Kish's effective number).
+func fewGroups(plan *split.Plan) []caveat {
+	queries, sizes, squares := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))], map[int32]int{}, 0
+	for _, q := range queries {
+		squares += 2*sizes[plan.Groups[q]] + 1
+		sizes[plan.Groups[q]]++
+	}
+	if len(sizes) == len(queries) || len(queries)*len(queries) >= fewUnits*squares {
+		return nil
+	}
+	which := "test queries"
+	if len(queries) < len(plan.Test.Queries) {
+		which += " of known classes"
+	}
+	return []caveat{{
+		code: "few_groups",
+		clause: fmt.Sprintf("the %s are of %d groups, which weigh as much as %d of equal size, so new recordings can differ by more than two standard errors",
+			which, len(sizes), len(queries)*len(queries)/squares),
+		remedy: "Add images from other recordings.",
+	}}
+}
+
+// imbalance says so if the scores stand for few classes.
+func imbalance(plan *split.Plan, e *rundir.Evaluation) (all []caveat) {
+	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
+	if e.Known == nil {
+		kinds[plan.Protocol] = &e.Metrics
+	}
+	for _, kind := range []string{recipe.ProtocolKnown, recipe.ProtocolNew} {
+		m := kinds[kind]
+		if m != nil && m.Classes > 1 && m.LargestClass > max(0.5, 1.5/float64(m.Classes)) {
+			all = append(all, caveat{
+				code:   "imbalance",
+				clause: fmt.Sprintf("one class has %.0f %% of the queries of %s classes; the mean over classes of Recall@1 is %.1f", 100*m.LargestClass, kind, 100*m.MacroRecall),
+				remedy: "Quote that mean, or add images of the other classes.",
+			})
+		}
+		if m != nil && kind == recipe.ProtocolNew && m.Classes < fewUnits {
+			all = append(all, caveat{
+				code:   "few_unseen_classes",
+				clause: fmt.Sprintf("only %d new classes were held out, so with other classes the scores can differ by more than two standard errors", m.Classes),
+				remedy: "Add classes, or compare several seeds.",
+			})
+		}
+	}
+	return all
+}
+
+// doubts says so if a threshold does not do on the test images what it was calibrated for.
+func doubts(e *rundir.Effect) (all []caveat) {
+	if e == nil {
+		return nil
+	}
+	if e.Lost.Share()-2*e.Lost.StandardError > MostLost {
+		all = append(all, caveat{
+			code:   "threshold_rejects",
+			clause: "the threshold rejects more than a tenth of the correctly recognised test images",
+			detail: ", which differ from the validation images; --threshold of search and serve sets a lower one",
+			remedy: "Pass a lower --threshold to search and serve.",
+		})
+	}
+	if e.Accepted.Share() > MostAccepted {
+		all = append(all, caveat{
+			code:   "threshold_accepts",
+			clause: `the threshold accepts most strangers among the test images, so do not rely on the answer "unknown"`,
+			remedy: "Pass a higher --threshold to search and serve.",
+		})
+	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
+		all = append(all, caveat{
+			code:   "few_impostor_classes",
+			clause: fmt.Sprintf("the strangers are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),
+			detail: "; strangers that resemble a known class are accepted far more often",
+			remedy: "Test it on images of other classes.",
+		})
+	}
+	return all
+}
