@@ -19,6 +19,7 @@ import (
 // the others wait for its word, so that nobody is missed while that is going on. Should rank 0 die
 // before, the next generation has another. The result counts also if no coordinator is left to be told.
 func (t *trainer) finish(ctx context.Context, g *generation) error {
+	t.enter(phase.Writing)
 	if g.Rank == 0 {
 		if err := t.out.secureBest(ctx, g); err != nil {
 			return err
@@ -27,6 +28,7 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	if err := t.test(ctx, g); err != nil {
 		return err
 	}
+	t.enter(phase.Writing)
 	if g.Rank != 0 {
 		return t.awaitResult(ctx, g)
 	}
@@ -57,6 +59,7 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 	if !split.HasStage(split.TestStage, t.cfg.Recipe, t.training.Plan) {
 		return nil
 	}
+	t.enter(phase.Test)
 	ctx = phase.With(ctx, t.showPhases())
 	f, err := t.method.Test(ctx, t.group(g), t.best, func(f *evaluate.Findings, test method.Embedded) error {
 		return t.look(ctx, g, f, test)

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
@@ -65,6 +66,7 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 	}()
 	t.out.fault, t.out.pause = "", 0 // the next to say whether there is one is rank 0
 	t.instruments.fault.Record(ctx, 0)
+	t.activity = activity{}
 	if rank == 0 {
 		g.journal = t.cfg.folder.Journal()
 		if err := g.journal.Open(); err != nil {
@@ -124,6 +126,7 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 	}
 	t.world = g.World
 	t.inTraining = g
+	t.enter(phase.ReadingData)
 	stepper, err := t.method.Start(ctx, t.group(g))
 	t.report() // the long work of the start is over
 	if err != nil {
@@ -138,6 +141,7 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 		default:
 		}
 		if t.evaluationDue() {
+			t.enter(phase.Evaluation)
 			evaluate := func(ctx context.Context) error {
 				return t.steps.Averaged(t.step, func() error { return t.evaluation(ctx, g) })
 			}
@@ -147,6 +151,9 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 		}
 		if t.times.over(&t.state) {
 			return t.finish(ctx, g)
+		}
+		if t.activity.stage != phase.Training && !t.training.ValidatesWithinStep { // the one step of a head search takes no time
+			t.enter(phase.Training)
 		}
 		out, err := stepper.Advance(ctx, t.group(g))
 		if err != nil {

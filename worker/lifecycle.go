@@ -69,6 +69,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	t.restored, t.evaluated = false, false
 	t.lastLoss = Loss{Clean: out.Loss.Clean, Mixed: out.Loss.Mixed, Mined: out.Loss.Mined, Total: out.Loss.Total()}
 	t.trained++
+	t.activity.stepped(t.step)
 	t.watchCollapse(out.Similarity)
 	t.trainTime = t.phases.sum()
 	t.rate.add(time.Now(), g.rows())
@@ -116,6 +117,7 @@ func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
 		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.seconds(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
 		Doing: doing, Warning: cmp.Or(t.collapse.warning, t.slowNetwork.warning),
+		Stage: t.activity.describe(t.step, t.times.total), Unwritable: t.out.fault != "",
 	})
 }
 

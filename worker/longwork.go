@@ -11,9 +11,14 @@ import (
 func (t *trainer) showPhases() func(phase.Status) {
 	log := phase.Log(t.log)
 	return func(s phase.Status) {
-		if log(s); s.Finished() {
+		log(s)
+		t.activity.phase = s
+		switch {
+		case s.Stage != "" && s.Total == 0:
+			t.enter(s.Stage)
+		case s.Finished() || s.Elapsed < time.Second:
 			t.report()
-		} else if s.Elapsed >= time.Second {
+		default:
 			t.tell(s.String())
 		}
 	}
@@ -21,8 +26,18 @@ func (t *trainer) showPhases() func(phase.Status) {
 
 // beginPhase begins a phase that has no context and is seldom long. Its progress also counts for the watchdog.
 func (t *trainer) beginPhase(what string, total int) (add func(n int)) {
+	return t.beginPhaseOf("", what, total)
+}
+
+// beginWriting is beginPhase for a wait for the output folder, which can interrupt any stage.
+func (t *trainer) beginWriting(what string, total int) (add func(n int)) {
+	return t.beginPhaseOf(phase.Writing, what, total)
+}
+
+func (t *trainer) beginPhaseOf(stage, what string, total int) (add func(n int)) {
 	show := t.showPhases()
 	return phase.Begin(phase.With(context.Background(), func(s phase.Status) {
+		s.Stage = stage
 		if t.progress.done.Add(1); s.Elapsed >= time.Second {
 			show(s)
 		}

@@ -45,7 +45,7 @@ type output struct {
 	given   int           // how often this worker has let another one write since it last could
 	changed func()        // is called when fault has changed
 
-	begin func(what string, total int) (add func(n int)) // see trainer.beginPhase
+	begin func(what string, total int) (add func(n int)) // see trainer.beginWriting
 }
 
 // The pause between two tries doubles from the first to the last.

@@ -27,6 +27,7 @@ type trainer struct {
 	findings    *evaluate.Findings // of the test stage, once it is done
 	finished    bool
 	collapse    collapse
+	activity    activity
 	instruments *instruments
 	progress    progress
 	onProgress  func(api.Progress)
@@ -49,7 +50,7 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 		cfg: cfg, log: cfg.Logger, method: m, training: training, best: rundir.Selection{Best: -1},
 		network: training.Network, form: training.Loss, classes: training.Train, steps: training.Steps,
 	}
-	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged, begin: t.beginPhase}
+	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged, begin: t.beginWriting}
 	if cfg.images != nil {
 		cfg.images.show = t.showPhases()
 	}

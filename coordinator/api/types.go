@@ -136,6 +136,20 @@ type Progress struct {
 	Frames          int                `json:"frames,omitempty"`  // as in Basis
 	Doing           string             `json:"doing,omitempty"`   // long work beside the steps, for people
 	Warning         string             `json:"warning,omitempty"` // what is wrong with the model or the network, for people
+
+	// Workers and coordinators up to release 0.3.0 leave these out.
+	Stage      Stage `json:"stage,omitzero"`
+	Unwritable bool  `json:"unwritable,omitempty"` // the Fault is that the output folder cannot be written
+}
+
+// Stage is what a worker does, and how far it is.
+type Stage struct {
+	Name        string  `json:"name"`           // such as "feature extraction" or "training"
+	Unit        string  `json:"unit,omitempty"` // what is counted, such as "steps"
+	Done        int     `json:"done"`
+	Total       int     `json:"total"`                  // 0 if nothing is counted
+	SecondsLeft float64 `json:"seconds_left,omitempty"` // an estimate; 0 if there is none
+	Shared      bool    `json:"shared,omitempty"`       // the counts are of this worker's share
 }
 
 // Status is what the leader knows about the group and its runs.

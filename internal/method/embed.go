@@ -68,7 +68,7 @@ func (t *Training) Score(ctx context.Context, g *Group, queries, gallery retriev
 	n := queries.Len()
 	parts := g.Deal(n)
 	lo, hi := parts[g.Rank].Lo, parts[g.Rank].Hi
-	opt := retrieval.Options{Threads: t.Threads, MAP: mAP, Progress: progress.Begin(ctx, "queries ranked", hi-lo)}
+	opt := retrieval.Options{Threads: t.Threads, MAP: mAP, Progress: progress.BeginShare(ctx, "queries ranked", hi-lo)}
 	mine, err := retrieval.Evaluate(ctx, queries, gallery, lo, hi, opt)
 	if err != nil {
 		return nil, fmt.Errorf("evaluation: %w", err)

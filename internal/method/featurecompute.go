@@ -23,6 +23,7 @@ import (
 // computeAll deals the blocks of a split to the workers, and gathers their features.
 func (t *frozenTrunk) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
 	ctx = t.cfg.Monitor.WithProgress(ctx)
+	progress.Enter(ctx, progress.FeatureExtraction)
 	if k.blocks == nil {
 		blocks := inOrder(len(split.Images))
 		if !t.bySplit() {
@@ -74,7 +75,7 @@ func (t *frozenTrunk) compute(ctx context.Context, split *dataset.Split, k *feat
 		t.blocks.Sums, t.blocks.Exact = nil, nil
 	}()
 	store := t.store(e.Frozen)
-	cached := progress.Begin(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
+	cached := progress.BeginShare(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
 	for b := p.Lo; b < p.Hi; b++ {
 		if k.done[b] {
 			cached(len(k.blocks[b]))
@@ -121,7 +122,7 @@ func (t *frozenTrunk) compute(ctx context.Context, split *dataset.Split, k *feat
 // trunk in one call, so that a GPU computes one while the next is decoded.
 func (t *frozenTrunk) computeByImage(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) error {
 	images := len(slices.Concat(k.blocks[p.Lo:p.Hi]...))
-	cached := progress.Begin(ctx, "images with cached features", images)
+	cached := progress.BeginShare(ctx, "images with cached features", images)
 	devices := multidevice.Devices(t.cfg.Engine)
 	calls := k.missing(p, min(evaluate.CachedRows, images/len(devices)), cached)
 	devices = devices[:min(len(devices), len(calls))]

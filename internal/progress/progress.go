@@ -2,6 +2,7 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -10,22 +11,35 @@ import (
 
 // Status is how far a phase is.
 type Status struct {
+	Stage       string // of the run; empty if it stays the same
 	What        string // is counted, such as "images embedded"
-	Done, Total int
+	Done, Total int    // both 0 if nothing is counted
 	Elapsed     time.Duration
+	Estimate    time.Duration // of the time left, where that does not follow from Elapsed
+	Shared      bool          // it counts only this worker's share
 }
 
 // Finished reports whether this is the last status of its phase.
 func (s Status) Finished() bool { return s.Done >= s.Total }
 
-// String writes it for people, with the time left at the speed so far.
-func (s Status) String() string {
-	text := fmt.Sprintf("%d of %d %s", s.Done, s.Total, s.What)
+// Left is the time left at the speed so far; 0 if that is not known.
+func (s Status) Left() time.Duration {
 	if s.Done == 0 || s.Finished() {
+		return 0
+	}
+	return cmp.Or(s.Estimate, time.Duration(float64(s.Elapsed)*float64(s.Total-s.Done)/float64(s.Done)))
+}
+
+// String writes it for people, without the stage.
+func (s Status) String() string {
+	if s.Total == 0 {
+		return s.What
+	}
+	text := fmt.Sprintf("%d of %d %s", s.Done, s.Total, s.What)
+	if s.Left() == 0 {
 		return text
 	}
-	left := time.Duration(float64(s.Elapsed) * float64(s.Total-s.Done) / float64(s.Done))
-	return fmt.Sprintf("%s, %v left", text, left.Round(time.Second))
+	return fmt.Sprintf("%s, %v left", text, s.Left().Round(time.Second))
 }
 
 type key struct{}
@@ -38,20 +52,37 @@ func With(ctx context.Context, show func(Status)) context.Context {
 
 // Begin begins a phase. The function that it returns counts n more things as done; several goroutines may call it.
 func Begin(ctx context.Context, what string, total int) (add func(n int)) {
+	return begin(shower(ctx), Status{What: what, Total: total})
+}
+
+// BeginShare is Begin for one worker's share of a phase. It shows the total at once, so that the sum over the workers is right.
+func BeginShare(ctx context.Context, what string, total int) (add func(n int)) {
+	show, s := shower(ctx), Status{What: what, Total: total, Shared: true}
+	if show != nil {
+		show(s)
+	}
+	return begin(show, s)
+}
+
+func shower(ctx context.Context) func(Status) {
 	show, _ := ctx.Value(key{}).(func(Status))
+	return show
+}
+
+func begin(show func(Status), s Status) (add func(n int)) {
 	if show == nil {
 		return func(int) {}
 	}
 	var mu sync.Mutex
 	var shown time.Time
-	began, s := time.Now(), Status{What: what, Total: total}
+	began := time.Now()
 	return func(n int) {
 		mu.Lock()
 		defer mu.Unlock()
 		if s.Finished() {
 			return
 		}
-		s.Done = min(s.Done+n, total)
+		s.Done = min(s.Done+n, s.Total)
 		if now := time.Now(); s.Finished() || now.Sub(shown) >= 100*time.Millisecond {
 			shown, s.Elapsed = now, now.Sub(began)
 			show(s)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -80,7 +81,7 @@ const RestoreOrRestart = "restore it, or start a new run in another folder, with
 
 // Refusal is the error of a command that cannot use the run in a folder with a dataset. It ends with a remedy.
 func (c Changes) Refusal(data, out, remedy string) error {
-	return fmt.Errorf("the dataset %s is not the one with which the run in %s began: %v; %s", data, out, c, remedy)
+	return event.OtherRun.Mark(fmt.Errorf("the dataset %s is not the one with which the run in %s began: %v; %s", data, out, c, remedy))
 }
 
 // Diff returns how a later inventory differs from this one. Contents count only where both know them.

@@ -80,6 +80,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	if err != nil || !slices.Contains(has, false) {
 		return p, err
 	}
+	progress.Enter(p.Monitor.WithProgress(ctx), progress.HeadSearch)
 	p.search.Features = p.PoolFeatures()
 	p.search.Share = p.share(g)
 	p.search.Prediction = p.Recipe.Eval.Prediction
@@ -105,7 +106,10 @@ func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, 
 		all := make([]float32, n*width)
 		parts := g.Deal(n)
 		own := parts[g.Rank]
-		done := progress.Begin(p.Monitor.WithProgress(ctx), "fits for choosing the head ("+name+")", own.Len())
+		if name == headsearch.RefitFits {
+			progress.Enter(p.Monitor.WithProgress(ctx), progress.Refit)
+		}
+		done := progress.BeginShare(p.Monitor.WithProgress(ctx), "fits for choosing the head ("+name+")", own.Len())
 		err := parallel.Each(ctx, threads, own.Len(), func(i int) error {
 			defer done(1)
 			return fit(p.Monitor.WithLiveness(ctx), own.Lo+i, all[(own.Lo+i)*width:][:width])

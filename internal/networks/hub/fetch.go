@@ -17,6 +17,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // ErrAway says that a server does not give a file now, or not to this machine. It may later.
@@ -82,7 +84,8 @@ func (c *Client) look(ctx context.Context, file string) (a about, err error) {
 		if ctx.Err() != nil {
 			return a, ctx.Err()
 		}
-		return a, &unreachable{fmt.Errorf("%s is not on this machine, and %s cannot be reached: %w", c.name, c.endpoint, err)}
+		err = &unreachable{fmt.Errorf("%s is not on this machine, and %s cannot be reached: %w", c.name, c.endpoint, err)}
+		return a, event.ModelUnreachable.MarkAbout(c.name.String(), err)
 	}
 	_ = answer.Body.Close()
 	a = about{size: answer.ContentLength, url: answer.Request.URL.String(), absent: answer.Header.Get("X-Error-Code") == "EntryNotFound"}

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/metrixml/metrix/internal/event"
 )
 
 const (
@@ -40,7 +42,7 @@ func (c *Client) overloaded(answer *http.Response, file string) error {
 	if n, err := strconv.ParseUint(after, 10, 32); err == nil {
 		e.wait = time.Duration(n) * time.Second
 	}
-	return e
+	return event.ModelUnreachable.MarkAbout(c.name.String(), e)
 }
 
 // retry calls do again while the server is busy, after the time that it asks for or with exponential backoff.

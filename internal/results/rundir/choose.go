@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -104,8 +105,8 @@ func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe
 		if len(changes) > most {
 			changes, more = changes[:most], " and more"
 		}
-		return fmt.Errorf("%s contains a run of another recipe, so it cannot continue with this one: %s%s; choose another folder with --out, or use the original recipe%s",
-			out, strings.Join(changes, ", "), more, remedy)
+		return event.OtherRun.Mark(fmt.Errorf("%s contains a run of another recipe, so it cannot continue with this one: %s%s; choose another folder with --out, or use the original recipe%s",
+			out, strings.Join(changes, ", "), more, remedy))
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (e *Embedder) Embed(ctx context.Context, dst []float32, split *dataset.Spli
 	for i := range images {
 		images[i] = lo + i
 	}
-	return e.embedImages(ctx, dst, split, images, progress.Begin(ctx, "images embedded", len(images)))
+	return e.embedImages(ctx, dst, split, images, progress.BeginShare(ctx, "images embedded", len(images)))
 }
 
 // EmbedImages is Embed of any images, and reports no progress.

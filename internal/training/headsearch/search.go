@@ -28,6 +28,9 @@ var shrinkages = []float64{0.9, 0.7, 0.5, 0.3, 0.15, 0.05}
 // enoughQueries give Recall@1 a standard error below a point.
 const enoughQueries = 3000
 
+// RefitFits is the name under which Search.Share gets the fits of the chosen head.
+const RefitFits = "refit"
+
 // Search is one search for a head.
 type Search struct {
 	Plan     *split.Plan
@@ -217,7 +220,7 @@ func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []spl
 		open = s.affordable(slices.DeleteFunc(s.Plan.OpenSet(), func(f split.Fold) bool { return !hasNewClasses(f) }))
 	}
 	heads, width := slices.Concat(folds, validation, open), s.Dim*s.Dim+s.Dim
-	all, err := s.Share(ctx, "refit", len(heads), width, func(ctx context.Context, i int, dst []float32) error {
+	all, err := s.Share(ctx, RefitFits, len(heads), width, func(ctx context.Context, i int, dst []float32) error {
 		return s.fit(ctx, c, heads[i].Train, func(h Head) error {
 			if h == nil {
 				h = identity(s.Dim)

@@ -1,0 +1,97 @@
+package event
+
+import (
+	"errors"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/usererror"
+)
+
+// Code identifies an event or an error across processes and versions.
+type Code string
+
+// The codes of errors.
+const (
+	TimedOut          Code = "timed_out"          // a worker has waited for --timeout, and a new one would wait alike
+	OtherRun          Code = "other_run"          // the output folder has a run of another recipe, or of other images
+	ModelUnreachable  Code = "model_unreachable"  // Subject names a model that cannot be downloaded
+	LeaderUnreachable Code = "leader_unreachable" // a run is active, but does not answer on this machine
+	NoImages          Code = "no_images"          // a worker has left because it cannot read its images
+)
+
+// The codes of what a worker tells its supervisor.
+const (
+	Device        Code = "device"         // where it computes
+	GPUProblem    Code = "gpu_problem"    // why it uses no GPU, or should not
+	Unsaved       Code = "unsaved"        // Subject is the step at which it stops without a checkpoint
+	OtherHardware Code = "other_hardware" // it was refused, because its CPU or GPU rounds differently
+)
+
+// The codes of what a pod tells metrix job.
+const (
+	RunBegins   Code = "run"
+	TwinBegins  Code = "twin" // the run without mixup
+	RefitBegins Code = "refit"
+	Progress    Code = "progress"
+	SetupNote   Code = "setup" // about the data or the recipe, so the runs of a sweep have the same
+	Incident    Code = "incident"
+)
+
+// Tagged returns the event's line, with its code at the end if it has one.
+func (e Event) Tagged() string {
+	switch {
+	case e.Code == "":
+		return e.Line()
+	case e.Subject == "":
+		return e.Line() + tagStart + string(e.Code) + "]"
+	}
+	return e.Line() + tagStart + string(e.Code) + "=" + url.QueryEscape(e.Subject) + "]"
+}
+
+const tagStart = " [metrix:"
+
+var tag = regexp.MustCompile(regexp.QuoteMeta(tagStart) + `([a-z_]+)(?:=([\w.~%+-]+))?\]\s*$`)
+
+// Parse reads a line that Tagged has written. Any other line becomes the Text of an event without a code.
+func Parse(line string) Event {
+	m := tag.FindStringSubmatch(line)
+	if m == nil {
+		return Event{Text: line}
+	}
+	subject, err := url.QueryUnescape(m[2])
+	if err != nil {
+		return Event{Text: line}
+	}
+	return Event{Code: Code(m[1]), Subject: subject, Text: strings.TrimSuffix(line, m[0])}
+}
+
+// In reports whether a text quotes a tagged line with this code and no subject.
+func (c Code) In(text string) bool { return strings.Contains(text, Event{Code: c}.Tagged()) }
+
+type codedError struct {
+	error
+	code    Code
+	subject string
+}
+
+func (e codedError) Unwrap() error { return e.error }
+
+// Mark gives an error the code, and leaves its message as it is.
+func (c Code) Mark(err error) error { return c.MarkAbout("", err) }
+
+// MarkAbout is Mark with a subject.
+func (c Code) MarkAbout(subject string, err error) error {
+	if err == nil || c == "" {
+		return err
+	}
+	return codedError{err, c, subject}
+}
+
+// OfError returns an error as one line, with the outermost code that it has.
+func OfError(err error) Event {
+	var coded codedError
+	errors.As(err, &coded)
+	return Event{Code: coded.code, Subject: coded.subject, Text: usererror.Sentence(err)}
+}

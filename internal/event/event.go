@@ -1,0 +1,55 @@
+// Package event gives types to what metrix tells people, so that no program has to read a sentence.
+//
+// The Kind of an event decides where it is shown. Its Code decides what another process does about it, and travels as a tag at the end of
+// a line: through pipes, the logs of pods, and coordinators of any version. Texts may be reworded at any time; codes may not.
+package event
+
+import (
+	"strings"
+)
+
+// Kind says how much attention an event needs.
+type Kind string
+
+// The kinds. The detailed output has all of them.
+const (
+	Detail  Kind = ""
+	Remark  Kind = "remark"  // asks for nothing, and is kept for the report
+	Warning Kind = "warning" // says what to do, on the terminal and in the report
+)
+
+// Event is something that a run tells.
+type Event struct {
+	Kind    Kind   `json:"kind"`
+	Code    Code   `json:"code,omitempty"`
+	Subject string `json:"subject,omitempty"` // the value that goes with Code
+	Text    string `json:"text"`
+	Remedy  string `json:"remedy,omitempty"`  // what to do, unless Text says it
+	Lasting bool   `json:"lasting,omitempty"` // it holds after a resume, which does not tell it again
+
+	Prefix string `json:"-"` // of its line in the detailed output
+	Topic  string `json:"-"` // if not empty, a terminal shows it under this word, although it is no warning
+}
+
+// Note returns a remark.
+func Note(text string) Event { return Event{Kind: Remark, Prefix: "Note: ", Text: text} }
+
+// Advice returns a warning that the detailed output calls a note.
+func Advice(text string) Event { return Event{Kind: Warning, Prefix: "Note: ", Text: text} }
+
+// Warn returns a warning.
+func Warn(text string) Event { return Event{Kind: Warning, Prefix: "Warning: ", Text: text} }
+
+// About returns a detail that a terminal shows, too.
+func About(topic, text string) Event { return Event{Topic: topic, Text: text} }
+
+// Sentence is the text with its remedy.
+func (e Event) Sentence() string {
+	if e.Remedy == "" {
+		return e.Text
+	}
+	return strings.TrimSuffix(e.Text, ".") + ". " + e.Remedy
+}
+
+// Line is the event in the detailed output.
+func (e Event) Line() string { return e.Prefix + e.Sentence() }

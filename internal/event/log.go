@@ -1,0 +1,45 @@
+package event
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+)
+
+// logged is the value of an attribute that makes a log record an event.
+type logged struct {
+	Code    Code
+	Subject string
+}
+
+func (l logged) String() string { return string(l.Code) }
+
+// Attr makes a log record an event with this code, for Forward.
+func (c Code) Attr(subject string) slog.Attr { return slog.Any("event", logged{c, subject}) }
+
+// Forward returns a handler that passes all records to next, and also writes those with an Attr to w, each as one tagged line.
+func Forward(next slog.Handler, w io.Writer) slog.Handler { return forwarder{next, w} }
+
+type forwarder struct {
+	slog.Handler
+	to io.Writer
+}
+
+func (f forwarder) Handle(ctx context.Context, r slog.Record) error {
+	for a := range r.Attrs {
+		if l, ok := a.Value.Any().(logged); ok {
+			fmt.Fprintln(f.to, Event{Code: l.Code, Subject: l.Subject, Text: strings.ReplaceAll(r.Message, "\n", " ")}.Tagged())
+		}
+	}
+	return f.Handler.Handle(ctx, r)
+}
+
+func (f forwarder) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return forwarder{f.Handler.WithAttrs(attrs), f.to}
+}
+
+func (f forwarder) WithGroup(name string) slog.Handler {
+	return forwarder{f.Handler.WithGroup(name), f.to}
+}

@@ -1,0 +1,78 @@
+package event
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// FileName is the file of an output folder that has the run's warnings and remarks.
+const FileName = "notes.json"
+
+// mostNotes bounds that file for a run whose workers fail again and again.
+const mostNotes = 200
+
+// Load returns the warnings and remarks of the run in a folder. A run whose file is missing or damaged has none.
+func Load(folder string) []Event {
+	var all []Event
+	text, err := os.ReadFile(filepath.Join(folder, FileName))
+	if err != nil || json.Unmarshal(text, &all) != nil {
+		return nil
+	}
+	return all
+}
+
+// Notes keeps the warnings and remarks of a run for its report. Several goroutines may use it; nil keeps nothing.
+type Notes struct {
+	mu     sync.Mutex
+	folder string // empty until the run has one
+	all    []Event
+}
+
+// Add keeps an event, unless it is a detail or a repetition.
+func (n *Notes) Add(e Event) {
+	if n == nil || e.Kind == Detail {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.add(e)
+	n.save()
+}
+
+// KeepIn saves the notes in an output folder from now on. Of those that are there, the lasting ones stay.
+func (n *Notes) KeepIn(folder string) {
+	if n == nil {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.folder = folder
+	earlier := Load(folder)
+	for _, e := range earlier {
+		if e.Lasting {
+			n.add(e)
+		}
+	}
+	if len(earlier)+len(n.all) > 0 {
+		n.save()
+	}
+}
+
+func (n *Notes) add(e Event) {
+	repeats := func(other Event) bool { return other.Text == e.Text }
+	if len(n.all) < mostNotes && !slices.ContainsFunc(n.all, repeats) {
+		n.all = append(n.all, e)
+	}
+}
+
+func (n *Notes) save() {
+	text, err := json.MarshalIndent(n.all, "", "  ")
+	if err == nil && n.folder != "" {
+		_ = disk.WriteFile(filepath.Join(n.folder, FileName), text) // the workers report a folder that cannot be written, and train on
+	}
+}

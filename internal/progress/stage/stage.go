@@ -1,0 +1,55 @@
+// Package stage makes the progress of a run from that of its workers: for the terminal, metrix status and the dashboard.
+package stage
+
+import (
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// refitID matches the id of the second run that a fine-tuning ends with.
+var refitID = regexp.MustCompile(`-refit-[0-9a-f]{8}$`)
+
+// Of returns the stage of rank 0. Shared work is summed over the workers, and takes as long as the slowest. The Stage is empty if the run
+// is over, or s is nil.
+func Of(s *api.RunStatus) progress.Status {
+	switch {
+	case s == nil || s.Phase.Over():
+		return progress.Status{}
+	case s.Phase != api.Running || len(s.Members) == 0:
+		return progress.Status{Stage: progress.Starting, What: "workers have joined", Done: len(s.Members), Total: max(1, s.MinWorkers, len(s.Members))}
+	}
+	all := s.Members[0].Progress.Stage
+	if all.Name == "" {
+		return untyped(s)
+	}
+	for _, m := range s.Members[1:] {
+		if own := m.Progress.Stage; all.Shared && own.Name == all.Name && own.Unit == all.Unit && m.Rank != api.NoRank {
+			all.Done += own.Done
+			all.Total += own.Total
+			all.SecondsLeft = max(all.SecondsLeft, own.SecondsLeft)
+		}
+	}
+	if all.Name == progress.Training && refitID.MatchString(string(s.Run)) {
+		all.Name = progress.Refit
+	}
+	return progress.Status{
+		Stage: usertext.Line(all.Name), What: usertext.Line(all.Unit), Done: all.Done, Total: all.Total,
+		Estimate: time.Duration(all.SecondsLeft * float64(time.Second)),
+	}
+}
+
+// untyped is Of before the first heartbeat, and for workers or coordinators up to release 0.3.0, which know no stages.
+func untyped(s *api.RunStatus) progress.Status {
+	switch doing := s.Members[0].Progress.Doing; {
+	case doing != "":
+		return progress.Status{Stage: string(api.Running), What: usertext.Line(doing)}
+	case s.Step > 0:
+		return progress.Status{Stage: progress.Training, What: fmt.Sprint("step ", s.Step)}
+	}
+	return progress.Status{Stage: progress.Starting}
+}
