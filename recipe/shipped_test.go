@@ -43,7 +43,7 @@ func header(t *testing.T, path string) string {
 	return strings.Join(words, " ")
 }
 
-// Every recipe is valid, is named after its file, and its header says what to expect.
+// Every recipe is valid, is named after its file, and its header has its purpose and its command.
 func TestShippedRecipes(t *testing.T) {
 	for _, path := range shipped(t) {
 		t.Run(path, func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestShippedRecipes(t *testing.T) {
 			require.Equal(t, strings.ReplaceAll(name, "/", "_"), r.Name)
 			require.Empty(t, r.Advice())
 			head := header(t, path)
-			for _, part := range []string{"Trains: ", "Reproduces: ", "Score: ", "Time: ", "Command: metrix train " + path} {
+			for _, part := range []string{"Trains: ", "Command: metrix train " + path} {
 				require.Contains(t, head, part)
 			}
 		})

@@ -1,9 +1,5 @@
 # Trains: a small convolutional network from scratch on characters that do not exist, each written
 #   by many hands: 24 for training, 400 others for testing. First without mixup, then with Metrix.
-# Reproduces: no result of the paper. Like it, it mixes the embeddings of the multi-similarity loss,
-#   here in long training on few classes, where that helps most (docs/reference/results.md).
-# Score: R@1 5.1 untrained, 65.8 without mixup, 73.1 with Metrix; MAP@R 1.5, 32.4, 37.0 (seed 1).
-# Time: 75 s of processor time on an AMD EPYC with AVX2 and oneDNN, images and both runs included.
 # Command: metrix train recipes/demo.yaml
 name: demo
 seed: 1

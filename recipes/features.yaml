@@ -1,9 +1,6 @@
 # Trains: a head on the cached features of a pretrained DINOv2 ViT-S/14, on images of your own.
 #   Validation chooses among whitening, a trained head, both and Metrix. `metrix train FOLDER`
 #   takes this recipe.
-# Reproduces: no result of the paper. docs/guides/finetune.md explains it.
-# Score: depends on the images; docs/reference/results.md has a table.
-# Time: seconds, and feature extraction once.
 # Command: metrix train recipes/features.yaml --data DIR
 name: features
 data: {fit: auto} # elongated images are squeezed

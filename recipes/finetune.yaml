@@ -1,9 +1,6 @@
 # Trains: all layers of a model on images of your own. `metrix train FOLDER --from
 #   runs/NAME` takes this recipe to go on from a run, such as one that `metrix train FOLDER` has
 #   made.
-# Reproduces: no result of the paper. docs/guides/finetune.md explains it.
-# Score: depends on the images.
-# Time: hours on two cores; --dry-run gives the expected time.
 # Command: metrix train recipes/finetune.yaml --data DIR
 name: finetune
 data: {fit: auto, augment: {scale: [0.3, 1]}} # elongated images are squeezed

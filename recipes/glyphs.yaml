@@ -2,11 +2,6 @@
 #   (bench/peers/glyphs.py makes the dataset): 60 characters for training, 1 000 others for
 #   testing, 8 images each, 190 epochs. First without mixup, then with embeddings mixed as
 #   published.
-# Reproduces: no result of the paper, but its observation that mixing embeddings improves the
-#   multi-similarity loss, here in long training on few classes (docs/reference/results.md).
-# Score: R@1 10.8 untrained, 71.9 +- 0.7 without mixup, 74.7 +- 0.6 with it (seeds 1 to 10, with
-#   data.decoder=turbo).
-# Time: 80 s for both runs on two cores of an AMD EPYC (Zen 4) with oneDNN.
 # Command: metrix train recipes/glyphs.yaml --data DIR
 name: glyphs
 seed: 1

@@ -3,10 +3,9 @@
 # Reproduces: the settings of its authors for SOP: github.com/htdt/hyp_metric, README.md and
 #   train.py. Smaller datasets get smaller batches.
 # Score: R@1 84.6 published for SOP; not yet reproduced here.
-# Time: not yet measured; docs/reference/performance.md has the speed of a ViT-S/16.
 # Command: metrix train recipes/hyp_vit.yaml --data DIR
 #
-# Embeddings lie from the start on the sphere to which the authors shorten them (docs/concepts/method.md).
+# Embeddings always have the norm to which the authors clip theirs.
 # The loss is the mean over images where theirs is twice that, so gradients are clipped at half
 # their norm. Their 200 epochs show each class 200 times, as these 67 do. Positions stand still with
 # the patches. For CUB they resize to 256 before the crop.

@@ -1,10 +1,5 @@
 # Trains: a small convolutional network from scratch on the icons of recipes/icons.yaml, with
 #   labels for 10 % of the images only (docs/concepts/semi.md).
-# Reproduces: no published result. It shows semi-supervised training on images that are small
-#   enough for two cores. --set semi.unlabelled=0 trains on the labelled images alone.
-# Score: R@1 17.3 untrained, 22.0 +- 0.5 after training, 21.7 +- 0.3 with the labelled images
-#   alone (seeds 1 to 3, with data.decoder=turbo), so the unlabelled images do not help here.
-# Time: under half a minute on two cores of an AMD EPYC (Zen 4) with oneDNN.
 # Command: metrix train recipes/icons-semi.yaml --data DIR
 name: icons-semi
 seed: 1

@@ -1,8 +1,4 @@
 # Trains: the ViT-S/16 that DINO has pretrained, on the icons of icons.yaml at 64 px.
-# Reproduces: no published run. It shows on two cores what recipes/sop/vit_s16.yaml does with GPUs,
-#   with the same loss and rates.
-# Score: R@1 33.2 pretrained, 58.4 +- 0.6 after training (3 seeds, data.decoder=turbo).
-# Time: two minutes on two cores of an AMD EPYC (Zen 3) with oneDNN.
 # Command: metrix train recipes/icons-vit.yaml --data DIR
 #   after fetching the weights (docs/guides/models.md).
 extends: base/vit_s16.yaml

@@ -1,10 +1,6 @@
 # Trains: a small convolutional network from scratch on real images: icons of freedesktop themes
 #   in the SOP layout, at 32 px, 200 classes for training, 200 others for testing, 6 images each.
-# Reproduces: no result of the paper. It compares the same losses and mixup levels on real
-#   images that are small enough for two cores. --set mix.level=none trains without mixup.
-# Score: R@1 17.3 untrained, 28.8 +- 2.2 with mixup (4 seeds), 30.0 +- 1.6 without (10 seeds),
-#   both with data.decoder=turbo.
-# Time: half a minute on two cores of an AMD EPYC (Zen 4) with oneDNN.
+#   The images are not distributed.
 # Command: metrix train recipes/icons.yaml --data DIR
 name: icons
 seed: 1

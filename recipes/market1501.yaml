@@ -1,7 +1,4 @@
 # Trains: DINOv2 ViT-S/14 for person re-identification on Market-1501, at 126 x 56 pixels.
-# Reproduces: no result of the paper. The protocol is the benchmark's: cameras, junk images, mAP.
-# Score: docs/reference/results.md has it beside published ones.
-# Time: docs/reference/results.md.
 # Command: metrix train recipes/market1501.yaml --data DIR
 #
 # Model and loss were chosen with data.validation 0.1. The schedule is what fits into an hour.

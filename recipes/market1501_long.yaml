@@ -1,7 +1,4 @@
 # Trains: DINOv2 ViT-S/14 for person re-identification on Market-1501, at 168 x 84 pixels.
-# Reproduces: no result of the paper. The protocol is the benchmark's: cameras, junk images, mAP.
-# Score: docs/reference/results.md has it beside published ones.
-# Time: docs/reference/results.md.
 # Command: metrix train recipes/market1501_long.yaml --data DIR
 #
 # The learning rate and its layer-wise decay were chosen in 300 steps at 98 x 42 pixels, with 150

@@ -4,7 +4,6 @@
 #   pipelines/features_extraction/extractor_sop/train_sop.yaml. Smaller datasets get smaller
 #   batches.
 # Score: R@1 86.6 published for SOP; not yet reproduced here.
-# Time: not yet measured; docs/reference/performance.md has the speed of a ViT-S/16.
 # Command: metrix train recipes/oml.yaml --data DIR
 #
 # OML trains until somebody stops it, on two GPUs with a batch each; here a run ends after 10

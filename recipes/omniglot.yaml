@@ -1,8 +1,5 @@
 # Trains: a small convolutional network from scratch on Omniglot's handwritten characters, and
 #   tests it with the 20 official one-shot runs (20-way, within an alphabet).
-# Reproduces: no result of the paper. R@1 is the one-shot accuracy.
-# Score: docs/reference/results.md has it beside a published one.
-# Time: docs/reference/results.md.
 # Command: metrix train recipes/omniglot.yaml --data DIR
 name: omniglot
 seed: 1

@@ -2,7 +2,6 @@
 # Reproduces: the settings of its authors for SOP: github.com/yash0307/RecallatK_surrogate,
 #   src/main.py and src/netlib.py. Smaller datasets get smaller batches, as there.
 # Score: R@1 82.7 published for SOP; not yet reproduced here.
-# Time: about 6 days for SOP on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/rsk.yaml --data DIR
 #
 # Biases and norms have no weight decay here, and an image is not compared with itself in the loss.

@@ -4,7 +4,6 @@
 #   unicom/scripts/sop_vit_b_16.sh. They begin with weights of their own, which metrix cannot read;
 #   DINOv2 takes their place.
 # Score: R@1 88.8 published for SOP with UNICOM's ViT-B/16; not yet reproduced here.
-# Time: not yet measured; docs/reference/performance.md has the speed of vision transformers.
 # Command: metrix train recipes/unicom.yaml --data DIR
 #
 # They train a random 512 of the 768 dimensions in each step and evaluate the first 512; here all

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the contrastive loss and Metrix at embedding level.
 # Reproduces: contrastive, "+embed", in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 83.9, R@2 90.3, R@4 94.1 published; not yet reproduced here.
-# Time: about 18 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/contrastive_metrix_embed.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_contrastive_metrix_embed

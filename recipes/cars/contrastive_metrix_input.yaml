@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the contrastive loss and Metrix at input level.
 # Reproduces: contrastive, "+input", in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 82.9, R@2 89.3, R@4 93.7 published; not yet reproduced here.
-# Time: about 36 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/contrastive_metrix_input.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_contrastive_metrix_input

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the multi-similarity loss, without mixup.
 # Reproduces: multi-similarity, baseline, in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 87.8, R@2 92.7, R@4 95.3 published; not yet reproduced here.
-# Time: about 18 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/multi_similarity_baseline.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_multi_similarity_baseline

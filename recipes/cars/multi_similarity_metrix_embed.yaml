@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the multi-similarity loss and Metrix at embedding level.
 # Reproduces: multi-similarity, "+embed", in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 88.8, R@2 92.9, R@4 95.6 published; not yet reproduced here.
-# Time: about 18 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/multi_similarity_metrix_embed.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_multi_similarity_metrix_embed

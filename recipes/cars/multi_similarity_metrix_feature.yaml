@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the multi-similarity loss and Metrix at feature level.
 # Reproduces: multi-similarity, "+feature", in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 89.6, R@2 94.2, R@4 96.0 published; not yet reproduced here.
-# Time: about 18 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/multi_similarity_metrix_feature.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_multi_similarity_metrix_feature

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the multi-similarity loss and Metrix at input level.
 # Reproduces: multi-similarity, "+input", in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 89.0, R@2 93.4, R@4 96.0 published; not yet reproduced here.
-# Time: about 36 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/multi_similarity_metrix_input.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_multi_similarity_metrix_input

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the proxy anchor loss, without mixup.
 # Reproduces: proxy anchor, baseline, in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 87.6, R@2 92.3, R@4 95.5 published; not yet reproduced here.
-# Time: about 18 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/proxy_anchor_baseline.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_proxy_anchor_baseline

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the proxy anchor loss and Metrix at feature level.
 # Reproduces: proxy anchor, "+feature", in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 89.1, R@2 93.6, R@4 96.7 published; not yet reproduced here.
-# Time: about 18 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/proxy_anchor_metrix_feature.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_proxy_anchor_metrix_feature

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on Cars196 with the proxy anchor loss and Metrix at input level.
 # Reproduces: proxy anchor, "+input", in the paper's table for Cars (Metrix, ICLR 2022).
 # Score: R@1 88.2, R@2 93.2, R@4 96.2 published; not yet reproduced here.
-# Time: about 36 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cars/proxy_anchor_metrix_input.yaml --data DIR
 extends: ../base/cars.yaml
 name: cars_proxy_anchor_metrix_input

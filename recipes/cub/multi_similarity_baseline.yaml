@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on CUB-200-2011 with the multi-similarity loss, without mixup.
 # Reproduces: multi-similarity, baseline, in the paper's table for CUB (Metrix, ICLR 2022).
 # Score: R@1 67.8, R@2 77.8, R@4 85.6 published; not yet reproduced here.
-# Time: about 13 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cub/multi_similarity_baseline.yaml --data DIR
 extends: ../base/cub.yaml
 name: cub_multi_similarity_baseline

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on CUB-200-2011 with the multi-similarity loss and Metrix at feature level.
 # Reproduces: multi-similarity, "+feature", in the paper's table for CUB (Metrix, ICLR 2022).
 # Score: R@1 71.4, R@2 80.6, R@4 86.8 published; not yet reproduced here.
-# Time: about 22 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cub/multi_similarity_metrix_feature.yaml --data DIR
 extends: ../base/cub.yaml
 name: cub_multi_similarity_metrix_feature

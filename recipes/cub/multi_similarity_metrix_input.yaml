@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on CUB-200-2011 with the multi-similarity loss and Metrix at input level.
 # Reproduces: multi-similarity, "+input", in the paper's table for CUB (Metrix, ICLR 2022).
 # Score: R@1 69.0, R@2 79.1, R@4 86.0 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cub/multi_similarity_metrix_input.yaml --data DIR
 extends: ../base/cub.yaml
 name: cub_multi_similarity_metrix_input

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on CUB-200-2011 with the proxy anchor loss, without mixup.
 # Reproduces: proxy anchor, baseline, in the paper's table for CUB (Metrix, ICLR 2022).
 # Score: R@1 69.5, R@2 79.3, R@4 87.0 published; not yet reproduced here.
-# Time: about 13 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cub/proxy_anchor_baseline.yaml --data DIR
 extends: ../base/cub.yaml
 name: cub_proxy_anchor_baseline

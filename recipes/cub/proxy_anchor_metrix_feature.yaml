@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on CUB-200-2011 with the proxy anchor loss and Metrix at feature level.
 # Reproduces: proxy anchor, "+feature", in the paper's table for CUB (Metrix, ICLR 2022).
 # Score: R@1 71.0, R@2 81.8, R@4 88.2 published; not yet reproduced here.
-# Time: about 22 hours on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cub/proxy_anchor_metrix_feature.yaml --data DIR
 extends: ../base/cub.yaml
 name: cub_proxy_anchor_metrix_feature

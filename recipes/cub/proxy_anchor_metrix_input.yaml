@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on CUB-200-2011 with the proxy anchor loss and Metrix at input level.
 # Reproduces: proxy anchor, "+input", in the paper's table for CUB (Metrix, ICLR 2022).
 # Score: R@1 70.5, R@2 81.2, R@4 87.8 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/cub/proxy_anchor_metrix_input.yaml --data DIR
 extends: ../base/cub.yaml
 name: cub_proxy_anchor_metrix_input

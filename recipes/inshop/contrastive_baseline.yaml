@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the contrastive loss, without mixup.
 # Reproduces: contrastive, baseline, in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 86.4, R@10 94.7, R@20 96.2 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/contrastive_baseline.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_contrastive_baseline

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the contrastive loss and Metrix at feature level.
 # Reproduces: contrastive, "+feature", in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 89.1, R@10 95.7, R@20 97.1 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/contrastive_metrix_feature.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_contrastive_metrix_feature

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the contrastive loss and Metrix at input level.
 # Reproduces: contrastive, "+input", in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 87.7, R@10 95.9, R@20 96.5 published; not yet reproduced here.
-# Time: about 4 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/contrastive_metrix_input.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_contrastive_metrix_input

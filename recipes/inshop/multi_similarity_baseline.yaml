@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the multi-similarity loss, without mixup.
 # Reproduces: multi-similarity, baseline, in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 90.1, R@10 97.6, R@20 98.4 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/multi_similarity_baseline.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_multi_similarity_baseline

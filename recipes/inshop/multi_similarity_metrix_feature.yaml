@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the multi-similarity loss and Metrix at feature level.
 # Reproduces: multi-similarity, "+feature", in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 92.2, R@10 98.5, R@20 98.6 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/multi_similarity_metrix_feature.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_multi_similarity_metrix_feature

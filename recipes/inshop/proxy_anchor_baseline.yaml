@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the proxy anchor loss, without mixup.
 # Reproduces: proxy anchor, baseline, in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 90.0, R@10 97.4, R@20 98.2 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/proxy_anchor_baseline.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_proxy_anchor_baseline

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the proxy anchor loss and Metrix at embedding level.
 # Reproduces: proxy anchor, "+embed", in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 91.6, R@10 98.3, R@20 98.3 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/proxy_anchor_metrix_embed.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_proxy_anchor_metrix_embed

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on In-Shop with the proxy anchor loss and Metrix at feature level.
 # Reproduces: proxy anchor, "+feature", in the paper's table for In-Shop (Metrix, ICLR 2022).
 # Score: R@1 91.9, R@10 98.2, R@20 98.8 published; not yet reproduced here.
-# Time: about 2 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/inshop/proxy_anchor_metrix_feature.yaml --data DIR
 extends: ../base/inshop.yaml
 name: inshop_proxy_anchor_metrix_feature

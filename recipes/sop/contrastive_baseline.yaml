@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the contrastive loss, without mixup.
 # Reproduces: contrastive, baseline, in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 74.9, R@10 87.0, R@100 93.9 published; not yet reproduced here.
-# Time: about 5 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/contrastive_baseline.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_contrastive_baseline

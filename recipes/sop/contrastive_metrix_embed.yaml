@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the contrastive loss and Metrix at embedding level.
 # Reproduces: contrastive, "+embed", in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 76.7, R@10 88.6, R@100 95.2 published; not yet reproduced here.
-# Time: about 5 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/contrastive_metrix_embed.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_contrastive_metrix_embed

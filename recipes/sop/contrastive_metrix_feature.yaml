@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the contrastive loss and Metrix at feature level.
 # Reproduces: contrastive, "+feature", in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 77.5, R@10 89.1, R@100 95.5 published; not yet reproduced here.
-# Time: about 5 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/contrastive_metrix_feature.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_contrastive_metrix_feature

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the contrastive loss and Metrix at input level.
 # Reproduces: contrastive, "+input", in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 75.8, R@10 87.8, R@100 94.6 published; not yet reproduced here.
-# Time: about 10 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/contrastive_metrix_input.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_contrastive_metrix_input

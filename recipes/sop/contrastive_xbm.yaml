@@ -1,13 +1,12 @@
 # Trains: ResNet-50 on SOP with the contrastive loss over a cross-batch memory.
 # Reproduces: the figure of cross-batch memory (XBM, CVPR 2020) on SOP with this model.
 # Score: R@1 80.6 published; not yet reproduced here.
-# Time: about 3 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/contrastive_xbm.yaml --data DIR
 #
 # The settings are those of the authors' sample configuration (github.com/msight-tech/research-xbm),
 # which names no dataset, but whose memory fits SOP. They lower the learning rate when the test
-# score stalls; the epoch at which this recipe does so is untested. docs/reference/datasets.md lists the other
-# differences.
+# score stalls; the epoch at which this recipe does so is untested. docs/reference/datasets.md
+# lists the other differences.
 extends: ../base/sop.yaml
 name: sop_contrastive_xbm
 data: {augment: {scale: [0.2, 1]}}

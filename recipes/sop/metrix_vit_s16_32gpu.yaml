@@ -1,9 +1,4 @@
 # Trains: vit_s16.yaml with Metrix at feature level on 32 GPUs, with a batch of 4096.
-# Reproduces: no published run. The hyperparameters follow the batch size (docs/guides/scaling.md), which
-#   is untested on SOP. The trunk's learning rate becomes 4e-5. Tokens are mixed within a shard, so
-#   that none leave their GPU. metrix_8gpu.yaml says how to try SupCon.
-# Score: none known; vit_s16.yaml is the run to compare with.
-# Time: docs/guides/scaling.md has an estimate.
 # Command: metrix train recipes/sop/metrix_vit_s16_32gpu.yaml --data DIR --devices 8 --tasks 4
 #   --out SHARED, on each of four machines (docs/guides/cluster.md)
 extends: vit_s16.yaml

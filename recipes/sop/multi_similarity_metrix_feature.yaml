@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the multi-similarity loss and Metrix at feature level.
 # Reproduces: multi-similarity, "+feature", in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 81.0, R@10 92.0, R@100 97.2 published; not yet reproduced here.
-# Time: about 5 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/multi_similarity_metrix_feature.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_multi_similarity_metrix_feature

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the multi-similarity loss and Metrix at input level.
 # Reproduces: multi-similarity, "+input", in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 77.9, R@10 90.6, R@100 95.9 published; not yet reproduced here.
-# Time: about 10 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/multi_similarity_metrix_input.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_multi_similarity_metrix_input

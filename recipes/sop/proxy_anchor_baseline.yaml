@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the proxy anchor loss, without mixup.
 # Reproduces: proxy anchor, baseline, in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 79.1, R@10 90.8, R@100 96.2 published; not yet reproduced here.
-# Time: about 5 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/proxy_anchor_baseline.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_proxy_anchor_baseline

@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the proxy anchor loss and Metrix at embedding level.
 # Reproduces: proxy anchor, "+embed", in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 80.6, R@10 91.7, R@100 96.6 published; not yet reproduced here.
-# Time: about 5 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/proxy_anchor_metrix_embed.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_proxy_anchor_metrix_embed

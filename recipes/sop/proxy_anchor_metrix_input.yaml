@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the proxy anchor loss and Metrix at input level.
 # Reproduces: proxy anchor, "+input", in the paper's table for SOP (Metrix, ICLR 2022).
 # Score: R@1 79.8, R@10 91.4, R@100 96.5 published; not yet reproduced here.
-# Time: about 10 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/proxy_anchor_metrix_input.yaml --data DIR
 extends: ../base/sop.yaml
 name: sop_proxy_anchor_metrix_input

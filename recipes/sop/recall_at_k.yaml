@@ -1,7 +1,6 @@
 # Trains: ResNet-50 on SOP with the recall@k surrogate on batches of 4000.
 # Reproduces: the figure of the recall@k surrogate (CVPR 2022) on SOP with this model.
 # Score: R@1 82.7 published; not yet reproduced here.
-# Time: about 6 days on two cores, by estimate (docs/reference/datasets.md).
 # Command: metrix train recipes/sop/recall_at_k.yaml --data DIR
 extends: ../rsk.yaml
 name: sop_recall_at_k
