@@ -11,11 +11,11 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 # Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults or settings.
 NOT_QUICK = XLA|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp
 
-CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/fewer_tokens_pml.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/loader.py bench/peers/lockstep_pml.py bench/peers/onnx_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/app/testdata/model_card.py metrix/testdata
+CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/app/testdata/model_card.py metrix/testdata
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
-.PHONY: workflow-check release-all arm-check release-check runner-space publish
+.PHONY: site workflow-check release-all arm-check release-check runner-space publish
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
@@ -50,7 +50,7 @@ quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a cha
 	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
 		-short -skip '$(NOT_QUICK)' $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
 
-test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run all tests; CI adds the race detector and an emulated GPU (METRIX_TEST_ALL=yes)
+test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run the tests; CI adds the race detector and an emulated GPU (METRIX_TEST_ALL=yes)
 	@GO="$(GO)" scripts/test.sh $(PKG)
 
 check: ## check formatting, vet and staticcheck only
@@ -60,6 +60,15 @@ python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and my
 	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --target bin/python ruff==0.17.8 mypy==2.5.0
 	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON) examples/quickstart.ipynb
 	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports --exclude deploy/wheel/tests $(CHECKED_PYTHON)
+
+site: bin/zensical/requirements.txt ## build the manual into bin/site; a broken link or anchor is an error
+	PYTHONPATH=bin/zensical python3 -m zensical build --clean --strict
+	@rm bin/site/docs.go
+
+bin/zensical/requirements.txt: scripts/site-packages.txt
+	rm -rf $(@D)
+	python3 -m pip install -q --disable-pip-version-check --no-compile --no-deps --target $(@D) -r $<
+	cp $< $@
 
 workflow-check: ## check the GitHub workflows with actionlint
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml

@@ -54,6 +54,6 @@
 //
 // # Cost
 //
-// bench/data.sh measures how many training crops a core delivers from files and from packs, and docs/reference/performance.md has its figures.
+// bench/peers/loader.py measures how many training crops a core delivers, and docs/reference/performance.md has its figures.
 // A Cache keeps decoded pixels, 4 bytes each, within a budget.
 package dataset

@@ -39,7 +39,7 @@ func TestTapsAreSound(t *testing.T) {
 	}
 }
 
-// reference resizes the red samples of img by the formula of docs/guides/data.md in float64.
+// reference resizes the red samples of img by the formula of docs/reference/formats.md in float64.
 func reference(img *image.RGBA, w, h int) []float64 {
 	filter := func(n, size, full int, at func(j int) float64) float64 {
 		scale := float64(size) / float64(full)

@@ -66,7 +66,7 @@
 // embedding level the mixes go through the network, and V(a) is what comes out of it: [ChoosePairs]
 // lists the pairs, [MixedRows] carries the mixed embeddings with their labels into Evaluate, and
 // Gradient.Mixed carries their gradient out, from where the network's backward pass and
-// [Operator.Transpose] take it to both partners. docs/concepts/method.md tells the step in order.
+// [Operator.Transpose] take it to both partners. README.md tells the step in order.
 //
 // # Never a mixed row
 //

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Every name in docs/concepts/method.md is one that the sources of this package or of packages retrieval, recipe, step and
+// Every name in README.md is one that the sources of this package or of packages retrieval, recipe, step and
 // worker hold.
 func TestMethodPageNamesWhatExists(t *testing.T) {
-	page, err := os.ReadFile("../docs/concepts/method.md")
+	page, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	var sources strings.Builder
 	for _, dir := range []string{".", "../retrieval", "../recipe", "../step", "../worker", "../internal/method"} {
@@ -30,13 +30,13 @@ func TestMethodPageNamesWhatExists(t *testing.T) {
 	}
 	for _, quoted := range regexp.MustCompile("`([A-Za-z_.]+)`").FindAllStringSubmatch(string(page), -1) {
 		for _, word := range strings.Split(quoted[1], ".") {
-			require.True(t, strings.Contains(sources.String(), word), "docs/concepts/method.md names %s", quoted[1])
+			require.True(t, strings.Contains(sources.String(), word), "README.md names %s", quoted[1])
 		}
 	}
 }
 
 func TestNumbersOnMethodPageAreTheRecordedOnes(t *testing.T) {
-	raw, err := os.ReadFile("../docs/concepts/method.md")
+	raw, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	page := string(raw)
 	for _, name := range []string{"contrastive_cosine", "ms_default", "ms_default_miner_0.1", "proxyanchor_4", "triplet_default", "ntxent_0.07"} {

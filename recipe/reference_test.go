@@ -50,6 +50,14 @@ func TestReference(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString(head)
 	for _, s := range Reference() {
+		if level, ok := strings.CutPrefix(s.Path, "mix."); ok {
+			var keys []string
+			for _, k := range s.Keys {
+				keys = append(keys, "`"+k.Path+"`")
+			}
+			fmt.Fprintf(&b, "\nThese keys override them at the level `%s`: %s.\n", level, strings.Join(keys, ", "))
+			continue
+		}
 		if s.Path != "" {
 			fmt.Fprintf(&b, "\n## %s\n\n%s\n", s.Path, s.Meaning)
 		}

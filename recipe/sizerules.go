@@ -2,7 +2,7 @@ package recipe
 
 import "slices"
 
-// The rules that follow the size of the dataset. docs/reference/results.md measures them under "Thousands of products".
+// The rules that follow the size of the dataset. docs/guides/finetune.md has their reasons.
 
 // classSizes returns the number of images of each training class. It is nil if that is unknown, or too small to train on.
 func (s *resolution) classSizes() []int {

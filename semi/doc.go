@@ -1,5 +1,5 @@
 // Package semi trains on batches of which only some images have labels, after Dutta, Harandi and
-// Chandra Sekhar, "Semi-Supervised Metric Learning: A Deep Resurrection" (AAAI 2021). docs/concepts/semi.md
+// Chandra Sekhar, "Semi-Supervised Metric Learning: A Deep Resurrection" (AAAI 2021). README.md
 // says which parts are the paper's and which are ours. Everything here is a pure function of its
 // arguments.
 //

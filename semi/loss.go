@@ -13,7 +13,7 @@ type Config struct {
 }
 
 // DefaultConfig returns the margin loss on 10 neighbours by halves, gamma = 0.5: what did best with
-// few labels on synthetic data (docs/concepts/semi.md). The paper's loss is Angular, here at 45 degrees.
+// few labels on synthetic data (README.md). The paper's loss is Angular, here at 45 degrees.
 func DefaultConfig() Config {
 	return Config{Neighbors: 10, Damping: 0.5, Form: Margin, Angle: 45, Margin: 0.2}
 }

@@ -41,7 +41,7 @@ func (t *trainer) watchCollapse(similarity float64) {
 	switch {
 	case collapsed && t.collapse.warning == "":
 		t.collapse.warning = fmt.Sprintf("the embeddings are collapsing: at step %d, images of different classes have a mean cosine similarity of %.4f. "+
-			"Unless that is temporary, the model will be poor. %s (docs/guides/troubleshooting.md)", t.step, similarity, t.collapseRemedy())
+			"Unless that is temporary, the model will be poor. %s (see 'metrix help docs/guides/troubleshooting.md')", t.step, similarity, t.collapseRemedy())
 		t.log.Warn(t.collapse.warning)
 	case !collapsed && t.collapse.warning != "":
 		t.collapse.warning = ""

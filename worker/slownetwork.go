@@ -100,7 +100,7 @@ func (w *networkWatch) judge(log *slog.Logger, s stepTraffic, remedy string) {
 	if w.warning != "" || s.waited <= slowShare*s.seconds {
 		return
 	}
-	w.warning = fmt.Sprintf("the workers wait for the network during %.0f %% of a step: each sends %.3g MB at %.0f Mbit/s. %s (docs/guides/scaling.md)",
+	w.warning = fmt.Sprintf("the workers wait for the network during %.0f %% of a step: each sends %.3g MB at %.0f Mbit/s. %s (see 'metrix help docs/guides/scaling.md')",
 		100*s.waited/s.seconds, s.bytes/1e6, 8*s.bytes/s.busy/1e6, remedy)
 	log.Warn(w.warning)
 }

@@ -63,3 +63,23 @@ jobs:
       - run: make publish
         env:
           GH_TOKEN: ${{ github.token }}
+
+  site:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - uses: actions/checkout@v5
+      - run: make site
+      - uses: actions/upload-pages-artifact@v4
+        with:
+          path: bin/site
+      - id: deploy
+        uses: actions/deploy-pages@v4

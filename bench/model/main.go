@@ -1,5 +1,5 @@
 // Command model estimates how busy H100s are with the SOP recipes for many GPUs, and with fine-tuning on eight.
-// It prints the tables of docs/guides/scaling.md, which says where each input is from.
+// It prints the tables of docs/guides/scaling.md and of README.md, which says where each input is from.
 package main
 
 import (

@@ -12,9 +12,11 @@ import (
 func TestTheManualHasTheEstimatesOfTheModel(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guides/scaling.md")
 	require.NoError(t, err)
+	readme, err := os.ReadFile("README.md")
+	require.NoError(t, err)
 	for _, print := range []func(io.Writer){printThroughput, printFineTuning} {
 		var table strings.Builder
 		print(&table)
-		require.Contains(t, string(page), table.String(), "go run ./bench/model prints the tables")
+		require.Contains(t, string(page)+string(readme), table.String(), "go run ./bench/model prints the tables")
 	}
 }

@@ -5,9 +5,10 @@
 TABLE is one of bench/real/small_tables.py, and MODEL a name that timm loads. RATE is the trunk's learning rate, and the last
 argument the mode of batch norm. The script trains a linear head and the trunk for ten epochs: batches of 64, AdamW, a tenth of the run as
 warm-up and a cosine schedule, on one thread. It prints a line of JSON for each evaluation on the test split.
+The last line, marked "whitened", scores the backbone with the within-class whitening that ends metrix's fine-tuning.
 
 With --seconds, it trains for as many steps as fit that time, and the schedule follows the clock. The time includes five evaluations, but
-not the imports.
+neither the imports nor the whitening.
 """
 
 import argparse
@@ -27,6 +28,7 @@ from torchvision.transforms import v2
 
 BATCH, EPOCHS, DIMENSIONS, HEAD_RATE = 64, 10, 512, 1e-3
 TIMED_EVALUATIONS, MOST_STEPS = 5, 10**6
+SHRINKAGE, WHITENING_IMAGES, WHITENING_CLASSES = 0.5, 4096, 1024  # as in internal/training/headsearch
 NORMALISE = v2.Normalize([0.485, 0.456, 0.406], [0.229, 0.224, 0.225])
 LOSSES = {"supcon": losses.SupConLoss, "multi_similarity": losses.MultiSimilarityLoss}
 
@@ -46,11 +48,37 @@ def embed(model: torch.nn.Module, images: list[torch.Tensor]) -> torch.Tensor:
 
 
 @torch.no_grad()
+def embed_classes(model: torch.nn.Module, classes: list[list[torch.Tensor]]) -> torch.Tensor:
+    """Returns the normalised embeddings of all images, class after class."""
+    model.eval()
+    images = [image for members in classes for image in members]
+    return torch.nn.functional.normalize(torch.cat([embed(model, images[i : i + 64]) for i in range(0, len(images), 64)]))
+
+
+def spaced(items: list, most: int) -> list:
+    count = min(most, len(items))
+    return [items[i * len(items) // count] for i in range(count)]
+
+
+def whitening(backbone: torch.nn.Module, train: list[list[torch.Tensor]], transform: Callable) -> torch.nn.Linear:
+    """Returns a head that whitens the shrunk within-class covariance of a sample, and projects out the direction of its mean."""
+    classes = spaced(train, WHITENING_CLASSES)
+    sample = [[transform(image) for image in spaced(members, WHITENING_IMAGES // len(classes))] for members in classes]
+    x = embed_classes(backbone, sample).double()
+    dim = x.shape[1]
+    deviations = torch.cat([rows - rows.mean(0) for rows in x.split([len(members) for members in sample])])
+    within = deviations.T @ deviations
+    shrunk = (1 - SHRINKAGE) * within * dim / within.trace() + SHRINKAGE * torch.eye(dim)
+    matrix = torch.linalg.cholesky(shrunk).inverse()
+    mean = torch.nn.functional.normalize(matrix @ x.mean(0), dim=0)
+    head = torch.nn.Linear(dim, dim, bias=False)
+    head.weight.data = (matrix - torch.outer(mean, mean @ matrix)).float()
+    return head
+
+
 def score(model: torch.nn.Module, test: list[list[torch.Tensor]]) -> dict[str, float]:
     """Searches each test image among the others."""
-    model.eval()
-    images = [image for members in test for image in members]
-    x = torch.nn.functional.normalize(torch.cat([embed(model, images[i : i + 64]) for i in range(0, len(images), 64)]))
+    x = embed_classes(model, test)
     y = torch.tensor([label for label, members in enumerate(test) for _ in members])
     relevant = (torch.bincount(y)[y] - 1)[:, None]
     most = int(relevant.max())
@@ -60,8 +88,8 @@ def score(model: torch.nn.Module, test: list[list[torch.Tensor]]) -> dict[str, f
     return {"recall": hits[:, 0].mean().item(), "map_at_r": precisions.sum(1).mean().item()}
 
 
-def run_for(deadline: float, step: Callable[[float, float], None], evaluate: Callable[[int], None]) -> None:
-    """Trains until the last evaluation ends at the deadline, if that takes as long as the one before it."""
+def run_for(deadline: float, step: Callable[[float, float], None], evaluate: Callable[[int], None]) -> int:
+    """Trains until the last evaluation ends at the deadline, if that takes as long as the one before it. Returns the number of steps."""
     trained, evaluating, evaluated = 0.0, 0.0, 0
     for steps in range(1, MOST_STEPS):
         now = time.monotonic()
@@ -75,7 +103,8 @@ def run_for(deadline: float, step: Callable[[float, float], None], evaluate: Cal
             evaluating = time.monotonic() - now
             evaluated += 1
         if evaluated == TIMED_EVALUATIONS:
-            return
+            break
+    return steps
 
 
 def main() -> None:
@@ -122,16 +151,19 @@ def main() -> None:
         loss(embed(model, images), torch.tensor(chosen).repeat_interleave(k)).backward()
         optimizer.step()
 
-    def evaluate(steps: int) -> None:
-        print(json.dumps({"step": steps, **score(model, test), "seconds": time.monotonic() - start}), flush=True)
+    def evaluate(steps: int, whitened: bool = False) -> None:
+        scores = score(torch.nn.Sequential(trunk, whitening(trunk, train, centre)) if whitened else model, test)
+        print(json.dumps({"step": steps, "whitened": whitened, **scores, "seconds": time.monotonic() - start}), flush=True)
 
     if options.seconds:
-        run_for(start + options.seconds, step, evaluate)
-        return
-    epoch = math.ceil(sum(map(len, train)) / BATCH)
-    for n in range(EPOCHS * epoch):
-        step(n / (EPOCHS * epoch), (n + 1) / epoch)
-    evaluate(EPOCHS * epoch)
+        steps = run_for(start + options.seconds, step, evaluate)
+    else:
+        epoch = math.ceil(sum(map(len, train)) / BATCH)
+        steps = EPOCHS * epoch
+        for n in range(steps):
+            step(n / steps, (n + 1) / epoch)
+        evaluate(steps)
+    evaluate(steps, whitened=True)
 
 
 if __name__ == "__main__":

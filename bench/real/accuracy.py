@@ -27,7 +27,7 @@ PEER = Path(__file__).parent.parent / "peers" / "finetune_pml.py"
 ALLOCATOR = {"LD_PRELOAD": "libtcmalloc_minimal.so.4", "THP_MEM_ALLOC_ENABLE": "1"}
 CHOSEN_ON, TESTED_ON, PATIENCE_SECONDS = ("cars", "market"), "grocery", 7200
 
-Curve = list[dict[str, float]]  # evaluations: step, recall, map_at_r and, if the run is timed, seconds
+Curve = list[dict[str, float]]  # evaluations: step, recall, map_at_r and perhaps seconds; the peer marks its last as whitened
 
 
 @dataclass(frozen=True)
@@ -87,21 +87,21 @@ class Bench:
     def folder(self, run: str) -> Path:
         return self.out / "runs" / re.sub(r"[^\w.=-]+", "_", run)
 
-    def command(self, name: str, data: str, out: Path, settings: list[str], recipe: str = "finetune") -> list[str]:
-        overrides = [f"model.pretrained={TRUNKS[name].pretrained}", f"data.size={TRUNKS[name].pixels}", *settings]
-        return [METRIX, "train", recipe, f"--data={self.tables / f'{data}.csv'}", f"--out={out}", *(f"--set={s}" for s in overrides)]
+    def command(self, name: str, data: str, out: Path) -> list[str]:
+        overrides = [f"model.pretrained={TRUNKS[name].pretrained}", f"data.size={TRUNKS[name].pixels}", "train.eval_every_epochs=0"]
+        return [METRIX, "train", "finetune", f"--data={self.tables / f'{data}.csv'}", f"--out={out}", *(f"--set={s}" for s in overrides)]
 
-    def trained(self, name: str, data: str, out: Path, settings: list[str], recipe: str = "finetune") -> Path:
-        """Trains a run into a folder, unless it has finished there. It keeps the checkpoint before the last step, too."""
+    def trained(self, name: str, data: str, out: Path) -> Path:
+        """Trains a run into a folder, unless it has finished there."""
         if not (out / "result.json").is_file():
             shutil.rmtree(out, ignore_errors=True)
-            command = self.command(name, data, out, ["train.eval_every_epochs=0", "train.keep=2", *settings], recipe)
+            command = self.command(name, data, out)
             subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_SECONDS)
         return out
 
     def ours(self, name: str, data: str) -> Curve:
         run = f"metrix {name} {data}"
-        return self.once(run, lambda: evaluations(self.trained(name, data, self.folder(run), []) / "steps.jsonl"))
+        return self.once(run, lambda: evaluations(self.trained(name, data, self.folder(run)) / "steps.jsonl"))
 
 
 def run_peer(arguments: list[str]) -> Curve:
@@ -123,13 +123,22 @@ def percent(point: dict[str, float]) -> list[str]:
     return [f"{100 * point[key]:.1f}" for key in ("recall", "map_at_r")]
 
 
+def peer_heads(curve: Curve) -> dict[str, dict[str, float]]:
+    """Returns the last evaluation of each head. Some recorded runs lack the whitened one."""
+    return {"whitened" if point.get("whitened") else "trained": point for point in curve}
+
+
+def our_heads(curve: Curve) -> dict[str, dict[str, float]]:
+    return {"trained": curve[-2], "whitened": curve[-1]}
+
+
 def tune(bench: Bench, name: str) -> Peer:
-    """Searches the peer's settings one after the other, by the mean of the last R@1."""
+    """Searches the peer's settings one after the other, by the mean R@1 of its trained head."""
     scores: dict[Peer, float] = {}
 
     def best(candidates: list[Peer]) -> Peer:
         for p in candidates:
-            last = [bench.peer(name, data, p)[-1] for data in CHOSEN_ON]
+            last = [peer_heads(bench.peer(name, data, p))["trained"] for data in CHOSEN_ON]
             scores[p] = mean(point["recall"] for point in last)
             row(TRUNKS[name].title, "PyTorch", p.loss, p.rate, p.batchnorm, *(cell for point in last for cell in percent(point)))
         return max(scores, key=scores.__getitem__)
@@ -151,15 +160,18 @@ def main() -> None:
 
     row("trunk", "program", "loss", "trunk's rate", "batch norm", *(f"{data}, {score}" for data in CHOSEN_ON for score in ("R@1", "MAP@R")))
     peers = {name: tune(bench, name) for name in options.trunks}
-    for name in options.trunks:
-        cells = [cell for data in CHOSEN_ON for cell in percent(bench.ours(name, data)[-1])]
-        row(TRUNKS[name].title, "metrix", "defaults", "", "", *cells)
 
     print()
-    row("trunk", "program", f"{TESTED_ON}, R@1", f"{TESTED_ON}, MAP@R")
+    datasets = (*CHOSEN_ON, TESTED_ON)
+    row("trunk", "head", "program", *(f"{data}, R@1" for data in datasets))
     for name in options.trunks:
-        row(TRUNKS[name].title, "metrix", *percent(bench.ours(name, TESTED_ON)[-1]))
-        row(TRUNKS[name].title, "PyTorch", *percent(bench.peer(name, TESTED_ON, peers[name])[-1]))
+        programs = {
+            "metrix": [our_heads(bench.ours(name, data)) for data in datasets],
+            "PyTorch": [peer_heads(bench.peer(name, data, peers[name])) for data in datasets],
+        }
+        for head in ("trained", "whitened"):
+            for program, runs in programs.items():
+                row(TRUNKS[name].title, head, program, *(percent(run[head])[0] if head in run else "" for run in runs))
 
 
 if __name__ == "__main__":

@@ -8,12 +8,12 @@ from pathlib import Path
 METRIX = os.environ.get("METRIX", "bin/metrix")
 
 
-def paired_cells(*folders: Path, program: str = METRIX) -> list[str]:
+def paired_cells(*folders: Path) -> list[str]:
     """Returns the differences of the test R@1 and MAP@R in percent, each followed by its standard error.
 
     The folders are the runs of two settings, the baseline's first. Runs that differ only in their seed are averaged.
     """
-    row = json.loads(subprocess.check_output([program, "compare", "--json", *folders], timeout=3600))["rows"][1]
+    row = json.loads(subprocess.check_output([METRIX, "compare", "--json", *folders], timeout=3600))["rows"][1]
     d = row.get("test_difference") or row["difference"]
     return [
         text

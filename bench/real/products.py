@@ -1,8 +1,8 @@
 """Trains the runs on thousands of products, and prints their tables of docs/reference/results.md.
 
-    python bench/real/products.py TABLES MARKET OUT [--jobs 2] [--only TEXT] [--recorded] [--plot docs/images/accuracy.png]
+    python bench/real/products.py TABLES MARKET OUT [--jobs 2] [--only TEXT] [--recorded] [--plot accuracy.png]
 
-TABLES has the tables of `products_prepare.py --market` and of `small_tables.py cars`. MARKET is the folder Market-1501-v15.09.15.
+TABLES has the tables of products_prepare.py. MARKET is the folder Market-1501-v15.09.15.
 Run it in the checkout, after `make build`, with the Python of accuracy.py, transformers and matplotlib. Each run uses one core.
 Repeat the command to resume it.
 
@@ -23,7 +23,7 @@ from typing import Any
 import products_time
 from accuracy import ALLOCATOR, Bench, row
 from paired import METRIX, paired_cells
-from products_runs import AGAINST_TIME, DINO_TEST, HERE, LIMITED, PEERS, TABLES, Peer, Run
+from products_runs import AGAINST_TIME, DINO_TEST, HERE, PEERS, TABLES, Peer, Run
 
 PATIENCE_SECONDS = 6 * 3600
 
@@ -45,16 +45,13 @@ class Experiment:
         path = self.out / run.name / "result.json"
         return json.loads(path.read_text()) if path.is_file() else None
 
-    def program(self, run: Run) -> str:
-        return str(self.out / "limited") if LIMITED in run.settings else METRIX
-
     def command(self, run: Run) -> list[str]:
         """Returns the command of a run. GNU time appends its CPU time to a file beside the run."""
         folder = self.out / run.name
         data = (self.out if run.data.endswith(".pack") else self.tables) / run.data
         settings = [f"--set={setting}" for setting in (*run.settings.split(), "engine.threads=1", "train.keep=1")]
         timer = ["time", "--quiet", "--format=%U %S", "--append", f"--output={folder}.time"]
-        return [*timer, self.program(run), "train", run.recipe, f"--data={data}", f"--out={folder}", *settings]
+        return [*timer, METRIX, "train", run.recipe, f"--data={data}", f"--out={folder}", *settings]
 
     def train(self, run: Run) -> None:
         resume = ["--resume"] if (self.out / run.name / "recipe.yaml").is_file() else []
@@ -85,15 +82,14 @@ class Experiment:
 
     def scores(self, run: Run) -> tuple[float, float]:
         """Returns R@1 and MAP@R in percent. They are those of the last step, not of the best step on the test split."""
-        result = self.result(run)
-        metrics = result["test"] if run.recipe == "features" else result["final"]["metrics"]
+        metrics = self.result(run)["final"]["metrics"]
         return 100 * metrics["recall"][0]["value"], 100 * metrics["map_at_r"]
 
     def print_row(self, name: str, runs: list[Run], baselines: list[Run]) -> None:
         """Prints the mean of runs that differ only in their seed."""
         percent = [f"{mean(values):.1f}" for values in zip(*map(self.scores, runs), strict=True)]
         folders = [self.out / run.name for run in baselines + runs]
-        change = paired_cells(*folders, program=self.program(runs[0])) if runs != baselines else [""] * 4
+        change = paired_cells(*folders) if runs != baselines else [""] * 4
         row(name, self.result(runs[0])["steps"], self.cpu_seconds(runs[0]), *percent, *change)
 
     def print_seed_error(self, runs: list[Run]) -> None:
@@ -125,12 +121,9 @@ class Experiment:
         needed = {run.data for run in runs} | {peer.table for peer in peers}
         missing = sorted(name for name in needed if name.endswith(".csv") and not (self.tables / name).is_file())
         if missing:
-            sys.exit(f"{self.tables} lacks {', '.join(missing)}; docs/reference/results.md has the commands that write the tables")
-        self.pack("validation.pack", self.tables / "validation.csv", 20)
+            sys.exit(f"{self.tables} lacks {', '.join(missing)}; products_prepare.py writes them")
         self.pack("test.pack", self.tables / "test.csv", 20)
         self.pack("market.pack", market, 32)
-        if any(LIMITED in run.settings for run in runs):
-            execute("go", "build", "-o", self.out / "limited", HERE.resolve() / "limited")
         tasks: list[Run | Peer] = [*peers, *runs]
         with ThreadPoolExecutor(jobs) as pool:
             list(pool.map(self.perform, tasks))

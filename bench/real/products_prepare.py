@@ -1,13 +1,10 @@
 """Lays out catalogue photographs of H&M (Kaggle, 2022) as tables. It shrinks them, so that decoding takes no time in either program.
 
-    python bench/real/products_prepare.py CLONE OUT [--market Market-1501-v15.09.15]
+    python bench/real/products_prepare.py CLONE OUT
 
 CLONE is a clone of github.com/hungle45/PSE-Recommendor-System, whose history has the photographs. OUT/test.csv trains on half of the
 products and tests on the others. OUT/validation.csv has only the training products, a quarter of them as its test split: settings are
 chosen on that table. OUT/fifth.csv is test.csv with every fifth training product. Needs git and Pillow.
-
-With --market, it writes two tables on which the defaults are checked. OUT/people8.csv has 8 images of each training identity, and 4 of each
-test identity. OUT/people-few.csv has as few images as the products: it trains on five sixths of all identities, and tests on the others.
 """
 
 import argparse
@@ -17,7 +14,6 @@ import io
 import subprocess
 import tarfile
 from collections import Counter
-from itertools import cycle
 from pathlib import Path
 
 from PIL import Image
@@ -79,35 +75,10 @@ def fifth(rows: list[dict[str, str]]) -> list[dict[str, str]]:
     return [row for row in rows if row["split"] == "test" or row["label"] in kept]
 
 
-def identities(folder: Path) -> list[list[Path]]:
-    """Returns the images of each identity, without the distractors."""
-    found: dict[int, list[Path]] = {}
-    for path in sorted(folder.resolve().glob("*.jpg")):
-        found.setdefault(int(path.name.split("_")[0]), []).append(path)
-    return [paths for identity, paths in found.items() if identity > 0]
-
-
-def people(chosen: list[list[Path]], split: str, counts: list[int]) -> list[dict[str, str]]:
-    """Takes evenly spaced images of each identity, which come from different cameras. The identities take the counts in turn."""
-    return [
-        {"path": str(paths[i * len(paths) // min(count, len(paths))]), "label": paths[0].name.split("_")[0], "split": split}
-        for paths, count in zip(chosen, cycle(counts))
-        for i in range(min(count, len(paths)))
-    ]
-
-
-def write_people(market: Path, out: Path) -> None:
-    train = identities(market / "bounding_box_train")
-    test = identities(market / "bounding_box_test")
-    write(out / "people8.csv", people(train, "train", [8]) + people(test, "test", [4]))
-    write(out / "people-few.csv", people(train + test[1::3] + test[2::3], "train", [2, 3, 3, 7]) + people(test[::3], "test", [8]))
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("clone", type=Path)
     parser.add_argument("out", type=Path)
-    parser.add_argument("--market", type=Path)
     options = parser.parse_args()
     images = photographs(options.clone)
     rows = product_rows(list(images))
@@ -117,8 +88,6 @@ def main() -> None:
     training = [row for row in rows if row["split"] == "train"]
     write(options.out / "validation.csv", [row | {"split": validation_split(row["label"])} for row in training])
     write(options.out / "fifth.csv", fifth(rows))
-    if options.market:
-        write_people(options.market, options.out)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Measures accuracy against batch size, with and without Metrix. Prints the tables of docs/reference/results.md and draws the plot of docs/guides/scaling.md.
+"""Measures accuracy against batch size, with and without Metrix. Prints the figures and draws the plot of docs/reference/results.md.
 
     python3 bench/real/scaling.py OMNIGLOT GROCERY MARKET [--out bench/out/scaling] [--jobs 2]
 
@@ -59,53 +59,16 @@ FINETUNE = Run("finetune", "32"), Run("finetune", "480", "batch.classes=120 batc
 LARGEST = Run("omniglot", "3840", "batch.classes=960")
 MORE_IMAGES = LARGEST.changed("images", "batch.classes=240 batch.images=16")
 UNSCALED = "optimizer.lr_batch_size=0"
-SMALL_WEIGHTS = FINETUNE[1].changed("small-weights", "model.pretrained=microsoft/resnet-18")
 
 # Runs with one seed. Each is compared with the first of its group.
 COMPARISONS = (
-    (
-        OMNIGLOT[0],
-        OMNIGLOT[0].changed("rate", "optimizer.lr=0.016"),
-        LARGEST,
-        LARGEST.changed("rate", "optimizer.lr=0.062"),
-        LARGEST.changed("betas", "optimizer.lr=0.062 optimizer.betas=[0.6,0.9]"),
-        MORE_IMAGES,
-    ),
+    (OMNIGLOT[0], LARGEST, MORE_IMAGES),
     (LARGEST, LARGEST.mixed()),
     (*FULL, replace(LARGEST, setup="full"), replace(MORE_IMAGES, setup="full")),
-    (*GROCERY, GROCERY[0].changed("rate", "optimizer.lr=8e-3")),
-    (
-        *MARKET,
-        MARKET[0].changed("rate", "optimizer.lr=8e-3"),
-        MARKET[1].changed("unscaled", f"batch.shards=15 {UNSCALED}"),
-        MARKET[1].changed("rate", "optimizer.lr=0.031"),
-        MARKET[1].changed("gamma", "loss.params.gamma=20"),
-        MARKET[1].changed("images", "batch.classes=120 batch.images=8"),
-    ),
-    (
-        *FINETUNE,
-        FINETUNE[0].changed("third", "optimizer.trunk_lr_scale=0.3"),
-        FINETUNE[0].changed("tenth", "version=3"),
-        FINETUNE[1].changed("unscaled", UNSCALED),
-    ),
-    (SMALL_WEIGHTS, SMALL_WEIGHTS.changed("tenfold", "optimizer.trunk_lr_scale=1")),
-    (
-        FEW[1],
-        FEW[1].mixed(),
-        FEW[1].mixed().changed("weight", "mix.weight=3"),
-        FEW[1].mixed().changed("pair", "mix.per=pair"),
-        FEW[1].mixed().changed("shard", "mix.partners=shard"),
-    ),
+    GROCERY,
+    (*MARKET, MARKET[1].changed("unscaled", f"batch.shards=15 {UNSCALED}")),
+    (*FINETUNE, FINETUNE[1].changed("unscaled", UNSCALED)),
 )
-
-BY_HAND = "batch.classes=240 loss.shards=1 optimizer.lr=0.031 optimizer.betas=[0.8,0.95] schedule.warmup_epochs=3"
-DRAWS = (
-    Run("omniglot", "draws-none", BY_HAND),
-    Run("omniglot", "draws-step", BY_HAND + " mix.level=embed mix.per=step"),
-    Run("omniglot", "draws-class", BY_HAND + " mix.level=embed"),
-)
-SHORT = "batch.classes=240 train.epochs=4"
-NORMS = Run("omniglot", "norm-batch", SHORT), Run("omniglot", "norm-group", SHORT + " model.norm=group")
 
 Row = tuple[Path, str, str]  # path, label, split
 
@@ -251,12 +214,6 @@ def print_tables(e: Experiment) -> None:
     for plain in (run.seeds() for run in (*OMNIGLOT, *FEW)):
         e.row(plain, None)
         e.row([run.mixed() for run in plain], plain)
-    print("\nDraws of lambda, against the first row\n" + header)
-    for run in DRAWS:
-        e.row([run], None if run == DRAWS[0] else [DRAWS[0]])
-    print("\nNorms\n" + header)
-    for run in NORMS:
-        e.row([run], None)
 
 
 def main() -> None:
@@ -279,7 +236,7 @@ def main() -> None:
     e.prepare("finetune", e.out / "market-part", "--side=32", "--decoder=turbo")
 
     paired = [run for cell in (*OMNIGLOT, *FEW) for run in cell.seeds()]
-    single = [*(run for group in COMPARISONS for run in group), *DRAWS, *NORMS]
+    single = [run for group in COMPARISONS for run in group]
     e.train([*paired, *(run.mixed() for run in paired), *single])
     print_tables(e)
     e.plot()

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// addRecipeHelp adds "help recipe", which explains the keys of recipes, to the help command, and makes it refuse
-// commands that there are not.
+// addRecipeHelp adds "help recipe", which explains the keys of recipes, and the manual to the help command, and makes it
+// refuse commands that there are not.
 func addRecipeHelp(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	help, _, err := root.Find([]string{"help"})
@@ -21,6 +21,7 @@ func addRecipeHelp(root *cobra.Command) {
 		_, _, err := root.Find(args)
 		return err
 	}
+	addPageHelp(root, help)
 	var schema bool
 	cmd := &cobra.Command{
 		Use:   "recipe [KEY]",
@@ -54,6 +55,9 @@ func addRecipeHelp(root *cobra.Command) {
 						}
 					}
 				}
+			}
+			if hint := pageHint(fmt.Sprint(sections)); hint != "" {
+				fmt.Fprintf(out, "\n%s\n", hint)
 			}
 			return nil
 		},

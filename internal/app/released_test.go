@@ -30,7 +30,7 @@ func eachRelease(t *testing.T, test func(t *testing.T, commit string)) {
 }
 
 // released is a copy of what a release wrote: a run of 20 steps with its recipe, the pack that it was trained on, and
-// the vectors of images. next.jsonl has the records that it wrote when it went on to step 24. docs/reference/compatibility.md promises
+// the vectors of images. next.jsonl has the records that it wrote when it went on to step 24. docs/guides/upgrading.md promises
 // that all of it stays usable.
 func released(t *testing.T, commit string) string {
 	t.Helper()

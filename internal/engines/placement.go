@@ -116,7 +116,7 @@ func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) string
 	case missing != nil:
 		return fmt.Sprintf("%s: %v", although, missing)
 	case !plugin.Accelerates():
-		return fmt.Sprintf("%s: XLA's plugin %s is the one for the CPU; install that for GPUs (docs/guides/gpu.md), and unset %s", although, plugin.Path, xla.EnvPlugin)
+		return fmt.Sprintf("%s: XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s", although, plugin.Path, xla.EnvPlugin)
 	}
 	for _, s := range skipped {
 		if IsGPU(s.Name) && !errors.Is(s.Reason, cuda.ErrNotBuilt) {

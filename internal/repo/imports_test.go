@@ -144,8 +144,7 @@ func TestNobodyImportsAProgram(t *testing.T) {
 	for name, p := range packages(t) {
 		for _, imported := range p.imports {
 			if below(imported, "cmd", "app", "internal/app") {
-				extends := name == "bench/real/limited" && imported == "app" // as a user's program does (docs/guides/extending.md)
-				assert.True(t, extends || below(name, "cmd", "app", "internal/app"), "%s imports %s", name, imported)
+				assert.True(t, below(name, "cmd", "app", "internal/app"), "%s imports %s", name, imported)
 			}
 		}
 	}

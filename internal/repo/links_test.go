@@ -2,6 +2,7 @@ package repo
 
 import (
 	"fmt"
+	"go/ast"
 	"path"
 	"regexp"
 	"slices"
@@ -91,5 +92,38 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 	for name := range pages {
 		assert.True(t, !strings.HasPrefix(name, "docs/") || slices.Contains(listed, name), "%s does not list %s", index, name)
+	}
+}
+
+func TestTheSiteHasEveryPageAndTheTargetsOfItsLinks(t *testing.T) {
+	const config = "zensical.toml"
+	navigation := files(t, func(name string) bool { return name == config })[config]
+	for name, text := range documents(t) {
+		page, inManual := strings.CutPrefix(name, "docs/")
+		if !inManual {
+			continue
+		}
+		assert.True(t, strings.Contains(navigation, `"`+page+`"`), "%s does not list %s", config, page)
+		for _, match := range localLink.FindAllStringSubmatch(fencedCode.ReplaceAllString(text, ""), -1) {
+			assert.True(t, strings.HasPrefix(linkTarget(name, match), "docs/"), "%s links to %s, which is not on the site", name, match[1])
+		}
+	}
+}
+
+// A bare path leads nowhere without a clone. Help texts are raw strings, to which the help command adds the way to their pages.
+func TestMessagesSayHowToReadTheirPages(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test {
+			continue
+		}
+		for node := range ast.Preorder(s.tree) {
+			literal, ok := node.(*ast.BasicLit)
+			if !ok || !strings.HasPrefix(literal.Value, `"`) {
+				continue
+			}
+			for _, page := range namedPage.FindAllString(literal.Value, -1) {
+				assert.Contains(t, literal.Value, "metrix help "+page, s.path)
+			}
+		}
 	}
 }

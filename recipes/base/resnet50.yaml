@@ -1,7 +1,7 @@
 # What the recipes of the paper's experiments have in common: ResNet-50 with 512 dimensions and the
 # losses and settings of the code that the paper's authors published (github.com/billpsomas/metrix).
-# Mixup follows the formulas of the paper (docs/concepts/method.md). As in that code, the best model is
-# chosen by the test classes; set data.validation to choose it by others.
+# Mixup follows the formulas of the paper (docs/concepts/method.md). As in that code, the best model
+# is chosen by the test classes; set data.validation to choose it by others.
 seed: 1
 data:
   size: 224

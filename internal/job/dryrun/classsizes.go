@@ -27,7 +27,7 @@ func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("%d %% of the classes have fewer than %d images. On such data, multi-similarity lost more accuracy at a large batch "+
-		"than SupCon (docs/guides/scaling.md); try --set loss.form=supcon", 100*small/len(classes), enoughImages)}
+		"than SupCon (see 'metrix help docs/guides/scaling.md'); try --set loss.form=supcon", 100*small/len(classes), enoughImages)}
 }
 
 // longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.

@@ -72,7 +72,7 @@ func (g GPUs) loaderAdvice(cost time.Duration, rate float64, busy int, remedy st
 		1e3*cost.Seconds(), rate, cores, g.Cores, remedy)}
 }
 
-// What an H100 reaches in whole steps, by the counts in docs/guides/scaling.md, and what the launches of kernels allow a small network.
+// What an H100 reaches in whole steps, by the counts in bench/model/README.md, and what the launches of kernels allow a small network.
 const (
 	bf16Flops  = 135e12
 	f32Flops   = bf16Flops / 2.5

@@ -2,7 +2,7 @@ package dryrun
 
 import "github.com/metrixml/metrix/recipe"
 
-// Hours is an estimate of how long a run takes on one GPU. docs/guides/scaling.md has its inputs, none of which was measured on a GPU.
+// Hours is an estimate of how long a run takes on one GPU. bench/model/README.md has its inputs, none of which was measured on a GPU.
 type Hours struct {
 	H100 float64 `json:"h100"` // in bf16
 	T4   float64 `json:"t4"`   // in f32

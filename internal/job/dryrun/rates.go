@@ -90,6 +90,6 @@ func (d *Plan) FewSteps(r *recipe.Recipe) []string {
 	if r.Schedule.Name == "step" {
 		remedy += " and a proportionally larger schedule.every_epochs"
 	}
-	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, a large batch can lose accuracy (docs/guides/scaling.md). %s, or --set %s",
+	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, a large batch can lose accuracy (see 'metrix help docs/guides/scaling.md'). %s, or --set %s",
 		d.Batch.Rows, d.Steps, enough, otherwise, remedy)}
 }

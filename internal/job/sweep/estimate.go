@@ -71,5 +71,5 @@ func (e *Estimate) String() string {
 	}
 	b.WriteString("\n")
 	_ = report.Print(&b, cells) // to memory
-	return b.String() + "\nHours are estimated for one GPU per run, without a refit (docs/guides/scaling.md). Memory is that of training on CPUs.\n"
+	return b.String() + "\nHours are estimated for one GPU per run, without a refit (see 'metrix help docs/guides/scaling.md'). Memory is that of training on CPUs.\n"
 }

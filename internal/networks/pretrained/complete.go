@@ -85,10 +85,10 @@ func (n *Network) Describe(ctx context.Context) (*facts.Model[recipe.Recipe], er
 		n.note("%s", text)
 	}
 	if n.badModel != nil {
-		m.Gaps = append(m.Gaps, n.gap(n.badModel, "docs/guides/models.md lists the models that work", "model.arch"))
+		m.Gaps = append(m.Gaps, n.gap(n.badModel, "'metrix help docs/guides/models.md' lists the models that work", "model.arch"))
 	}
 	if n.badPixels != nil {
-		m.Gaps = append(m.Gaps, n.gap(n.badPixels, "docs/guides/models.md says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
+		m.Gaps = append(m.Gaps, n.gap(n.badPixels, "'metrix help docs/guides/models.md' says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
 	}
 	if n.spec.Arch == "" && n.badModel == nil {
 		if err := n.fetch(ctx); err != nil {

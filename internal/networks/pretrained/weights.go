@@ -30,7 +30,7 @@ var weightFiles = []string{
 const indexEnding = ".index.json"
 
 // errNoWeights says that none of the files that weights can be in exists.
-var errNoWeights = errors.New("has no file model.safetensors, or another one in which metrix expects the weights (docs/guides/models.md)")
+var errNoWeights = errors.New("has no file model.safetensors, or another one in which metrix expects the weights (see 'metrix help docs/guides/models.md')")
 
 // fetch brings the weights to this machine, once, and hashes them. The hash of several shards is that of their hashes.
 func (n *Network) fetch(ctx context.Context) error {

@@ -63,7 +63,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 		return s, fmt.Errorf("model.pretrained: %w", err)
 	}
 	if err != nil {
-		return s, fmt.Errorf("%w: %w; docs/guides/models.md says what it can be", ErrPretrained, err)
+		return s, fmt.Errorf("%w: %w; 'metrix help docs/guides/models.md' says what it can be", ErrPretrained, err)
 	}
 	s.Manifest, s.Record = manifest, split.RecordOf(manifest, files[split.RecordFile])
 	stored := s.withHead(files[rundir.ModelFile], head)

@@ -43,7 +43,7 @@ func Open(ctx context.Context, address string) (*Folder, error) {
 	case u.Scheme == "file":
 		f.store = OpenDir(u.Path)
 	case len(others) == 0:
-		return nil, fmt.Errorf("%s cannot be opened: only s3:// is built in; docs/guides/extending.md says how a program gets other stores", address)
+		return nil, fmt.Errorf("%s cannot be opened: only s3:// is built in; 'metrix help docs/guides/extending.md' says how a program gets other stores", address)
 	default:
 		f.store, err = others[0](ctx, u.String())
 	}

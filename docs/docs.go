@@ -1,0 +1,15 @@
+// Package docs holds the manual, so that the program has it wherever it is installed.
+package docs
+
+import (
+	"embed"
+	"io/fs"
+)
+
+//go:embed README.md */*.md
+var pages embed.FS
+
+// Pages returns the Markdown files of the manual. Their names can change between releases.
+func Pages() fs.FS {
+	return pages
+}
