@@ -30,6 +30,9 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 			sample = t.sample(ctx, test.Split, test.Rows, results)
 			t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.Split, test.Rows, results))
 		}
+		if g.Rank == 0 && e.Images != rundir.OnTraining && t.endsWith(e) {
+			t.keepScored(t.step, e.Images, test, results)
+		}
 		return e, nil
 	})
 	if err != nil {
@@ -50,6 +53,7 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 		return nil
 	}
 	t.out.keepQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results))
+	t.keepScored(t.best.BestAt, rundir.OnTest, test, results)
 	f.Searches.Rule = t.cfg.Recipe.Eval.Prediction
 	return f.Look(ctx, t.training.Plan, test.Rows, t.cfg.Threads)
 }

@@ -32,6 +32,9 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	if g.Rank != 0 {
 		return t.awaitResult(ctx, g)
 	}
+	if err := t.analyse(ctx); err != nil {
+		return err
+	}
 	t.out.result = t.result
 	err := t.out.insist(ctx, g)
 	t.out.result = nil

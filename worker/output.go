@@ -29,6 +29,7 @@ type output struct {
 	evaluation  *Evaluation    // the last one
 	result      func() *Result // of the run, once it is over
 	neighbours  *history.Neighbours
+	analysis    *history.Analysis
 	queries     map[string]*rundir.Queries // by the name of their file
 	events      []byte                     // for TensorBoard
 	eventFile   *tfevents.File

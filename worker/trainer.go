@@ -7,6 +7,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
+	"github.com/metrixml/metrix/internal/training/analysis"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/run"
@@ -25,6 +26,7 @@ type trainer struct {
 	inTraining  *generation // the latest that has come to its steps
 	schedule    optim.Schedule
 	findings    *evaluate.Findings // of the test stage, once it is done
+	scored      *analysis.Scored   // see keepScored
 	finished    bool
 	collapse    collapse
 	activity    activity

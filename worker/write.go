@@ -124,12 +124,18 @@ func (o *output) checkpointOf(now step.State) (*contents, error) {
 	return &contents{m, files}, nil
 }
 
-// writeForPeople writes the events for TensorBoard and the sample neighbours.
+// writeForPeople writes the events for TensorBoard, the error analysis and the sample neighbours.
 func (o *output) writeForPeople() error {
 	if err := o.eventFile.Append(o.events); err != nil {
 		return fmt.Errorf("events for TensorBoard: %w", err)
 	}
 	o.events = o.events[:0]
+	if o.analysis != nil {
+		if err := o.cfg.folder.WriteAnalysis(o.analysis); err != nil {
+			return err
+		}
+		o.analysis = nil
+	}
 	if o.neighbours == nil {
 		return nil
 	}

@@ -66,6 +66,7 @@ func TestEveryWayToTrainDeliversTheSameModel(t *testing.T) {
 	page, err := os.ReadFile("train/report.html")
 	require.NoError(t, err)
 	require.Contains(t, string(page), "test: ")
+	require.Contains(t, string(page), fmt.Sprintf(" %d test queries, the nearest image", want.Test.Queries))
 	require.Contains(t, string(page), want.Tested.Description)
 }
 

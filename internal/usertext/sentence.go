@@ -1,19 +1,27 @@
 package usertext
 
 import (
+	"regexp"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
-// Capital returns a text with its first letter in upper case.
+var (
+	startsWithWord = regexp.MustCompile(`^[a-z][a-z-]*(,? |$)`)
+	endsWithWord   = regexp.MustCompile(`(^|\s)[^\s=/]*[^\s=/.!?]$`)
+)
+
+// Capital puts the first letter of a text in upper case, unless the text starts with a key, a path or the like.
 func Capital(text string) string {
-	first, size := utf8.DecodeRuneInString(text)
-	if !unicode.IsLower(first) {
+	if !startsWithWord.MatchString(text) {
 		return text
 	}
-	return string(unicode.ToUpper(first)) + text[size:]
+	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// Sentence makes a sentence of a clause.
-func Sentence(clause string) string { return Capital(strings.TrimSuffix(clause, ".")) + "." }
+// Sentence makes a sentence of a clause. It adds no full stop to a setting or a path, which a user may copy.
+func Sentence(clause string) string {
+	if endsWithWord.MatchString(clause) {
+		clause += "."
+	}
+	return Capital(clause)
+}

@@ -1,6 +1,6 @@
 package history
 
-// Side is the width and height of a tile on a page, in pixels, and the most that one has in a sheet.
+// Side is the largest width and height of a tile in a sheet, in pixels.
 const Side = 128
 
 // Neighbours are sample queries of an evaluation with their nearest neighbours.

@@ -1,2 +1,2 @@
-// Package report puts runs side by side: their scores in tables and plots, and pages with their curves.
+// Package report writes the report of a run, and puts runs side by side in tables, plots and pages.
 package report

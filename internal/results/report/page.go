@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
 	"time"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -41,6 +39,8 @@ func (r Ran) TestWarnings() []string {
 	return r.result.Tested.Warnings
 }
 
+var errNoStep = errors.New("has not done a step yet")
+
 // Read reads what an output folder tells of its run.
 func Read(ctx context.Context, name, out string) (r Ran, err error) {
 	r = Ran{Name: name, out: out}
@@ -58,22 +58,20 @@ func Read(ctx context.Context, name, out string) (r Ran, err error) {
 		return r, err
 	}
 	if r.result, err = rundir.ResultSoFar(r.out); errors.Is(err, fs.ErrNotExist) {
-		return r, fmt.Errorf("the run in %s has not done a step yet", out)
+		return r, fmt.Errorf("the run in %s %w", out, errNoStep)
 	}
 	return r, err
 }
 
 // WritePage writes the page of runs with a table of their scores, which the note explains.
 func WritePage(path, title, note string, table [][]string, runs []Ran) error {
-	p := watch.Page{Title: title, Note: "Written " + time.Now().Format("2 January 2006, 15:04") + ". " + note, Table: Telling(table)}
-	p.Keys = Differences("key", runs)
-	for _, r := range runs {
-		shown, err := r.show()
-		if err != nil {
-			return err
-		}
-		p.Runs = append(p.Runs, shown)
+	p, err := newPage(runs)
+	if err != nil {
+		return err
 	}
+	p.Title = title
+	p.Note += " " + note
+	p.Table = Telling(table)
 	var b bytes.Buffer
 	if err := p.Write(&b); err != nil {
 		return err
@@ -81,10 +79,23 @@ func WritePage(path, title, note string, table [][]string, runs []Ran) error {
 	return disk.WriteFile(path, b.Bytes())
 }
 
+// newPage returns a page with the curves and the details of runs.
+func newPage(runs []Ran) (*watch.Page, error) {
+	p := &watch.Page{Note: "Written " + time.Now().Format("2 January 2006, 15:04") + ".", Keys: Differences("key", runs)}
+	for _, r := range runs {
+		shown, err := r.show()
+		if err != nil {
+			return nil, err
+		}
+		p.Runs = append(p.Runs, shown)
+	}
+	return p, nil
+}
+
 // show is the run as a page shows it.
 func (r *Ran) show() (*watch.Run, error) {
 	c, err := rundir.ReadHistory(r.out)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a run can fail before it has a step log
 		return nil, err
 	}
 	c.Images = r.kind()
@@ -111,8 +122,15 @@ func (r *Ran) show() (*watch.Run, error) {
 		out.Facts = append(out.Facts, fmt.Sprintf("Not finished: %d steps were done.", r.result.Steps))
 		return out, nil
 	}
+	work := fmt.Sprintf("%s in %s at %.0f images/s", count(int(r.result.Steps), "step", "steps"), count(r.result.Epochs, "epoch", "epochs"), r.result.ImagesPerSecond)
+	if r.Recipe.Searches() { // its one step is no training step
+		work = "Head search on cached features"
+		out.Phases = nil
+	} else if best := r.result.Best; best != nil {
+		out.Facts = append(out.Facts, fmt.Sprint("The best checkpoint is that of step ", best.Step))
+	}
 	out.Facts = append(out.Facts,
-		fmt.Sprintf("%d steps in %d epochs, %d workers at the end, %.0f images/s on %s", r.result.Steps, r.result.Epochs, r.result.World, r.result.ImagesPerSecond, r.result.Engine),
+		fmt.Sprintf("%s, on %s, with %s at the end", work, r.result.Engine, count(r.result.World, "worker", "workers")),
 		"Last checkpoint "+r.result.Checkpoint, "Parameter hash "+r.result.ParameterHash+", of the last checkpoint",
 	)
 	return out, nil
@@ -127,39 +145,4 @@ func Title(r *recipe.Recipe) string {
 		return r.Loss.Form + ", without mixing"
 	}
 	return r.Loss.Form + ", with Metrix (" + r.Mix.Level + ")"
-}
-
-// ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train.
-func ReadOwn(ctx context.Context, folders []string) (runs []Ran, err error) {
-	runs = make([]Ran, len(folders))
-	for i, folder := range folders {
-		if runs[i], err = Read(ctx, "", folder); err != nil {
-			return nil, err
-		}
-		runs[i].Name = Title(runs[i].Recipe)
-	}
-	return runs, nil
-}
-
-// Summarize returns the summary of the runs that ReadOwn has read.
-func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
-
-func source(runs []Ran) summary.Source {
-	own := runs[len(runs)-1]
-	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result}
-	if len(runs) > 1 {
-		from.Twin = runs[0].result
-	}
-	return from
-}
-
-// WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.
-func WriteOwn(ctx context.Context, out string, folders []string) (page string, table [][]string, err error) {
-	runs, err := ReadOwn(ctx, folders)
-	if err != nil {
-		return "", nil, err
-	}
-	table, of := AllScores(runs)
-	page = rundir.ReportFile(out)
-	return page, table, WritePage(page, runs[0].Recipe.Name, strings.Join(of, " "), table, runs)
 }

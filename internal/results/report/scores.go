@@ -141,7 +141,9 @@ func Scores(title string, m retrieval.Metrics) []string {
 }
 
 // CandidateTable is the scores of heads in validation, for known and new classes, as far as they have queries.
-func CandidateTable(all []rundir.Candidate) [][]string {
+func CandidateTable(all []rundir.Candidate) [][]string { return candidateTable(all, "known", "new") }
+
+func candidateTable(all []rundir.Candidate, seen, unseen string) [][]string {
 	rows := [][]string{{""}}
 	for _, c := range all {
 		title := "  "
@@ -153,7 +155,7 @@ func CandidateTable(all []rundir.Candidate) [][]string {
 			if t.Queries == 0 {
 				continue
 			}
-			if kind := []string{"known", "new"}[i]; len(rows) == 1 {
+			if kind := []string{seen, unseen}[i]; len(rows) == 1 {
 				rows[0] = append(rows[0], kind+" R@1", kind+" MAP@R")
 			}
 			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))

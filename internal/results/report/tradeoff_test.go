@@ -25,5 +25,5 @@ func TestTheTradeOffIsOfValidationWhereThereIsOne(t *testing.T) {
 	run.TradeOffCaption, run.TradeOff = TradeOff(r)
 	require.NoError(t, (&watch.Page{Runs: []*watch.Run{run}}).Write(page))
 	require.Contains(t, page.String(), "validation images")
-	require.Contains(t, page.String(), "<td>0.6000</td><td>20.0</td><td>0.0</td><td>25.0</td>")
+	require.Regexp(t, `>0.6000<.*>20.0<.*>0.0<.*>25.0<`, page.String())
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
@@ -25,7 +26,7 @@ type Mirror struct {
 }
 
 // telling are the files that tell how a run went; the step log and those after it are written by workers alone.
-var telling = []string{recipeName, splitName, logName, neighboursName, EvaluatedQueries, TestedQueries, resultName}
+var telling = []string{recipeName, splitName, logName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, resultName}
 
 // OpenMirror makes a folder of this machine stand for the output folder if that is in an object store.
 func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
@@ -73,6 +74,10 @@ func (m *Mirror) Pull(ctx context.Context) error {
 		switch name := path.Base(file); {
 		case slices.Contains(telling, name):
 			err = errors.Join(err, m.Get(ctx, file, local))
+		case name == event.FileName:
+			if _, missing := os.Stat(local); missing != nil { // this process adds to its copy
+				err = errors.Join(err, m.Get(ctx, file, local))
+			}
 		case name == manifestName: // only their names tell that there is a run
 			err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Dir(local)), 0o777))
 		}
@@ -160,7 +165,7 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	m := &Mirror{f, f.Copies()}
-	for _, name := range telling { // which may be gone
+	for _, name := range append([]string{event.FileName}, telling...) { // which may be gone
 		if err := os.RemoveAll(filepath.Join(m.local, name)); err != nil {
 			return "", err
 		}

@@ -22,6 +22,7 @@ const (
 	logFormat        = 1
 	resultFormat     = 1
 	neighboursFormat = 1
+	analysisFormat   = 1
 	queriesFormat    = 1
 	SplitFormat      = 1
 )

@@ -21,6 +21,7 @@ const (
 	splitName      = "split.json"      // which images train, validate and test
 	logName        = "steps.jsonl"     // a StepRecord a line
 	neighboursName = "neighbours.json" // of sample queries, after the last evaluation
+	analysisName   = "analysis.json"   // errors and map for the report, once the run is finished
 	resultName     = "result.json"     // once the run is finished
 	reportName     = "report.html"
 	manifestName   = "manifest.json" // of each checkpoint

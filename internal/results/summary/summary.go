@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -54,9 +55,10 @@ type Source struct {
 func New(from Source) *Run {
 	r := from.Recipe
 	s := &Run{
-		Name: r.Name, State: from.state(), Failure: from.Failure, Method: method(r), Backbone: backbone(r), Data: from.data(),
+		Name: r.Name, State: from.state(), Failure: from.Failure, Method: Method(r), Backbone: backbone(r), Data: from.data(),
 		Baseline: Baseline(r, from.Result), Model: from.model(), Warnings: from.warnings(), Remarks: from.remarks(),
 	}
+	s.addNotes(event.Load(from.Folder))
 	s.ScoresOf, s.Scores = from.scores()
 	if t := from.Result.Tested; t != nil {
 		s.Threshold = t.Threshold
@@ -78,7 +80,8 @@ func (s Source) state() string {
 	return Unfinished
 }
 
-func method(r *recipe.Recipe) string {
+// Method says how a recipe trains.
+func Method(r *recipe.Recipe) string {
 	switch {
 	case r.Searches():
 		return "head search"

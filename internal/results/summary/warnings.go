@@ -4,12 +4,29 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
 func (s Source) warnings() []Warning {
 	return slices.Concat(s.trainingWarnings(), s.testWarnings())
+}
+
+// addNotes adds what the command has told before and during the run.
+func (r *Run) addNotes(notes []event.Event) {
+	var warnings []Warning
+	for _, e := range notes {
+		text := usertext.Sentence(e.Text)
+		switch {
+		case slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Text == text }):
+		case e.Kind == event.Warning:
+			warnings = append(warnings, warn(string(e.Code), text, e.Remedy))
+		default:
+			r.Remarks = append(r.Remarks, usertext.Sentence(e.Sentence()))
+		}
+	}
+	r.Warnings = append(warnings, r.Warnings...)
 }
 
 func warn(code, text, remedy string) Warning { return Warning{Code: code, Text: text, Remedy: remedy} }

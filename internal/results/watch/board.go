@@ -25,6 +25,11 @@ type Board struct {
 	mu     sync.Mutex
 	runs   []*entry // in the order in which they were first heard of
 	groups []*api.Client
+
+	warnings  []string
+	refreshed time.Time     // when an open dashboard last asked for the page
+	report    []byte        // see Finish
+	fetched   chan struct{} // hears that the report was served
 }
 
 // entry is a run. Runs of different groups may share an id.
@@ -50,6 +55,15 @@ func (b *Board) Follow(group *api.Client) (stop func() error, err error) {
 		b.groups = slices.DeleteFunc(b.groups, func(g *api.Client) bool { return g == group })
 		return unsubscribe()
 	}, nil
+}
+
+// Warn adds a warning to the page. Those of the workers come with their status.
+func (b *Board) Warn(sentence string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !slices.Contains(b.warnings, sentence) {
+		b.warnings = append(b.warnings, sentence)
+	}
 }
 
 // hear takes in what was published. What cannot be read comes from another version of the program.
@@ -110,9 +124,12 @@ func (b *Board) Private() (_ http.Handler, path string) {
 }
 
 func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
-	p := b.page(b.ask(r.Context()))
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
+	if b.serveReport(w, r) {
+		return
+	}
+	p := b.page(b.ask(r.Context()))
 	if err := p.Write(w); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
@@ -162,13 +179,14 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 			status[b.find(group, string(run.Run))] = &run
 		}
 	}
-	p := &Page{Title: "Runs", Live: true, Note: "No run has begun yet."}
+	p := &Page{Title: "Runs", Live: true, Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings)}
 	names := map[string]int{}
 	for _, e := range b.runs {
 		names[e.id]++
 	}
 	for i, e := range b.runs {
-		run := &Run{Name: e.id, History: e.history, Status: status[e]}
+		run := &Run{Name: e.id, History: e.history, Status: status[e], Ended: !slices.Contains(b.groups, e.group)}
+		p.addWarnings(run.Status)
 		if names[e.id] > 1 && e.history.Folder != "" {
 			run.Name = filepath.Base(e.history.Folder)
 		}

@@ -84,7 +84,7 @@ func TestAFigureThatFailsLeavesThePage(t *testing.T) {
 	p := Page{Table: [][]string{{"R@1"}, {"50.0"}}, Runs: []*Run{{History: *ran("a", 9), Neighbours: []Sample{{Neighbours: n}}}}}
 	var b strings.Builder
 	require.NoError(t, p.Write(&b))
-	for _, want := range []string{"could not be drawn", "<td>50.0</td>", "<polyline"} {
+	for _, want := range []string{"could not be drawn", ">50.0</td>", "<polyline"} {
 		require.Contains(t, b.String(), want)
 	}
 }

@@ -1,17 +1,15 @@
-// Package watch draws the pages that show runs: the live one, which coordinators and metrix train serve, and the
-// report that lies in a file. A page is one HTML document with everything in it; it asks no other host.
+// Package watch draws the pages that show several runs: the dashboard, which coordinators and metrix train serve, and the comparison.
+// The report of a run shares their style and their parts. A page asks no other host.
 package watch
 
 import (
 	"bytes"
 	"cmp"
-	_ "embed"
 	"encoding/base64"
 	"fmt"
 	"html/template"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -27,6 +25,8 @@ type Page struct {
 	Table [][]string // scores; the first row has the names of the columns
 	Keys  [][]string // recipe keys in which the runs differ, with their values
 	Runs  []*Run
+
+	Warnings []string
 }
 
 // Run is a run on a page. Only Name and History must be there.
@@ -34,6 +34,7 @@ type Run struct {
 	Name       string
 	History    history.Run
 	Status     *api.RunStatus // of a run that is going on
+	Ended      bool           // its coordinators are no longer followed
 	Phases     map[string]float64
 	Facts      []string
 	Recipe     string
@@ -51,27 +52,14 @@ type Sample struct {
 	URL string
 }
 
-// groupName is what metrix train puts before the names of its workers.
-var groupName = regexp.MustCompile(`\blocal-\d+-\d+\.`)
-
-//go:embed page.tmpl.html
-var pageText string
-
 // Write writes the page.
 func (p *Page) Write(w io.Writer) error {
-	t, err := template.New("page").Funcs(template.FuncMap{
-		"colour":  func(i int) int { return i % colours },
-		"next":    func(i int) int { return i + 1 },
-		"brief":   func(worker string) string { return groupName.ReplaceAllString(worker, "") },
-		"drawMap": drawMap,
-		"percent": func(x float64) string { return fmt.Sprintf("%.1f %%", 100*x) },
-		"shares":  shares,
-	}).Parse(pageText)
+	t, err := Templates()
 	if err != nil {
 		return err
 	}
 	var b bytes.Buffer
-	if err := t.Execute(&b, p); err != nil {
+	if err := t.ExecuteTemplate(&b, "page.tmpl.html", p); err != nil {
 		return err
 	}
 	_, err = w.Write(b.Bytes())
@@ -122,7 +110,7 @@ func (p *Page) Charts() (list []Chart) {
 				curves, longest = append(curves, curve{i, x, y}), max(longest, len(x))
 			}
 		}
-		if longest > 1 {
+		if longest > 2 { // two points are a comparison, not a curve
 			list = append(list, Chart{kind.title, draw(kind.title, last, curves)})
 		}
 	}
@@ -228,12 +216,13 @@ func (s Sample) Picture() template.CSS {
 	if url == "" {
 		url = "data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(s.Sheet)
 	}
-	return template.CSS(fmt.Sprintf("--sheet:url(%s);--size:%dpx", url, s.Width*history.Side/max(s.Side, 1)))
+	return template.CSS(fmt.Sprintf("--sheet:url(%s);--size:%d%%", url, 100*s.Width/max(s.Side, 1)))
 }
 
 // Place is the style that moves the sheet to a tile; column 0 is the query.
 func (s Sample) Place(row, column int) template.CSS {
-	return template.CSS(fmt.Sprintf("background-position:-%dpx -%dpx", column*history.Side, row*history.Side))
+	percent := func(tile, pixels int) float64 { return 100 * float64(tile*s.Side) / float64(max(pixels-s.Side, 1)) }
+	return template.CSS(fmt.Sprintf("background-position:%.3f%% %.3f%%", percent(column, s.Width), percent(row, s.Height)))
 }
 
 // share is the part of a phase in the time of a step.

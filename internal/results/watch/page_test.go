@@ -35,7 +35,7 @@ func TestPage(t *testing.T) {
 	p := Page{
 		Title: "a & b", Table: [][]string{{"", "R@1"}, {"a", "50.0"}}, Keys: [][]string{{"", "a"}, {"seed", "1"}},
 		Runs: []*Run{
-			{Name: "a", History: *ran("a", 100), Phases: map[string]float64{"load": 1, "forward": 3}, Recipe: "name: a", Neighbours: []Sample{{Neighbours: n}}},
+			{Name: "a", History: *ran("a", 100), Phases: map[string]float64{"load": 1, "forward": 3}, Facts: []string{"100 steps"}, Recipe: "name: a", Neighbours: []Sample{{Neighbours: n}}},
 			{Name: "b", History: *ran("b", 1)},
 			{Name: "none yet"},
 		},
@@ -44,8 +44,8 @@ func TestPage(t *testing.T) {
 	require.NoError(t, p.Write(&b))
 	text := b.String()
 	for _, want := range []string{
-		"a &amp; b", "<td>50.0</td>", "<td>seed</td>", "forward 75 %", "cat &lt;i&gt;", "The queries with the worst results", "0.88", "worker &lt;b&gt; joined",
-		"Recall@1 50.0 %", "url(data:image/jpeg;base64,anBlZw==);--size:896px", "background-position:-128px -0px", `cx="430.0" cy="110.0"`,
+		"a &amp; b", ">50.0</td>", "<td>seed</td>", "forward 75 %", "cat &lt;i&gt;", "The queries with the worst results", "0.88", "worker &lt;b&gt; joined",
+		"Recall@1 50.0 %", "url(data:image/jpeg;base64,anBlZw==);--size:700%", "background-position:16.667% 0.000%", `cx="430.0" cy="110.0"`,
 	} {
 		require.Contains(t, text, want)
 	}
@@ -59,10 +59,10 @@ func TestPage(t *testing.T) {
 func TestPageOfARunThatDoesNotLearn(t *testing.T) {
 	c := history.Run{Total: 9}
 	c.Score(history.Score{Step: 0, RecallAt1: 0.89})
-	for s := int64(1); s <= 2; s++ {
+	for s := int64(1); s <= 3; s++ {
 		c.Step(history.Point{Step: s, Loss: 1})
 	}
-	c.Score(history.Score{Step: 2, RecallAt1: 0.376})
+	c.Score(history.Score{Step: 3, RecallAt1: 0.376})
 	p := Page{Live: true, Runs: []*Run{{Name: "a", History: c}}}
 	var b strings.Builder
 	require.NoError(t, p.Write(&b))
@@ -130,7 +130,7 @@ func TestRunningRun(t *testing.T) {
 		{"worker":"w1","rank":-1,"shards":{},"progress":{"step":0,"loss":0,"images_per_second":0},"silence":0}]}`), &s))
 	var b strings.Builder
 	require.NoError(t, (&Page{Live: true, Runs: []*Run{{Name: "demo", Status: &s}}}).Write(&b))
-	for _, want := range []string{"running, step 3", "25.0 %", "8 of 8", "spare", "7 s", "silent for 3 s", "FAULT: the disk is full", "w2 on h2 may join again in 60 s: it has no &lt;images&gt;", "setInterval"} {
+	for _, want := range []string{">Training<", "step 3", "25.0 %", "8 of 8", "spare", "7 s", "silent for 3 s", "w0: the disk is full", "w2 on h2 may join again in 60 s: it has no &lt;images&gt;", "setTimeout(refresh"} {
 		require.Contains(t, b.String(), want)
 	}
 }

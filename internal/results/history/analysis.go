@@ -1,0 +1,83 @@
+package history
+
+import "slices"
+
+// Analysis shows where a model fails, and what its embedding looks like. Its size is bounded, whatever that of the dataset.
+type Analysis struct {
+	Step    int64  `json:"step"`   // of the model
+	Images  string `json:"images"` // test, validation or training
+	Queries int    `json:"queries"`
+	Classes int    `json:"classes"` // of the queries
+	Errors  int    `json:"errors"`  // queries whose nearest image is of another class
+	Traced  int    `json:"traced"`  // errors that were counted for Confusions
+
+	ByClass    []ClassScore `json:"by_class"`   // the worst first; of many classes only the worst
+	Confusions []Confusion  `json:"confusions"` // the most frequent first
+	Worst      []Miss       `json:"worst_queries"`
+	Map        []Placed     `json:"map"` // by class
+}
+
+// Thumbnail is a small copy of an image.
+type Thumbnail struct {
+	Path  string `json:"path"`
+	Class string `json:"class"`
+	JPEG  []byte `json:"jpeg"` // empty if the image could not be read
+}
+
+// ClassScore has the mean scores of the queries of a class, in [0, 1].
+type ClassScore struct {
+	Class     string     `json:"class"`
+	Unseen    bool       `json:"unseen,omitempty"` // in training, while other classes of the queries were seen
+	Queries   int        `json:"queries"`
+	RecallAt1 float64    `json:"recall_at_1"`
+	MAPAtR    float64    `json:"map_at_r"`
+	Example   *Thumbnail `json:"example,omitempty"` // only the worst classes have one
+}
+
+// Confusion counts the queries of a class whose nearest image is of one other class.
+type Confusion struct {
+	Count   int        `json:"count"`
+	Of      int        `json:"of"`    // queries of the class
+	Query   *Thumbnail `json:"query"` // one of those counted
+	Nearest *Thumbnail `json:"nearest"`
+}
+
+// Miss is a query whose nearest image is of another class.
+type Miss struct {
+	Query   *Thumbnail  `json:"query"`
+	Rank    int         `json:"rank"` // of the first image of its class, from 1
+	Nearest []Retrieved `json:"nearest"`
+}
+
+// Retrieved is an image that a query finds.
+type Retrieved struct {
+	Image      *Thumbnail `json:"image"`
+	Same       bool       `json:"same"` // the query's class
+	Similarity float32    `json:"similarity"`
+}
+
+// Placed is a query on the map, at a place from 0 to 1 each way.
+type Placed struct {
+	Image *Thumbnail `json:"image"`
+	X     float64    `json:"x"`
+	Y     float64    `json:"y"`
+	Wrong bool       `json:"wrong,omitempty"` // its nearest image is of another class
+}
+
+// Complete reports whether every entry names its images.
+func (a *Analysis) Complete() bool {
+	var images []*Thumbnail
+	for _, c := range a.Confusions {
+		images = append(images, c.Query, c.Nearest)
+	}
+	for _, m := range a.Worst {
+		images = append(images, m.Query)
+		for _, r := range m.Nearest {
+			images = append(images, r.Image)
+		}
+	}
+	for _, p := range a.Map {
+		images = append(images, p.Image)
+	}
+	return !slices.Contains(images, nil)
+}

@@ -1,0 +1,43 @@
+package report
+
+import (
+	"fmt"
+	"html/template"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/history"
+)
+
+// atlas is the map of the embedding, with its legend.
+type atlas struct {
+	Images  string   // test, validation or training
+	Classes []string // sorted
+	Dots    []dot
+}
+
+type dot struct {
+	history.Placed
+	Class int // of atlas.Classes
+}
+
+// Atlas returns nil if the run has no map.
+func (d *document) Atlas() *atlas {
+	if d.Analysis == nil || len(d.Analysis.Map) == 0 {
+		return nil
+	}
+	a := &atlas{Images: d.Analysis.Images}
+	for _, p := range d.Analysis.Map {
+		a.Classes = append(a.Classes, p.Image.Class)
+	}
+	slices.Sort(a.Classes)
+	a.Classes = slices.Compact(a.Classes)
+	for _, p := range d.Analysis.Map {
+		a.Dots = append(a.Dots, dot{p, slices.Index(a.Classes, p.Image.Class)})
+	}
+	return a
+}
+
+// tint is the style that gives a class its colour. Hues advance by the golden angle, since classes with adjacent names are often alike.
+func tint(class int) template.CSS {
+	return template.CSS(fmt.Sprintf("--c:hsl(%d 68%% %d%%)", (225+class*275/2)%360, 38+class%3*11))
+}

@@ -1,0 +1,146 @@
+package report
+
+import (
+	"bytes"
+	"embed"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/summary"
+	"github.com/metrixml/metrix/internal/results/watch"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+//go:embed report.tmpl.html report.css report.js
+var files embed.FS
+
+// document is what report.tmpl.html shows.
+type document struct {
+	*summary.Run
+	AllScores    [][]string
+	Analysis     *history.Analysis // nil for unfinished runs and those of earlier releases
+	AnalysesLast bool              // Analysis is of a later step than the scores
+	Sample       *watch.Sample     // stands in for Analysis; nil before the first evaluation
+	Page         *watch.Page       // has the curves and the details
+}
+
+// writeReport writes the report of the last of some runs.
+func writeReport(path string, s *summary.Run, runs []Ran) error {
+	page, err := newPage(runs)
+	if err != nil {
+		return err
+	}
+	scores, _ := AllScores(runs)
+	d := &document{Run: s, AllScores: Telling(scores), Page: page}
+	if samples := page.Runs[len(runs)-1].Neighbours; len(samples) > 0 {
+		d.Sample = &samples[0]
+	}
+	d.readAnalysis(runs[len(runs)-1])
+	t, err := watch.Templates()
+	if err != nil {
+		return err
+	}
+	t.Funcs(template.FuncMap{"percent": Percent, "count": count, "spans": spans, "jpeg": jpegURL, "tint": tint})
+	if _, err := t.ParseFS(files, "*"); err != nil {
+		return err
+	}
+	var b bytes.Buffer
+	if err := t.ExecuteTemplate(&b, "report.tmpl.html", d); err != nil {
+		return err
+	}
+	return disk.WriteFile(path, b.Bytes())
+}
+
+// readAnalysis takes the run's analysis, unless training has gone on since it was written.
+func (d *document) readAnalysis(r Ran) {
+	a, err := rundir.ReadAnalysis(r.out)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.Remarks = append(d.Remarks, "Left out of this report: "+err.Error())
+	}
+	if err != nil || !r.result.Ended() {
+		return
+	}
+	best := r.result.Steps
+	if r.result.Best != nil {
+		best = r.result.Best.Step
+	}
+	if a.Step == int64(best) || a.Step == int64(r.result.Steps) {
+		d.Analysis = a
+		d.AnalysesLast = a.Step != int64(best)
+	}
+}
+
+// Subtitle names the method, the backbone and the data.
+func (d *document) Subtitle() string {
+	parts := []string{usertext.Capital(d.Method), d.Backbone}
+	if d.Data.Name != "" && d.Data.Name != d.Name {
+		parts = append(parts, d.Data.Name)
+	}
+	if d.Data.Images > 0 {
+		parts = append(parts, fmt.Sprintf("%d images of %d classes", d.Data.Images, d.Data.Classes))
+	}
+	return strings.Join(parts, " · ")
+}
+
+// Heads is the table of the candidates of a head search; nil if none was validated.
+func (d *document) Heads() *watch.Table {
+	t := watch.NewTable(candidateTable(d.Candidates, summary.Seen, summary.Unseen))
+	if len(t.Header) == 1 {
+		return nil
+	}
+	t.Marked = slices.IndexFunc(d.Candidates, func(c rundir.Candidate) bool { return c.Chosen })
+	for i, c := range d.Candidates {
+		t.Rows[i][0] = c.String()
+		if c.Chosen {
+			t.Rows[i][0] += " ✓ chosen"
+		}
+	}
+	return t
+}
+
+// ClassTable has the scores by class.
+func (d *document) ClassTable() [][]string {
+	rows := [][]string{{"", "queries", "R@1", "MAP@R"}}
+	for _, c := range d.Analysis.ByClass {
+		rows = append(rows, []string{c.Class, strconv.Itoa(c.Queries), Percent(c.RecallAt1), Percent(c.MAPAtR)})
+	}
+	return rows
+}
+
+// count writes a number with its noun.
+func count(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", many)
+}
+
+// span is a part of a sentence.
+type span struct {
+	Text string
+	Code bool
+}
+
+// spans splits a sentence at its backticks, if they come in pairs.
+func spans(sentence string) (all []span) {
+	if strings.Count(sentence, "`")%2 == 1 {
+		return []span{{Text: sentence}}
+	}
+	for i, text := range strings.Split(sentence, "`") {
+		all = append(all, span{text, i%2 == 1})
+	}
+	return all
+}
+
+func jpegURL(data []byte) template.URL {
+	return template.URL("data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(data))
+}

@@ -1,0 +1,66 @@
+package report
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/summary"
+)
+
+// ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train.
+func ReadOwn(ctx context.Context, folders []string) (runs []Ran, err error) {
+	runs = make([]Ran, len(folders))
+	for i, folder := range folders {
+		if runs[i], err = Read(ctx, "", folder); err != nil {
+			return nil, err
+		}
+		runs[i].Name = Title(runs[i].Recipe)
+	}
+	return runs, nil
+}
+
+// Summarize returns the summary of the runs that ReadOwn has read.
+func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
+
+func source(runs []Ran) summary.Source {
+	own := runs[len(runs)-1]
+	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result}
+	if len(runs) > 1 {
+		from.Twin = runs[0].result
+	}
+	return from
+}
+
+// WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.
+func WriteOwn(ctx context.Context, out string, folders []string) (page string, table [][]string, err error) {
+	runs, err := ReadOwn(ctx, folders)
+	if err != nil {
+		return "", nil, err
+	}
+	page = rundir.ReportFile(out)
+	table, _ = AllScores(runs)
+	return page, table, writeReport(page, Summarize(runs), runs)
+}
+
+// WriteFailed is WriteOwn for a run that an error has ended, even before its first step. A finished run keeps its report.
+func WriteFailed(ctx context.Context, out string, folders []string, failure error) (page string, err error) {
+	var runs []Ran
+	for _, folder := range folders {
+		r, err := Read(ctx, "", folder)
+		if err != nil && !errors.Is(err, errNoStep) {
+			return "", err
+		}
+		r.Name = Title(r.Recipe)
+		r.result = cmp.Or(r.result, new(rundir.Result))
+		runs = append(runs, r)
+	}
+	from := source(runs)
+	if from.Result.Finished {
+		return "", errors.New("the run was finished before the error")
+	}
+	from.Failure = failure.Error()
+	page = rundir.ReportFile(out)
+	return page, writeReport(page, summary.New(from), runs)
+}

@@ -1,0 +1,67 @@
+package summary
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/run"
+)
+
+func scored(step run.Step, recall float64) *rundir.Evaluation {
+	return &rundir.Evaluation{Step: step, Images: rundir.OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}}
+}
+
+// fineTuned has other scores in validation than in the test.
+func fineTuned(t *testing.T) Source {
+	return Source{Folder: t.TempDir(), Recipe: recipe.Default(), Result: &rundir.Result{
+		Finished: true, Steps: 20, Untrained: scored(0, 0.7), Best: scored(10, 0.9), Final: scored(20, 0.8), Test: &scored(10, 0.55).Metrics,
+		Tested: &rundir.Tested{Protocol: recipe.ProtocolKnown, Validated: true, Step: 10, Initial: scored(0, 0.5)},
+	}}
+}
+
+func TestTheVerdictComparesScoresOfTheSameImages(t *testing.T) {
+	for want, change := range map[string]func(*Source){
+		"Recall@1 rose by 5.0 points on seen classes.":           func(*Source) {},
+		"Recall@1 fell by 5.0 points on seen classes.":           func(s *Source) { s.Result.Tested.Initial = scored(0, 0.6) },
+		"Recall@1 is 55.0 % on seen classes.":                    func(s *Source) { s.Result.Tested.Initial = nil },
+		"Recall@1 rose by 20.0 points on the validation images.": func(s *Source) { s.Result.Test = nil },
+		"Training did not help, so the initial model is kept.":   func(s *Source) { s.Result.Best = s.Result.Untrained },
+		"The run stopped after step 20.":                         func(s *Source) { s.Result.Finished = false },
+		"The run failed before training began.":                  func(s *Source) { s.Result, s.Failure = new(rundir.Result), "no memory" },
+	} {
+		from := fineTuned(t)
+		change(&from)
+		s := New(from)
+		require.Equal(t, want, s.Verdict)
+		for _, w := range s.Warnings {
+			require.NotEmpty(t, w.Remedy, w.Text)
+		}
+	}
+}
+
+func TestWarningsOfAllSourcesAreListedOnce(t *testing.T) {
+	from := fineTuned(t)
+	from.Result.Tested.Warnings = []string{"few classes"}
+	require.Equal(t, []Warning{{Text: "Few classes."}}, New(from).Warnings, "as an earlier release stored them")
+
+	from.Result.Tested.Advice = []Warning{warn("few", "Few classes.", "Add some.")}
+	notes := new(event.Notes)
+	notes.KeepIn(from.Folder)
+	notes.Add(event.Warn("few classes"))
+	notes.Add(event.Warn("train.steps is low; set train.steps=100"))
+	notes.Add(event.Note("one class is small"))
+	s := New(from)
+	require.Equal(t, []Warning{{Text: "train.steps is low; set train.steps=100"}, from.Result.Tested.Advice[0]}, s.Warnings)
+	require.Contains(t, s.Remarks, "One class is small.")
+}
+
+func TestDataIsCountedInTheStoredSplit(t *testing.T) {
+	from := fineTuned(t)
+	require.NoError(t, rundir.WriteSplit(from.Folder, []byte(`{"images":[{"label":"a","split":"train"},{"label":"a","split":"val"},{"label":"b","split":"test"}]}`)))
+	require.Equal(t, Data{Images: 3, Classes: 2, Training: 2, Test: 1}, New(from).Data)
+}

@@ -1,0 +1,110 @@
+package watch
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/progress/stage"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// Stage is the card with which the dashboard opens: what a run is doing now.
+type Stage struct {
+	Label       string // names the run if there are several
+	Title       string
+	Active      bool
+	Done, Total int // 0 if the work is not counted
+	Count, Left string
+	Figures     []Figure
+	Faults      []string
+}
+
+// Figure is a named value.
+type Figure struct{ Name, Value string }
+
+// Current returns the stages of the runs that are active or have failed, or else that of the newest run.
+func (p *Page) Current() (all []Stage) {
+	for _, r := range p.Sections() {
+		if r.Status != nil && r.Status.Phase != api.Finished {
+			all = append(all, p.stageOf(r.Run))
+		}
+	}
+	if len(all) == 0 && len(p.Runs) > 0 {
+		all = append(all, p.stageOf(p.Runs[len(p.Runs)-1]))
+	}
+	return all
+}
+
+func (p *Page) stageOf(r *Run) Stage {
+	s := Stage{Title: "No coordinator answers", Figures: r.figures()}
+	if len(p.Runs) > 1 {
+		s.Label = r.Name
+	}
+	if r.Ended {
+		s.Title = "Ended"
+	}
+	if r.Status == nil {
+		return s
+	}
+	now := stage.Of(r.Status)
+	s.Title = usertext.Capital(cmp.Or(now.Stage, string(r.Status.Phase)))
+	s.Active = now.Stage != ""
+	s.Done, s.Total = now.Done, now.Total
+	s.Count = now.What
+	if now.Total > 0 {
+		s.Count = fmt.Sprintf("%d of %d %s", now.Done, now.Total, now.What)
+	}
+	if left := now.Left(); left > 0 {
+		s.Left = fmt.Sprintf("about %v left", max(left, time.Second).Round(time.Second))
+	}
+	if r.Status.Phase == api.Failed {
+		s.Faults = append(s.Faults, r.Status.Reason)
+	}
+	for _, m := range r.Status.Members {
+		if m.Progress.Fault != "" {
+			s.Faults = append(s.Faults, m.Worker+": "+m.Progress.Fault)
+		}
+	}
+	return s
+}
+
+// figures are those that the run has so far.
+func (r *Run) figures() (all []Figure) {
+	add := func(name, format string, values ...any) {
+		all = append(all, Figure{name, fmt.Sprintf(format, values...)})
+	}
+	if points := r.History.Points; len(points) > 0 && r.History.Total > 1 { // a head search counts as one step
+		last := points[len(points)-1]
+		add("Step", "%d of %d", r.Step(), r.History.Total)
+		add("Loss", "%.4g", last.Loss)
+		add("Images per second", "%.0f", last.ImagesPerSecond)
+	}
+	if scores := r.History.Scores; len(scores) > 0 && scores[0].Step == 0 {
+		add("Initial Recall@1 ("+r.Images()+" images)", "%.1f %%", 100*scores[0].RecallAt1)
+	}
+	if r.Status == nil {
+		return all
+	}
+	if best := r.Status.Best; best != nil && best.Step > 0 {
+		add(fmt.Sprintf("Best Recall@1 (step %d)", best.Step), "%.1f %%", 100*best.RecallAt1)
+	}
+	if c := r.Status.Checkpoint; c != nil && c.Step > 0 {
+		add("Last checkpoint", "step %d", c.Step)
+	}
+	return all
+}
+
+// addWarnings adds those of the workers of a run, whose status may be nil.
+func (p *Page) addWarnings(s *api.RunStatus) {
+	if s == nil {
+		return
+	}
+	for _, m := range s.Members {
+		if text := m.Progress.Warning; text != "" && !slices.Contains(p.Warnings, text) {
+			p.Warnings = append(p.Warnings, text)
+		}
+	}
+}

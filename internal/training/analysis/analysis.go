@@ -1,0 +1,124 @@
+// Package analysis finds where a model fails, and maps its embedding, for the report of a run. It starts from the embeddings and the
+// per-query results of an evaluation. It searches again for a bounded number of queries, and decodes a bounded number of images.
+package analysis
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+const (
+	listedClasses   = 200
+	picturedClasses = 8
+)
+
+// Scored is an evaluation.
+type Scored struct {
+	Step    int64
+	Images  string // test, validation or training
+	Split   *dataset.Split
+	Rows    retrieval.Rows     // of the whole split
+	Results []retrieval.Result // of its queries
+	Known   int                // so many queries, the first, are of classes that were trained on
+}
+
+// class has the scored queries of a class, and those of them whose nearest image is of another.
+type class struct{ queries, errors []int32 }
+
+type analyser struct {
+	*Scored
+	classes []class // that have queries
+	album   album
+	threads int
+}
+
+// Analyse returns the analysis of an evaluation. It does not depend on the number of threads.
+func (s *Scored) Analyse(ctx context.Context, threads int) (*history.Analysis, error) {
+	a := &analyser{Scored: s, classes: s.byClass(), album: album{split: s.Split}, threads: max(threads, 1)}
+	out := &history.Analysis{Step: s.Step, Images: s.Images, Classes: len(a.classes)}
+	for _, c := range a.classes {
+		out.Queries += len(c.queries)
+		out.Errors += len(c.errors)
+	}
+	out.ByClass = a.worstClasses()
+	out.Map = a.project()
+	traced := a.errorsToTrace(out.Errors)
+	out.Traced = len(traced)
+	var err error
+	if out.Confusions, err = a.confusions(ctx, traced); err != nil {
+		return nil, err
+	}
+	if out.Worst, err = a.worstQueries(ctx); err != nil {
+		return nil, err
+	}
+	if err := a.album.draw(ctx, a.threads); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (s *Scored) classOf(image int32) int { return s.Split.Images[image].Class }
+
+func (s *Scored) byClass() []class {
+	all := make([]class, len(s.Split.Classes))
+	for q, r := range s.Results {
+		if !r.Valid {
+			continue
+		}
+		c := &all[s.classOf(int32(q))]
+		c.queries = append(c.queries, int32(q))
+		if r.FirstHit > 1 {
+			c.errors = append(c.errors, int32(q))
+		}
+	}
+	return slices.DeleteFunc(all, func(c class) bool { return len(c.queries) == 0 })
+}
+
+// worstClasses orders the classes by Recall@1, then by their number of errors, then by MAP@R.
+func (a *analyser) worstClasses() (worst []history.ClassScore) {
+	type scored struct {
+		class
+		recall, mapAtR float64
+	}
+	all := make([]scored, len(a.classes))
+	for i, c := range a.classes {
+		n := float64(len(c.queries))
+		all[i] = scored{class: c, recall: 1 - float64(len(c.errors))/n}
+		for _, q := range c.queries {
+			all[i].mapAtR += float64(a.Results[q].AP) / n
+		}
+	}
+	slices.SortStableFunc(all, func(x, y scored) int {
+		return cmp.Or(cmp.Compare(x.recall, y.recall), len(y.errors)-len(x.errors), cmp.Compare(x.mapAtR, y.mapAtR))
+	})
+	for i, c := range first(all, listedClasses) {
+		q := c.queries[0]
+		score := history.ClassScore{
+			Class: disk.Text(a.Split.Classes[a.classOf(q)]), Unseen: a.Known > 0 && int(q) >= a.Known,
+			Queries: len(c.queries), RecallAt1: c.recall, MAPAtR: c.mapAtR,
+		}
+		if i < picturedClasses {
+			score.Example = a.album.add(q, smallSide)
+		}
+		worst = append(worst, score)
+	}
+	return worst
+}
+
+// first returns at most n elements from the start of a list.
+func first[T any](list []T, n int) []T { return list[:min(n, len(list))] }
+
+// spread returns at most n elements that are evenly spread over a list.
+func spread[T any](list []T, n int) []T {
+	some := make([]T, min(n, len(list)))
+	for i := range some {
+		some[i] = list[i*len(list)/len(some)]
+	}
+	return some
+}

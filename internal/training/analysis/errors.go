@@ -1,0 +1,113 @@
+package analysis
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+const (
+	tracedErrors   = 1000
+	tracedPerClass = 100 // if there are more errors than tracedErrors
+	shownPairs     = 6
+	shownQueries   = 5
+	shownNearest   = 6
+)
+
+// search returns the k nearest images of some queries, with their indices in the split.
+func (a *analyser) search(ctx context.Context, some []int32, k int) ([][]retrieval.Neighbor, error) {
+	if len(some) == 0 {
+		return nil, nil
+	}
+	queries, gallery := evaluate.Queries(a.Split, a.Rows)
+	found, err := retrieval.Search(ctx, queries.Select(some), gallery, 0, len(some), k, retrieval.Options{Threads: a.threads})
+	for _, nearest := range found {
+		for i := range nearest {
+			nearest[i].Index += int32(a.Split.Gallery())
+		}
+	}
+	return found, err
+}
+
+// errorsToTrace returns all errors, or else those of the classes with the most, where the most frequent confusions are likely to be.
+func (a *analyser) errorsToTrace(total int) (traced []int32) {
+	perClass := total
+	if total > tracedErrors {
+		perClass = tracedPerClass
+	}
+	for _, c := range slices.SortedStableFunc(slices.Values(a.classes), func(x, y class) int { return len(y.errors) - len(x.errors) }) {
+		traced = append(traced, spread(c.errors, perClass)...)
+	}
+	return first(traced, tracedErrors)
+}
+
+// confusions returns the largest entries of the confusion matrix, each with its most confident error.
+func (a *analyser) confusions(ctx context.Context, errors []int32) (most []history.Confusion, err error) {
+	found, err := a.search(ctx, errors, 1)
+	if err != nil {
+		return nil, err
+	}
+	type pair struct {
+		count   int
+		query   int32
+		nearest retrieval.Neighbor
+	}
+	var pairs []*pair
+	byClasses := map[[2]int]*pair{}
+	for i, q := range errors {
+		nearest := found[i][0]
+		key := [2]int{a.classOf(q), a.classOf(nearest.Index)}
+		if key[0] == key[1] { // the evaluation has ranked otherwise, as with a tie
+			continue
+		}
+		p := byClasses[key]
+		if p == nil {
+			p = new(pair)
+			byClasses[key] = p
+			pairs = append(pairs, p)
+		}
+		if p.count == 0 || nearest.Score > p.nearest.Score {
+			p.query, p.nearest = q, nearest
+		}
+		p.count++
+	}
+	slices.SortStableFunc(pairs, func(x, y *pair) int { return y.count - x.count })
+	for _, p := range first(pairs, shownPairs) {
+		own := slices.IndexFunc(a.classes, func(c class) bool { return a.classOf(c.queries[0]) == a.classOf(p.query) })
+		most = append(most, history.Confusion{
+			Count: p.count, Of: len(a.classes[own].queries),
+			Query: a.album.add(p.query, largeSide), Nearest: a.album.add(p.nearest.Index, largeSide),
+		})
+	}
+	return most, nil
+}
+
+// worstQueries returns those whose first match has the highest rank, at most one of each class.
+func (a *analyser) worstQueries(ctx context.Context) (misses []history.Miss, err error) {
+	worseFirst := func(x, y int32) int { return cmp.Compare(a.Results[y].FirstHit, a.Results[x].FirstHit) }
+	var worst []int32
+	for _, c := range a.classes {
+		if len(c.errors) > 0 {
+			worst = append(worst, slices.MinFunc(c.errors, worseFirst))
+		}
+	}
+	slices.SortStableFunc(worst, worseFirst)
+	worst = first(worst, shownQueries)
+	found, err := a.search(ctx, worst, shownNearest)
+	if err != nil {
+		return nil, err
+	}
+	for i, q := range worst {
+		miss := history.Miss{Query: a.album.add(q, largeSide), Rank: int(a.Results[q].FirstHit)}
+		for _, n := range found[i] {
+			same := a.classOf(n.Index) == a.classOf(q)
+			miss.Nearest = append(miss.Nearest, history.Retrieved{Image: a.album.add(n.Index, largeSide), Same: same, Similarity: n.Score})
+		}
+		misses = append(misses, miss)
+	}
+	return misses, nil
+}

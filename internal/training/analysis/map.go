@@ -1,0 +1,55 @@
+package analysis
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/internal/numeric/tsne"
+	"github.com/metrixml/metrix/internal/results/history"
+)
+
+const (
+	mapClasses = 100
+	mapImages  = 600
+)
+
+// mapped returns the queries on the map: all that fit, with the same limit for every class.
+func mapped(classes []class) (queries []int32) {
+	count := func(perClass int) (n int) {
+		for _, c := range classes {
+			n += min(perClass, len(c.queries))
+		}
+		return n
+	}
+	perClass := mapImages
+	for count(perClass) > mapImages {
+		perClass--
+	}
+	for _, c := range classes {
+		queries = append(queries, spread(c.queries, perClass)...)
+	}
+	return queries
+}
+
+// project places queries in the unit square with t-SNE, which is not given their labels.
+func (a *analyser) project() (placed []history.Placed) {
+	classes := spread(a.classes, mapClasses)
+	queries := mapped(classes)
+	if len(queries) < 2 {
+		return nil
+	}
+	perplexity := min(30, max(5, 2*len(queries)/len(classes))) // reaches beyond a class, so that similar classes lie side by side
+	points := tsne.Project(a.Rows.Select(queries).X, a.Rows.Dim, float64(perplexity))
+	for axis := range 2 {
+		lo, hi := math.Inf(1), math.Inf(-1)
+		for _, p := range points {
+			lo, hi = min(lo, p[axis]), max(hi, p[axis])
+		}
+		for i, p := range points {
+			points[i][axis] = (p[axis] - lo) / max(hi-lo, 1e-9)
+		}
+	}
+	for i, q := range queries {
+		placed = append(placed, history.Placed{Image: a.album.add(q, smallSide), X: points[i][0], Y: points[i][1], Wrong: a.Results[q].FirstHit > 1})
+	}
+	return placed
+}

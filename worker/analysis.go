@@ -1,0 +1,34 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/metrixml/metrix/internal/method"
+	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/training/analysis"
+	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/run"
+)
+
+// keepScored keeps an evaluation for analyse: the last one of the run, and then that of the test stage.
+func (t *trainer) keepScored(step run.Step, images string, of method.Embedded, results []retrieval.Result) {
+	t.scored = &analysis.Scored{Step: int64(step), Images: images, Split: of.Split, Rows: of.Rows, Results: results, Known: of.Known}
+}
+
+// analyse makes the error analysis for the report due. The run can do without it, so the only error is that of ctx.
+func (t *trainer) analyse(ctx context.Context) error {
+	if t.scored == nil {
+		return nil
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			t.log.Warn("the report will have no error analysis", "panic", p)
+		}
+	}()
+	var err error
+	t.out.analysis, err = t.scored.Analyse(phase.With(ctx, t.showPhases()), t.cfg.Threads)
+	if err != nil && ctx.Err() == nil {
+		t.log.Warn("the report will have no error analysis", "error", err)
+	}
+	return ctx.Err()
+}
