@@ -204,7 +204,7 @@ func (s *state) loadPretrained() error {
 	}
 	whole := s.training.Whole(now)
 	start, err := trained.BeginRun(s.cfg.Recipe, m, whole.Network, whole.Params, whole.Buffers, head)
-	s.inherited, s.seenBefore = trained.ClassesOf(start.Manifest), start.Record.SeenWith(head)
+	s.inherited, s.seenBefore = trained.ClassesOf(start.From.Manifest), start.From.Record.SeenWith(head)
 	s.training.FromEarlierHead = head != "" && len(start.Heads) > 0
 	copy(now.Proxies, start.Proxies(s.cfg.Recipe, s.classes, len(now.Proxies)))
 	s.training.Written(now)

@@ -32,7 +32,7 @@ type All[R any] struct {
 	GPU func(r *R) (gpus, bf16 bool)
 }
 
-// Model is what an initial model is.
+// Model is the part of a trained.Network that the rules may know. That package imports recipe, and fills it in.
 type Model[R any] struct {
 	Name string // with its commit or step
 	// Hash returns that of its weights, which may have to be fetched for it.

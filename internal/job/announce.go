@@ -68,7 +68,7 @@ func (p *preparation) announce(context.Context) error {
 		}
 		p.Say("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
 		p.each("Note:", seenByParent(r, plan, start, head)...)
-		p.each("Note:", p.seenByExport(begun.Manifest))
+		p.each("Note:", p.seenByExport(begun.From.Manifest))
 	}
 	if errors.Is(err, hub.ErrAway) { // a Job may try again
 		return err
@@ -94,7 +94,7 @@ func (p *preparation) each(label string, texts ...string) {
 }
 
 // tryPretrained makes sure that a new run can start from the weights of a model.
-func tryPretrained(r *recipe.Recipe, m recipe.Model) (start trained.Start, err error) {
+func tryPretrained(r *recipe.Recipe, m recipe.Model) (start trained.Loaded, err error) {
 	network, err := r.NewNetwork()
 	if err != nil || m.Pretrained == "" {
 		return start, err

@@ -74,7 +74,7 @@ func (s *survey) path(r *recipe.Recipe) string { return cmp.Or(s.Data, r.Data.Pa
 
 func (s *survey) parentOnImages(r *recipe.Recipe) (*recipe.Recipe, error) {
 	return once(s, func() (*recipe.Recipe, error) {
-		parent, err := s.source(r).Parent()
+		parent, err := s.parentRun(r)
 		if parent == nil || !trained.OwnData(parent.Manifest, parent.Recipe, s.path(r), s.Datasets) {
 			return nil, err
 		}

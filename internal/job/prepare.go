@@ -64,7 +64,7 @@ type Planned struct {
 // preparation is a job that is being prepared. Its steps mark the errors that the user must fix.
 type preparation struct {
 	Job
-	parent  func() (*split.Parent, error) // resolves --from or model.pretrained once; nil until the recipe is read
+	parent  func() (*trained.Network, error) // resolves --from or model.pretrained once; nil until it is needed
 	origins []recipe.Origin
 	initial *facts.Model[recipe.Recipe] // nil if the resolver has not asked for it
 
@@ -119,12 +119,25 @@ func (p *preparation) findData(ctx context.Context) (err error) {
 	return err
 }
 
+// parentRun returns the run from which that of a recipe starts, or nil.
+func (p *preparation) parentRun(r *recipe.Recipe) (*trained.Network, error) {
+	if p.parent == nil {
+		name := cmp.Or(r.Model.Pretrained, p.From)
+		p.parent = sync.OnceValues(func() (*trained.Network, error) { return trained.FindParent(name) })
+	}
+	return p.parent()
+}
+
 // source says where the images of a recipe are, and from which run it starts.
 func (p *preparation) source(r *recipe.Recipe) split.Source {
-	if name := cmp.Or(r.Model.Pretrained, p.From); p.parent == nil {
-		p.parent = sync.OnceValues(func() (*split.Parent, error) { return trained.FindParent(name) })
+	record := func() (*split.Record, error) {
+		parent, err := p.parentRun(r)
+		if parent == nil {
+			return nil, err
+		}
+		return parent.Record, err
 	}
-	return split.Source{Data: cmp.Or(p.Data, r.Data.Path), Parent: p.parent, Note: func(text string) { p.Say("Note: %s", text) }}
+	return split.Source{Data: cmp.Or(p.Data, r.Data.Path), Parent: record, Note: func(text string) { p.Say("Note: %s", text) }}
 }
 
 // split decides the split of all runs of the job. Once one of them has begun, that is its stored split.

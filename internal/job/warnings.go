@@ -25,7 +25,7 @@ func (p *preparation) highTrunkRate() []string {
 		return nil
 	}
 	rate, want := o.LR*o.TrunkLRScale, usual.Optimizer.LR*usual.Optimizer.TrunkLRScale
-	if parent, _ := p.source(r).Parent(); rate < 9.99*want || parent != nil && parent.Recipe.Model.Pretrained == "" {
+	if parent, _ := p.parentRun(r); rate < 9.99*want || parent != nil && parent.Recipe.Model.Pretrained == "" {
 		return nil
 	}
 	return []string{fmt.Sprintf("the learning rate of the pretrained trunk is %.3g, %.0f times the default, which can destroy its features; "+

@@ -5,18 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
-
-// Parent is the run from which another one starts, as it was tested: before its refit.
-type Parent struct {
-	Manifest checkpoint.Manifest
-	Recipe   *recipe.Recipe
-	Record   *Record // nil in checkpoints of the first releases
-}
 
 // Start returns the model from which a run starts, and which of its earlier heads: with an inherited split, one that has seen neither the
 // validation nor the test images.

@@ -19,7 +19,7 @@ import (
 type Source struct {
 	Data   string                  // folder, table or pack
 	Stored string                  // output folder whose stored split holds, if it has one; empty for a new run
-	Parent func() (*Parent, error) // the run from which this one starts; may be nil
+	Parent func() (*Record, error) // of the run from which this one starts, if it has one; may be nil
 	Note   func(text string)       // may be nil
 }
 
@@ -113,13 +113,13 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if err != nil || compat.Of(r).Ungrouped {
 		return plan, err
 	}
-	var parent *Parent
+	var parent *Record
 	if from.Parent != nil {
 		if parent, err = from.Parent(); err != nil {
 			return nil, err
 		}
 	}
-	recorded := parent != nil && parent.Record != nil
+	recorded := parent != nil
 	if plan.Given && !plan.OwnValidation && r.Data.Validation == 0 && !r.Searches() && !recorded { // nothing is drawn, so no file is waited for
 		return plan, nil
 	}
@@ -129,7 +129,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	}
 	plan = plan.WithSums(sums)
 	if recorded && r.Data.Protocol != recipe.ProtocolAll && r.Data.Protocol != recipe.ProtocolTrain && !compat.Of(r).Halves {
-		return parent.Record.Apply(plan, r)
+		return parent.Apply(plan, r)
 	}
 	return plan, nil
 }

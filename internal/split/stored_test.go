@@ -84,7 +84,7 @@ func TestRelabelledImagesKeepTheirSplit(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.Rename(files[0], filepath.Join(dir, "new", "moved.jpg")))
 
-	_, inherited := open(t, Source{Data: dir, Parent: func() (*Parent, error) { return &Parent{Record: record}, nil }}, r)
+	_, inherited := open(t, Source{Data: dir, Parent: func() (*Record, error) { return record, nil }}, r)
 	require.True(t, inherited.Inherited)
 	require.Equal(t, SeenIn(plan.Sums, plan.Test.Queries), SeenIn(inherited.Sums, inherited.Test.Queries))
 	require.Regexp(t, `4 images were added .* 5[67] images were relabelled .* of the test images`, inherited.ChangesSinceParent())

@@ -51,7 +51,7 @@ func (f *fineTuning) defendParent(ctx context.Context, e *rundir.Evaluation) (ke
 	if compat.Of(f.Recipe).SelectsByRecall {
 		e.Margin = e.Compared().Metrics.StandardError()
 	}
-	f.Checkpoints.ReplaceInitial(parent.Manifest, append(weights.Tensors(whole.Network, params, buffers), parent.Heads...), parent.Record)
+	f.Checkpoints.ReplaceInitial(parent.From.Manifest, append(weights.Tensors(whole.Network, params, buffers), parent.Heads...), parent.From.Record)
 	delivered, err := trained.Open(ctx, f.Recipe.Model.Pretrained, nil) // with a threshold that was stored after training
 	if err != nil || delivered.Recipe.Eval.Prediction != f.Recipe.Eval.Prediction {
 		return false, err

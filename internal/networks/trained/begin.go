@@ -28,13 +28,12 @@ func LoadPretrained(m recipe.Model, n *model.Network, params, buffers []float32)
 	return start.Report, err
 }
 
-// Start is what is known of the weights from which a run begins. A published model has only a Report.
-type Start struct {
-	Report   weights.Report
-	Manifest checkpoint.Manifest
-	Record   *split.Record
-	Heads    []checkpoint.Tensor // the earlier ones of a head search
-	proxies  []float32
+// Loaded is the outcome of loading a model's weights into a network.
+type Loaded struct {
+	From    Network // without a Recipe: a recipe may use weights whose own description metrix cannot
+	Report  weights.Report
+	Heads   []checkpoint.Tensor // the earlier ones of a head search
+	proxies []float32
 }
 
 // ProxiesName is the tensor of a checkpoint that has the proxies.
@@ -42,11 +41,11 @@ const ProxiesName = "proxies"
 
 // Proxies returns the size values of the earlier run's proxies if a run of r on some classes continues with them, and notes that in the
 // report. That takes the same classes, loss and embedding layer. A head search leaves no trained proxies, and takes none.
-func (s *Start) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []float32 {
-	if size == 0 || len(s.proxies) != size || s.Report.Kept || r.Searches() || compat.Of(r).OnlyWeightsFrom || s.Manifest.Extra[checkpoint.TrainedOn] != classes.ClassDigest() {
+func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []float32 {
+	if size == 0 || len(s.proxies) != size || s.Report.Kept || r.Searches() || compat.Of(r).OnlyWeightsFrom || s.From.Manifest.Extra[checkpoint.TrainedOn] != classes.ClassDigest() {
 		return nil
 	}
-	was, err := recipe.Parse("recipe of the checkpoint", []byte(s.Manifest.Recipe), nil)
+	was, err := recipe.Parse("recipe of the checkpoint", []byte(s.From.Manifest.Recipe), nil)
 	if err != nil || was.Searches() || was.Loss.Form != r.Loss.Form {
 		return nil
 	}
@@ -56,21 +55,21 @@ func (s *Start) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []fl
 }
 
 // Begin is LoadPretrained in which an earlier head, if it is named and the checkpoint has it, takes the place of the final one.
-func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head string) (s Start, err error) {
+func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head string) (s Loaded, err error) {
 	path := m.Pretrained
-	manifest, files, err := loadWeights(m)
+	from, tensors, err := loadInitial(m)
 	if errors.Is(err, hub.ErrAway) || errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return s, fmt.Errorf("model.pretrained: %w", err)
 	}
 	if err != nil {
 		return s, fmt.Errorf("%w: %w; 'metrix help docs/guides/models.md' says what it can be", ErrPretrained, err)
 	}
-	s.Manifest, s.Record = manifest, split.RecordOf(manifest, files[split.RecordFile])
-	stored := s.withHead(files[rundir.ModelFile], head)
+	s.From = *from
+	stored := s.withHead(tensors, head)
 	if at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == ProxiesName }); at >= 0 {
 		s.proxies = stored[at].Data
 	}
-	positions, err := ownPositions(manifest, stored, n)
+	positions, err := ownPositions(from.Manifest, stored, n)
 	if err != nil {
 		return s, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
 	}
@@ -87,7 +86,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 }
 
 // withHead moves the earlier heads from some tensors to s, and puts the named one, or else the one before the refit, in place of the final one.
-func (s *Start) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
+func (s *Loaded) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
 	var head []float32
 	for _, earlier := range []string{split.HeadBeforeRefit, split.HeadBeforeValidation} {
 		if at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == earlier }); at >= 0 {

@@ -38,13 +38,13 @@ func canHold(own, other string) bool {
 }
 
 // BeginRun is Begin for the network of a recipe. A square head keeps its function if it changes between linear and residual.
-func BeginRun(r *recipe.Recipe, m recipe.Model, n *model.Network, params, buffers []float32, head string) (Start, error) {
+func BeginRun(r *recipe.Recipe, m recipe.Model, n *model.Network, params, buffers []float32, head string) (Loaded, error) {
 	s, err := Begin(m, n, params, buffers, head)
 	at := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "embedding.weight" })
-	if err != nil || s.Report.Kept || s.Manifest.Recipe == "" || at < 0 || compat.Of(r).AnyParentIsKept {
+	if err != nil || s.Report.Kept || s.From.Manifest.Recipe == "" || at < 0 || compat.Of(r).AnyParentIsKept {
 		return s, err
 	}
-	was, err := recipe.Parse("recipe of the checkpoint", []byte(s.Manifest.Recipe), nil)
+	was, err := recipe.Parse("recipe of the checkpoint", []byte(s.From.Manifest.Recipe), nil)
 	weight := n.Params[at]
 	if err != nil || weight.Shape[0] != weight.Shape[1] || (was.Model.Head == "residual") == (r.Model.Head == "residual") {
 		return s, err

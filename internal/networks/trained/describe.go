@@ -15,36 +15,35 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Describe returns what the model of a name is: a published model, an export, or a run. Its name has the commit or the step, so that every
+// Describe returns what the rules of a recipe may know about a model. Its name has the commit or the step, so that every
 // worker, now or later, finds the same weights. progress may be nil.
 func Describe(ctx context.Context, name string, progress hub.Progress) (*facts.Model[recipe.Recipe], error) {
-	files, err := openModel(ctx, name, progress)
+	n, err := find(ctx, name, progress)
 	if err != nil {
 		return nil, err
 	}
-	if files.published != nil {
-		return files.published.Describe(ctx)
+	if n.Published {
+		return n.files.Describe(ctx)
 	}
-	_, begun, err := files.verify()
-	if err != nil {
+	if err := n.readManifest(); err != nil {
 		return nil, err
 	}
 	if !bucket.Is(name) { // otherwise the path is that of a copy
-		name = files.checkpoint
+		name = n.Path
 	}
-	hash := sync.OnceValues(func() (string, error) { return checkpoint.Hash(files.checkpoint) })
-	return &facts.Model[recipe.Recipe]{Name: name, Hash: hash, Recipe: begun, Checkpoint: true}, nil
+	hash := sync.OnceValues(func() (string, error) { return checkpoint.Hash(n.Path) })
+	return &facts.Model[recipe.Recipe]{Name: name, Hash: hash, Recipe: n.Recipe, Checkpoint: true}, nil
 }
 
-// FindParent returns the run that --from or model.pretrained names, or nil if that is no run. It fetches no published model.
-func FindParent(name string) (*split.Parent, error) {
+// FindParent returns the run that --from or model.pretrained names, as it was tested: before its refit. It is nil if that is no run.
+// It fetches no published model.
+func FindParent(name string) (*Network, error) {
 	if name == "" {
 		return nil, nil
 	}
-	var parent split.Parent
-	files, err := openRun(rundir.BeforeRefit(name))
+	parent, err := findRun(rundir.BeforeRefit(name))
 	if err == nil {
-		parent.Manifest, parent.Recipe, err = files.verify()
+		err = parent.readManifest()
 	}
 	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return nil, err
@@ -52,8 +51,8 @@ func FindParent(name string) (*split.Parent, error) {
 	if err != nil { // a published model, or loading it says what is wrong
 		return nil, nil
 	}
-	parent.Record, err = split.RecordIn(files.checkpoint, parent.Manifest)
-	return &parent, err
+	parent.Record, err = split.RecordIn(parent.Path, parent.Manifest)
+	return parent, err
 }
 
 // Settled reports whether a name always stands for the same files: it is a path, or a name on the Hub with its commit.

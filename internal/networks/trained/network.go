@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -26,13 +27,15 @@ type Network struct {
 	Path     string // of the checkpoint on this machine, or the name of the published network with its commit
 	Manifest checkpoint.Manifest
 	Recipe   *recipe.Recipe
+	Record   *split.Record // of the images of its run, if it has one; only FindParent and Begin read it
 
 	Published  bool // by others
 	FromExport bool // it is published, and metrix export has written it
 
-	export     *recipe.Recipe     // of the run that was exported, or nil
-	origin     *pretrained.Origin // of an export that has one
-	anyDecoder bool               // its indexes do not depend on the JPEG decoder, see pixelsHash
+	files      *pretrained.Network // nil for a checkpoint
+	export     *recipe.Recipe      // of the run that was exported, or nil
+	origin     *pretrained.Origin  // of an export that has one
+	anyDecoder bool                // its indexes do not depend on the JPEG decoder, see pixelsHash
 
 	address   string           // of a checkpoint; that of Path unless it is in an object store
 	amendment rundir.Amendment // of a checkpoint; without a file, what the checkpoint itself says
@@ -41,15 +44,14 @@ type Network struct {
 // Open opens what a user has named: a published network, as pretrained.Find takes it, or a folder of metrix, as
 // rundir.FindCheckpoint does. The files of either are checked. progress may be nil.
 func Open(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
-	files, err := openModel(ctx, name, progress)
+	n, err := find(ctx, name, progress)
 	if err != nil {
 		return nil, err
 	}
-	n := &Network{Published: files.published != nil, Path: files.checkpoint}
 	if n.Published {
-		return n, n.describe(ctx, files.published)
+		return n, n.describe(ctx)
 	}
-	if n.Manifest, n.Recipe, err = files.verify(); err != nil {
+	if err := n.readManifest(); err != nil {
 		return nil, err
 	}
 	if err := n.readAmendment(ctx, name); err != nil {
@@ -59,7 +61,8 @@ func Open(ctx context.Context, name string, progress hub.Progress) (*Network, er
 }
 
 // describe fills in what a checkpoint of the published network would say.
-func (n *Network) describe(ctx context.Context, found *pretrained.Network) (err error) {
+func (n *Network) describe(ctx context.Context) (err error) {
+	found := n.files
 	if n.Recipe, err = found.Recipe(ctx); err != nil {
 		return fmt.Errorf("no checkpoint, and no pretrained model that metrix can use: %w", err)
 	}

@@ -9,57 +9,73 @@ import (
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 )
 
-// modelFiles are the files that the name of a model stands for. Open, Describe, Begin and FindParent all read a model through them.
-type modelFiles struct {
-	published  *pretrained.Network // nil for a run of metrix
-	checkpoint string              // of such a run, on this machine
-}
+// Every model is opened by find. It reads no more than it must, as weights can be large or far away: callers go on with readManifest or
+// readWeights.
 
-// openModel finds a published model, an export, or the checkpoint of a run. progress may be nil.
-func openModel(ctx context.Context, name string, progress hub.Progress) (modelFiles, error) {
-	published, err := pretrained.Find(ctx, name, progress)
-	if err != nil || published != nil {
-		return modelFiles{published: published}, err
-	}
-	return openRun(name)
-}
-
-// openRun is openModel of a name that can only be a run's.
-func openRun(name string) (modelFiles, error) {
-	path, err := rundir.FindCheckpoint(name)
-	return modelFiles{checkpoint: path}, err
-}
-
-// verify checks the files of a checkpoint, and returns what describes it.
-func (f modelFiles) verify() (checkpoint.Manifest, *recipe.Recipe, error) {
-	_, m, r, err := rundir.Checkpoint(f.checkpoint)
-	return m, r, err
-}
-
-// loadWeights reads the initial model of a recipe, which must have the recipe's hash if there is one. The manifest of a published model
-// lists no files.
-func loadWeights(initial recipe.Model) (m checkpoint.Manifest, tensors map[string][]checkpoint.Tensor, err error) {
-	ctx := context.Background()
-	files, err := openModel(ctx, initial.Pretrained, nil)
+// find locates a published model, an export, or the checkpoint of a run. progress may be nil.
+func find(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
+	files, err := pretrained.Find(ctx, name, progress)
 	if err != nil {
-		return m, nil, err
+		return nil, err
 	}
-	if n := files.published; n != nil {
-		weights, err := n.Tensors(ctx, initial.Parent)
-		if n.Exported() != nil {
-			m.Recipe = string(n.Exported().Canonical())
-			m.Extra = provenanceOf(n.Export())
+	if files == nil {
+		return findRun(name)
+	}
+	return &Network{Path: files.Name, Published: true, files: files}, nil
+}
+
+// findRun is the part of find that fetches no published model.
+func findRun(name string) (*Network, error) {
+	path, err := rundir.FindCheckpoint(name)
+	if err != nil {
+		return nil, err
+	}
+	return &Network{Path: path}, nil
+}
+
+// readManifest verifies the files of a checkpoint, and sets Manifest and Recipe.
+func (n *Network) readManifest() (err error) {
+	_, n.Manifest, n.Recipe, err = rundir.Checkpoint(n.Path)
+	return err
+}
+
+// readWeights returns the model's tensors, and sets Manifest and Record. The model must have the hash, unless that is empty. The manifest of
+// a published model lists no files.
+func (n *Network) readWeights(ctx context.Context, hash string) ([]checkpoint.Tensor, error) {
+	if n.Published {
+		tensors, err := n.files.Tensors(ctx, hash)
+		if exported := n.files.Exported(); exported != nil {
+			n.Manifest.Recipe = string(exported.Canonical())
+			n.Manifest.Extra = provenanceOf(n.files.Export())
 		}
-		return m, map[string][]checkpoint.Tensor{rundir.ModelFile: weights}, err
+		return tensors, err
 	}
-	if initial.Parent != "" {
-		hash, err := checkpoint.Hash(files.checkpoint)
-		if err != nil || hash != initial.Parent {
-			return m, nil, errors.Join(err, fmt.Errorf("%s is not the checkpoint %.12s from which the run began", files.checkpoint, initial.Parent))
+	if hash != "" {
+		own, err := checkpoint.Hash(n.Path)
+		if err != nil || own != hash {
+			return nil, errors.Join(err, fmt.Errorf("%s is not the checkpoint %.12s from which the run began", n.Path, hash))
 		}
 	}
-	return checkpoint.Load(files.checkpoint)
+	manifest, files, err := checkpoint.Load(n.Path)
+	if err != nil {
+		return nil, err
+	}
+	n.Manifest = manifest
+	n.Record = split.RecordOf(manifest, files[split.RecordFile])
+	return files[rundir.ModelFile], nil
+}
+
+// loadInitial returns the initial model of a recipe, with its tensors.
+func loadInitial(m recipe.Model) (*Network, []checkpoint.Tensor, error) {
+	ctx := context.Background()
+	n, err := find(ctx, m.Pretrained, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	tensors, err := n.readWeights(ctx, m.Parent)
+	return n, tensors, err
 }

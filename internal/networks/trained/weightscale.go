@@ -5,17 +5,16 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
 
 // WeightScale measures facts.All.WeightScale. It is 0 for weights that cannot be read: Begin says why, before any training.
 func WeightScale(m recipe.Model) float64 {
-	_, files, err := loadWeights(m)
+	_, tensors, err := loadInitial(m)
 	if err != nil {
 		return 0
 	}
-	return medianRMS(files[rundir.ModelFile])
+	return medianRMS(tensors)
 }
 
 // medianRMS is the median, over convolutions, of the root mean square of their weights; 0 without any.
