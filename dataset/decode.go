@@ -82,6 +82,9 @@ func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data
 	d := s.decoder
 	d.scratch = scratch
 	if img, err = d.decodeBox(data, s.Images[i].Box); err != nil {
+		if tree, ok := s.origin.(fileTree); ok { // the disk may have failed only this time
+			tree.forget(s.File(i))
+		}
 		changed := s.files.compare(i, data) // then it may be whole elsewhere
 		return nil, nil, &FileError{File: s.File(i), Broken: changed == nil, Err: cmp.Or(changed, err)}
 	}

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -59,7 +60,8 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 		p.split.files = p
 		tree, mutable := p.split.source().(fileTree)
 		if hashes := filehash.From(ctx); mutable && hashes != nil {
-			tree.hashes = hashes
+			tree.hashes = cmp.Or(tree.hashes, new(atomic.Pointer[filehash.Table]))
+			tree.hashes.Store(hashes)
 			p.split.origin = tree
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
 // Reading says where the labels of a set are. The zero Reading detects it.
@@ -54,7 +56,7 @@ func (r Reading) detects() bool {
 
 // within calls open with a new tree, which the set then owns.
 func (r Reading) within(open func(opener, string) (*Set, error), path string) (*Set, error) {
-	t := fileTree{Tree: new(archive.Tree)}
+	t := fileTree{Tree: new(archive.Tree), hashes: new(atomic.Pointer[filehash.Table])}
 	wantsTable := r.Layout == LayoutTable
 	if wantsTable { // a table is always found where there is one
 		r.Layout = LayoutAuto

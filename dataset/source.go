@@ -2,11 +2,13 @@ package dataset
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"errors"
 	"image"
 	"io"
+	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/raster"
@@ -37,18 +39,34 @@ func (s *Split) source() source { return cmp.Or[source](s.origin, fileTree{}) }
 // fileTree finds images by their paths, which may lead into archives. Unlike a pack, it has no checksums: Files watches it for changes.
 type fileTree struct {
 	*archive.Tree
-	hashes *filehash.Table // if not nil, it gets the hash of every file that is read, and sum reads only the others
+	// hashes is shared by the copies of a set, and may be nil. Its table, once it has one, gets every file that is read, and answers in
+	// place of the file if it can.
+	hashes *atomic.Pointer[filehash.Table]
 }
 
 func (t fileTree) size(s *Split, i int) int64 { return t.fileSize(s.File(i)) }
 
 func (t fileTree) read(s *Split, i int) ([]byte, error) {
-	key, keyed := t.hashKey(s.File(i))
+	table, key := t.tableOf(s.File(i))
+	if table == nil {
+		return t.readFile(s, i)
+	}
+	if data := table.Contents(key); data != nil {
+		return data, nil
+	}
 	data, err := t.readFile(s, i)
-	if keyed && err == nil {
-		t.hashes.Put(key, entryOf(data))
+	if err == nil {
+		table.Put(key, entryOf(data))
+		table.Keep(key, data)
 	}
 	return data, err
+}
+
+// forget makes the next read of a file go to the disk.
+func (t fileTree) forget(file string) {
+	if table, key := t.tableOf(file); table != nil {
+		table.Drop(key)
+	}
 }
 
 func entryOf(data []byte) filehash.Entry {
@@ -58,24 +76,24 @@ func entryOf(data []byte) filehash.Entry {
 
 // known returns the entry of a file in t.hashes, if it has one.
 func (t fileTree) known(file string) (filehash.Entry, bool) {
-	key, keyed := t.hashKey(file)
-	if !keyed {
+	table, key := t.tableOf(file)
+	if table == nil {
 		return filehash.Entry{}, false
 	}
-	return t.hashes.Get(key)
+	return table.Get(key)
 }
 
-// hashKey returns the key of a file in t.hashes, if there are both.
-func (t fileTree) hashKey(file string) (key filehash.Key, keyed bool) {
-	if t.hashes == nil {
-		return key, false
+// tableOf returns the table of t.hashes and the key of a file in it. The table is nil unless there are both.
+func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key) {
+	if t.hashes == nil || t.hashes.Load() == nil {
+		return nil, filehash.Key{}
 	}
 	_, _, info, err := archive.Holder(file)
 	if err != nil {
-		return key, false
+		return nil, filehash.Key{}
 	}
 	m := markOf(info)
-	return filehash.KeyOf(file, m.size, m.modified, m.changed, m.inode), true
+	return t.hashes.Load(), filehash.KeyOf(file, m.size, m.modified, m.changed, m.inode)
 }
 
 func (t fileTree) readFile(s *Split, i int) ([]byte, error) {
@@ -87,27 +105,37 @@ func (t fileTree) readFile(s *Split, i int) ([]byte, error) {
 }
 
 func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
-	key, keyed := t.hashKey(s.File(i))
-	if keyed {
-		if entry, known := t.hashes.Get(key); known {
+	table, key := t.tableOf(s.File(i))
+	if table != nil {
+		if entry, known := table.Get(key); known {
 			return entry.Hash, nil
 		}
 	}
 	data, err := t.readFile(s, i)
 	entry := entryOf(data)
-	if keyed && err == nil {
-		t.hashes.Put(key, entry)
+	if table != nil && err == nil {
+		table.Put(key, entry)
+		table.Keep(key, data)
 	}
 	return entry.Hash, err
 }
 
 func (t fileTree) header(s *Split, i int) (format string, size image.Point) {
+	if table, key := t.tableOf(s.File(i)); table != nil {
+		if data := table.Contents(key); data != nil {
+			return readHeader(bytes.NewReader(data))
+		}
+	}
 	f, _, err := t.Open(s.File(i))
 	if err != nil {
 		return "", size
 	}
 	defer f.Close()
-	in := bufio.NewReader(f)
+	return readHeader(f)
+}
+
+func readHeader(file io.Reader) (format string, size image.Point) {
+	in := bufio.NewReader(file)
 	head, _ := in.Peek(codec.SniffBytes) // a shorter file has fewer
 	if kind, err := codec.Readable(head); err == nil {
 		format = kind.Name

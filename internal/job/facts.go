@@ -133,7 +133,7 @@ func (s *survey) aspectRatios(r *recipe.Recipe) []float64 {
 		return nil
 	}
 	ratios, _ := once(s, func() ([]float64, error) {
-		set, err := s.Datasets.Whole(path, r)
+		set, err := s.Datasets.ForSampling(s.ctx, path, r)
 		if err == nil {
 			set, err = set.With(delivery)
 		}

@@ -62,6 +62,16 @@ func (o *Opener) Whole(path string, r *recipe.Recipe) (*dataset.Set, error) {
 	return set, nil
 }
 
+// ForSampling is Whole for a caller that reads some images. A head search hashes all files anyway, and does so first, so that they are
+// opened once for both.
+func (o *Opener) ForSampling(ctx context.Context, path string, r *recipe.Recipe) (*dataset.Set, error) {
+	set, err := o.Whole(path, r)
+	if err == nil && r.Searches() && !compat.Of(r).Ungrouped {
+		_, err = o.hash(o.keepingHashes(ctx, r), set)
+	}
+	return set, err
+}
+
 // Close closes all datasets.
 func (o *Opener) Close() (err error) {
 	for _, set := range o.sets {

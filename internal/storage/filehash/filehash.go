@@ -34,6 +34,9 @@ type Entry struct {
 type Table struct {
 	mu      sync.Mutex
 	entries map[Key]Entry
+
+	contents  map[Key][]byte // of some files, see Keep
+	keptBytes int
 }
 
 // Get returns the entry of a file, if it is known.
@@ -89,7 +92,7 @@ type record struct {
 
 type contextKey struct{}
 
-// With returns a context that makes dataset.NewFiles use a table, which may be nil.
+// With returns a context that makes dataset.NewFiles use a table, which may be nil. So do all copies of that set from then on.
 func With(ctx context.Context, t *Table) context.Context {
 	return context.WithValue(ctx, contextKey{}, t)
 }
