@@ -16,6 +16,9 @@ func (q Request) DeliverOverrides(ctx context.Context, out string, result *rundi
 	if result == nil || result.Best == nil || !result.Finished {
 		return nil
 	}
+	if q.Say != nil && q.Recipe.Eval.Geometry == "yes" && result.Final != nil && result.Final.Geometry == nil {
+		q.Say("Note: eval.geometry has no effect, since the run had no evaluation left; `metrix eval --geometry` measures a finished model.")
+	}
 	var threshold *float64
 	if stated := q.Recipe.Eval.Threshold; stated != 0 {
 		threshold = &stated

@@ -74,8 +74,10 @@ func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (
 		q.Recipe, q.ID, err = runspec.Describe(ctx, client, q.ID)
 	}
 	if err == nil {
+		q.Recipe, err = p.asResumed(ctx, q.Recipe)
+	}
+	if err == nil {
 		q.Out = out
-		p.takeThreshold(q.Recipe)
 		j, err = p.unfinished(progress.With(ctx, progress.Log(p.log)), q)
 	}
 	if ctx.Err() != nil {
@@ -84,16 +86,21 @@ func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (
 	return j, p.refused(ctx, client, err)
 }
 
-// takeThreshold gives the coordinator's recipe the threshold that metrix train has written to the output folder. The coordinator of a
-// resumed run keeps its first recipe as long as the hash is the same, and the hash lacks that key.
-func (p *Process) takeThreshold(r *recipe.Recipe) {
+// asResumed returns the recipe that metrix train has written to the output folder, in place of the coordinator's. The coordinator of a
+// resumed run keeps its first recipe as long as the hash is the same, and the hash lacks keys such as eval.geometry and batch.micro.
+func (p *Process) asResumed(ctx context.Context, first *recipe.Recipe) (*recipe.Recipe, error) {
 	if !p.supervised() {
-		return
+		return first, nil
 	}
-	written, _ := rundir.Begun(p.Out) // an object store has none here
-	if written != nil && written.Hash() == r.Hash() {
-		r.Eval.Threshold = written.Eval.Threshold
+	written, err := rundir.FetchRecipe(ctx, p.Out)
+	if errors.Is(err, bucket.ErrAway) {
+		return nil, err
 	}
+	if err != nil || written.Hash() != first.Hash() {
+		return first, nil
+	}
+	written.Engine.ISA = first.Engine.ISA // the coordinator has fixed it
+	return written, nil
 }
 
 // unfinished prepares the job, unless the worker comes too late for it. A worker that finds the result of a finished run in its output folder

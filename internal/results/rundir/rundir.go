@@ -5,6 +5,7 @@
 package rundir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -67,6 +68,15 @@ func ReadRecipe(out string) (*recipe.Recipe, error) {
 		return nil, err
 	}
 	return recipe.Parse(path, src, nil)
+}
+
+// FetchRecipe is ReadRecipe of the run at an address, on a disk or in an object store.
+func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err error) {
+	err = readAt(ctx, address, recipeName, func(out string) (err error) {
+		r, err = ReadRecipe(out)
+		return err
+	})
+	return r, err
 }
 
 // Begun is ReadRecipe for who goes on with a run. It returns nil if there is no recipe, or one that a crash cut off: the
