@@ -64,7 +64,7 @@ train: {epochs: 3, steps: 20, eval_every_epochs: 0, eval_every_steps: 5, checkpo
 eval: {recall: [1, 2, 4, 8], geometry: yes}
 compare: without_mixing
 workers: 3
-engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2}
+engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2, used: onednn}
 `
 	want := &Recipe{
 		Version: 5, Name: "all", Seed: 1<<64 - 1,
@@ -89,7 +89,7 @@ engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2}
 		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, "blend"},
 		Compare:   "without_mixing",
 		Workers:   3,
-		Engine:    Engine{"onednn", "bf16", "avx512_core", 2},
+		Engine:    Engine{"onednn", "bf16", "avx512_core", 2, "onednn"},
 	}
 	got, err := Parse("all.yaml", []byte(src), nil)
 	require.NoError(t, err)
@@ -186,7 +186,7 @@ func TestHash(t *testing.T) {
 	base := hash()
 	require.Equal(t, "5fffed0390a12303df9a9ce5395399e74b6dd4ed0a955e4e896b55392ecfa562", base,
 		"checkpoints have this hash: a new key must not change it (field.addedWith)")
-	for _, same := range []string{"workers=4", "engine.threads=2", "engine.isa=avx2", "data.path=/elsewhere", "compare=without_mixing", "seed=1", "batch.gradient_cache=on", "mix.images=fetch"} {
+	for _, same := range []string{"workers=4", "engine.threads=2", "engine.isa=avx2", "engine.used=xla", "data.path=/elsewhere", "compare=without_mixing", "seed=1", "batch.gradient_cache=on", "mix.images=fetch"} {
 		require.Equal(t, base, hash(same), same)
 	}
 	seen := map[string]string{base: "the base"}

@@ -27,7 +27,8 @@ const (
 
 // manifest is what a checkpoint of the state at hand says of it, with the scores of an evaluation, if there was one.
 func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
-	r := s.cfg.Recipe
+	r := new(*s.cfg.Recipe)
+	r.Engine.Used = s.cfg.Engine.Name()
 	m := checkpoint.Manifest{
 		Run: string(s.cfg.Run), RecipeHash: r.Hash(), Recipe: string(r.Canonical()), Step: int64(s.step), Seed: r.Seed,
 		Extra: map[string]string{

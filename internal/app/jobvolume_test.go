@@ -54,7 +54,7 @@ esac`,
 	require.NoError(t, err)
 	require.Contains(t, string(manifest), `image: "registry/worker:1"`)
 	for line := range strings.Lines(string(resolved)) {
-		if !strings.Contains(line, "isa:") && line[0] != '#' { // which the first worker decides
+		if !strings.Contains(line, "isa:") && !strings.Contains(line, " used:") && line[0] != '#' { // which the first worker decides
 			require.Contains(t, string(manifest), line)
 		}
 	}

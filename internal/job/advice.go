@@ -50,6 +50,9 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	} else if !gpus && j.Planned.GPUs > 0 && r.Engine.Name != "xla" {
 		all = append(all, "this plan ignores --devices; to plan for GPUs, add --set engine.name=xla")
 	}
+	if change := engines.Change(r); change != "" {
+		all = append(all, change)
+	}
 	if unused := engines.UnusedGPUs(r); unused != "" {
 		all = append(all, unused)
 	}
@@ -66,6 +69,9 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 // SweepAdvice is Advice for so many runs like this one at the same time. It leaves out what would change the recipe.
 func (j *Job) SweepAdvice(ctx context.Context, runs int) (all []string) {
 	r, workers := j.Recipe, runs*j.Recipe.Workers
+	if change := engines.Change(r); change != "" {
+		all = append(all, change)
+	}
 	if unused := engines.UnusedGPUs(r); unused != "" {
 		all = append(all, unused)
 	}

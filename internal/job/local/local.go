@@ -43,6 +43,9 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	if err := engines.Check(j.Recipe); err != nil {
 		return nil, err
 	}
+	if !j.Resume {
+		j.Recipe.Engine.Used = engines.Expected(j.Recipe)
+	}
 	if j.Unnamed {
 		if j.Out, err = rundir.Take(j.Out, j.Recipe.Name); err != nil {
 			return nil, err
@@ -79,17 +82,22 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, unfollow()) }()
-	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (*rundir.Result, error) {
+	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *rundir.Result, err error) {
 		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
 		if err := heading(ctx, t, r.Title, workers, show); err != nil {
 			return nil, err
 		}
 		if o.InProcess {
-			return trainHere(ctx, stop, t, j.Out)
+			result, err = trainHere(ctx, stop, t, j.Out)
+		} else {
+			bar, end := show.Progress()
+			defer end()
+			result, err = t.Train(ctx, stop, o.Cluster, bar)
 		}
-		bar, end := show.Progress()
-		defer end()
-		return t.Train(ctx, stop, o.Cluster, bar)
+		if err != nil {
+			return nil, err
+		}
+		return result, recordEngine(ctx, t, result)
 	})
 	if err == nil && j.Recipe.KeepsFeatures() {
 		if err := featurecache.Trim(featurecache.Folder(), featurecache.Most); err != nil {
@@ -101,6 +109,15 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		err = cli.ErrInterrupted
 	}
 	return runs, err
+}
+
+// recordEngine corrects engine.used in the recipe of a run whose workers have not taken the expected engine.
+func recordEngine(ctx context.Context, t *launch.Run, result *rundir.Result) error {
+	if result.Engine == t.Recipe.Engine.Used {
+		return nil
+	}
+	t.Recipe.Engine.Used = result.Engine
+	return errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx))
 }
 
 // heading says what begins, and from which checkpoint.

@@ -1,0 +1,41 @@
+package engines
+
+import (
+	"fmt"
+
+	"github.com/metrixml/metrix/engine/cuda"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Expected names the engine that workers on this machine will take for a recipe. It opens no GPU, and is empty if only that could tell.
+func Expected(r *recipe.Recipe) string {
+	e, err := Of(r, "")
+	switch {
+	case err != nil:
+		return ""
+	case e.Name != "auto":
+		return e.Name
+	case OnGPU(r):
+		return "xla"
+	case cuda.Built || Accelerated():
+		return ""
+	}
+	onCPU, _, err := Find(e, RankDevice)
+	if err != nil {
+		return ""
+	}
+	return onCPU.Name()
+}
+
+// Change says so if this machine takes another engine for auto than the run of a resolved recipe did. Otherwise it is empty.
+func Change(r *recipe.Recipe) string {
+	used := r.Engine.Used
+	if used == "" || r.Engine.Name != "auto" {
+		return ""
+	}
+	here := Expected(r)
+	if here == "" || here == used {
+		return ""
+	}
+	return fmt.Sprintf("engine.used is %q, but this machine takes %s, which rounds differently; the same model needs that engine (see metrix doctor and engine.name)", used, here)
+}
