@@ -30,7 +30,7 @@ func (s *resolution) pinBegun() (err error) {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return key == "batch.gradient_cache" })
 	}
 	for _, key := range keys {
-		if err := s.pin(key+"="+begun.value(key), "the run "+begun.Name); err != nil {
+		if err := s.pin(key+"="+s.valueIn(begun, key), "the run "+begun.Name); err != nil {
 			return err
 		}
 	}

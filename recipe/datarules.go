@@ -31,11 +31,11 @@ func (s *resolution) parentReads(key string) bool {
 	case key == "data.protocol":
 		return parent.Data.Protocol != ProtocolAll && parent.Data.Protocol != ProtocolTrain
 	}
-	return s.allows("data.pattern", parent.value("data.pattern")) && s.allows("data.label", parent.value("data.label"))
+	return s.allows("data.pattern", s.valueIn(parent, "data.pattern")) && s.allows("data.label", s.valueIn(parent, "data.label"))
 }
 
 func (s *resolution) readAsParent(key string) {
-	s.assign(key, s.parent().value(key), s.parentOrigin(key))
+	s.assign(key, s.valueIn(s.parent(), key), s.parentOrigin(key))
 }
 
 func (s *resolution) parentOrigin(string) string { return "the run in " + s.facts.From }

@@ -23,8 +23,8 @@ func (r *Recipe) Canonical() []byte {
 }
 
 // Hash identifies what decides a run: the SHA-256, in hexadecimal, of the canonical form without
-// workers, engine.isa, engine.threads, data.path and compare, nor keys that were added later and change nothing. Two
-// recipes with one hash train the same parameters.
+// workers, engine.isa, engine.threads, engine.used, data.path and compare, nor keys that were added later and change nothing. Two
+// recipes with one hash train the same parameters on the same engine and hardware.
 func (r *Recipe) Hash() string {
 	var b bytes.Buffer
 	encode(&b, r, "", false)
@@ -66,10 +66,14 @@ func Differences(recipes ...*Recipe) (rows [][]string) {
 }
 
 func differences(sections []section, path string) (rows [][]string) {
-	for i, f := range sections[0].fields() {
+	declared := make([][]field, len(sections))
+	for i, s := range sections {
+		declared[i] = s.fields()
+	}
+	for i, f := range declared[0] {
 		row, inner, outside := []string{join(path, f.key)}, []section{}, true
-		for _, s := range sections {
-			f := s.fields()[i]
+		for _, fields := range declared {
+			f := fields[i]
 			if sub, ok := f.value.(section); ok {
 				inner = append(inner, sub)
 				continue

@@ -111,6 +111,29 @@ func TestStatingResolvedValuesInTheFirstFileChangesNothing(t *testing.T) {
 	}
 }
 
+// Law 1 below extensions that change the batch: the first file takes the scaled values together with the batch that they are for.
+func TestScaledValuesAreNotScaledAgainBesideTheirBatch(t *testing.T) {
+	t.Parallel()
+	texts := []string{strings.Replace(tuned, "ema_decay", "average", 1), "model: {pretrained: a/vit}", "batch: {classes: 64, micro: 32}\noptimizer: {lr_batch_size: 16, average: 0.99}"}
+	for _, text := range texts {
+		for _, w := range worlds()[:5] { // the images of the last are too small for a ResNet
+			own := sceneOf(t, w, map[string]string{"own.yaml": text}, "own.yaml")
+			for _, c := range []scene{own, own.with("batch.classes=32"), own.with("batch.classes=4"), own.extended(t, "batch.images=8")} {
+				s, err := c.resolve()
+				require.NoError(t, err, "%v", c)
+				settings := s.Settings("batch.classes", "batch.images", "optimizer.lr_batch_size")
+				for _, rule := range rules() {
+					if rule.change == scaled || rule.change == fitted {
+						settings = append(settings, s.Settings(rule.keys()...)...)
+					}
+				}
+				stated := c.inFirstFile(t, settings...)
+				require.Equal(t, string(s.Canonical()), stated.outcome(), "%v", stated)
+			}
+		}
+	}
+}
+
 // The batch from which an override is scaled is the same whether the first file states it or has it by default.
 func TestStatingTheDefaultBatchDoesNotMoveTheScaling(t *testing.T) {
 	c := sceneOf(t, worlds()[3], map[string]string{"own.yaml": "model: {pretrained: a/vit}\nbatch: {shards: 4}\noptimizer: {betas: [0.95, 0.999]}"}, "own.yaml")
@@ -177,7 +200,7 @@ func TestNamingTheCurrentLossKeepsItsParameters(t *testing.T) {
 func TestRulesAskAboutTheLayersOnlyThroughTheirQueries(t *testing.T) {
 	files, err := filepath.Glob("*rules.go")
 	require.NoError(t, err)
-	ofLayers := []string{"stated", "statedBy", "inBase", "statements", "given", "auto", "params", "baseKeys", "layers", "resized", "filesRows"}
+	ofLayers := []string{"stated", "statedBy", "inBase", "statements", "given", "auto", "params", "baseKeys", "layers", "resized", "filesRows", "writtenOut", "baseModel", "fixed"}
 	for _, name := range append(files, "scaling.go") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		require.NoError(t, err)

@@ -9,6 +9,12 @@ func (s *resolution) isOpen(key string) bool { return !s.stated(key) }
 // isAuto reports whether a layer has given a key the value auto.
 func (s *resolution) isAuto(key string) bool { return s.auto[key] != "" }
 
+// baseIsResolved reports whether the first file sets every key, as a run's recipe.yaml does.
+func (s *resolution) baseIsResolved() bool { return s.writtenOut }
+
+// baseDescribesModel reports whether the first file has the keys that its initial model would give.
+func (s *resolution) baseDescribesModel() bool { return s.baseModel }
+
 // allows reports whether a key has a value or can still get it. Of two keys whose defaults depend on each other, the first asks this
 // about the second, whose default then follows.
 func (s *resolution) allows(key, value string) bool { return s.isOpen(key) || s.value(key) == value }

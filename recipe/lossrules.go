@@ -32,7 +32,7 @@ func (s *resolution) takeMultiSimilarity(key string) {
 }
 
 func (s *resolution) hasPreferredParams(string) bool {
-	return len(s.loss().Preferred) > 0 && !s.writtenOut
+	return len(s.loss().Preferred) > 0 && !s.baseIsResolved()
 }
 
 func (s *resolution) addPreferredParams(string) {

@@ -41,7 +41,7 @@ func (s *resolution) findModel(string) {
 // baseHasModel reports whether the first file has all that the initial model's files would say.
 func (s *resolution) baseHasModel() bool {
 	m, base := s.Model, s.base.Model
-	return s.baseModel && s.facts.Settled(base.Pretrained) && s.facts.Settled(m.Pretrained) && (m.Parent != "" || m.Pretrained == base.Pretrained)
+	return s.baseDescribesModel() && s.facts.Settled(base.Pretrained) && s.facts.Settled(m.Pretrained) && (m.Parent != "" || m.Pretrained == base.Pretrained)
 }
 
 // closeGaps refuses a model that metrix cannot use as it is described, unless the recipe replaces that part of the description.
@@ -78,7 +78,7 @@ func (s *resolution) modelValue(key string) string {
 	case m == nil, s.notInherited != nil && s.notInherited(key):
 		return ""
 	case m.Recipe != nil:
-		return m.Recipe.value(key)
+		return s.valueIn(m.Recipe, key)
 	case m.Guess != nil && strings.HasPrefix(key, "data."):
 		guessed, _ := m.Guess(s.Model.Arch)
 		return guessed[key]

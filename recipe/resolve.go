@@ -169,10 +169,22 @@ func newResolution(known facts.All[Recipe]) *resolution {
 		remarks:    map[string]string{},
 	}
 	s.chosenFor = s.rowsOfLayer
-	initialise(s.Recipe)
-	eachKey(s.Recipe, "", func(key string, f field) { s.byKey[key] = f })
+	s.declare(s.Recipe, "")
 	s.base = *s.Recipe
 	return s
+}
+
+// declare gives the keys of a section their constant defaults, and lists them in byKey.
+func (s *resolution) declare(in section, path string) {
+	for _, f := range s.fieldsOf(in) {
+		key := join(path, f.key)
+		if sub, ok := f.value.(section); ok {
+			s.declare(sub, key)
+			continue
+		}
+		f.reset()
+		s.byKey[key] = f
+	}
 }
 
 // keepBase remembers the first file. The rules may look at it, since it is the same however a recipe is extended or overridden.
@@ -233,6 +245,11 @@ func (s *resolution) applyRule(r rule, key string) {
 
 // value is Recipe.value, but faster.
 func (s *resolution) value(key string) string { return encodeValue(s.byKey[key].value) }
+
+// valueIn is value for another recipe, whose fields are declared only once.
+func (s *resolution) valueIn(r *Recipe, key string) string {
+	return encodeValue(findField(r, key, s.fieldsOf).value)
+}
 
 // copyValue gives a key the value of another one of the same type.
 func (s *resolution) copyValue(to, from string) {

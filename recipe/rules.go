@@ -9,11 +9,16 @@ import (
 	"github.com/metrixml/metrix/internal/facts"
 )
 
-// A key's constant default is declared with its field. Everything else that decides a value is a row of rules.
+// A key's constant default is declared with its field. Beside the layers, only the rows of rules decide a value, unless a resumed run
+// (begun.go), an earlier version (earlier.go) or a Completer has pinned it.
 //
-// A rule reads facts, the first file, and the values of keys that have no row below it. What else it may know about the layers is in
-// layerqueries.go: whether a value is still open, and for which batch it was chosen. No rule can tell an override from a file that
-// extends the recipe. laws_test.go and firstfile_test.go check the laws of docs/guides/recipes.md.
+// A rule reads facts, the values of the first file, and other keys. A key whose rows are further down still has its stated value or its
+// constant default. About the layers, a rule knows only its reach and what layerqueries.go answers: whether a value is open, for which
+// batch it was chosen, and whether the first file is a resolved recipe. So from version 5 on, no rule can tell an override from a file
+// that extends the recipe.
+//
+// The first file states values for its own batch. A scaled value that is copied there is therefore scaled again, unless its batch is
+// copied with it. laws_test.go and firstfile_test.go check the laws of docs/guides/recipes.md.
 
 // reach says which values a rule may replace.
 type reach int
@@ -221,10 +226,9 @@ func to(value string) func(*resolution, string) {
 
 // origin says where a value that the rule has set came from.
 func (r rule) origin(s *resolution, key string) string {
-	plain := strings.NewReplacer("`", "")
-	origin := "default if " + plain.Replace(r.when)
+	origin := "default if " + strings.ReplaceAll(r.when, "`", "")
 	if r.when == always {
-		origin = "default: " + plain.Replace(r.value)
+		origin = "default: " + strings.ReplaceAll(r.value, "`", "")
 	}
 	if r.from != nil {
 		return cmp.Or(r.from(s, key), origin)

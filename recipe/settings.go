@@ -20,12 +20,14 @@ func settings(s section, path string) (all []string) {
 }
 
 // fieldAt returns the field at a path, which must exist.
-func fieldAt(s section, path string) field {
+func fieldAt(s section, path string) field { return findField(s, path, section.fields) }
+
+func findField(s section, path string, fieldsOf func(section) []field) field {
 	key, rest, nested := strings.Cut(path, ".")
-	fields := s.fields()
+	fields := fieldsOf(s)
 	f := fields[slices.IndexFunc(fields, func(f field) bool { return f.key == key })]
 	if nested {
-		return fieldAt(f.value.(section), rest)
+		return findField(f.value.(section), rest, fieldsOf)
 	}
 	return f
 }

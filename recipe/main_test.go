@@ -1,0 +1,12 @@
+package recipe
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+// The law tests resolve thousands of recipes on a heap of a few megabytes, which would be collected after every few of them.
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(1000)
+	m.Run()
+}
