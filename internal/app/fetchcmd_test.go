@@ -39,7 +39,7 @@ func TestFetchBringsARunHome(t *testing.T) {
 		require.Equal(t, "report      "+folder+"/report.html\n", text)
 		page, err := os.ReadFile(filepath.Join(folder, "report.html"))
 		require.NoError(t, err)
-		require.Equal(t, 2, strings.Count(string(page), "<h3>Details: proxy_anchor, with Metrix"), "the run and its twin")
+		require.Equal(t, 2, strings.Count(string(page), `<h3>Details <span class="soft small">proxy_anchor, with Metrix`), "the run and its twin")
 		require.FileExists(t, filepath.Join(folder, "recipe.yaml"))
 		require.FileExists(t, filepath.Join(folder, "plain", "result.json"))
 		_, err = openNetwork(t.Context(), folder)

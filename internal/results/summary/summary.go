@@ -5,6 +5,7 @@ package summary
 import (
 	"cmp"
 	"path/filepath"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -97,7 +98,8 @@ func backbone(r *recipe.Recipe) string {
 	if filepath.IsAbs(r.Model.Pretrained) {
 		return filepath.Base(r.Model.Pretrained)
 	}
-	return cmp.Or(r.Model.Pretrained, r.Model.Arch)
+	name, _, _ := strings.Cut(r.Model.Pretrained, "@") // without the revision
+	return cmp.Or(name, r.Model.Arch)
 }
 
 // Baseline names the model of step 0.

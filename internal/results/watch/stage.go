@@ -88,7 +88,7 @@ func (r *Run) figures() (all []Figure) {
 	if r.Status == nil {
 		return all
 	}
-	if best := r.Status.Best; best != nil && best.Step > 0 {
+	if best := r.Status.Best; best != nil && best.Step > 0 && r.History.Total != 1 {
 		add(fmt.Sprintf("Best Recall@1 (step %d)", best.Step), "%.1f %%", 100*best.RecallAt1)
 	}
 	if c := r.Status.Checkpoint; c != nil && c.Step > 0 {
