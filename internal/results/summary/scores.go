@@ -3,7 +3,7 @@ package summary
 import (
 	"cmp"
 	"fmt"
-	"math"
+	"strconv"
 	"strings"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -37,7 +37,11 @@ type Score struct {
 
 // Gain is the difference of two scores in points, as a reader gets it from their percentages with one decimal.
 func Gain(before, after float64) float64 {
-	return (math.RoundToEven(1000*after) - math.RoundToEven(1000*before)) / 10
+	printed := func(score float64) float64 {
+		percent, _ := strconv.ParseFloat(fmt.Sprintf("%.1f", 100*score), 64) // of a number
+		return percent
+	}
+	return printed(after) - printed(before)
 }
 
 // EvaluatedImages says which images the evaluations of a run are of. validates counts only if the result does not say.

@@ -95,6 +95,9 @@ func Method(r *recipe.Recipe) string {
 }
 
 func backbone(r *recipe.Recipe) string {
+	if strings.HasPrefix(filepath.Base(r.Model.Pretrained), "step-") { // the checkpoint of an earlier run
+		return r.Model.Arch
+	}
 	if filepath.IsAbs(r.Model.Pretrained) {
 		return filepath.Base(r.Model.Pretrained)
 	}

@@ -90,7 +90,7 @@ func (p *Page) Charts() (list []Chart) {
 		title  string
 		values func(*history.Run) (x, y []float64)
 	}{
-		{"Loss", func(c *history.Run) (x, y []float64) {
+		{"Loss, moving average", func(c *history.Run) (x, y []float64) {
 			x, y = points(func(p history.Point) float64 { return p.Loss })(c)
 			return x, smooth(y)
 		}},
@@ -156,7 +156,7 @@ func (r *Run) Verdict() string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("The initial model is better (Recall@1 %.1f %%) than the trained one (%.1f %%), and is kept as the best.",
+	return fmt.Sprintf("The initial model is better (Recall@1 %.1f %%) than the trained one (%.1f %%), and is the best so far.",
 		100*scores[0].RecallAt1, 100*scores[len(scores)-1].RecallAt1)
 }
 
