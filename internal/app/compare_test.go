@@ -41,7 +41,7 @@ func TestCompare(t *testing.T) {
 	require.Regexp(t, `stopped +7 `, out)
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
-	for _, want := range []string{"<h2>plain</h2>", "Not finished: 7 steps were done", "Nearest neighbours", "<td>mix.level</td>", "data:image/jpeg;base64"} {
+	for _, want := range []string{"<h2>plain</h2>", "Not finished: 7 steps were done", "Nearest neighbours", ">mix.level</td>", "data:image/jpeg;base64"} {
 		require.Contains(t, string(text), want)
 	}
 	require.Equal(t, 8, strings.Count(string(text), "<svg"), "4 charts and a map of each run")

@@ -124,10 +124,15 @@ func doubts(e *rundir.Effect) (all []caveat) {
 		})
 	}
 	if e.Accepted.Share() > MostAccepted {
+		remedy := "Pass a higher --threshold to search and serve."
+		if len(all) > 0 { // it also rejects too many, so no other threshold would do
+			remedy = "Add training images, or fine-tune the model."
+			all[0].remedy = remedy
+		}
 		all = append(all, caveat{
 			code:   "threshold_accepts",
 			clause: `the threshold accepts most strangers among the test images, so do not rely on the answer "unknown"`,
-			remedy: "Pass a higher --threshold to search and serve.",
+			remedy: remedy,
 		})
 	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
 		all = append(all, caveat{
