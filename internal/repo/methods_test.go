@@ -48,5 +48,5 @@ func TestOneFunctionOfWorkerSelectsTheMethod(t *testing.T) {
 }
 
 func TestAModelIsOpenedInOnePlace(t *testing.T) {
-	assert.Equal(t, []string{"openModel", "openRun"}, callers(t, "internal/networks/trained", "Find", "FindCheckpoint"))
+	assert.Equal(t, []string{"find", "findRun"}, callers(t, "internal/networks/trained", "Find", "FindCheckpoint"))
 }
