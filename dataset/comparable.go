@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // notComparable begins the notes on a copy of a benchmark that differs from the published one.
-const notComparable = "scores are not comparable with published ones: "
+const notComparable = event.NotComparable
 
 // noteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored.
 func (s *Set) noteDifferences() {

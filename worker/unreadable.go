@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // A worker that cannot read its images leaves the run to those who can, and joins again when its images are back. The run
 // fails only if nobody is left, or comes within some seconds, who could read them.
-
-// noImages begins the reason for which such a worker leaves.
-const noImages = "it cannot read its images"
 
 // The pause before an absent worker looks at its images again doubles from the first to the last, as long as it comes back for nothing.
 const (
@@ -58,7 +55,8 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 	if err := m.trainer.out.handLogIn(ctx); err != nil {
 		m.log.Warn("the last lines of the step log may not be in the output folder", "error", err)
 	}
-	m.stepAside(ctx, fmt.Sprintf("%s on host %s: %v", noImages, m.cfg.Host, cause))
+	reason := fmt.Sprintf("it cannot read its images on host %s: %.400v", m.cfg.Host, cause) // so that the code fits in api.MaxReason
+	m.stepAside(ctx, event.Event{Code: event.NoImages, Text: reason}.Tagged())
 	looks := time.NewTicker(pause)
 	defer looks.Stop()
 	var nobody <-chan time.Time // has come for too long
@@ -73,7 +71,7 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 			case len(plan.Members) > 0:
 				nobody = nil
 				m.leaveOutput(plan)
-			case nobody == nil && strings.Contains(plan.Reason, noImages): // the last one left for the same reason
+			case nobody == nil && event.NoImages.In(plan.Reason): // the last one left for the same reason
 				nobody = time.After(m.cfg.patience.alone)
 			}
 			continue

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
@@ -335,7 +336,8 @@ func (m *member) leave(ctx context.Context, cause error) error {
 		err = out.handIn(ctx)
 	}
 	if err != nil {
-		m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "unsaved_step", out.step, "error", err) // launch reads the key
+		m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "unsaved_step", out.step, "error", err,
+			event.Unsaved.Attr(fmt.Sprint(out.step)))
 	}
 	return ErrStopped
 }

@@ -12,17 +12,17 @@ type Basis struct {
 	Frames int `json:"frames,omitempty"`
 }
 
-// part is a part of a basis: its name, its value, and what to do about two that differ.
-type part struct{ name, value, remedy string }
+// part is a part of a basis: its names in JSON and for people, its value, and what to do about two that differ.
+type part struct{ key, name, value, remedy string }
 
 // parts lists causes before their effects: another kind of processor also changes the engine, and the build's revisions depend on all
 // the others.
 func (b *Basis) parts() []part {
 	return []part{
-		{"data index", b.Data, "give all workers the same images"},
-		{"arithmetic", b.Arithmetic, "use processors of one kind"},
-		{"engine", b.Engine, "create the run with an engine.name, precision and isa that all workers have (see 'metrix doctor')"},
-		{"build", b.Build, "run one version of the program everywhere"},
+		{"data", "data index", b.Data, "give all workers the same images"},
+		{"arithmetic", "arithmetic", b.Arithmetic, "use processors of one kind"},
+		{"engine", "engine", b.Engine, "create the run with an engine.name, precision and isa that all workers have (see 'metrix doctor')"},
+		{"build", "build", b.Build, "run one version of the program everywhere"},
 	}
 }
 
@@ -46,8 +46,12 @@ func (b *Basis) Admit(worker string, run *Basis) *Error {
 	fixed := run.parts()
 	for i, p := range b.parts() {
 		if p.value != fixed[i].value {
-			return Errorf(CodeUnfit, "worker %s cannot take part: its %s is %s, the run's is %s; %s. "+
+			refusal := Errorf(CodeUnfit, "worker %s cannot take part: its %s is %s, the run's is %s; %s. "+
 				"To continue from the last checkpoint anyway, with a different result, give the run another name and the same output folder", worker, p.name, p.value, fixed[i].value, p.remedy)
+			refusal.Part = p.key
+			refusal.Got = p.value
+			refusal.Want = fixed[i].value
+			return refusal
 		}
 	}
 	return nil

@@ -1,6 +1,8 @@
 package api
 
-import "fmt"
+import (
+	"fmt"
+)
 
 // Code says what kind of refusal an Error is.
 type Code string
@@ -22,6 +24,12 @@ const (
 type Error struct {
 	Code    Code   `json:"code"`
 	Message string `json:"message"`
+
+	// With CodeUnfit, Part is the JSON name of the field of Basis that differs. Got is the worker's value, and Want the run's.
+	// Coordinators up to release 0.3.0 leave them out.
+	Part string `json:"part,omitempty"`
+	Got  string `json:"got,omitempty"`
+	Want string `json:"want,omitempty"`
 }
 
 // The sentinels a caller may branch on.

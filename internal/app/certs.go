@@ -31,7 +31,7 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
 		Example: `  metrix certs certs
   (cd certs/nats && nats-server --config DEPLOY/k8s/base/roles.conf)
   coordinator --id c0 --tls certs/coordinator --nats nats://HOST:4222
-  worker --tls certs/worker --nats nats://HOST:4222 --recipe recipes/icons.yaml --data DIR
+  worker --tls certs/worker --nats nats://HOST:4222 --recipe demo
   metrix status --tls certs/watcher --nats nats://HOST:4222
   metrix certs certs --kubernetes | kubectl apply -f -
   metrix certs certs --renew 2160h --kubernetes | kubectl apply -f -`,

@@ -33,7 +33,7 @@ validation images, the table has the test scores of all.
 
 Rows that were scored on the same queries as the first one show their difference from it, with a paired standard error
 that is clustered by class.`,
-		Example: "  metrix compare runs/icons runs/icons-2 --page icons.html",
+		Example: "  metrix compare runs/photos runs/photos-2 --page photos.html",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			runs, err := report.ReadAll(cmd.Context(), args)

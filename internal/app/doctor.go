@@ -31,7 +31,7 @@ func newDoctor() *cobra.Command {
 	var asJSON, trial, train bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Show the hardware and libraries of this machine, and which engine a recipe would use",
+		Short: "Show this machine's hardware and libraries, and which engine a recipe would use",
 		Long: `doctor examines the CPU, memory, GPUs and libraries of this machine and tries every engine. It loads
 the libraries of xla as training does, and runs one convolution with them. It says which engine a recipe with these
 settings would use here, and why it would not use a faster one.

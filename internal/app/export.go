@@ -24,7 +24,7 @@ func newExport() *cobra.Command {
 	var o exportOptions
 	cmd := &cobra.Command{
 		Use:   "export [CHECKPOINT] --out FILE|FOLDER",
-		Short: "Write the model of a checkpoint as ONNX, as safetensors, or for timm and transformers",
+		Short: "Write a model as ONNX, as safetensors, or for timm and transformers",
 		Long: `export writes a checkpoint's model for use in other programs.
 
 onnx         the whole model with head and L2 normalisation. The input is a batch of images (N x 3 x height x width,

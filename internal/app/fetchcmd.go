@@ -20,7 +20,7 @@ func newFetch() *cobra.Command {
 	pods := kube.Pods{Timeout: podTimeout}
 	cmd := &cobra.Command{
 		Use:   "fetch URL [FOLDER]",
-		Short: "Copy a run from object storage or a cluster's volume to this machine, with its report",
+		Short: "Copy a run from object storage or a cluster's volume, with its report",
 		Long: `fetch copies the output of a run from object storage to a folder of this machine, by default to runs/NAME, or to
 runs/NAME-2 and so on if that is taken. It writes report.html there. All other commands can then use the folder like that
 of a run of this machine, also 'metrix train --resume'.
@@ -31,9 +31,9 @@ Without an endpoint there, s3://metrix is the small object store of the Kubernet
 
 With --volume, a path on a PersistentVolumeClaim takes the place of URL. A temporary pod reads it, and a repeated
 command continues a copy that was interrupted.`,
-		Example: `  metrix fetch s3://BUCKET/runs/icons
+		Example: `  metrix fetch s3://BUCKET/runs/photos
   metrix fetch s3://BUCKET/sweep results/sweep
-  metrix fetch /runs/icons --volume runs:/runs --image IMAGE`,
+  metrix fetch /runs/photos --volume runs:/runs --image IMAGE`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
 			if !bucket.Is(args[0]) && !pods.Mounted(args[0]) {

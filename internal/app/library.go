@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -37,7 +38,7 @@ func (l Library) Train(ctx context.Context) (*rundir.Result, error) {
 	}
 	stoppable, cancel := context.WithCancel(ctx) // whose Done is never nil
 	defer cancel()
-	if err := o.train(context.WithoutCancel(ctx), stoppable.Done(), nil, &printer{out: cmp.Or(l.Log, io.Discard)}); err != nil {
+	if err := o.train(context.WithoutCancel(ctx), stoppable.Done(), nil, &printer{out: cmp.Or(l.Log, io.Discard), notes: new(event.Notes)}); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	return rundir.FetchResult(context.WithoutCancel(ctx), l.Out)

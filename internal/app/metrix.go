@@ -13,21 +13,27 @@ func NewMetrix() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "metrix",
 		Short: "Distributed deep metric learning: train, evaluate and export embedding models",
-		Long: `metrix is distributed, fault-tolerant deep metric learning, with the Metrix mixup losses ("It Takes Two to Tango:
-Mixup for Deep Metric Learning", ICLR 2022). Training is bitwise reproducible: the result depends only on the recipe
-and seed, for any number of workers, and across crashes and resumes.
+		Long: `metrix trains image embedding models: distributed, fault-tolerant deep metric learning with the
+Metrix mixup losses (ICLR 2022). Training is bitwise reproducible for any number of workers.
 
-Start with a folder of images:
+Start with a folder of images that has a subfolder for each class:
 
-  metrix embed facebook/dinov2-small photos --out photos.npy    # embed with a pretrained model
-  metrix serve facebook/dinov2-small --index photos.npy         # search by image in a browser
-  metrix train photos                                           # fine-tune on your classes`,
+  metrix train photos                                # train a head on a frozen pretrained backbone
+  metrix embed runs/photos photos --out photos.npy   # index the images
+  metrix serve runs/photos --index photos.npy        # search by image in a browser
+
+Without images, 'metrix train demo' generates some.`,
 		Version:           cli.Version(),
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
-	root.AddCommand(newTrain(), newSweep(), newCompare(), newEval(), newExport(), newEmbed(), newSearch(), newServe(), newAudit(),
-		newData(), newJob(), newFetch(), newStatus(), newRuns(), newCoordinators(), newCerts(), newDoctor(), NewWorker())
-	root.AddCommand(&cobra.Command{
+	addGroups(root, []commandGroup{
+		{"Train", []*cobra.Command{newTrain(), newSweep(), newStatus()}},
+		{"Evaluate", []*cobra.Command{newEval(), newCompare()}},
+		{"Use a model", []*cobra.Command{newEmbed(), newSearch(), newServe(), newExport()}},
+		{"Prepare data", []*cobra.Command{newData(), newAudit()}},
+		{"Run on a cluster", []*cobra.Command{newJob(), newFetch(), NewWorker(), newRuns(), newCoordinators(), newCerts()}},
+	})
+	root.AddCommand(newDoctor(), &cobra.Command{
 		Use: "version", Short: "Print the version of this program", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "metrix", cli.Version()) },
 	})

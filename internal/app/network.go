@@ -124,4 +124,4 @@ func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, fi
 }
 
 // checkpointUsage says what --checkpoint takes.
-const checkpointUsage = "folder of a run (its best checkpoint is used), folder of checkpoints (the newest is used), one checkpoint, or a pretrained model such as facebook/dinov2-small"
+const checkpointUsage = "folder of a run (its refit is used, or else its best checkpoint), folder of checkpoints (the newest is used), one checkpoint, or a pretrained model such as facebook/dinov2-small"

@@ -5,55 +5,118 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/console"
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // printer writes messages and progress: to standard output, or to standard error where that is kept for
 // one JSON object.
 type printer struct {
-	out      io.Writer
-	terminal bool          // progress is drawn in place
-	pause    time.Duration // otherwise the least time between two lines of progress, if that is more than lineInterval
-	program  string        // the name of a program that extends metrix, or empty
+	out     io.Writer
+	console *console.Console // nil unless out is a terminal, where progress is drawn in place
+	pause   time.Duration    // otherwise the least time between two lines of progress, if that is more than lineInterval
+	program string           // the name of a program that extends metrix, or empty
+
+	brief  bool         // the terminal gets only warnings and events with a topic
+	tagged bool         // lines end with their codes, for metrix job
+	notes  *event.Notes // for the report; may be nil
+	told   sync.Map     // the texts that a brief printer has shown
 }
 
 func newPrinter(cmd *cobra.Command, jsonOnly bool) *printer {
-	p := &printer{out: cmd.OutOrStdout(), program: cmd.Root().Annotations[cobra.CommandDisplayNameAnnotation]}
+	out := cmd.OutOrStdout()
 	if jsonOnly {
-		p.out = cmd.ErrOrStderr()
+		out = cmd.ErrOrStderr()
 	}
-	if f, ok := usertext.Raw(p.out).(*os.File); ok {
-		p.terminal = term.IsTerminal(int(f.Fd()))
-	}
+	p := printerTo(out)
+	p.program = cmd.Root().Annotations[cobra.CommandDisplayNameAnnotation]
 	return p
 }
 
-func (p *printer) line(format string, args ...any) { fmt.Fprintf(p.out, format+"\n", args...) }
+func printerTo(out io.Writer) *printer {
+	if screen := console.Open(out); screen != nil {
+		return &printer{out: screen, console: screen}
+	}
+	return &printer{out: out}
+}
 
-// Line and Progress implement local.Screen.
+// line writes a detail.
+func (p *printer) line(format string, args ...any) {
+	if !p.brief {
+		fmt.Fprintf(p.out, format+"\n", args...)
+	}
+}
+
+// field writes a named value, also briefly.
+func (p *printer) field(name, value string) {
+	p.Tell(event.Event{Topic: name, Prefix: fmt.Sprintf("%-12s", name), Text: value})
+}
+
+// Line, Tell and Progress implement local.Screen.
 func (p *printer) Line(format string, args ...any) { p.line(format, args...) }
 
-func (p *printer) Progress() (_ launch.Screen, end func()) {
-	b := p.progress()
-	return b, b.close
+func (p *printer) Tell(e event.Event) {
+	p.notes.Add(e)
+	switch {
+	case p.brief:
+		p.tellBriefly(e)
+	case p.tagged:
+		if e.Kind != event.Detail {
+			e.Code = cmp.Or(e.Code, event.SetupNote)
+		}
+		p.line("%s", e.Tagged())
+	default:
+		p.line("%s", e.Line())
+	}
+}
+
+func (p *printer) Progress() (_ launch.Screen, end func()) { return p.progress(), p.clear }
+
+// tellBriefly shows an event once, although the twin, the refit and the summary may repeat it.
+func (p *printer) tellBriefly(e event.Event) {
+	_, again := p.told.LoadOrStore(usertext.Sentence(e.Text), true)
+	switch {
+	case again:
+	case e.Kind == event.Warning:
+		p.console.Paragraph(console.Warning, "warning", e.Sentence())
+	case e.Topic != "":
+		p.console.Paragraph(console.Plain, e.Topic, e.Text)
+	}
+}
+
+// live sets the live line of a terminal, and clear removes it.
+func (p *printer) live(s progress.Status, figures ...string) {
+	if p.console != nil {
+		p.console.Live(s, figures...)
+	}
+}
+
+func (p *printer) clear() {
+	if p.console != nil {
+		p.console.Clear()
+	}
 }
 
 // next names the command that most people want after this one.
-func (p *printer) next(args ...string) {
-	for i, arg := range args {
-		args[i] = quote(arg)
+func (p *printer) next(args ...string) { p.field("next", p.command(args...)) }
+
+// command writes a call of this program as a shell takes it.
+func (p *printer) command(args ...string) string {
+	text := cmp.Or(p.program, "metrix")
+	for _, arg := range args {
+		text += " " + quote(arg)
 	}
-	p.line("next        %s %s", cmp.Or(p.program, "metrix"), strings.Join(args, " "))
+	return text
 }
 
 // quote writes an argument as a shell takes it.

@@ -37,8 +37,8 @@ worker with the same recipe and output folder resumes from them.
 The coordinators keep 256 runs. Beyond that they evict the run that ended first, or else the one that has been idle
 longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 		Example: `  metrix runs --nats nats://nats.metrix:4222
-  metrix runs remove icons icons-2 --nats nats://nats.metrix:4222
-  kubectl -n metrix exec coordinator-0 -- metrix runs remove icons`,
+  metrix runs remove photos photos-2 --nats nats://nats.metrix:4222
+  kubectl -n metrix exec coordinator-0 -- metrix runs remove photos`,
 		Args: cobra.NoArgs,
 	}
 	f := cmd.PersistentFlags()

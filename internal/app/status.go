@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/progress/stage"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -22,7 +25,7 @@ func newStatus() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status [OUT]",
-		Short: "Show the coordinators and the runs they know: members, generation, shards, step, loss, images/s",
+		Short: "Show the stage, progress and workers of active runs",
 		Long: `status asks the coordinators that use the NATS server at --nats, or those of the run that is active in the output
 folder OUT.`,
 		Example: "  metrix status runs/demo\n  metrix status --nats nats://nats.metrix:4222",
@@ -46,7 +49,7 @@ folder OUT.`,
 		}
 		s, err := g.with(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
 		if err != nil && writer != nil {
-			return fmt.Errorf("%s is claimed by %s, which does not answer here; unless it was killed, repeat the command on that host", args[0], writer)
+			return event.LeaderUnreachable.Mark(fmt.Errorf("%s is claimed by %s, which does not answer here; unless it was killed, repeat the command on that host", args[0], writer))
 		} else if err != nil && len(args) == 1 {
 			return fmt.Errorf("the run in %s does not answer; if it was killed, metrix train with --resume continues it", args[0])
 		}
@@ -68,11 +71,10 @@ func printStatus(out io.Writer, s api.Status) error {
 	}
 	for _, r := range s.Runs {
 		fmt.Fprintf(out, "\nrun %s: %s since %s, generation %d (%s)\n", r.Run, r.Phase, r.Since.Format(time.DateTime), r.Generation, r.Reason)
-		fmt.Fprintf(out, "  step %d", r.Step)
-		if r.Phase == api.Running {
-			fmt.Fprintf(out, ", loss %.4f, %.0f images/s", float64(r.Loss), r.ImagesPerSecond)
+		if now := stage.Of(&r); now.Stage != "" {
+			fmt.Fprintln(out, strings.TrimSuffix(fmt.Sprintf("  %s: %v", now.Stage, now), ": "))
 		}
-		fmt.Fprintln(out)
+		fmt.Fprintln(out, strings.Join(append([]string{fmt.Sprint("  step ", r.Step)}, stepFigures(&r)...), ", "))
 		if r.Best != nil {
 			fmt.Fprintf(out, "  best Recall@1 %.2f%% at step %d%s\n", 100*r.Best.RecallAt1, r.Best.Step, onImages(r.Best))
 		}

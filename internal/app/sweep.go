@@ -34,7 +34,7 @@ func newSweep() *cobra.Command {
 	o := sweepOptions{Grid: sweep.Grid{Seeds: 3, Parallel: 1, TryGPU: tryGPU}}
 	cmd := &cobra.Command{
 		Use:   "sweep RECIPES...",
-		Short: "Run a grid search over recipes, hyperparameters and seeds, and write a table of results",
+		Short: "Run a grid search over recipes, hyperparameters and seeds",
 		Long: `sweep runs a hyperparameter grid search: every recipe with every combination of the --grid values and the seeds
 1 to N. Each run has its own folder below --out, and --parallel trains several at once. After each run, it updates a table with
 the mean and standard deviation over seeds: table.md, table.json, table.svg and table.png.
@@ -47,10 +47,10 @@ finished runs are skipped, and other data is refused. If a run fails, the table 
 and the exit code is 1.
 
 Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. If a task is lost, another resumes its run.`,
-		Example: `  metrix sweep recipes/icons.yaml --data DIR --seeds 3 --grid mix.level=none,embed
+		Example: `  metrix sweep finetune --data photos --seeds 3 --grid mix.level=none,embed
   metrix sweep paper/sop --data SOP --parallel 8 --out runs/sop
   srun metrix sweep paper/sop --data SOP --out runs/sop
-  metrix sweep recipes/icons.yaml --data DIR --grid mix.weight=0.2,0.4 --grid mix.alpha=1,2`,
+  metrix sweep demo --grid mix.weight=0.2,0.4 --grid mix.alpha=1,2`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.sweep(cmd, args) },
 	}

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 
@@ -13,10 +14,14 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/local"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // trainOptions are the flags of metrix train.
@@ -28,6 +33,7 @@ type trainOptions struct {
 	address string
 	dryRun  bool
 	json    bool
+	verbose bool
 	inPod   bool
 }
 
@@ -53,19 +59,17 @@ run from the weights with --from.
 Under srun, mpirun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
 Without a launcher, start the command on each machine with --tasks N (docs/guides/cluster.md). SIGUSR1 writes a checkpoint.
 
-It prints the URL of a live dashboard with curves, workers and sample neighbours.
+A terminal shows the progress, the warnings, the result and the URL of a dashboard. --verbose adds all details.
 'metrix help recipe' explains the keys of recipes.`,
 		Example: `  metrix train photos
   metrix train photos --protocol known
   metrix train photos --pattern '^(.+)_\d+\.jpg$'
   metrix train photos --from runs/photos
+  metrix train photos --from runs/photos --set optimizer.lr=1e-4 --out runs/tuned
+  metrix train photos --out runs/photos --resume
+  metrix train photos --workers 4 --dry-run
   metrix train demo
-  srun metrix train demo --out runs/demo
-  metrix train recipes/icons.yaml --data DIR --workers 2 --out runs/icons
-  metrix train recipes/icons.yaml --data DIR --set optimizer.lr=1e-4 --set mix.level=none
-  metrix train recipes/icons.yaml --data DIR --out runs/icons --resume
-  metrix train recipes/icons.yaml --data DIR --from runs/icons --set optimizer.lr=1e-4 --out runs/icons-b
-  metrix train recipes/icons.yaml --data DIR --workers 4 --dry-run`,
+  srun metrix train demo --out runs/demo`,
 		Args: oneRecipe,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.launched(cmd, args[0]) },
 	}
@@ -82,6 +86,7 @@ It prints the URL of a live dashboard with curves, workers and sample neighbours
 	f.BoolVar(&o.dryRun, "dry-run", false, "print what the run would train and need, without training")
 	f.BoolVar(&o.Explain, "explain", false, "with --dry-run, also print every key of the recipe and where its value came from")
 	f.BoolVar(&o.json, "json", false, "print one JSON object at the end, and progress on standard error only")
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "print all details on a terminal, as when the output is piped")
 	f.IntVar(&o.Restarts, "max-restarts", 3, "maximum number of worker restarts")
 	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun, mpirun or torchrun, or 1)", cli.Positive(&o.tasks))
 	f.StringVar(&o.address, "address", "", rendezvous.AddressUsage)
@@ -101,9 +106,13 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 		o.Purpose = job.DryRun
 	}
 	defer o.Datasets.Close()
-	preparing, cancel := cli.Until((&counter{say: say}).watch(ctx), stop)
+	if say.console != nil || say.tagged {
+		o.Fetching = &download{counter: counter{say: say}}
+	}
+	o.Notes = say.notes
+	preparing, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	j, err := job.Prepare(preparing, o.Request)
+	j, err := o.prepare(preparing, say)
 	if err != nil && preparing.Err() != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
@@ -114,7 +123,9 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 		return cli.Usage(j.Earlier.Changes.Refusal(j.Data, j.Stored.Address(j.Out), job.AnotherName))
 	}
 	machine := job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil}
-	advice, expected := j.Advice(preparing, machine), j.Duration(preparing, machine)
+	measuring, end := say.stage(preparing, estimating)
+	advice, expected := j.Advice(measuring, machine), j.Duration(measuring, machine)
+	end()
 	if plan := *j.Needs; o.dryRun {
 		plan.Time = expected
 		if plan.Advice = slices.Concat(plan.Advice, advice); o.json {
@@ -123,10 +134,10 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 		return errors.Join(plan.Print(out), cli.Usage(j.Fault))
 	}
 	if expected != nil {
-		say.line("time        %v", expected)
+		say.field("time", expected.String())
 	}
 	for _, note := range advice {
-		say.line("Note: %s", note)
+		say.Tell(event.Advice(note))
 	}
 	o.Told = advice
 	if stop == nil {
@@ -137,7 +148,13 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 	if o.Board = new(watch.Board); !o.InProcess {
 		defer openPage(o.Board, say)()
 	}
+	for _, e := range say.notes.Warnings() {
+		o.Board.Warn(usertext.Capital(e.Sentence()))
+	}
 	runs, err := o.Execute(ctx, stop, j, say)
+	if len(runs) > 0 {
+		defer o.Board.Finish(rundir.ReportFile(runs[len(runs)-1].Out))
+	}
 	if o.inPod && errors.Is(err, launch.ErrFailed) { // so the Job does not try again
 		err = cli.Usage(err)
 	}
@@ -145,6 +162,26 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 		out = nil
 	}
 	return say.conclude(context.WithoutCancel(ctx), j, runs, err, out)
+}
+
+// prepare is job.Prepare. A brief printer shows the data and the model before the warnings about them.
+func (o trainOptions) prepare(ctx context.Context, say *printer) (*job.Job, error) {
+	var held []event.Event
+	o.Tell = say.Tell
+	if say.brief {
+		o.Tell = func(e event.Event) { held = append(held, e) }
+	}
+	ctx, end := say.stage(ctx, progress.ReadingData)
+	j, err := job.Prepare(ctx, o.Request)
+	end()
+	if err == nil {
+		j.Tell = say.Tell
+		say.introduce(j)
+	}
+	for _, e := range held {
+		say.Tell(e)
+	}
+	return j, err
 }
 
 // pageAddress is where the live page of the first metrix train of a machine is; others take a free port.
@@ -159,9 +196,9 @@ func openPage(board *watch.Board, say *printer) (close func()) {
 		server, err = telemetry.Listen("127.0.0.1:0", page)
 	}
 	if err != nil {
-		say.line("The dashboard cannot start: %v", err)
+		say.Tell(event.About("dashboard", fmt.Sprint("The dashboard cannot start: ", err)))
 		return func() {}
 	}
-	say.line("live page   http://%s%s", server.Addr, path)
+	say.Tell(event.Event{Topic: "dashboard", Prefix: "live page   ", Text: fmt.Sprintf("http://%s%s", server.Addr, path)})
 	return func() { _ = server.Close() } // it ends with the process anyway
 }

@@ -9,9 +9,13 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -23,14 +27,17 @@ type trainReport struct {
 	// WithoutMixing is the result of the twin run that a recipe with compare asks for.
 	WithoutMixing *rundir.Result `json:"without_mixing,omitempty"`
 	Report        string         `json:"report"`
+	Summary       *summary.Run   `json:"summary"`
 }
 
 // conclude writes the report of the runs that Execute has returned with the error ended, and prints their tables, or JSON to object if
 // that is not nil.
 func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, ended error, object io.Writer) error {
-	if len(trials) == 0 || ended != nil && !errors.Is(ended, cli.ErrInterrupted) {
+	if len(trials) == 0 {
 		return ended
 	}
+	p.live(progress.Status{Stage: progress.Writing, What: "the report"})
+	defer p.clear()
 	var folders []string
 	for _, t := range trials {
 		if folders = append(folders, t.Out); t.Result == nil {
@@ -38,16 +45,22 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 		}
 	}
 	own := trials[len(trials)-1]
+	if ended != nil && !errors.Is(ended, cli.ErrInterrupted) {
+		p.reportFailure(ctx, j, own, folders, ended)
+		return ended
+	}
 	page, _, err := report.WriteOwn(ctx, own.Out, folders)
 	if ended != nil {
 		if err == nil { // otherwise it has not done a step
-			p.line("report      %s", j.Stored.Address(page))
+			p.field("report", j.Stored.Address(page))
 		}
 		return ended
 	}
 	if page = j.Stored.Address(page); err != nil {
 		page = ""
-		p.line("Note: the report could not be written: %v", err)
+		e := event.Advice(fmt.Sprint("the report could not be written: ", err))
+		e.Remedy = "Repeat the command with --resume to write it."
+		p.Tell(e)
 	}
 	runs, err := report.ReadOwn(ctx, folders)
 	if err != nil {
@@ -55,25 +68,43 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 	}
 	if earlier := j.Earlier.Result; earlier != nil && earlier.Steps == own.Result.Steps {
 		text := j.Earlier.NothingTrained(j.Stored.Address(own.Out))
-		p.line("\n%s", text)
+		p.Tell(event.Event{Topic: "resume", Prefix: "\n", Text: text})
 		cli.Announce("warning", text)
 	}
+	if p.brief {
+		p.outcome(ctx, j, own, report.Summarize(runs), page)
+	}
 	if object != nil {
-		out := trainReport{Result: own.Result, Recipe: own.Recipe.Hash(), Report: page}
+		out := trainReport{Result: own.Result, Recipe: own.Recipe.Hash(), Report: page, Summary: report.Summarize(runs)}
 		if len(trials) > 1 {
 			out.WithoutMixing = trials[0].Result
 		}
 		p.tested(own.Result)
+		p.clear()
 		return printJSON(object, out)
+	}
+	if p.brief {
+		return nil
 	}
 	if err := p.summary(own, j.Outline(), runs); err != nil {
 		return err
 	}
 	if page != "" {
-		p.line("report      %s", page)
+		p.field("report", page)
 	}
 	p.advise(ctx, own, j)
 	return nil
+}
+
+// reportFailure writes the report of a run that has failed. It leaves a folder alone that another run has taken.
+func (p *printer) reportFailure(ctx context.Context, j *job.Job, own job.Run, folders []string, failure error) {
+	if errors.As(failure, new(*claim.Taken)) {
+		return
+	}
+	page, err := report.WriteFailed(ctx, own.Out, folders, failure)
+	if err == nil { // the failure itself matters more
+		p.field("report", j.Stored.Address(page))
+	}
 }
 
 // summary prints the scores and the models of a run that has ended.
@@ -106,7 +137,7 @@ func (p *printer) summary(own job.Run, plan job.Outline, runs []report.Ran) (err
 // tested prints what the test scores are of, and what limits them.
 func (p *printer) tested(r *rundir.Result) {
 	t := r.Tested
-	if t == nil {
+	if t == nil || p.brief {
 		return
 	}
 	p.line("\nTested: %s.", t.Description)
@@ -181,7 +212,7 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f. The last step tried within-class whitening, which did not help.", best.Step, 100*best.RecallAt1())
 	case best.Step != final.Step:
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f and a MAP@R of %.1f.", best.Step, 100*best.RecallAt1(), 100*best.Metrics.MAPAtR)
-		if mixingMayHelp(own.Recipe, best.RecallAt1()-final.Compared().RecallAt1()) {
+		if (summary.Source{Recipe: own.Recipe, Result: own.Result}).MixupMayHelp() {
 			p.line("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
 	}
@@ -208,14 +239,6 @@ func improves(e, other *rundir.Evaluation) bool {
 		return rundir.ScoresOf(e.Compared()).Merit(false, rundir.Jobs{}, false)
 	}
 	return merit(e) > merit(other)
-}
-
-// mixingMayHelp says whether a head that was trained without mixing lost so much Recall@1 while training went on that it should:
-// where the recall of heads falls mixing helps, and where it rises it costs points.
-func mixingMayHelp(r *recipe.Recipe, fell float64) bool {
-	mixed := *r
-	mixed.Mix.Level = "embed"
-	return fell >= 0.01 && r.KeepsFeatures() && r.Mix.Level == "none" && mixed.Validate() == nil
 }
 
 // advise names what one would do with the network now.

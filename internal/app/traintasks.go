@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
@@ -24,11 +25,12 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
+	say, aside := o.printers(cmd)
 	if o.InJob = tasks.Launcher != "" || tasks.Requeues; o.InJob && !o.dryRun {
 		o.GPUs, o.GPUsPerWorker = tasks.Found(engines.Visible()), o.devices.GPUs()
 	}
 	if o.Cores = tasks.Cores(runtime.GOMAXPROCS(0)); tasks.Confined() && tasks.LocalRank == 0 {
-		warn(cmd, fmt.Sprintf("Note: mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores))
+		aside.Tell(event.Advice(fmt.Sprintf("mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores)))
 	}
 	o.File, o.Repeated = arg, tasks.Requeues && o.Out != ""
 	if o.Volatile = o.Repeated; o.devices != 0 {
@@ -36,12 +38,12 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	}
 	switch {
 	case tasks.Idle > 0:
-		warn(cmd, fmt.Sprintf("Note: the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1))
+		aside.Tell(event.Advice(fmt.Sprintf("the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1)))
 	case o.dryRun && tasks.Rank > 0:
 		return nil
 	case tasks.Size > 1, tasks.Elastic && !bucket.Is(o.Out), tasks.Launcher != "" && o.Out != "" && !bucket.Is(o.Out) && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers):
 		if !o.dryRun {
-			return o.asTask(cmd, tasks)
+			return o.asTask(cmd, tasks, say, aside)
 		}
 		o.Planned.Tasks, o.Planned.Workers = tasks.Size, o.workersOf(tasks)
 		o.Workers = 0 // as in asTask
@@ -49,7 +51,20 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	if o.dryRun && o.devices != 0 {
 		o.Planned.GPUs = o.devices.GPUs()
 	}
-	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), newPrinter(cmd, o.json))
+	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), say)
+}
+
+// printers returns the printer of the run, and one for what this task says beside it. That goes to standard error, unless there is a
+// live line to keep intact.
+func (o *trainOptions) printers(cmd *cobra.Command) (say, aside *printer) {
+	say = newPrinter(cmd, o.json)
+	say.tagged = o.inPod
+	say.brief = say.console != nil && !o.verbose && !o.dryRun && !o.inPod
+	say.notes = new(event.Notes)
+	if say.console != nil {
+		return say, say
+	}
+	return say, &printer{out: cmd.ErrOrStderr(), tagged: o.inPod, notes: say.notes}
 }
 
 // detect finds out of which job this process is a task.
@@ -65,19 +80,19 @@ func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
 }
 
 // asTask takes part in a job of several tasks.
-func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job) error {
+func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, say, aside *printer) error {
 	switch {
 	case o.Out == "" || bucket.Is(o.Out):
 		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share, or train alone with --tasks 1", tasks.Size))
 	case o.NATS != "":
 		return cli.Usage(errors.New("the tasks of a job start their own NATS server: leave out --nats, or use metrix worker with yours"))
 	}
-	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: func(text string) { warn(cmd, text) }}
+	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Tell}
 	o.Workers = 0 // they are not the recipe's
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
 		own := *o
 		own.Cluster = c
-		return own.train(ctx, stop, cmd.OutOrStdout(), newPrinter(cmd, o.json))
+		return own.train(ctx, stop, cmd.OutOrStdout(), say)
 	}
 	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) { return job.Agree(ctx, o.Request, r) }
 	ctx, stop, release := cli.Interrupts(cmd.Context())

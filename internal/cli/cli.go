@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/metrixml/metrix/internal/console"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -44,9 +46,20 @@ func Main(cmd *cobra.Command) int {
 	err := cmd.ExecuteContext(context.Background())
 	code := ExitCode(err)
 	if code != ExitOK && code != ExitInterrupted && !Announce("error", usererror.Sentence(err)) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", cmd.Name(), usererror.Sentence(err))
+		printError(cmd, event.OfError(err))
 	}
 	return code
+}
+
+// printError writes an error for a person at a terminal, or else with its code, for the process that reads the output.
+func printError(cmd *cobra.Command, e event.Event) {
+	screen := console.Open(cmd.ErrOrStderr())
+	if screen == nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", cmd.Name(), e.Tagged())
+		return
+	}
+	screen.Blank()
+	screen.Paragraph(console.Failure, "error", e.Text)
 }
 
 // Prepare makes errors ours to print, and wrong flags and arguments usage errors that say where to look. No name that

@@ -56,8 +56,8 @@ func cuBLASHazard(m *probe.Machine) string {
 	if version := 100*major + minor; i < 0 || version < 1208 || version >= 1302 {
 		return ""
 	}
-	return fmt.Sprintf("%s: cuBLAS %s has a known fault on the %s. Install metrix's packages for CUDA 13, which need driver 580: "+
-		"make install-gpu CUDA=13, the wheel's extra [cuda13], or make images IMAGES=worker-gpu CUDA=13", Corrupting, m.CuBLAS.Version, m.Devices[i].Name)
+	return fmt.Sprintf("results can be silently corrupted: cuBLAS %s has a known fault on the %s. Install metrix's packages for CUDA 13, which need driver 580: "+
+		"make install-gpu CUDA=13, the wheel's extra [cuda13], or make images IMAGES=worker-gpu CUDA=13", m.CuBLAS.Version, m.Devices[i].Name)
 }
 
 // hasTensorMemory reports whether a GPU is a Blackwell with the memory that cuBLAS 12.8 to 13.1 free twice. The RTX cards have none.

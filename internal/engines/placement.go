@@ -13,16 +13,13 @@ import (
 	"github.com/metrixml/metrix/engine/cuda"
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The sentences of a Placement begin with these words, by which a supervisor finds them in the log of its worker.
-const (
-	Computing  = "computing on "
-	NoGPU      = "no GPU is used"
-	Corrupting = "results can be silently corrupted"
-)
+// NoGPU begins the sentence of Placement.Unused.
+const NoGPU = "no GPU is used"
 
 // Placement says where an engine computes.
 type Placement struct {
@@ -74,14 +71,14 @@ func GPUsText(numbers []int) string {
 }
 
 func (p Placement) String() string {
-	return fmt.Sprintf("%s%s with %s in %s", Computing, p.Device(), p.Engine, p.Precision)
+	return fmt.Sprintf("computing on %s with %s in %s", p.Device(), p.Engine, p.Precision)
 }
 
 // Log writes both sentences to the log of a worker.
 func (p Placement) Log(log *slog.Logger) {
-	log.Info(p.String())
+	log.Info(p.String(), event.Device.Attr(""))
 	if note := p.Note(); note != "" {
-		log.Warn(note)
+		log.Warn(note, event.GPUProblem.Attr(""))
 	}
 }
 

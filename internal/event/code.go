@@ -39,6 +39,10 @@ const (
 	Incident    Code = "incident"
 )
 
+// NotComparable begins the notes on a copy of a benchmark that differs from the published one. Results store such notes as plain
+// text, so these words are their code.
+const NotComparable = "scores are not comparable with published ones: "
+
 // Tagged returns the event's line, with its code at the end if it has one.
 func (e Event) Tagged() string {
 	switch {

@@ -24,7 +24,7 @@ type Event struct {
 	Code    Code   `json:"code,omitempty"`
 	Subject string `json:"subject,omitempty"` // the value that goes with Code
 	Text    string `json:"text"`
-	Remedy  string `json:"remedy,omitempty"`  // what to do, unless Text says it
+	Remedy  string `json:"remedy,omitempty"`  // what to do, unless Text says it; for the terminal and the report
 	Lasting bool   `json:"lasting,omitempty"` // it holds after a resume, which does not tell it again
 
 	Prefix string `json:"-"` // of its line in the detailed output
@@ -40,6 +40,11 @@ func Advice(text string) Event { return Event{Kind: Warning, Prefix: "Note: ", T
 // Warn returns a warning.
 func Warn(text string) Event { return Event{Kind: Warning, Prefix: "Warning: ", Text: text} }
 
+// Mishap returns a remark about a failure from which the run recovers by itself. A terminal shows it, too.
+func Mishap(text string) Event {
+	return Event{Kind: Remark, Code: Incident, Topic: "recovery", Text: text, Lasting: true}
+}
+
 // About returns a detail that a terminal shows, too.
 func About(topic, text string) Event { return Event{Topic: topic, Text: text} }
 
@@ -51,5 +56,5 @@ func (e Event) Sentence() string {
 	return strings.TrimSuffix(e.Text, ".") + ". " + e.Remedy
 }
 
-// Line is the event in the detailed output.
-func (e Event) Line() string { return e.Prefix + e.Sentence() }
+// Line is the event in the detailed output, on which scripts rely.
+func (e Event) Line() string { return e.Prefix + e.Text }

@@ -44,6 +44,16 @@ func (n *Notes) Add(e Event) {
 	n.save()
 }
 
+// Warnings returns those so far.
+func (n *Notes) Warnings() []Event {
+	if n == nil {
+		return nil
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(n.all), func(e Event) bool { return e.Kind != Warning })
+}
+
 // KeepIn saves the notes in an output folder from now on. Of those that are there, the lasting ones stay.
 func (n *Notes) KeepIn(folder string) {
 	if n == nil {

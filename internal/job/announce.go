@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -20,7 +21,7 @@ import (
 // announce checks the initial model, and says what the job will do. Of a dry run, Needs says that.
 func (p *preparation) announce(context.Context) error {
 	if p.Purpose == Work || p.Purpose == Submit {
-		p.each("Warning:", p.highTrunkRate()...)
+		p.tell(event.Warn(""), p.highTrunkRate()...)
 		return nil
 	}
 	r, plan, repeated := p.Recipe, p.Split, ""
@@ -49,13 +50,14 @@ func (p *preparation) announce(context.Context) error {
 	}
 	p.each("grouped    ", plan.Grouped...)
 	p.each("stages     ", strings.Join(split.Stages(r, plan), ", "))
-	p.each("Note:", append(plan.Notes(), p.Images.Faint(), plan.ChangesSinceParent())...)
+	p.tellOfData()
 	if !r.Searches() {
 		p.each("schedule   ", p.Needs.Schedule())
-		p.each("Note:", p.Needs.AboutClassSizes(r, p.Images.Train)...)
+		p.advise("", p.Needs.AboutClassSizes(r, p.Images.Train)...)
 	}
-	p.each("Warning:", append(p.Needs.FewSteps(r), p.highTrunkRate()...)...)
-	p.each("Note:", append([]string{repeated}, r.Advice()...)...)
+	p.tell(event.Warn(""), append(p.Needs.FewSteps(r), p.highTrunkRate()...)...)
+	p.advise("Lower batch.images.", repeated)
+	p.advise("", r.Advice()...)
 	if p.Resume || r.Model.Pretrained == "" {
 		return nil
 	}
@@ -67,8 +69,10 @@ func (p *preparation) announce(context.Context) error {
 			kept = "; the proxies are kept"
 		}
 		p.Say("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
-		p.each("Note:", seenByParent(r, plan, start, head)...)
-		p.each("Note:", p.seenByExport(begun.From.Manifest))
+		leak := event.Advice("")
+		leak.Remedy = "Score images that it has not seen, with `metrix eval RUN IMAGES`."
+		leak.Lasting = true
+		p.tell(leak, append(seenByParent(r, plan, start, head), p.seenByExport(begun.From.Manifest))...)
 	}
 	if errors.Is(err, hub.ErrAway) { // a Job may try again
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 )
@@ -58,7 +59,7 @@ func CheckFinished(ctx context.Context, q Request, out string) (err error) {
 	if !earlier.Changes.None() {
 		return p.blame(earlier.Changes.Refusal(p.Data, out, AnotherName))
 	}
-	p.each("Note:", earlier.Note)
+	p.tell(event.Note(""), earlier.Note)
 	return nil
 }
 
@@ -79,7 +80,7 @@ func (p *preparation) recall(ctx context.Context) error {
 		return p.blame(earlier.Changes.Refusal(p.Data, p.Stored.Address(p.Out), split.RestoreOrRestart))
 	}
 	p.Earlier = earlier
-	p.each("Note:", earlier.Note)
+	p.tell(event.Note(""), earlier.Note)
 	return nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
@@ -67,7 +68,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 		return fmt.Errorf("%s is the folder of a run; repeat its command with --resume to continue it, or begin another with `metrix train IMAGES --from %s`",
 			path, usertext.Quote(path))
 	case builtIn:
-		p.Say("Training on the images in %s. %s is the recipe of that name.", path, file)
+		p.tell(event.About("data", ""), fmt.Sprintf("Training on the images in %s. %s is the recipe of that name.", path, file))
 	}
 	p.Data, p.File, p.Set = path, allLayers, append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...)
 	if p.From != "" {

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/networks/hub"
@@ -53,6 +54,7 @@ type Request struct {
 	Datasets *split.Opener                          // has the images until the caller closes it
 	Fetching hub.Progress                           // may be nil
 	Say      func(format string, args ...any)       // takes lines for people; may be nil
+	Tell     func(event.Event)                      // takes warnings and remarks; if nil, Say gets their lines
 }
 
 // Planned is the hardware that the flags of a dry run describe.
@@ -137,7 +139,7 @@ func (p *preparation) source(r *recipe.Recipe) split.Source {
 		}
 		return parent.Record, err
 	}
-	return split.Source{Data: cmp.Or(p.Data, r.Data.Path), Parent: record, Note: func(text string) { p.Say("Note: %s", text) }}
+	return split.Source{Data: cmp.Or(p.Data, r.Data.Path), Parent: record, Note: func(text string) { p.advise("Start a new run to use them.", text) }}
 }
 
 // split decides the split of all runs of the job. Once one of them has begun, that is its stored split.
@@ -218,6 +220,15 @@ func (p *preparation) estimate(ctx context.Context) error {
 			p.Needs.Steps, p.Stored.Address(p.Out), path)
 	}
 	return usererror.Mark(err)
+}
+
+// ImageSize is that of the model's input, in pixels.
+func (j *Job) ImageSize() string {
+	d := j.Recipe.Data
+	if d.Width > 0 {
+		return fmt.Sprintf("%d x %d", d.Size, d.Width)
+	}
+	return fmt.Sprint(d.Size)
 }
 
 // Outline is what the summary of a run needs beside its output folder.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -82,17 +83,21 @@ func (p *preparation) name() (name string) {
 
 // sayNotes says what the resolver has to tell about the recipe and its keys.
 func (p *preparation) sayNotes(notes []string) {
+	var ofKeys []recipe.Origin
 	for _, o := range p.origins {
 		switch {
 		case o.Note == "":
 		case o.Key == "data.fit":
 			p.each("images     ", o.Note)
 		default:
-			notes = append(notes, o.Note)
+			ofKeys = append(ofKeys, o)
 		}
 	}
 	for _, note := range notes {
-		p.Say("Note: %s.", note)
+		p.tell(event.Note(""), note+".")
+	}
+	for _, o := range ofKeys {
+		p.advise(fmt.Sprintf("See `metrix help recipe %s`.", o.Key), o.Note+".")
 	}
 }
 
@@ -108,6 +113,7 @@ func Agree(ctx context.Context, q Request, leaders *recipe.Recipe) (data string,
 	q.Begun, q.Resume = leaders, true // so no model is fetched again
 	quiet := q
 	quiet.Say, quiet.Workers = nil, 0
+	quiet.Tell = nil
 	if q.Datasets == nil {
 		quiet.Datasets = new(split.Opener)
 		defer quiet.Datasets.Close()

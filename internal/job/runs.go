@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
@@ -18,6 +19,7 @@ type Run struct {
 	Recipe *recipe.Recipe
 	Out    string
 	Title  string
+	Begins event.Code     // tells the run itself from its twin and its refit
 	Steps  int64          // that are planned; 0 if unknown
 	Result *rundir.Result // nil until the run has ended
 }
@@ -29,7 +31,7 @@ func (j *Job) Runs() ([]Run, error) {
 	if j.Purpose == Work { // the twin has its own workers
 		return []Run{{ID: j.ID, Recipe: r, Out: j.Out}}, nil
 	}
-	own := Run{ID: run.ID(r.Name), Recipe: r, Out: j.Out, Title: report.Title(r)}
+	own := Run{ID: run.ID(r.Name), Recipe: r, Out: j.Out, Title: report.Title(r), Begins: event.RunBegins}
 	if j.Needs != nil {
 		own.Steps = j.Needs.Steps
 	}
@@ -43,7 +45,7 @@ func (j *Job) Runs() ([]Run, error) {
 	if !plain.Searches() {
 		plain.Data.Refit = "no"
 	}
-	twin := Run{ID: own.ID + "-plain", Recipe: plain, Out: rundir.Twin(j.Out), Title: report.Title(plain), Steps: own.Steps}
+	twin := Run{ID: own.ID + "-plain", Recipe: plain, Out: rundir.Twin(j.Out), Title: report.Title(plain), Begins: event.TwinBegins, Steps: own.Steps}
 	return []Run{twin, own}, nil
 }
 
@@ -83,6 +85,7 @@ func (own Run) refit(plan *split.Plan) (*Run, error) {
 		Recipe: all,
 		Out:    rundir.Refit(own.Out),
 		Title:  fmt.Sprintf("refit on all %d images; the scores that it prints are not for reporting", len(plan.Final)),
+		Begins: event.RefitBegins,
 		Steps:  steps,
 	}, nil
 }

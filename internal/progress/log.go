@@ -21,9 +21,19 @@ func Log(log *slog.Logger) func(Status) {
 	}
 }
 
-// Logged is Begin for functions that have no context: a long phase is written to the default log.
+// Logged is Begin for functions that have no context: a long phase is written to the default log, unless its handler is a Display.
 func Logged(what string, total int) (add func(n int)) {
-	return Begin(With(context.Background(), Log(slog.Default())), what, total)
+	show := Log(slog.Default())
+	if d, ok := slog.Default().Handler().(Display); ok {
+		show = d.Show
+	}
+	return Begin(With(context.Background(), show), what, total)
+}
+
+// Display is a log handler that shows phases in another way.
+type Display struct {
+	slog.Handler
+	Show func(Status)
 }
 
 // Reading returns r, a file of a size, and logs how far it has been read if that takes long.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -174,7 +175,7 @@ func (p *Plan) Notes() []string {
 
 // NotComparable returns those of some notes or warnings that say that a copy of a benchmark differs from the published one.
 func NotComparable(notes []string) []string {
-	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return !strings.Contains(note, "not comparable with published") })
+	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return !strings.Contains(note, event.NotComparable) })
 }
 
 // given returns the splits of the set, and those of its training images that are for validation.

@@ -45,7 +45,7 @@ def test_the_notebook_runs_in_a_jupyter_kernel():
     nbclient.NotebookClient(notebook, timeout=900, startup_timeout=300).execute()
     outputs = [output for cell in notebook.cells for output in cell.get("outputs", [])]
     shown = [output.get("data", {}) for output in outputs]
-    assert any(re.search(r"\r[^\n]*%[^\n]*\(\s*\d+/\d+", output.get("text", "")) for output in outputs), (
+    assert any(re.search(r"\r[^\n]*\[[= ]+\] \d+ of \d+", output.get("text", "")) for output in outputs), (
         "no progress bar"
     )
     assert any("srcdoc=" in data.get("text/html", "") for data in shown), "no report"

@@ -149,7 +149,7 @@ def test_a_terminal_gets_a_progress_bar(monkeypatch, capsys):
         nonlocal shown
         shown += capsys.readouterr().err
         assert record["step"] < 10_000, shown
-        if re.search(r"\rloss [^\n]*\d+/1000000", shown):
+        if re.search(r"\r[^\n]*\d+ of 1000000 steps", shown):
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):

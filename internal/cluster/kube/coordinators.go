@@ -10,6 +10,8 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
+	"github.com/metrixml/metrix/internal/progress"
+	runstage "github.com/metrixml/metrix/internal/progress/stage"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -73,6 +75,9 @@ func standing(runs []api.RunStatus, name, run string, started time.Time) jobStat
 			if m.Progress.Fault != "" {
 				return jobState{text: "FAULT: " + m.Worker + ": " + m.Progress.Fault}
 			}
+		}
+		if now := runstage.Of(&r); now.Stage != progress.Starting && now.Total > 0 && now.What != progress.Steps {
+			return jobState{text: fmt.Sprintf("%s on %d worker(s)", stage, len(r.Members)), figures: fmt.Sprintf(", %s: %v", now.Stage, now)}
 		}
 		if r.Phase != api.Running || r.Step == 0 { // there are no figures yet
 			break

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/metrixml/metrix/internal/event"
 )
 
 const (
@@ -42,7 +44,7 @@ func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
 func (t *Temporary) ask(ctx context.Context, q Question, body func(io.Writer) error) (a Answer, err error) {
 	err = t.exchange(ctx, q, body, func(r io.Reader) error { return json.NewDecoder(r).Decode(&a) })
 	if err == nil && a.Error != "" {
-		err = final{errors.New(a.Error)}
+		err = final{errors.New(event.Parse(a.Error).Text)}
 	}
 	return a, err
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -27,21 +27,18 @@ func (s *Submission) Execute(ctx context.Context, out io.Writer) error {
 	}
 	err := s.collect(ctx)
 	for _, j := range s.Jobs {
-		s.runOf(j).Failure = j.Failure
+		s.runOf(j).Failure = event.Parse(j.Failure).Text
 		s.sayRemedy(ctx, j.Failure)
 	}
 	return err
 }
-
-// otherRun finds the failure of a Job whose output folder holds a run of another recipe, or of other images.
-var otherRun = regexp.MustCompile(`a run of another recipe|is not the one with which the run`)
 
 // sayRemedy adds to the failure of a Job what its pods cannot know.
 func (s *Submission) sayRemedy(ctx context.Context, failure string) {
 	if _, missing := missingModel(failure); missing {
 		s.Say("Note: %s.", hubRemedy)
 	}
-	if s.fetches && otherRun.MatchString(failure) {
+	if s.fetches && podEvent(failure).Code == event.OtherRun {
 		s.Say("Note: that run is on the claim %s, from an earlier command; %s", s.claim, s.anotherRun(ctx))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // Follower makes Jobs with kubectl and tells what becomes of them.
@@ -164,7 +165,7 @@ func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobSta
 	switch {
 	case failure != "":
 		failure = f.lastWords(ctx, job.Name, objects, failure)
-		return jobState{text: "failed: " + failure, over: true, failure: failure}
+		return jobState{text: "failed: " + event.Parse(failure).Text, over: true, failure: failure}
 	case ended:
 		return jobState{text: "complete", over: true}
 	case suspended:
@@ -196,7 +197,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 	case waits != "":
 		return jobState{text: waits}
 	case phases["Failed"] > 0:
-		return jobState{text: "a worker has failed: " + f.lastWords(ctx, job.Name, pods, "it left no message")}
+		return jobState{text: "a worker has failed: " + event.Parse(f.lastWords(ctx, job.Name, pods, "it left no message")).Text}
 	case len(pods) > 0:
 		return jobState{text: starting}
 	}
@@ -238,10 +239,11 @@ func (f *Follower) lastWords(ctx context.Context, name string, objects []object,
 // complaint is the last line of a worker's log, unless that only reports progress.
 func complaint(log string) string {
 	log = strings.TrimSpace(log)
-	if line := log[strings.LastIndexByte(log, '\n')+1:]; !strings.Contains(line, " level=INFO ") && !stepLine.MatchString(line) {
-		return line
+	last := podEvent(log[strings.LastIndexByte(log, '\n')+1:])
+	if last.Code == event.Progress || strings.Contains(last.Text, " level=INFO ") {
+		return ""
 	}
-	return ""
+	return last.Text
 }
 
 // trainingOver is said until Kubernetes notices that the workers have ended.

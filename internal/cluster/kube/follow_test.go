@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // fakeCluster puts a kubectl on the path that answers each look at Jobs and pods with the next of some lists, and everything else
@@ -159,6 +160,7 @@ func TestExpiredCredentialsDoNotPassForAJobThatNeverTrained(t *testing.T) {
 	require.ErrorContains(t, err, "The Jobs may still train; sign in again")
 }
 
+// someLog is of release 0.3.0, which wrote no tags.
 const someLog = `2026-01-02T03:04:09Z   step 7 of 90  loss 1.5000  80 images/s  5s left
 2026-01-02T03:04:01Z demo-plain: without mixing
 2026-01-02T03:04:02Z   step 80 of 90  loss 1.0000
@@ -169,7 +171,15 @@ const someLog = `2026-01-02T03:04:09Z   step 7 of 90  loss 1.5000  80 images/s  
 func TestLogsTellHowASelfContainedJobStands(t *testing.T) {
 	var s story
 	s.read(someLog, "demo")
-	require.Equal(t, story{"refitting", ", step 7 of 90, loss 1.5000, 80 images/s, 5s left", []string{"the leader is gone; the task on demo-1 takes over"}}, s)
+	require.Equal(t, story{"refitting", ", step 7 of 90, loss 1.5000, 80 images/s, 5s left", []event.Event{{Code: event.Incident, Text: "the leader is gone; the task on demo-1 takes over"}}}, s)
+
+	var tagged strings.Builder
+	for i, code := range []event.Code{event.TwinBegins, event.SetupNote, event.Progress} {
+		fmt.Fprintln(&tagged, i, event.Event{Code: code, Text: "any words"}.Tagged())
+	}
+	s.read(tagged.String(), "demo")
+	require.Equal(t, story{"training without mixup", ", any words", []event.Event{{Code: event.SetupNote, Text: "any words"}}}, s)
+	require.Empty(t, complaint(tagged.String()))
 }
 
 func FuzzLogs(f *testing.F) {

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 )
@@ -25,16 +25,13 @@ const podHubCache = "/tmp/.cache/huggingface/hub"
 const hubRemedy = "pods without internet get a model from this machine only with --wait, and with a dataset on this machine or on a --volume; " +
 	"otherwise put the folder that 'hf download NAME --local-dir FOLDER' makes in the bucket, and give its URL with --set model.pretrained=URL"
 
-// notDownloaded finds the name of the model in the errors of package hub.
-var notDownloaded = regexp.MustCompile(`(\S+) is not on this machine, and `)
-
 // missingModel returns the model that a pod says it cannot download.
 func missingModel(complaint string) (hub.Name, bool) {
-	m := notDownloaded.FindStringSubmatch(complaint)
-	if m == nil {
+	e := podEvent(complaint)
+	if e.Code != event.ModelUnreachable {
 		return hub.Name{}, false
 	}
-	return hub.Parse(m[1])
+	return hub.Parse(e.Subject)
 }
 
 // hubName returns the name of a run's initial model, if that is one of huggingface.co.

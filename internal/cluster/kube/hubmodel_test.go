@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/hub"
 )
 
@@ -48,7 +49,7 @@ func TestPodsGetAModelFromTheCache(t *testing.T) {
 // A pod that plans for a volume gets the model only if it cannot download it, and only once.
 func TestAPlanningPodIsLentAModel(t *testing.T) {
 	name := cachedNet(t)
-	offline := `echo '{"Error": "` + name.String() + ` is not on this machine, and the server cannot be reached"}'`
+	offline := `echo '{"Error": "` + event.Event{Code: event.ModelUnreachable, Subject: name.String(), Text: "in any words"}.Tagged() + `"}'`
 	for _, test := range []struct {
 		wait             bool
 		afterwards, says string
@@ -70,7 +71,7 @@ func FuzzMissingModels(f *testing.F) {
 	f.Add("model.pretrained: owner/net@main is not on this machine, and the server cannot be reached")
 	f.Fuzz(func(t *testing.T, complaint string) {
 		if name, missing := missingModel(complaint); missing {
-			require.Contains(t, complaint, name.Repo)
+			require.Contains(t, podEvent(complaint).Subject, name.Repo)
 		}
 	})
 }

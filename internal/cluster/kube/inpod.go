@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // Question is what metrix job --in-pod is asked, in one line of JSON: by default, the plan of an order.
@@ -76,7 +76,7 @@ func Serve(input io.Reader, out io.Writer, other func(Question) (Answer, error))
 		stop()
 		a.Protocol = copyProtocol
 		if refused != nil {
-			a.Error = usererror.Sentence(refused)
+			a.Error = event.OfError(refused).Tagged()
 		}
 		err = json.NewEncoder(out).Encode(a)
 	}

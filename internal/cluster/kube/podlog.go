@@ -4,22 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-)
 
-// The lines of metrix train that tell how a run stands.
-var (
-	stageLine = regexp.MustCompile(`^\S+(-plain|-refit-[0-9a-f]{8}): `)
-	stepLine  = regexp.MustCompile(`^  (step \d+ of \d+ .*|\d+ of \d+ .*)`)
-	noteLine  = regexp.MustCompile(`^  (FAULT: .*|Note: no GPU .*)|^(the leader is gone; .*|Note: .*)`)
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // story is what the logs of a self-contained Job have told so far.
 type story struct {
 	stage, figures string
-	notes          []string // of the last reading
+	notes          []event.Event // of the last reading
 }
 
 // read takes lines of kubectl logs --timestamps, of several pods, for the run with an id.
@@ -29,19 +23,23 @@ func (s *story) read(log, id string) {
 	s.notes = nil
 	for _, line := range lines {
 		_, line, _ = strings.Cut(line, " ")
-		stage, note := stageLine.FindStringSubmatch(line), noteLine.FindStringSubmatch(line)
-		switch {
-		case strings.HasPrefix(line, id+": "):
+		e := podEvent(line)
+		if strings.HasPrefix(line, id+": ") { // without a tag up to release 0.3.0
+			e.Code = event.RunBegins
+		}
+		e.Text = strings.TrimSpace(e.Text)
+		switch e.Code {
+		case event.RunBegins:
 			s.stage, s.figures = "training", ""
-		case stage != nil && stage[1] == "-plain":
+		case event.TwinBegins:
 			s.stage, s.figures = "training without mixup", ""
-		case stage != nil:
+		case event.RefitBegins:
 			s.stage, s.figures = "refitting", ""
-		case note != nil:
-			s.notes = append(s.notes, note[1]+note[2])
-		case stepLine.MatchString(line):
+		case event.SetupNote, event.Incident:
+			s.notes = append(s.notes, e)
+		case event.Progress:
 			s.stage = cmp.Or(s.stage, "training")
-			s.figures = ", " + strings.ReplaceAll(strings.TrimSpace(line), "  ", ", ")
+			s.figures = ", " + strings.ReplaceAll(e.Text, "  ", ", ")
 		}
 	}
 }
@@ -52,11 +50,11 @@ func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState
 	s := f.stories[job]
 	s.read(log, job.ID)
 	f.stories[job] = s
-	for _, text := range s.notes {
-		if strings.HasPrefix(text, "Note: ") { // the runs of a sweep have the same ones
-			f.once("", text)
+	for _, e := range s.notes {
+		if e.Code == event.SetupNote { // the runs of a sweep have the same ones
+			f.once("", e.Text)
 		} else {
-			f.once(job.Name+": ", text)
+			f.once(job.Name+": ", e.Text)
 		}
 	}
 	text := s.stage

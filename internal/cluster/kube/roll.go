@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. metrix status
@@ -97,7 +98,7 @@ func (r *roll) choose(pods []object, grace time.Duration) string {
 func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []object) {
 	name := r.choose(pods, looksOfGrace*f.Every)
 	text, err := query(ctx, f.Namespace, "exec", name, "-c", "worker", "--", "metrix", "status", job.Out, "--json")
-	if err != nil && strings.Contains(err.Error(), "does not answer here") {
+	if err != nil && slices.ContainsFunc(strings.Split(err.Error(), "\n"), cannotReachLeader) {
 		r.fail(name)
 	}
 	var status api.Status
@@ -119,6 +120,8 @@ func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []objec
 		}
 	}
 }
+
+func cannotReachLeader(line string) bool { return podEvent(line).Code == event.LeaderUnreachable }
 
 // trainers returns the members of the run that trains: the twin, the run itself or its refit.
 func trainers(s api.Status) []api.MemberStatus {

@@ -5,11 +5,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // Of two running pods, demo-1 leads. With no time between the looks, a pod that is missing is overdue at once.
 func TestOnlyPodsThatHaveJoinedCount(t *testing.T) {
-	const unreachable = "echo 'which does not answer here' >&2; exit 1"
+	const released = "echo 'which does not answer here' >&2; exit 1"
+	unreachable := "echo '" + event.Event{Code: event.LeaderUnreachable, Text: "in any words"}.Tagged() + "\ncommand terminated with exit code 1' >&2; exit 1"
 	for name, test := range map[string]struct {
 		members, other, text string // other is what metrix status does in demo-0
 		reported             int
@@ -17,6 +20,7 @@ func TestOnlyPodsThatHaveJoinedCount(t *testing.T) {
 		"both train":                  {`{"worker": "demo-0-7-0"}, {"worker": "demo-1-7-0"}`, "status", "training on 2 pod(s)", 0},
 		"one over an old connection":  {`{"worker": "demo-0-7-0"}, {"worker": "demo-1-7-0"}`, unreachable, "training on 2 pod(s)", 0},
 		"one still reads its dataset": {`{"worker": "demo-1-7-0"}`, "status", "training on 1 of 2 pods", 0},
+		"one of 0.3.0 is cut off":     {`{"worker": "demo-1-7-0"}`, released, "training on 1 of 2 pods", 1},
 		"one is cut off":              {`{"worker": "demo-1-7-0"}`, unreachable, "training on 1 of 2 pods", 1},
 	} {
 		scripted(t, `status() { echo '{"runs": [{"phase": "finished"}, {"phase": "running", "members": [`+test.members+`]}]}'; }

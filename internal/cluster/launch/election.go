@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -32,7 +33,7 @@ func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) e
 	var action rendezvous.Action
 	switch t.voter, action = t.voter.Next(o); action {
 	case rendezvous.Resign:
-		t.Note("another task has become the leader")
+		t.Note(event.Mishap("another task has become the leader"))
 		t.resign()
 	case rendezvous.Stand:
 		err := t.stand(ctx, s.Term+1)
@@ -40,7 +41,7 @@ func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) e
 			return err
 		}
 		if t.refused = err; t.leading != nil { // the folder may be away: there will be another term
-			t.Note(err.Error())
+			t.Note(event.Mishap(err.Error()))
 			t.resign()
 		}
 	}
@@ -58,7 +59,7 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates, Training: l.assembled}
 	if t.reached { // the workers keep their group and certificates
 		l.arrived[t.leader.Claim] = true
-		t.Note("the leader is gone; " + t.name() + " takes over")
+		t.Note(event.Mishap("the leader is gone; " + t.name() + " takes over"))
 	} else {
 		t.folder.RemoveOthers()
 		l.record.Group, l.record.Certificates = "job-"+rand.Text()[:12], fmt.Sprintf("certificates-%d", l.term)
@@ -118,7 +119,7 @@ func (t *Task) resign() {
 		<-l.done
 	}
 	if err := l.cluster.Close(); err != nil {
-		t.Note(err.Error())
+		t.Note(event.Mishap(err.Error()))
 	}
 	t.leading = nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -51,7 +52,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 		case <-ctx.Done():
 			return interrupted(ctx)
 		case <-stop:
-			show.Note(stopping)
+			show.Note(event.About("stopping", stopping))
 			return ErrStopped
 		case <-ended:
 			return nil
@@ -107,20 +108,21 @@ func workersOf(tasks []claim.Holder) (n int) {
 }
 
 // inventory says how many workers and GPUs a job has, with a warning if they do not match.
-func inventory(tasks []claim.Holder, gpusPerWorker int) string {
+func inventory(tasks []claim.Holder, gpusPerWorker int) event.Event {
 	workers, gpus := workersOf(tasks), 0
 	for _, task := range tasks {
 		gpus += task.GPUs
 	}
 	text := fmt.Sprintf("the job has %d task(s) on %s, with %d worker(s) and %d GPU(s)", len(tasks), hosts(tasks), workers, gpus)
 	switch used := workers * max(1, gpusPerWorker); {
-	case gpus == 0:
+	case gpus == 0 || used == gpus:
+		return event.About("job", text)
 	case used < gpus:
 		text += fmt.Sprintf(". Warning: %d GPU(s) stay idle; --workers sets the number of workers of each task", gpus-used)
 	case used > gpus:
 		text += ". Warning: workers share GPUs and may run out of memory; start fewer tasks, or lower --workers"
 	}
-	return text
+	return event.Event{Kind: event.Warning, Text: text}
 }
 
 // lostSteps says how many completed steps no checkpoint holds; "" for none. unsaved is a step that the step log may lack.

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
@@ -136,7 +137,10 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 		own.name = fmt.Sprintf("%.64s-%d-", filepath.Base(host), os.Getpid())
 	}
 	run := &Run{Settings: t.Settings, ID: a.Run, Recipe: r, Data: t.data, Out: filepath.Join(t.Out, a.Out)}
-	w := newWorkers(run, t.cluster, own, func(text string) { t.Note(t.name() + ": " + text) })
+	w := newWorkers(run, t.cluster, own, func(e event.Event) {
+		e.Prefix = t.name() + ": " + e.Prefix
+		t.Note(e)
+	})
 	w.args = append(w.args, "--tls", t.certificates(t.leader, credentials.Worker))
 	w.env = append(w.env, rendezvous.Env+"="+string(t.folder))
 	if err := w.begin(ctx); err != nil {
@@ -170,13 +174,13 @@ func (t *Task) supervised(ctx context.Context) {
 	w := t.workers
 	if t.ending = nil; w.unsaved > 0 {
 		if text := w.run.lostSteps(ctx, w.unsaved); text != "" {
-			t.Note("unless other tasks continue, " + text)
+			t.Note(event.About("stopped", "unless other tasks continue, "+text))
 		}
 	}
 	if w.isDismissed() {
 		w.lost.Store(nil) // the next assignment has new ones
-	} else if t.Job.Elastic && runspec.OtherHardware(w.err) {
-		t.end(runspec.Misplaced(w.err, t.cluster.status(ctx, w.run.ID)))
+	} else if t.Job.Elastic && w.misplaced != "" {
+		t.end(runspec.Misplaced(w.misplaced, t.cluster.status(ctx, w.run.ID)))
 		t.leading.abort()
 	} else if usererror.Is(w.err) {
 		t.fail(ctx, w.err)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -88,7 +90,7 @@ func TestAWorkerThatHangsIsReplaced(t *testing.T) {
 	c, run, _ := waiting(t)
 	run.Timeout, run.Restarts = time.Minute, 1
 	var notes []string
-	w := newWorkers(run, c, share{count: 1}, func(text string) { notes = append(notes, text) })
+	w := newWorkers(run, c, share{count: 1}, func(e event.Event) { notes = append(notes, e.Line()) })
 	defer close(w.done)
 	require.NoError(t, w.start(0))
 	w.watch(t.Context(), time.Hour)
@@ -106,8 +108,8 @@ func TestAWorkerThatHangsIsReplaced(t *testing.T) {
 func TestLostSteps(t *testing.T) {
 	run, log := &Run{Out: t.TempDir()}, &tailWriter{to: full{}}
 	require.Empty(t, run.lostSteps(t.Context(), 0))
-	slog.New(slog.NewTextHandler(log, nil)).Error("lost", "unsaved_step", 300, "error", "no space")
-	require.Contains(t, run.lostSteps(t.Context(), log.unsaved.Load()), "300 steps are lost")
+	workerLog(log).Error("lost", event.Unsaved.Attr("300"))
+	require.Contains(t, run.lostSteps(t.Context(), log.unsaved), "300 steps are lost")
 	_, err := checkpoint.Save(rundir.Checkpoints(run.Out), checkpoint.Manifest{Step: 200}, map[string][]checkpoint.Tensor{"model": {{Name: "w", Shape: []int{1}, Data: []float32{1}}}}, 1)
 	require.NoError(t, err)
 	require.Contains(t, run.lostSteps(t.Context(), 300), "100 steps are lost")
@@ -116,10 +118,10 @@ func TestLostSteps(t *testing.T) {
 
 func TestInventory(t *testing.T) {
 	tasks := []claim.Holder{{Host: "a", Workers: 2, GPUs: 4}, {Host: "a", Workers: 2}}
-	require.Regexp(t, `4 worker.* 4 GPU\(s\)$`, inventory(tasks, 1))
-	require.Contains(t, inventory(tasks, 2), "share GPUs")
-	require.Contains(t, inventory(tasks[:1], 1), "2 GPU(s) stay idle")
-	require.NotContains(t, inventory(tasks[1:], 1), "Warning")
+	require.Regexp(t, `4 worker.* 4 GPU\(s\)$`, inventory(tasks, 1).Text)
+	require.Contains(t, inventory(tasks, 2).Text, "share GPUs")
+	require.Contains(t, inventory(tasks[:1], 1).Text, "2 GPU(s) stay idle")
+	require.NotContains(t, inventory(tasks[1:], 1).Text, "Warning")
 }
 
 func TestAConnectedTaskSeldomReadsTheFolder(t *testing.T) {
@@ -134,21 +136,43 @@ func TestAConnectedTaskSeldomReadsTheFolder(t *testing.T) {
 func TestPlacementsAreRelayed(t *testing.T) {
 	var notes []string
 	told, fallback := engines.NoGPU+": no plugin", engines.NoGPU+`: "x" is broken`
-	w := &workers{run: &Run{Settings: Settings{Told: []string{told}}}, note: func(text string) { notes = append(notes, text) }}
-	log := slog.New(slog.NewTextHandler(&tailWriter{to: full{}, relay: w.relay}, nil))
+	w := &workers{run: &Run{Settings: Settings{Told: []string{told}}}, note: func(e event.Event) { notes = append(notes, e.Line()) }}
+	log := workerLog(&tailWriter{to: full{}, relay: w.relay})
 	for _, unused := range []string{"", told, fallback, fallback} {
 		engines.Placement{Engine: "onednn", Precision: "f32", Unused: unused}.Log(log)
 	}
 	require.Equal(t, []string{"computing on the CPU with onednn in f32", "Note: " + fallback}, notes)
 }
 
-func FuzzPlacementInALog(f *testing.F) {
-	f.Add(`: a "quoted" \ reason`)
-	f.Fuzz(func(t *testing.T, reason string) {
-		var got []string
-		w := &tailWriter{to: full{}, relay: func(text string) { got = append(got, text) }}
-		slog.New(slog.NewTextHandler(w, nil)).Warn(engines.NoGPU + reason)
-		require.Equal(t, []string{engines.NoGPU + reason}, got)
-		_, _ = w.Write([]byte(reason))
+// workerLog is the logger of a supervised worker.
+func workerLog(w *tailWriter) *slog.Logger {
+	return slog.New(event.Forward(slog.NewTextHandler(w, nil), w))
+}
+
+// A pipe may deliver a line in pieces, and after any other output.
+func FuzzEventsInALog(f *testing.F) {
+	f.Add(`a "quoted" \ line [metrix:unsaved=x]`, uint8(9))
+	f.Fuzz(func(t *testing.T, before string, size uint8) {
+		w := &tailWriter{to: full{}, relay: func(event.Event) {}}
+		want := event.Event{Code: event.TimedOut, Text: "in any words"}
+		for piece := range slices.Chunk([]byte(before+"\n"+want.Tagged()+"\n"), 1+int(size)) {
+			_, _ = w.Write(piece)
+		}
+		require.Equal(t, want, w.failure)
 	})
+}
+
+func TestTheCodeOfAnErrorDecidesOnARestart(t *testing.T) {
+	c, run, _ := waiting(t)
+	run.Restarts = 1
+	for e, restarted := range map[event.Event]int{{Code: event.TimedOut, Text: "in any words"}: 0, {Text: "a file named (--timeout)"}: 1} {
+		w := newWorkers(run, c, share{count: 1}, func(event.Event) {})
+		p := &process{cmd: exec.Command("false"), tail: &tailWriter{to: full{}}}
+		require.Error(t, p.cmd.Run())
+		fmt.Fprintln(p.tail, e.Tagged())
+		w.live = []*process{p}
+		w.exited(t.Context(), p)
+		require.Len(t, w.live, restarted, e.Text)
+		w.killAll()
+	}
 }

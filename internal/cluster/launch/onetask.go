@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -57,7 +58,7 @@ func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) e
 		return nil
 	}
 	if text := t.lostSteps(ctx, w.unsaved); text != "" {
-		show.Note(text)
+		show.Note(event.About("stopped", text))
 	}
 	return why
 }

@@ -6,15 +6,11 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
-	"strconv"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/crash"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -33,7 +29,7 @@ type process struct {
 
 // startProcess starts this executable again with args. Its output goes to its log in the folder out, and relay gets its
 // engines.Placement. Once it has ended it is sent to exits, unless abandoned is closed.
-func startProcess(name, out string, env, args []string, relay func(string), exits chan<- *process, abandoned <-chan struct{}) (*process, error) {
+func startProcess(name, out string, env, args []string, relay func(event.Event), exits chan<- *process, abandoned <-chan struct{}) (*process, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("finding this program to start %s: %w", name, err)
@@ -54,7 +50,9 @@ func startProcess(name, out string, env, args []string, relay func(string), exit
 		return nil, errors.Join(fmt.Errorf("starting %s: %w", name, err), file.Close())
 	}
 	go func() {
-		_, _ = p.cmd.Wait(), file.Close() // the exit code says it
+		_ = p.cmd.Wait() // the exit code says it
+		p.tail.flush()
+		_ = file.Close()
 		select {
 		case exits <- p:
 		case <-abandoned:
@@ -75,33 +73,3 @@ func (p *process) code() int {
 // stop asks the process to leave; kill ends it. Both are harmless once it is done.
 func (p *process) stop() { _ = p.cmd.Process.Signal(syscall.SIGTERM) }
 func (p *process) kill() { _ = p.cmd.Process.Kill() }
-
-// tailWriter remembers what the output that passed through it says of the end of the process.
-type tailWriter struct {
-	to      io.Writer
-	relay   func(string) // gets the messages that match placement
-	cause   crash.Cause
-	unsaved atomic.Int64
-}
-
-// unsavedStep is what a worker logs if it stops without its checkpoint. On a full disk, nothing else knows that step.
-var unsavedStep = regexp.MustCompile(` unsaved_step=(\d{1,18}) `)
-
-// placement matches the quoted messages in which a worker says where it computes.
-var placement = regexp.MustCompile(` msg=("(?:` + engines.Computing + `|` + engines.NoGPU + `|` + engines.Corrupting + `)(?:[^"\\]|\\.)*")`)
-
-func (t *tailWriter) Write(b []byte) (int, error) {
-	_, _ = t.to.Write(b) // a full disk must not end the process, which a broken pipe would
-	if m := unsavedStep.FindSubmatch(b); m != nil {
-		step, _ := strconv.ParseInt(string(m[1]), 10, 64)
-		t.unsaved.Store(step)
-	}
-	for _, m := range placement.FindAllSubmatch(b, -1) {
-		if text, err := strconv.Unquote(string(m[1])); err == nil {
-			t.relay(text)
-		}
-	}
-	return t.cause.Write(b)
-}
-
-func (t *tailWriter) last() string { return t.cause.String() }

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -64,7 +65,7 @@ type Run struct {
 // Screen is told how a run goes.
 type Screen interface {
 	Update(s *api.RunStatus, steps int64) // s is nil if nobody knows now
-	Note(text string)
+	Note(e event.Event)
 }
 
 // shared is a Screen that several goroutines may use.
@@ -79,10 +80,10 @@ func (s *shared) Update(status *api.RunStatus, steps int64) {
 	s.Screen.Update(status, steps)
 }
 
-func (s *shared) Note(text string) {
+func (s *shared) Note(e event.Event) {
 	s.Lock()
 	defer s.Unlock()
-	s.Screen.Note(text)
+	s.Screen.Note(e)
 }
 
 // ErrStopped says that the workers were asked to stop, and have.

@@ -1,17 +1,18 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/event"
 )
 
 // grace is how long a worker may take to exit once its run is over, or it was killed.
@@ -120,7 +121,8 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	if !slices.Contains(w.live, p) { // watch has given it up
 		return
 	}
-	w.unsaved = max(w.unsaved, p.tail.unsaved.Load())
+	w.unsaved = max(w.unsaved, p.tail.unsaved)
+	w.misplaced = cmp.Or(w.misplaced, p.tail.misplaced)
 	code := p.code()
 	if w.err != nil || code == cli.ExitOK || w.isDismissed() && code == cli.ExitInterrupted {
 		w.drop(p)
@@ -137,15 +139,17 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	switch s := w.cluster.status(ctx, w.run.ID); {
 	case s != nil && s.Phase == api.Failed:
 		w.err = fmt.Errorf("run %s %w: %s; the log of %s is %s", s.Run, ErrFailed, s.Reason, p.name, log)
-	case code == cli.ExitUsage, code == cli.ExitFailure && strings.Contains(p.tail.last(), "(--timeout)"):
+	case code == cli.ExitUsage, p.tail.failure.Code == event.TimedOut:
 		w.err = fmt.Errorf("%s; its log is %s", how, log)
 	case s != nil && s.Phase == api.Finished:
 		w.drop(p)
 		return
 	default:
 		w.replace(p, how)
+		w.err = p.tail.markFailure(w.err) // if it was the last
 		return
 	}
+	w.err = p.tail.markFailure(w.err)
 	if code == cli.ExitUsage {
 		w.err = cli.Usage(w.err)
 	}
@@ -158,12 +162,12 @@ func (w *workers) replace(p *process, how string) {
 	w.drop(p)
 	if !w.stopped && !w.isDismissed() && w.restarts > 0 {
 		w.restarts--
-		w.note(how + "; starting a new worker")
+		w.note(event.Mishap(how + "; starting a new worker"))
 		if err := w.start(p.slot); err == nil {
 			return
 		}
 	}
-	w.note(how)
+	w.note(event.Mishap(how))
 	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))
 	if w.lost.Store(&loss{len(w.live), failure}); len(w.live) == 0 && w.err == nil {
 		w.err = failure

@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -35,7 +36,7 @@ type Task struct {
 	// Prepare makes sure that this task was given the leader's recipe, and returns where its images are.
 	Prepare func(ctx context.Context, r *recipe.Recipe) (data string, err error)
 	// Note tells the user something; it is called from several goroutines.
-	Note func(text string)
+	Note func(event.Event)
 
 	folder rendezvous.Folder
 	before rendezvous.State // what the folder said before this task came
@@ -180,7 +181,8 @@ func errorOf(o rendezvous.Outcome) error {
 	if o.Error == "" {
 		return nil
 	}
-	err := fmt.Errorf("%s has ended the job: %s", o.Task, o.Error)
+	cause := event.Parse(o.Error)
+	err := cause.Code.MarkAbout(cause.Subject, fmt.Errorf("%s has ended the job: %s", o.Task, cause.Text))
 	if o.Usage {
 		return cli.Usage(err)
 	}
@@ -216,10 +218,10 @@ func (t *Task) endAll(ctx context.Context, err error) {
 	}
 	o := rendezvous.Outcome{Task: t.name(), Usage: usererror.Is(err)}
 	if err != nil {
-		o.Error = usererror.Sentence(err)
+		o.Error = event.OfError(err).Tagged()
 	}
 	if failed := persist(ctx, func() error { return t.folder.End(t.claim.Name(), o) }); failed != nil {
-		t.Note(failed.Error())
+		t.Note(event.Mishap(failed.Error()))
 	}
 	if t.forAll = true; t.leading != nil {
 		t.leading.cluster.announce()

@@ -8,11 +8,11 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -31,7 +31,7 @@ type workers struct {
 	run       *Run
 	cluster   *Cluster
 	args, env []string
-	note      func(string)
+	note      func(event.Event)
 	relayed   sync.Map // the texts that relay has seen
 
 	stop      func() // asks them to write a checkpoint and leave; it may be called again
@@ -48,6 +48,8 @@ type workers struct {
 	stopped  bool  // they have had SIGTERM
 	unsaved  int64 // the last step of a worker that could not write its checkpoint
 	err      error // why they cannot continue
+
+	misplaced string // why this machine's hardware does not fit the run
 }
 
 // loss is how the last worker ended that was not replaced.
@@ -64,7 +66,7 @@ func (w *workers) describe(task *claim.Holder) {
 }
 
 // newWorkers starts none yet; begin does. note is called from other goroutines.
-func newWorkers(t *Run, c *Cluster, own share, note func(string)) *workers {
+func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers {
 	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, max(1, t.cores()/own.count)))
 	engine := t.Recipe.Engine.Name
 	if len(t.Cards) > 0 && engines.OnGPU(t.Recipe) {
@@ -117,15 +119,14 @@ func (w *workers) start(slot int) error {
 }
 
 // relay tells the user where a worker computes, unless another has said the same.
-func (w *workers) relay(text string) {
-	_, again := w.relayed.LoadOrStore(text, true)
-	if again || slices.Contains(w.run.Told, text) {
-		return
-	}
-	if !strings.HasPrefix(text, engines.Computing) {
-		w.note("Note: " + text)
-	} else if !w.quiet {
-		w.note(text)
+func (w *workers) relay(e event.Event) {
+	_, again := w.relayed.LoadOrStore(e.Text, true)
+	switch {
+	case again || slices.Contains(w.run.Told, e.Text):
+	case e.Code == event.GPUProblem:
+		w.note(event.Advice(e.Text))
+	case !w.quiet:
+		w.note(event.About("device", e.Text))
 	}
 }
 

@@ -13,16 +13,18 @@ import (
 func TestOtherHardwareIsToldFromOtherRefusals(t *testing.T) {
 	run := &api.Basis{Engine: "xla on an H100", Build: "numerics 4"}
 	for _, other := range []api.Basis{{Engine: run.Engine, Build: "numerics 5"}, {Engine: "xla on a T4", Data: "other"}} {
-		require.False(t, OtherHardware(other.Admit("w", run)))
+		require.Empty(t, OtherHardware(other.Admit("w", run)))
 	}
-	require.True(t, OtherHardware((&api.Basis{Engine: run.Engine, Arithmetic: "arm64"}).Admit("w", run)))
+	require.NotEmpty(t, OtherHardware((&api.Basis{Engine: run.Engine, Arithmetic: "arm64"}).Admit("w", run)))
 
 	refusal := (&api.Basis{Engine: "xla on a T4", Build: "numerics 4, small maps"}).Admit("w", run)
-	require.True(t, OtherHardware(refusal))
-	err := Misplaced(cli.Usage(refusal), &api.RunStatus{Members: make([]api.MemberStatus, 1)})
+	refusal.Message = "in other words"
+	released := api.Errorf(api.CodeUnfit, "worker w cannot take part: its engine is xla on a T4, the run's is xla on an H100; create the run with")
+	require.Equal(t, OtherHardware(refusal), OtherHardware(released))
+	err := Misplaced(OtherHardware(cli.Usage(refusal)), &api.RunStatus{Members: make([]api.MemberStatus, 1)})
 	require.ErrorContains(t, err, "its engine is xla on a T4, the run's is xla on an H100.")
 	require.Equal(t, cli.ExitElsewhere, cli.ExitCode(err))
-	require.Equal(t, cli.ExitFailure, cli.ExitCode(Misplaced(cli.Usage(refusal), new(api.RunStatus))), "alone, it must not be replaced for ever")
+	require.Equal(t, cli.ExitFailure, cli.ExitCode(Misplaced(OtherHardware(cli.Usage(refusal)), new(api.RunStatus))), "alone, it must not be replaced for ever")
 }
 
 // On Arm, every part of the basis but the data differs, although the program is the same.
@@ -30,5 +32,5 @@ func TestAnotherArchitectureIsNamedAsTheCause(t *testing.T) {
 	run := &api.Basis{Engine: "onednn, avx2", Arithmetic: "amd64 1", Build: "numerics 4"}
 	refusal := (&api.Basis{Engine: "onednn, arm64", Arithmetic: "arm64 2", Build: "numerics 4, small maps"}).Admit("w", run)
 	require.ErrorContains(t, refusal, "its arithmetic is arm64 2, the run's is amd64 1; use processors of one kind")
-	require.NotContains(t, Misplaced(refusal, nil).Error(), "engine.isa")
+	require.NotContains(t, OtherHardware(refusal), "engine.isa")
 }

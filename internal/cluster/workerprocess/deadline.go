@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/worker"
@@ -56,7 +56,7 @@ func (p *Process) watch(ctx context.Context, client *api.Client, cfg *worker.Con
 	return stalled, func() { stop(nil); watching.Wait() }
 }
 
-var errStalled = errors.New("this worker has stopped")
+var errStalled = event.TimedOut.Mark(errors.New("this worker has stopped"))
 
 // waitsFor says what keeps the run from training, or nil.
 func (p *Process) waitsFor(ctx context.Context, client *api.Client) error {
@@ -64,7 +64,7 @@ func (p *Process) waitsFor(ctx context.Context, client *api.Client) error {
 	if s == nil {
 		return cmp.Or(p.unwritable(), err) // a coordinator whose log is on a full disk does not answer
 	}
-	if len(s.Members) > 0 && strings.Contains(s.Members[0].Progress.Fault, "cannot be written") {
+	if len(s.Members) > 0 && cannotWrite(s.Members[0].Progress) {
 		return errors.New(s.Members[0].Progress.Fault)
 	}
 	if s.Phase == api.Waiting && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == p.Name }) {
@@ -73,6 +73,10 @@ func (p *Process) waitsFor(ctx context.Context, client *api.Client) error {
 	}
 	return nil
 }
+
+// cannotWrite reports whether a worker waits for the output folder. A coordinator up to release 0.3.0 passes on neither the stage nor the
+// kind of a fault, so there every fault counts.
+func cannotWrite(p api.Progress) bool { return p.Unwritable || p.Fault != "" && p.Stage.Name == "" }
 
 // unwritable says why the output folder takes no data, or nil.
 func (p *Process) unwritable() error {

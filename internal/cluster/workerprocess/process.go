@@ -25,6 +25,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/claim"
@@ -66,8 +67,13 @@ type Process struct {
 // Work takes part in the run until that is over, or a signal comes.
 func (p *Process) Work(ctx context.Context) (err error) {
 	p.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	if cli.Supervised() {
+		p.log = slog.New(event.Forward(p.log.Handler(), os.Stderr))
+	}
 	p.name()
-	defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
+	if os.Getenv("GOGC") == "" {
+		defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
+	}
 	if limit := engines.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
 	}
@@ -225,6 +231,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	defer unwatch()
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
 	result, err := worker.Run(ctx, *cfg)
+	misplaced := runspec.OtherHardware(err)
 	switch {
 	case err == nil:
 		return p.delivered(ctx, client, result, log)
@@ -234,9 +241,12 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 		return stalled()
 	case errors.Is(err, worker.ErrStopped):
 		return cli.ErrInterrupted
-	case runspec.OtherHardware(err) && !p.supervised():
+	case misplaced != "" && p.supervised():
+		log.Error(misplaced, event.OtherHardware.Attr(""))
+		return cli.Usage(err)
+	case misplaced != "":
 		s, _ := p.status(ctx, client)
-		return runspec.Misplaced(err, s)
+		return runspec.Misplaced(misplaced, s)
 	case errors.Is(err, worker.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):
 		return cli.Usage(err)
 	}

@@ -135,6 +135,9 @@ func (t *Duration) String() string {
 	return text + "; " + t.remedy
 }
 
+// Total says how long the command takes with its refit, in few words.
+func (t *Duration) Total() string { return timeText(t.Seconds + t.RefitSeconds) }
+
 // timeText writes a time with two digits at most.
 func timeText(seconds float64) string {
 	switch minutes := math.Round(seconds / 60); {

@@ -20,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -62,6 +63,7 @@ func TestMain(m *testing.M) {
 type silence struct{}
 
 func (silence) Line(string, ...any)               {}
+func (silence) Tell(event.Event)                  {}
 func (silence) Progress() (launch.Screen, func()) { return nil, func() {} }
 
 // train begins a run, or resumes the one that the output has.

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/workerprocess"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
@@ -27,11 +28,14 @@ type Runner struct {
 	Volatile  bool            // see launch.Options
 	InProcess bool            // one worker trains in this process, which is not the metrix command
 	Board     *watch.Board
+	Notes     *event.Notes // are kept in the output folder; may be nil
 }
 
 // Screen shows how a job goes.
 type Screen interface {
+	// Line is for details, which a terminal may leave out.
 	Line(format string, args ...any)
+	Tell(event.Event)
 	// Progress shows one run until end is called.
 	Progress() (_ launch.Screen, end func())
 }
@@ -51,7 +55,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 			return nil, err
 		}
 		defer rundir.GiveBack(j.Out)
-		show.Line("output      %s", j.Out)
+		show.Tell(event.Event{Topic: "output", Prefix: "output      ", Text: j.Out})
 	}
 	cli.Announce("out", j.Out)
 	if o.Cluster == nil {
@@ -65,18 +69,19 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	}
 	waiting, release := cli.Until(ctx, stop)
 	defer release()
-	workers, err := o.Cluster.Assemble(waiting, j.Recipe, func(text string) { show.Line("%s", text) })
+	workers, err := o.Cluster.Assemble(waiting, j.Recipe, func(text string) { show.Tell(event.About("job", text)) })
 	if err != nil {
 		return nil, err
 	}
 	if shards := j.Recipe.Batch.Shards; workers > shards {
-		show.Line("Note: the batch has %d shards, so %d of the %d workers are spares. Raise batch.shards to use them.", shards, workers-shards, workers)
+		show.Tell(event.Advice(fmt.Sprintf("the batch has %d shards, so %d of the %d workers are spares. Raise batch.shards to use them.", shards, workers-shards, workers)))
 	}
 	if old, err := rundir.Begun(j.Out); old == nil && err == nil { // its twin may train first
 		if err := rundir.WriteRecipe(j.Out, j.Recipe); err != nil {
 			return nil, err
 		}
 	}
+	o.Notes.KeepIn(j.Out)
 	unfollow, err := o.Board.Follow(o.Cluster.Client)
 	if err != nil {
 		return nil, err
@@ -84,7 +89,12 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	defer func() { err = errors.Join(err, unfollow()) }()
 	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *rundir.Result, err error) {
 		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
-		if err := heading(ctx, t, r.Title, workers, show); err != nil {
+		begins := event.Event{Code: r.Begins, Prefix: "\n", Text: fmt.Sprintf("%s: %s", r.ID, r.Title)}
+		if r.Begins == event.TwinBegins { // or the live line would seem to start over
+			begins.Topic = "first run"
+		}
+		show.Tell(begins)
+		if err := heading(ctx, t, j.ImageSize(), workers, show); err != nil {
 			return nil, err
 		}
 		if o.InProcess {
@@ -101,11 +111,11 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	})
 	if err == nil && j.Recipe.KeepsFeatures() {
 		if err := featurecache.Trim(featurecache.Folder(), featurecache.Most); err != nil {
-			show.Line("Old cached features cannot be deleted: %v", err)
+			show.Tell(event.Event{Kind: event.Warning, Text: fmt.Sprint("Old cached features cannot be deleted: ", err), Remedy: "Delete them by hand."})
 		}
 	}
 	if errors.Is(err, launch.ErrStopped) {
-		show.Line("Stopped. To continue, repeat the command%s.", map[bool]string{false: " with --resume"}[j.Repeated])
+		show.Tell(event.About("next", fmt.Sprintf("Stopped. To continue, repeat the command%s.", map[bool]string{false: " with --resume"}[j.Repeated])))
 		err = cli.ErrInterrupted
 	}
 	return runs, err
@@ -121,13 +131,8 @@ func recordEngine(ctx context.Context, t *launch.Run, result *rundir.Result) err
 }
 
 // heading says what begins, and from which checkpoint.
-func heading(ctx context.Context, t *launch.Run, title string, workers int, show Screen) error {
+func heading(ctx context.Context, t *launch.Run, size string, workers int, show Screen) error {
 	r := t.Recipe
-	show.Line("\n%s: %s", t.ID, title)
-	size := fmt.Sprint(r.Data.Size)
-	if r.Data.Width > 0 {
-		size = fmt.Sprintf("%d x %d", r.Data.Size, r.Data.Width)
-	}
 	show.Line("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
 		r.Model.Arch, size, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, t.Data)
 	if r.KeepsFeatures() {
@@ -136,12 +141,13 @@ func heading(ctx context.Context, t *launch.Run, title string, workers int, show
 	if !t.Resume {
 		return nil
 	}
+	resume := func(text string) { show.Tell(event.Event{Topic: "resume", Prefix: "  ", Text: text}) }
 	path, skipped, err := t.Stored.ResumeFrom(ctx, t.Out)
 	if path != "" {
 		for _, s := range skipped {
-			show.Line("  %v", s.Reason)
+			resume(fmt.Sprint(s.Reason))
 		}
-		show.Line("  continuing from %s", path)
+		resume("continuing from " + path)
 	} else if err == nil {
 		show.Line("  there is no checkpoint yet, so the run starts from the beginning")
 	}

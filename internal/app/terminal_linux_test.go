@@ -1,0 +1,75 @@
+package app
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+const screenColumns, screenRows = 100, 30
+
+// onTerminal runs metrix in a folder, on a pseudo-terminal. It returns what was written, and the lines that stay visible.
+func onTerminal(t *testing.T, dir string, args ...string) (raw string, visible []string) {
+	t.Helper()
+	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(t, err)
+	defer ours.Close()
+	fd := int(ours.Fd())
+	require.NoError(t, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
+	require.NoError(t, unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: screenRows, Col: screenColumns}))
+	number, err := unix.IoctlGetUint32(fd, unix.TIOCGPTN)
+	require.NoError(t, err)
+	theirs, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(t, err)
+
+	cmd := program(t, "metrix", args...)
+	cmd.Dir = dir
+	cmd.Stdout, cmd.Stderr = theirs, theirs
+	require.NoError(t, cmd.Start())
+	require.NoError(t, theirs.Close())
+	written, _ := io.ReadAll(ours) // a pseudo-terminal ends with an error
+	_ = cmd.Wait()                 // the screen says how it has ended
+
+	raw = regexp.MustCompile("\x1b\\[[0-9;]*m").ReplaceAllString(string(written), "")
+	var screen strings.Builder
+	for line := range strings.SplitSeq(raw, "\n") {
+		shown := ""
+		for over := range strings.SplitSeq(line, "\r") {
+			shown = over + shown[min(len(over), len(shown)):]
+		}
+		fmt.Fprintln(&screen, strings.TrimRight(shown, " "))
+	}
+	return raw, strings.Split(strings.TrimRight(screen.String(), "\n"), "\n")
+}
+
+func TestARunFitsOneScreenWithItsResultLast(t *testing.T) {
+	trains(t)
+	w := newWorkspace(t)
+	args := []string{"train", w.recipe, "--data", w.data, "--out", "run", "--workers", "1", "--set", "train.steps=2", "--set", "memory.start_step=1"}
+	raw, lines := onTerminal(t, w.dir, args...)
+	screen := strings.Join(lines, "\n")
+	require.LessOrEqual(t, len(lines)+2, screenRows, "with the command and the next prompt:\n%s", screen)
+	for _, line := range lines {
+		require.LessOrEqual(t, len(line), screenColumns, line)
+	}
+	require.Regexp(t, `(?s)^ +data .* warning memory.start_step has no effect.* next metrix embed run .*Recall@1.*\n +result [^\n]+$`, screen)
+	require.Equal(t, 1, strings.Count(screen, "has no effect"), screen)
+	for _, stage := range []string{"reading data", "starting workers", "writing"} {
+		require.Contains(t, raw, stage)
+		require.NotContains(t, screen, stage)
+	}
+	require.NotContains(t, screen, "shards")
+
+	raw, lines = onTerminal(t, w.dir, append(args, "--verbose", "--out", "verbose")...)
+	require.Contains(t, raw, "shards")
+	require.Regexp(t, `^next +metrix embed`, lines[len(lines)-1])
+
+	_, lines = onTerminal(t, w.dir, "train", w.recipe, "--data", "missing", "--out", "none")
+	require.Regexp(t, `^ +error `, lines[0])
+}

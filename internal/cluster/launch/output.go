@@ -1,0 +1,66 @@
+package launch
+
+import (
+	"bytes"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/crash"
+	"github.com/metrixml/metrix/internal/event"
+)
+
+// longestLine bounds what is kept of a line that does not end.
+const longestLine = 1 << 16
+
+// tailWriter takes the events out of a worker's output, and writes the rest to its log. Its findings may be read once the process has ended.
+type tailWriter struct {
+	to      io.Writer
+	relay   func(event.Event) // gets where the worker computes
+	partial []byte
+
+	cause     crash.Cause
+	failure   event.Event // the error with which it has ended, if that has a code
+	unsaved   int64       // the step at which it has stopped without a checkpoint. On a full disk, nothing else knows that
+	misplaced string      // why its hardware does not fit the run
+}
+
+func (t *tailWriter) Write(b []byte) (int, error) {
+	for part := range bytes.Lines(b) {
+		t.partial = append(t.partial, part...)
+		if part[len(part)-1] == '\n' || len(t.partial) >= longestLine {
+			t.flush()
+		}
+	}
+	return len(b), nil
+}
+
+// flush handles the line in progress.
+func (t *tailWriter) flush() {
+	if len(t.partial) == 0 {
+		return
+	}
+	e := event.Parse(strings.TrimSuffix(string(t.partial), "\n"))
+	t.partial = t.partial[:0]
+	switch e.Code {
+	case event.Device, event.GPUProblem:
+		t.relay(e)
+	case event.Unsaved:
+		t.unsaved, _ = strconv.ParseInt(e.Subject, 10, 64)
+	case event.OtherHardware:
+		t.misplaced = e.Text
+	default:
+		if e.Code != "" {
+			t.failure = e
+		}
+		_, _ = io.WriteString(&t.cause, e.Text+"\n")
+		_, _ = io.WriteString(t.to, e.Text+"\n") // a full disk must not end the process, which a broken pipe would
+	}
+}
+
+// markFailure gives an error about the worker the code of its own error.
+func (t *tailWriter) markFailure(err error) error {
+	return t.failure.Code.MarkAbout(t.failure.Subject, err)
+}
+
+func (t *tailWriter) last() string { return t.cause.String() }

@@ -1,0 +1,121 @@
+// Package console draws on a terminal: labelled paragraphs, and one live line below them.
+//
+// The live line is drawn only when it is set, never by a timer, so it cannot reappear after it was cleared. It uses only carriage returns and
+// spaces, which notebooks understand, too. Control characters in all texts are escaped.
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/rivo/uniseg"
+	"golang.org/x/term"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// Style is the look of a label, as ANSI parameters.
+type Style string
+
+// The styles.
+const (
+	Plain   Style = "1"
+	Good    Style = "1;32"
+	Busy    Style = "1;36"
+	Warning Style = "1;33"
+	Failure Style = "1;31"
+)
+
+const (
+	margin       = 10  // columns before the text of a paragraph
+	assumedWidth = 100 // of a terminal that does not tell its own
+	leastText    = 20  // columns to which a paragraph is wrapped, however narrow the terminal is
+)
+
+// Console is a terminal. Several goroutines may use it.
+type Console struct {
+	out    io.Writer
+	width  func() int
+	colour bool
+
+	mu   sync.Mutex
+	live string // the line that is drawn; the cursor is at its start
+}
+
+// Open returns nil unless w is a terminal. NO_COLOR turns colours off.
+func Open(w io.Writer) *Console {
+	f, ok := usertext.Raw(w).(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return nil
+	}
+	width := func() int {
+		columns, _, _ := term.GetSize(int(f.Fd())) // 0 with an error
+		return cmp.Or(columns, assumedWidth)
+	}
+	return &Console{out: f, width: width, colour: os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
+}
+
+// Write writes whole lines in place of the live line.
+func (c *Console) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clear()
+	return usertext.NewWriter(c.out).Write(b)
+}
+
+// Paragraph writes a text beside a label, wrapped between words.
+func (c *Console) Paragraph(style Style, label, text string) {
+	c.Lines(style, label, wrap(usertext.Line(text), max(leastText, c.width()-margin-1))...)
+}
+
+// Lines writes lines beside a label as they are: a table, or a command to copy.
+func (c *Console) Lines(style Style, label string, lines ...string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clear()
+	for _, line := range lines {
+		fmt.Fprintln(c.out, c.paint(style, fmt.Sprintf("%*s", margin-1, label)), usertext.Line(line))
+		label = ""
+	}
+}
+
+// Clear removes the live line.
+func (c *Console) Clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clear()
+}
+
+// Blank empties the cursor's line, on which another Console may have drawn.
+func (c *Console) Blank() { fmt.Fprint(c.out, "\r", strings.Repeat(" ", c.width()-1), "\r") }
+
+func (c *Console) clear() {
+	if c.live != "" {
+		c.Blank()
+		c.live = ""
+	}
+}
+
+func (c *Console) paint(style Style, text string) string {
+	if !c.colour || strings.TrimSpace(text) == "" {
+		return text
+	}
+	return "\x1b[" + string(style) + "m" + text + "\x1b[0m"
+}
+
+// wrap breaks a text at spaces. A longer word, such as a path, stays whole.
+func wrap(text string, width int) (lines []string) {
+	for word := range strings.SplitSeq(text, " ") {
+		last := len(lines) - 1
+		if last >= 0 && uniseg.StringWidth(lines[last])+1+uniseg.StringWidth(word) <= width {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return lines
+}

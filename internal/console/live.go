@@ -1,0 +1,57 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/rivo/uniseg"
+
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+const (
+	barCells = 12
+	barFrom  = 80 // columns; a narrower terminal needs them for the text
+)
+
+// Live draws the live line: stage, bar, count and time left, and then as many of some figures as fit.
+func (c *Console) Live(s progress.Status, figures ...string) {
+	width := c.width() - 1 // some terminals wrap at the last column
+	label, text := "", usertext.Line(s.String())
+	if s.Stage != "" {
+		label = truncate(fmt.Sprintf("%*s ", margin-1, usertext.Line(s.Stage)), width)
+	}
+	if s.Total > 0 && width+1 >= barFrom {
+		full := max(0, min(barCells, barCells*s.Done/s.Total))
+		text = fmt.Sprintf("[%-*s] %s", barCells, strings.Repeat("=", full), text)
+	}
+	room := width - uniseg.StringWidth(label)
+	for _, figure := range figures {
+		longer := strings.TrimSpace(text + "  " + usertext.Line(figure))
+		if uniseg.StringWidth(longer) <= room {
+			text = longer
+		}
+	}
+	text = truncate(text, room)
+	line := c.paint(Busy, label) + text + strings.Repeat(" ", room-uniseg.StringWidth(text))
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if line != c.live {
+		c.live = line
+		fmt.Fprint(c.out, "\r", line, "\r")
+	}
+}
+
+// truncate cuts a text to so many columns.
+func truncate(text string, width int) string {
+	for g := uniseg.NewGraphemes(text); g.Next(); {
+		width -= g.Width()
+		if width < 0 {
+			end, _ := g.Positions()
+			return text[:end]
+		}
+	}
+	return text
+}

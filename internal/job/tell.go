@@ -1,0 +1,50 @@
+package job
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/internal/event"
+)
+
+// tell tells an event like e for each text that is not empty.
+func (p *preparation) tell(e event.Event, texts ...string) {
+	for _, e.Text = range texts {
+		switch {
+		case e.Text == "":
+		case p.Tell != nil:
+			p.Tell(e)
+		default:
+			p.Say("%s", e.Line())
+		}
+	}
+}
+
+// advise tells warnings. The remedy is empty if their texts say what to do.
+func (p *preparation) advise(remedy string, texts ...string) {
+	e := event.Advice("")
+	e.Remedy = remedy
+	p.tell(e, texts...)
+}
+
+// tellOfData says how the dataset was read. A terminal shows all of that, since only the user knows whether it was meant so.
+func (p *preparation) tellOfData() {
+	set, _ := p.Split.Source()
+	readable := *set
+	readable.Unread = nil
+	readable.Denied = nil
+	choices, ofSet := readable.Notes(), set.Notes()
+	remark := event.Note("")
+	remark.Topic = "data"
+	for _, text := range p.Split.Notes() {
+		switch {
+		case slices.Contains(choices, text):
+			p.tell(remark, text)
+		case slices.Contains(ofSet, text):
+			p.advise("To use these images, make them readable as JPEG or PNG.", text)
+		default:
+			p.advise("", text)
+		}
+	}
+	p.advise("Convert them to opaque 8-bit images.", p.Images.Faint())
+	p.tell(remark, p.Split.ChangesSinceParent())
+}

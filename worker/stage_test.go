@@ -1,0 +1,39 @@
+package worker
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	phase "github.com/metrixml/metrix/internal/progress"
+)
+
+func TestHeartbeatsHaveTheStageAndTheTimeLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var told api.Stage
+		tr := &trainer{times: timetable{total: 100}, onProgress: func(p api.Progress) { told = p.Stage }}
+		tr.log = slog.New(slog.DiscardHandler)
+		tr.phases = newPhases(nil)
+		ctx := monitor{tr}.WithProgress(t.Context())
+
+		phase.Enter(ctx, phase.FeatureExtraction)
+		add := phase.BeginShare(ctx, "images", 4)
+		time.Sleep(time.Second)
+		add(1)
+		require.Equal(t, api.Stage{Name: phase.FeatureExtraction, Unit: "images", Done: 1, Total: 4, SecondsLeft: 3, Shared: true}, told)
+
+		tr.enter(phase.Training)
+		tr.activity.stepped(90) // after a resume
+		tr.step = 92
+		add = tr.beginWriting("MiB", 2)
+		time.Sleep(4 * time.Second)
+		add(1)
+		require.Equal(t, phase.Writing, told.Name)
+		add(1)
+		require.Equal(t, api.Stage{Name: phase.Training, Unit: phase.Steps, Done: 92, Total: 100, SecondsLeft: 16}, told)
+	})
+}
