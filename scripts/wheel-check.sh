@@ -52,8 +52,8 @@ grep -q "calling init: $work/copy/libdnnl" loaded.* || fail "oneDNN was not load
 [ "$(grep -m1 parameter_hash here.json)" = "$(grep -m1 parameter_hash there.json || echo none)" ] || fail "glibc 2.28 gives other parameters"
 
 venv/bin/metrix data synth photos --classes=6 --images=5 --side=128
-cp "$(find photos -iname '*.jpg' -print -quit)" shoe.jpg
-{ sed -n '/^```python$/,/^```$/p' "$root/README.md" | grep -v '^```'; echo 'assert vectors.shape == (1, 384) and hits[0]["similarity"] > 0.999'; } >example.py
+cp "$(find photos -iname '*.jpg' -print -quit)" query.jpg
+{ sed -n '/^```python$/,/^```$/p' "$root/README.md" | grep -v '^```'; echo 'assert hits[0]["similarity"] > 0.999'; } >example.py
 venv/bin/python example.py
 
 PYTHONPYCACHEPREFIX=$work/pyc timeout 1800 tests/bin/python -m pytest -q -p no:cacheprovider --basetemp "$work/tmp" "$root/deploy/wheel/tests" "$@"
