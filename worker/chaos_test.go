@@ -276,6 +276,7 @@ func TestAnyFateIsTheSameRun(t *testing.T) {
 		{"optimizer.ema_decay=0.9", "model.norm=batch"},
 		{"loss.form=arcface", "mix.level=none", "loss.sample_rate=0.6"},
 		{"loss.form=proxy_anchor", "loss.sample_rate=0.6", "optimizer.ema_decay=0.9"},
+		{"loss.form=proxy_anchor", "train.wire=byte"},
 	}
 	quiet := map[int]string{} // folders of undisturbed runs, by kind
 	fusing := xlaOnCPU(t)
