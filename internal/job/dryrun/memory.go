@@ -87,7 +87,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	if gpus == 0 {
 		heap = append(heap, Bytes{"activations", held * (1 + images) * activations(r, n)})
 	} else {
-		heap = append(heap, pluginMemory(n, max(evaluated, 2*held*loaded))...)
+		heap = append(heap, pluginMemory(max(evaluated, 2*held*loaded))...)
 	}
 	return append(heap, Bytes{"garbage", garbage}, Bytes{"the program", programBytes})
 }
