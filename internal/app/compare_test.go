@@ -44,7 +44,8 @@ func TestCompare(t *testing.T) {
 	for _, want := range []string{"<h2>plain</h2>", "Not finished: 7 steps were done", "Nearest neighbours", ">mix.level</td>", "data:image/jpeg;base64"} {
 		require.Contains(t, string(text), want)
 	}
-	require.Equal(t, 8, strings.Count(string(text), "<svg"), "4 charts and a map of each run")
+	require.Equal(t, 4, strings.Count(string(text), `<svg class="map"`), "a map of each run")
+	require.Equal(t, 3, strings.Count(string(text), "<svg viewBox"), "loss, learning rate and speed; two evaluations make no curve")
 
 	out, _, _, err = execute(NewMetrix(), "compare", path("one"), "--json")
 	require.NoError(t, err)
