@@ -88,7 +88,7 @@ func (p *printer) tellBriefly(e event.Event) {
 	switch {
 	case again:
 	case e.Kind == event.Warning:
-		p.console.Paragraph(console.Warning, "warning", e.Sentence())
+		p.console.Paragraph(console.Warning, "warning", usertext.Capital(e.Sentence()))
 	case e.Topic != "":
 		p.console.Paragraph(console.Plain, e.Topic, e.Text)
 	}

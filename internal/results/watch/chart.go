@@ -15,7 +15,7 @@ const (
 	leftEdge, rightEdge            = 46, 432
 	topEdge, bottomEdge            = 8, 208
 	marked                  int    = 40 // points of a curve up to which each has a dot
-	colours                 int    = 8
+	colours                 int    = 9  // one for each phase of a step
 	axisText                string = `<text x="%.1f" y="%.1f" text-anchor="%s">%s</text>`
 )
 
