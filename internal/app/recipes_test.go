@@ -11,7 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -26,12 +28,24 @@ var small = []string{
 // positive is any number but 0, which is often a feature that is off.
 var positive = regexp.MustCompile(`[0-9.]*[1-9][0-9.e+-]*`)
 
+// planned returns the plan of a dry run, without the seconds that the command takes to time a large network.
+func planned(t *testing.T, file, data string, set ...string) *dryrun.Plan {
+	t.Helper()
+	datasets := new(split.Opener)
+	defer datasets.Close()
+	j, err := job.Prepare(t.Context(), job.Request{Purpose: job.DryRun, File: file, Data: data, Set: set, Datasets: datasets})
+	require.NoError(t, err)
+	require.NoError(t, j.Fault)
+	require.NoError(t, j.Close(t.Context()))
+	return j.Needs
+}
+
 // Every recipe of the paper's experiments can be planned, and starts and steps on a small set in the layout of its data,
 // with its own loss, mixing and schedule, and is evaluated: In-Shop's by its queries. Of recipes that then differ only in
 // positive numbers or in their layout, one is trained, and of every layout at least one.
 func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
 	trains(t)
-	trained := map[string]bool{}
+	trained, loaded := map[string]bool{}, map[string]bool{}
 	for _, layout := range []string{dataset.LayoutSOP, dataset.LayoutInShop, dataset.LayoutCUB, dataset.LayoutCars} {
 		dir := filepath.Join(t.TempDir(), layout)
 		require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 8, Images: 5, Side: 24, Seed: 1, Layout: layout}))
@@ -44,7 +58,12 @@ func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
 			r, err := recipe.Load(file)
 			require.NoError(t, err)
 			require.Equal(t, layout, r.Data.Layout)
-			plan := workspace{recipe: file}.dryRun(t)
+			var withoutWeights []string
+			if loaded[r.Model.Pretrained] { // each plan would read and hash the same weights again
+				withoutWeights = []string{"model.pretrained="}
+			}
+			loaded[r.Model.Pretrained] = true
+			plan := planned(t, file, "", withoutWeights...)
 			if strings.HasSuffix(file, "gpu.yaml") { // whose epochs take seconds
 				require.Zero(t, int(r.Train.CheckpointEverySteps)%plan.PerEpoch, "%s: checkpoints are written after whole epochs of %d steps", file, plan.PerEpoch)
 			} else {
@@ -98,22 +117,12 @@ func TestPublishedRecipesStartFromANameAndAFolder(t *testing.T) {
 
 // A batch of theirs fits the memory of a laptop, and who has less can say so without knowing how many classes there are.
 func TestPublishedRecipesFitTheMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
 	dir := filepath.Join(t.TempDir(), "images")
 	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 36, Images: 2, Side: 24, Seed: 1}))
 	for _, name := range []string{"rsk", "hyp_vit", "oml", "unicom"} {
-		memory := func(flags ...string) int64 {
-			out, errs, _, err := execute(NewMetrix(), append([]string{"train", name, "--data", dir, "--json", "--dry-run", "--set=model.pretrained="}, flags...)...)
-			require.NoError(t, err, errs)
-			var plan dryrun.Plan
-			require.NoError(t, json.Unmarshal([]byte(out), &plan), out)
-			return plan.MemoryBytes
-		}
-		usual := memory()
+		usual := planned(t, name, dir, "model.pretrained=").MemoryBytes
 		require.Less(t, usual, int64(8<<30), name)
-		require.Less(t, memory("--set=batch.micro=6"), usual, name)
+		require.Less(t, planned(t, name, dir, "model.pretrained=", "batch.micro=6").MemoryBytes, usual, name)
 	}
 }
 
