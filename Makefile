@@ -50,7 +50,7 @@ quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a cha
 	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
 		-short -skip '$(NOT_QUICK)' $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
 
-test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run the tests; CI adds the race detector and an emulated GPU (METRIX_TEST_ALL=yes)
+test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run the tests; CI adds the long ones, the race detector and an emulated GPU (METRIX_TEST_ALL=yes)
 	@GO="$(GO)" scripts/test.sh $(PKG)
 
 check: ## check formatting, vet and staticcheck only

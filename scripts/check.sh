@@ -4,6 +4,7 @@
 set -u
 cd "$(dirname "$0")/.." || exit 1
 failed=0
+export GOGC=400 # saves a fifth of the compiler's time
 
 mapfile -t files < <(git ls-files --cached --others --exclude-standard '*.go')
 unformatted=$(gofmt -l "${files[@]}")

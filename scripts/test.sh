@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs the tests of the given packages (default all of them). The last line is the count of everything.
 #
-# With METRIX_TEST_ALL=yes, as in CI, the packages in which goroutines start are tested under the race detector, too, and with all
+# The tests of scripts/long-tests.txt run only with METRIX_TEST_ALL=yes, as in CI.
+# Then the packages in which goroutines start are tested under the race detector, too, and with all
 # packages also what can be tested of the GPU engines without a card (scripts/gpu-test.sh, scripts/xla-check.sh). The tests of the engine xla need a
 # plugin (63 MB), which is fetched first; without it they are skipped, but with METRIX_TEST_ALL=yes that is a failure.
 set -u -o pipefail
@@ -11,6 +12,11 @@ log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 code=0 all=${METRIX_TEST_ALL:-}
 [ -z "$all" ] || export METRIX_BROWSER=${METRIX_BROWSER:-chromium} # without it, the tests of pages in a browser are skipped
+long='^$'
+if [ -z "$all" ]; then
+    long="^($(grep '^Test' scripts/long-tests.txt | paste -sd '|'))\$"
+    export GOGC=400 # saves a fifth of the compiler's time
+fi
 shim=$PWD/bin/libmetrix_onednn.so # so that not every package compiles one
 [ ! -f "$shim" ] || export METRIX_ONEDNN_SHIM=$shim
 # Every command asks Python for XLA's plugin, and the shims of pyenv and others take ten times as long as Python itself.
@@ -45,11 +51,11 @@ starting() {
 # Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
 longest='/(engine/enginetest|step|worker)$' commands='/internal/app$' half='^Test[E-K]'
 listed=$(go list "$@") || code=1
-sed -nE "\#$commands#p" <<<"$listed" | run -run "$half" &
+sed -nE "\#$commands#p" <<<"$listed" | run -run "$half" -skip "$long" &
 first=$!
-sed -nE "\#$commands#p" <<<"$listed" | run -skip "$half" &
+sed -nE "\#$commands#p" <<<"$listed" | run -skip "$half|$long" &
 second=$!
-{ sed -nE "\#$longest#p" <<<"$listed" && sed -E "\#$longest|$commands#d" <<<"$listed"; } | run || code=1
+{ sed -nE "\#$longest#p" <<<"$listed" && sed -E "\#$longest|$commands#d" <<<"$listed"; } | run -skip "$long" || code=1
 wait $first || code=1
 wait $second || code=1
 if [ -n "$all" ]; then
@@ -66,6 +72,7 @@ if [ -n "$all" ] && [ "$*" = ./... ]; then
     scripts/gpu-test.sh 2>&1 | tee -a "$log" || code=1
     scripts/xla-check.sh 2>&1 | tee -a "$log" || code=1
 fi
+[ -n "$all" ] || echo "METRIX_TEST_ALL=yes adds the tests of scripts/long-tests.txt."
 echo "Together:"
 awk '/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/ { passed += $1; failed += $3; skipped += $5 }
     END { print passed + 0 " passed, " failed + 0 " failed, " skipped + 0 " skipped" }' "$log"
