@@ -122,8 +122,11 @@ class Experiment:
         missing = sorted(name for name in needed if name.endswith(".csv") and not (self.tables / name).is_file())
         if missing:
             sys.exit(f"{self.tables} lacks {', '.join(missing)}; products_prepare.py writes them")
-        self.pack("test.pack", self.tables / "test.csv", 20)
-        self.pack("market.pack", market, 32)
+        self.out.mkdir(parents=True, exist_ok=True)
+        if "test.pack" in needed:
+            self.pack("test.pack", self.tables / "test.csv", 20)
+        if "market.pack" in needed:
+            self.pack("market.pack", market, 32)
         tasks: list[Run | Peer] = [*peers, *runs]
         with ThreadPoolExecutor(jobs) as pool:
             list(pool.map(self.perform, tasks))

@@ -4,7 +4,8 @@
 
 CLONE is a clone of github.com/hungle45/PSE-Recommendor-System, whose history has the photographs. OUT/test.csv trains on half of the
 products and tests on the others. OUT/validation.csv has only the training products, a quarter of them as its test split: settings are
-chosen on that table. OUT/fifth.csv is test.csv with every fifth training product. Needs git and Pillow.
+chosen on that table. OUT/fifth.csv is test.csv with every fifth training product. OUT/unlabelled.csv adds the products with one photograph
+to test.csv, without their labels. Needs git and Pillow.
 """
 
 import argparse
@@ -53,6 +54,11 @@ def product_rows(names: list[str]) -> list[dict[str, str]]:
     ]
 
 
+def unlabelled_rows(names: list[str]) -> list[dict[str, str]]:
+    counts = Counter(name[:7] for name in names)
+    return [{"path": f"single/{name}", "label": "", "split": "train"} for name in names if counts[name[:7]] == 1]
+
+
 def shrink(source: bytes, target: Path) -> None:
     with Image.open(io.BytesIO(source)) as image:
         scale = SIDE / min(image.size)
@@ -82,12 +88,14 @@ def main() -> None:
     options = parser.parse_args()
     images = photographs(options.clone)
     rows = product_rows(list(images))
-    for row in rows:
+    unlabelled = unlabelled_rows(list(images))
+    for row in rows + unlabelled:
         shrink(images[Path(row["path"]).name], options.out / row["path"])
     write(options.out / "test.csv", rows)
     training = [row for row in rows if row["split"] == "train"]
     write(options.out / "validation.csv", [row | {"split": validation_split(row["label"])} for row in training])
     write(options.out / "fifth.csv", fifth(rows))
+    write(options.out / "unlabelled.csv", rows + unlabelled)
 
 
 if __name__ == "__main__":

@@ -54,6 +54,7 @@ A1 = "model.pretrained=timm/resnet18.a1_in1k"
 DINO_TEST = Run("dino-test", "finetune", "test.csv", f"data.size={products_time.PIXELS}")
 TUNED = Run("tuned", "finetune", "test.csv", f"{A1} data.size=32 batch.epoch=images train.epochs=19 train.eval_every_epochs=0")
 TUNED_BATCHES = [TUNED.changed("tuned-small", "batch.classes=16"), TUNED.changed("tuned-large", "batch.classes=256 batch.shards=1")]
+LABELLED = Run("labelled", "finetune", "unlabelled.csv", f"{A1} data.size=32 train.epochs=5 train.eval_every_epochs=0")
 AGAINST_TIME = "Fine-tuning DINOv2, on the test products"
 
 # Each run is compared with the first of its table.
@@ -72,6 +73,7 @@ TABLES = {
         *TUNED_BATCHES,
         *(run.changed(f"{run.name}-ms", "loss.form=multi_similarity") for run in TUNED_BATCHES),
     ],
+    "Unlabelled images, on the test products": [LABELLED, LABELLED.changed("unlabelled", "semi.unlabelled=32")],
 }
 
 PEERS = {
