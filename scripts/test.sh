@@ -51,6 +51,7 @@ starting() {
 # Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
 longest='/(engine/enginetest|step|worker)$' commands='/internal/app$' half='^Test[E-K]'
 listed=$(go list "$@") || code=1
+go tool gotestsum --version >/dev/null # builds it once for the three processes
 sed -nE "\#$commands#p" <<<"$listed" | run -run "$half" -skip "$long" &
 first=$!
 sed -nE "\#$commands#p" <<<"$listed" | run -skip "$half|$long" &
