@@ -281,6 +281,19 @@ func TestHandshakeComparesConfigs(t *testing.T) {
 	require.Error(t, errs[1])
 }
 
+// The sender and the receiver of a collective both call the handshake. A second attempt would read the peer's abort instead of its hello.
+func TestAFailedHandshakeIsNotRepeated(t *testing.T) {
+	pair := rings(t, 2, openMemory, func(c *Config) { c.Window += int(c.Rank) })
+	errs := together(pair, func(rank int, r *Ring) error {
+		if rank == 1 {
+			return r.Barrier(t.Context(), 0, "start")
+		}
+		return r.links.handshake(t.Context(), r.links.next)
+	})
+	require.ErrorContains(t, errs[0], "meet rank 1: it has a window of")
+	require.EqualError(t, pair[0].links.handshake(t.Context(), pair[0].links.next), errs[0].Error())
+}
+
 func TestArguments(t *testing.T) {
 	for reason, f := range map[string]func(r *Ring, x []float32) error{
 		"parts [1 2] do not cut 3 values for 1 ranks": func(r *Ring, x []float32) error { return r.AllGather(t.Context(), 0, "", x, []int{1, 2}) },

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// handshake waits until p is reachable and agrees with this rank's Config; after one success it does nothing. A collective
-// calls it for each peer that it needs, possibly from its sending and its receiving goroutine at once.
+// handshake waits until p is reachable and agrees with this rank's Config. A collective calls it for each peer that it needs,
+// possibly from its sending and its receiving goroutine at once. Later calls return the result of the first, also if p was refused.
 func (l *peerLinks) handshake(ctx context.Context, p *peer) error {
 	select {
 	case p.handshaking <- struct{}{}:
@@ -17,13 +17,13 @@ func (l *peerLinks) handshake(ctx context.Context, p *peer) error {
 	case <-ctx.Done():
 		return fmt.Errorf("meet rank %d: %w", p.rank, context.Cause(ctx))
 	}
-	if p.connected {
-		return nil
+	if !p.greeted {
+		p.handshakeErr = l.exchangeHellos(ctx, p)
+		p.greeted = p.handshakeErr == nil || ctx.Err() == nil // an ended context says nothing about p
 	}
-	if err := l.exchangeHellos(ctx, p); err != nil {
-		return fmt.Errorf("meet rank %d: %w", p.rank, err)
+	if p.handshakeErr != nil {
+		return fmt.Errorf("meet rank %d: %w", p.rank, p.handshakeErr)
 	}
-	p.connected = true
 	return nil
 }
 

@@ -20,8 +20,9 @@ type peer struct {
 	main     stream
 	returned stream // the sums of a pipelined all-reduce, which travel beside the summands of later chunks
 
-	handshaking chan struct{} // full during the handshake
-	connected   bool          // the handshake is done; owned by whoever fills handshaking
+	handshaking  chan struct{} // full during the handshake
+	greeted      bool          // the handshake has a result; owned by whoever fills handshaking
+	handshakeErr error         // that result; likewise
 }
 
 // stream is the chunks between this rank and a peer that share sequence numbers and a window, in both directions.
