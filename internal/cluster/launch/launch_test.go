@@ -103,6 +103,7 @@ func TestAWorkerThatHangsIsReplaced(t *testing.T) {
 	w.watch(t.Context(), time.Hour)
 	require.Empty(t, w.live)
 	require.ErrorContains(t, w.err, "worker-1 has made no progress")
+	require.ErrorIs(t, w.err, ErrNoRestarts)
 }
 
 func TestLostSteps(t *testing.T) {

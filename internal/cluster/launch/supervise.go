@@ -3,6 +3,7 @@ package launch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -157,6 +158,9 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	w.terminate()
 }
 
+// ErrNoRestarts says that a lost worker was not replaced, because Settings.Restarts is used up.
+var ErrNoRestarts = errors.New("no restarts are left (--max-restarts)")
+
 // replace starts a worker in place of one that is lost, while restarts are left.
 func (w *workers) replace(p *process, how string) {
 	w.drop(p)
@@ -169,6 +173,9 @@ func (w *workers) replace(p *process, how string) {
 	}
 	w.note(event.Mishap(how))
 	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))
+	if !w.stopped && w.restarts == 0 {
+		failure = fmt.Errorf("%w; %w", failure, ErrNoRestarts)
+	}
 	if w.lost.Store(&loss{len(w.live), failure}); len(w.live) == 0 && w.err == nil {
 		w.err = failure
 	}

@@ -114,9 +114,16 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 			show.Tell(event.Event{Kind: event.Warning, Text: fmt.Sprint("Old cached features cannot be deleted: ", err), Remedy: "Delete them by hand."})
 		}
 	}
-	if errors.Is(err, launch.ErrStopped) {
-		show.Tell(event.About("next", fmt.Sprintf("Stopped. To continue, repeat the command%s.", map[bool]string{false: " with --resume"}[j.Repeated])))
+	repeat := "repeat the command"
+	if !j.Repeated {
+		repeat += " with --resume"
+	}
+	switch {
+	case errors.Is(err, launch.ErrStopped):
+		show.Tell(event.About("next", "Stopped. To continue, "+repeat+"."))
 		err = cli.ErrInterrupted
+	case errors.Is(err, launch.ErrNoRestarts):
+		show.Tell(event.About("next", "To continue once the cause is fixed, "+repeat+"."))
 	}
 	return runs, err
 }
