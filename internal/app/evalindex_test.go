@@ -58,9 +58,12 @@ func TestEvalInAnIndexCountsWhatSearchAnswers(t *testing.T) {
 		require.NoError(t, err)
 		return n
 	}
-	says(t, append(train, "--resume")...)
+	require.Contains(t, says(t, append(train, "--resume")...), fmt.Sprintf("search and serve use %.4f", e.Errors.Threshold))
+	page, err := os.ReadFile(rundir.ReportFile("run"))
+	require.NoError(t, err)
+	require.Contains(t, string(page), fmt.Sprintf("%.3f, which was calibrated after training", e.Errors.Threshold))
 	require.Equal(t, e.Errors.Threshold, *delivered().Threshold(), "a repeated command keeps the calibration")
-	says(t, append(train, "--resume", "--set", "eval.threshold=0.987", "--set", "eval.recall=[1, 3]")...)
+	require.NotContains(t, says(t, append(train, "--resume", "--set", "eval.threshold=0.987", "--set", "eval.recall=[1, 3]")...), "--calibrate has stored")
 	n := delivered()
 	require.Equal(t, 0.987, *n.Threshold())
 	require.Contains(t, n.Manifest.Recipe, "prediction: blend")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -32,6 +33,10 @@ func (q Request) DeliverOverrides(ctx context.Context, out string, result *rundi
 	}
 	if err != nil {
 		return fmt.Errorf("the run is finished, but eval.threshold and eval.recall cannot be stored in its model: %w", err)
+	}
+	if stored := n.Threshold(); stored != nil && n.ThresholdIsNewer() {
+		q.tell(event.Event{Topic: "threshold", Prefix: "Note: "},
+			fmt.Sprintf("search and serve use %.4f, which metrix eval --calibrate has stored, instead of the run's own threshold", *stored))
 	}
 	return nil
 }

@@ -7,14 +7,14 @@ import (
 )
 
 // tell tells an event like e for each text that is not empty.
-func (p *preparation) tell(e event.Event, texts ...string) {
+func (q Request) tell(e event.Event, texts ...string) {
 	for _, e.Text = range texts {
 		switch {
 		case e.Text == "":
-		case p.Tell != nil:
-			p.Tell(e)
-		default:
-			p.Say("%s", e.Line())
+		case q.Tell != nil:
+			q.Tell(e)
+		case q.Say != nil:
+			q.Say("%s", e.Line())
 		}
 	}
 }

@@ -52,9 +52,7 @@ func (n *Network) amend(ctx context.Context, a rundir.Amendment) error {
 }
 
 // ThresholdIsNewer reports whether the threshold was stored after training, so that the run's results do not describe it.
-func (n *Network) ThresholdIsNewer() bool {
-	return !reflect.DeepEqual(n.amendment.Threshold, n.amendment.OfRun)
-}
+func (n *Network) ThresholdIsNewer() bool { return n.amendment.IsCalibrated() }
 
 // StoreThreshold gives the checkpoint another threshold for "unknown", and returns the checkpoint's address.
 func (n *Network) StoreThreshold(ctx context.Context, threshold float64) (address string, err error) {

@@ -26,7 +26,7 @@ func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
 
 func source(runs []Ran) summary.Source {
 	own := runs[len(runs)-1]
-	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result}
+	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result, Calibrated: own.calibrated}
 	if len(runs) > 1 {
 		from.Twin = runs[0].result
 	}

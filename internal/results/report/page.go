@@ -22,6 +22,8 @@ type Ran struct {
 	Recipe *recipe.Recipe
 	result *rundir.Result // so far
 
+	calibrated *float64 // see summary.Source
+
 	// Whoever compares runs sets the following from their splits.
 	Data      string   // names the dataset, if the runs have different ones
 	Validates bool     // see Run
@@ -57,6 +59,7 @@ func Read(ctx context.Context, name, out string) (r Ran, err error) {
 	if err != nil {
 		return r, err
 	}
+	r.calibrated = rundir.CalibratedThreshold(ctx, r.out)
 	if r.result, err = rundir.ResultSoFar(r.out); errors.Is(err, fs.ErrNotExist) {
 		return r, fmt.Errorf("the run in %s %w", out, errNoStep)
 	}

@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
+	"reflect"
+	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -28,6 +31,34 @@ type Amendment struct {
 	OfRun *float64 `json:"threshold_of_run"`
 	// Recall takes the place of the recipe's eval.recall, unless it is empty.
 	Recall []int `json:"recall,omitempty"`
+}
+
+// IsCalibrated reports whether the threshold was stored after training.
+func (a Amendment) IsCalibrated() bool { return !reflect.DeepEqual(a.Threshold, a.OfRun) }
+
+// CalibratedThreshold returns the threshold that was stored after training for the model of the run in a local folder. It is nil if there
+// is none, or if it cannot be read, which the commands that use the model report.
+func CalibratedThreshold(ctx context.Context, out string) *float64 {
+	if !hasAmendment(out) { // FindCheckpoint hashes the tensors
+		return nil
+	}
+	found, err := FindCheckpoint(out)
+	if err != nil {
+		return nil
+	}
+	a, err := ReadAmendment(ctx, found)
+	if err != nil || a == nil || !a.IsCalibrated() {
+		return nil
+	}
+	return a.Threshold
+}
+
+// hasAmendment reports whether any checkpoint of the run in a local folder has an Amendment.
+func hasAmendment(out string) bool {
+	return slices.ContainsFunc([]string{Best(Refit(out)), Best(out), Checkpoints(out)}, func(folder string) bool {
+		found, _ := fs.Glob(os.DirFS(folder), "*/"+amendmentName) // the pattern is valid
+		return len(found) > 0
+	})
 }
 
 // CheckpointAddress returns the address of the checkpoint that FindCheckpoint has found for a name at a local path.

@@ -50,6 +50,8 @@ type Source struct {
 	Result  *rundir.Result // so far
 	Twin    *rundir.Result // of the run without mixup; nil if there is none
 	Failure string         // the error that ended the run, if one did
+
+	Calibrated *float64 // the threshold for "unknown" that was stored after training; nil if there is none
 }
 
 // New summarises a run.

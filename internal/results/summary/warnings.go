@@ -98,7 +98,7 @@ func (s Source) testWarnings() (all []Warning) {
 			all = append(all, Warning{Text: usertext.Sentence(clause)})
 		}
 	}
-	if t.NoThreshold != "" && len(t.TradeOff) > 0 {
+	if t.NoThreshold != "" && len(t.TradeOff) > 0 && s.Calibrated == nil {
 		all = append(all, warn("no_threshold", `No threshold is stored, so search never answers "unknown".`,
 			"Pick one from the report's table, and pass it as --threshold."))
 	}
@@ -121,9 +121,12 @@ func (s Source) remarks() (all []string) {
 	if t.Accuracy.Of > 0 {
 		all = append(all, fmt.Sprintf("Without a threshold, search predicts the right class for %v test images (eval.prediction: %s).", t.Accuracy, t.Prediction))
 	}
-	if t.Threshold != nil {
+	switch {
+	case s.Calibrated != nil:
+		all = append(all, fmt.Sprintf(`Search answers "unknown" below a similarity of %.3f, which was calibrated after training.`, *s.Calibrated))
+	case t.Threshold != nil:
 		all = append(all, fmt.Sprintf(`Search answers "unknown" below a similarity of %.3f. On the test images %v`, t.Threshold.Threshold, t.Threshold))
-	} else if t.NoThreshold != "" {
+	case t.NoThreshold != "":
 		all = append(all, `No threshold for "unknown" is stored: `+t.NoThreshold+".")
 	}
 	if s.Result.Refit != nil || t.Refitted && !s.keepsInitial() {
