@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 )
@@ -13,6 +14,7 @@ type unlabelledRows struct {
 	count int
 	items []item // those that are not of a held-out split
 	table string // that lists them; empty if the set has several, whose rows are only counted
+	used  bool   // items are images of the set's Train
 }
 
 // dropUnlabelled returns the rows of a table that have a label, and records the others unless these are all.
@@ -38,6 +40,9 @@ func (u unlabelledRows) note() string {
 	if u.count == 0 {
 		return ""
 	}
+	if u.used {
+		return fmt.Sprintf("%s no label; semi.unlabelled trains on %d of them", count(u.count, "row has", "rows have"), len(u.items))
+	}
 	note := count(u.count, "row has no label, and is", "rows have no label, and are") + " left out"
 	switch {
 	case u.table == "" || len(u.items) == 0:
@@ -58,6 +63,7 @@ func (s *Set) WithUnlabelled() *Set {
 	out, train, test := *s, *s.Train, *s.Test
 	out.Train = &train
 	out.Test = &test
+	out.unlabelled.used = true
 	if s.from == nil {
 		out.from = s
 		test.places = make([]int, len(test.Images))

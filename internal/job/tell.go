@@ -28,7 +28,7 @@ func (p *preparation) advise(remedy string, texts ...string) {
 
 // tellOfData says how the dataset was read. A terminal shows all of that, since only the user knows whether it was meant so.
 func (p *preparation) tellOfData() {
-	set, _ := p.Split.Source()
+	set := p.Split.Described()
 	readable := *set
 	readable.Unread = nil
 	readable.Denied = nil

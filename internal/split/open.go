@@ -90,11 +90,27 @@ func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*data
 		plan.Hashes = &o.hashes
 	}
 	set, err := plan.Divide()
-	if err == nil && r.Semi.Unlabelled > 0 && r.Semi.Labelled == 1 {
-		set = set.WithUnlabelled()
+	if err == nil {
+		set = withUnlabelled(set, r)
 	}
 	return set, plan, cmp.Or(err, ctx.Err())
 }
+
+// TrainsOnUnlabelledRows reports whether a recipe takes its unlabelled images from a table, instead of hiding labels.
+func TrainsOnUnlabelledRows(r *recipe.Recipe) bool {
+	return r.Semi.Unlabelled > 0 && r.Semi.Labelled == 1
+}
+
+// withUnlabelled adds the rows without a label to a set, if the recipe trains on them.
+func withUnlabelled(set *dataset.Set, r *recipe.Recipe) *dataset.Set {
+	if TrainsOnUnlabelledRows(r) {
+		return set.WithUnlabelled()
+	}
+	return set
+}
+
+// Described returns the set whose notes are those of the plan: its source, with the unlabelled rows that the run trains on.
+func (p *Plan) Described() *dataset.Set { return withUnlabelled(p.set, p.recipe) }
 
 // decide returns the split of a run: it is the stored one, that of the run from which this one starts, or a new one.
 func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Plan, error) {

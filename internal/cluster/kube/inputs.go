@@ -51,6 +51,10 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		if r.Unreadable != "" {
 			return r, errors.New(r.Unreadable)
 		}
+		if split.TrainsOnUnlabelledRows(full) {
+			return r, fmt.Errorf("semi.unlabelled needs the rows of %s that have no label, but metrix job copies only labelled images; "+
+				"put the table and its images on a volume, and mount it with --volume CLAIM:PATH", r.Data)
+		}
 		in, err := s.input(r.Data, full.Data.Reading(), func(in *input) error { return in.findData(ctx) })
 		if err != nil {
 			return r, err

@@ -89,6 +89,29 @@ func TestWhichJobsAreSelfContained(t *testing.T) {
 	}
 }
 
+// The copy of a dataset is a pack, which has no unlabelled rows. The workers would only fail after the upload.
+func TestUnlabelledRowsOfALocalTableAreRefusedBeforeTheCopy(t *testing.T) {
+	t.Chdir(t.TempDir())
+	table := "path,label\n"
+	for i := range 240 {
+		name := fmt.Sprintf("%d.ppm", i)
+		require.NoError(t, os.WriteFile(name, append([]byte("P6 1 1 255\n"), byte(i), 0, 0), 0o600))
+		label := ""
+		if i < 200 {
+			label = fmt.Sprint("c", i/10)
+		}
+		table += name + "," + label + "\n"
+	}
+	require.NoError(t, os.WriteFile("t.csv", []byte(table), 0o600))
+	submit := func(set ...string) error {
+		order := Order{Data: "t.csv", Set: append(set, "batch.classes=4", "batch.shards=2", "mix.level=none")}
+		_, _, err := prepared(t, &Submission{Wait: true, Order: order}, false)
+		return err
+	}
+	require.NoError(t, submit())
+	require.ErrorContains(t, submit("semi.unlabelled=8"), "put the table and its images on a volume")
+}
+
 // A Job is that of a command if it has its output. It is followed while it runs, and replaced once it has failed.
 func TestARunIsIdentifiedByItsOutput(t *testing.T) {
 	t.Chdir(t.TempDir())
