@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"path/filepath"
@@ -37,9 +38,12 @@ func TestHalfALog(t *testing.T) {
 				known = true
 			}
 			log := closed(t, c, "n0")
-			info, err := os.Stat(log)
+			whole, err := os.ReadFile(log)
 			require.NoError(t, err)
-			require.NoError(t, os.Truncate(log, info.Size()/2))
+			// The cut removes every copy of the run's entry. The second half of the file may hold only free pages.
+			entry := bytes.Index(whole, []byte("demo"))
+			require.Positive(t, entry)
+			require.NoError(t, os.Truncate(log, int64(entry-entry%os.Getpagesize())))
 			c.start("n0", nil)
 			c.grown(size)
 			_, err = c.client().Describe(c.ctx(), "demo")
