@@ -16,7 +16,7 @@ import (
 // This file has all that the package knows about earlier versions of recipes. Their defaults looked at whether and where a key was
 // written. Each such decision is a pin, which takes the place of the key's rules.
 
-const latestVersion = 5
+const latestVersion = 6
 
 // earlierBehaviour lists the ways in which a resolved recipe is trained as an earlier version did it. Package compat has those that other
 // packages need.
@@ -121,6 +121,13 @@ func (s *resolution) applyPin(key string) bool {
 		return true
 	}
 	return false
+}
+
+// pinsOfVersion5 keep the defaults that version 6 has changed. A pin of an earlier version comes before them.
+func (s *resolution) pinsOfVersion5() []pin {
+	return []pin{
+		{key: "eval.prediction", upTo: 5, when: true, decide: then(func() { s.Eval.Prediction = "blend" })},
+	}
 }
 
 // pinEarlierVersion makes a recipe of version 4 or earlier resolve as it did then. path is what the user has typed.

@@ -192,6 +192,7 @@ func TestNamingTheCurrentLossKeepsItsParameters(t *testing.T) {
 	require.Equal(t, map[string]float64{"beta": 3, "gamma": 40, "margin": 0.3}, r.Loss.Params)
 
 	r.Loss.Params = parse(t, "loss: {params: {margin: 0.3}}").Loss.Params
+	r.Version = 5
 	c.facts.Begun = r
 	require.Equal(t, string(r.Canonical()), c.outcome(), "a run that began without them goes on without them")
 }

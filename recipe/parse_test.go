@@ -67,7 +67,7 @@ workers: 3
 engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2, used: onednn}
 `
 	want := &Recipe{
-		Version: 5, Name: "all", Seed: 1<<64 - 1,
+		Version: 6, Name: "all", Seed: 1<<64 - 1,
 		Data: Data{
 			Layout: "sop", Path: "/data/a b", Protocol: "auto", Refit: "yes", Decoder: "turbo", Store: 128, ExifRotation: "on", Broken: "replace", Synth: Synth{"products", 120, 0, 9, 64, 2}, Size: 48, Resize: 56, Fit: "squeeze", Filter: "lanczos",
 			Augment: Augment{[]float64{0.3, 1}, []float64{0.5, 2}, 0.25, 0.2, 0, 9, 0},
@@ -86,7 +86,7 @@ engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2, used: oned
 		Optimizer: Optimizer{"sgd", 6e-4, 0, "auto", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 0.1, 1, 10, 0, 1, 0},
 		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6, 7, 1.5},
 		Train:     Train{3, 20, 0, 5, 7, 0, 2, "short"},
-		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, "blend"},
+		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, "local_mean"},
 		Compare:   "without_mixing",
 		Workers:   3,
 		Engine:    Engine{"onednn", "bf16", "avx512_core", 2, "onednn"},

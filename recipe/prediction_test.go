@@ -12,9 +12,9 @@ import (
 func TestEarlierRunsKeepTheNearestImage(t *testing.T) {
 	now, err := Load("demo")
 	require.NoError(t, err)
-	require.Equal(t, "blend", now.Eval.Prediction)
+	require.Equal(t, "local_mean", now.Eval.Prediction)
 
-	earlier, err := Parse("recipe.yaml", bytes.Replace(now.Canonical(), []byte("  prediction: blend\n"), nil, 1), nil)
+	earlier, err := Parse("recipe.yaml", bytes.Replace(now.Canonical(), []byte("  prediction: local_mean\n"), nil, 1), nil)
 	require.NoError(t, err)
 	require.Equal(t, "nearest", earlier.Eval.Prediction)
 	require.Equal(t, now.Hash(), earlier.Hash())
@@ -25,7 +25,9 @@ func TestEarlierRunsKeepTheNearestImage(t *testing.T) {
 	_, _, _, err = Resolve("demo", []string{"eval.prediction=blend"}, facts.All[Recipe]{Begun: earlier})
 	require.ErrorContains(t, err, "eval.prediction is blend instead of nearest")
 
-	version4, err := Load("demo", "version=4")
-	require.NoError(t, err)
-	require.Equal(t, "nearest", version4.Eval.Prediction)
+	for version, rule := range map[string]string{"version=4": "nearest", "version=5": "blend"} {
+		r, err := Load("demo", version)
+		require.NoError(t, err)
+		require.Equal(t, rule, r.Eval.Prediction, version)
+	}
 }

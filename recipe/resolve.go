@@ -21,7 +21,7 @@ func Resolve(path string, set []string, known facts.All[Recipe]) (r *Recipe, ori
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	return s.Recipe, s.origins(), slices.Concat(in.movedByOverrides(s), in.changedSinceVersion4(s)), nil
+	return s.Recipe, s.origins(), slices.Concat(in.movedByOverrides(s), in.changedSinceEarlierVersions(s)), nil
 }
 
 // input is all that a resolved recipe depends on.
@@ -60,12 +60,13 @@ func (in input) resolveOnce() (*resolution, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Version < latestVersion {
+	if s.Version <= 4 {
 		if s, err = in.stack(asInVersion4(in.files)); err != nil {
 			return nil, err
 		}
 		s.pinEarlierVersion(in.path, in.files)
 	}
+	s.pins = append(s.pins, s.pinsOfVersion5()...)
 	if err := s.pinBegun(); err != nil {
 		return nil, err
 	}

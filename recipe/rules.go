@@ -201,7 +201,7 @@ func rules() []rule {
 		{key: "mix.input.per mix.feature.per mix.embed.per", value: "`class` in place of `step`", when: whenLarger, reach: ofBase, applies: R.levelNeedsMoreDraws, set: to("class"), change: scaled},
 
 		// The prediction of classes.
-		{key: "eval.prediction", value: "`blend`", when: always, set: to("blend")},
+		{key: "eval.prediction", value: "`local_mean`", when: always, set: to("local_mean")},
 	}
 }
 

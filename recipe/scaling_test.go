@@ -109,7 +109,7 @@ func TestAScaledRunGoesOnAsItBegan(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "r.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(tuned), 0o644))
 	for _, set := range [][]string{{"batch.classes=256"}, {"batch.classes=4"}, {"batch.classes=256", "optimizer.lr=0.01"}, {"batch.images=16"}} {
-		for _, version := range []string{"version=3", "version=4", "version=5"} {
+		for _, version := range []string{"version=3", "version=4", "version=5", "version=6"} {
 			begun := parseTuned(t, append(slices.Clone(set), version)...)
 			resolved, err := Parse("recipe.yaml", begun.Canonical(), nil)
 			require.NoError(t, err)
@@ -137,7 +137,7 @@ func TestThePapersRecipesKeepItsMethodAtItsBatch(t *testing.T) {
 		require.NoError(t, err)
 		earlier, err := Load(name, "version=3", fmt.Sprint("batch.shards=", r.Batch.Shards)) // which changes only the rounding here
 		require.NoError(t, err)
-		require.Equal(t, []string{"version is 5 instead of 3", "optimizer.lr_scaling is auto instead of sqrt"}, r.Changes(earlier))
+		require.Equal(t, []string{"version is 6 instead of 3", "optimizer.lr_scaling is auto instead of sqrt"}, r.Changes(earlier))
 		require.Zero(t, r.Optimizer.LRBatchSize)
 		require.Zero(t, r.NewSchedule().Warmup(595))
 	}

@@ -36,28 +36,37 @@ func (in input) movedByOverrides(s *resolution) []string {
 	return []string{"the overrides also change keys that depend on them: " + strings.Join(moved, ", ")}
 }
 
-// changedSinceVersion4 names what a file of the user's that states no version gave in version 4, if that differs.
-func (in input) changedSinceVersion4(s *resolution) []string {
+// changedSinceEarlierVersions names what a file of the user's that states no version gave in versions 4 and 5, if that differs.
+func (in input) changedSinceEarlierVersions(s *resolution) (notes []string) {
 	if s.stated("version") || in.facts.Begun != nil || !slices.ContainsFunc(in.files, isOwnFile) {
 		return nil
 	}
-	in.set = append(slices.Clone(in.set), "version=4")
+	var ofLater []string
+	for version := latestVersion - 1; version >= 4; version-- {
+		changed := in.changedSince(version, s)
+		if len(changed) > 0 && !slices.Equal(changed, ofLater) {
+			notes = append(notes, fmt.Sprintf("this recipe resolves differently than in version %d: %s. State version: %[1]d in it for the earlier values, or version: %[3]d for these",
+				version, strings.Join(changed, ", "), latestVersion))
+		}
+		ofLater = changed
+	}
+	return notes
+}
+
+// changedSince lists the keys that have an effect, and had another value in an earlier version.
+func (in input) changedSince(version int, s *resolution) []string {
+	in.set = append(slices.Clone(in.set), fmt.Sprint("version=", version))
 	earlier, err := in.resolve()
 	if err != nil {
 		return nil
 	}
 	groups := s.disabledKeys()
-	changed := s.changesFrom(earlier.Recipe, func(key string) bool {
+	return s.changesFrom(earlier.Recipe, func(key string) bool {
 		unused := slices.ContainsFunc(groups, func(d disabled) bool { return d.has(key) })
 		sameMixes := key == "mix.hardest" || levelKey.MatchString(key) && !s.Mix.mixesAt(strings.Split(key, ".")[1])
 		sameSearch := key == "model.search" && s.Model.Search == earlier.possibleSearch()
 		return key == "version" || unused || sameMixes || sameSearch
 	})
-	if len(changed) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("this recipe resolves differently than in version 4: %s. State version: 4 in it for the earlier values, or version: %d for these",
-		strings.Join(changed, ", "), latestVersion)}
 }
 
 // isOwnFile reports whether a file is none of the built-in recipes.

@@ -66,7 +66,7 @@ func TestEvalInAnIndexCountsWhatSearchAnswers(t *testing.T) {
 	require.NotContains(t, says(t, append(train, "--resume", "--set", "eval.threshold=0.987", "--set", "eval.recall=[1, 3]")...), "--calibrate has stored")
 	n := delivered()
 	require.Equal(t, 0.987, *n.Threshold())
-	require.Contains(t, n.Manifest.Recipe, "prediction: blend")
+	require.Contains(t, n.Manifest.Recipe, "prediction: local_mean")
 	require.Len(t, answers[evalReport](t, "eval", "run", "new").Metrics.Recall, 2)
 	require.Contains(t, refusal(t, "eval", "m.safetensors", "new", "--index", "index.npy", "--calibrate"), "cannot store a threshold")
 }

@@ -37,7 +37,7 @@ func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) 
 	if len(fars) == 0 && rows.threshold != nil && !rows.inIndex {
 		fars = []float64{0.001, 0.01, 0.1}
 	}
-	if rows.searches == nil && rows.rule == evaluate.Blend && len(fars) > 0 {
+	if rows.searches == nil && evaluate.Averages(rows.rule) && len(fars) > 0 {
 		if rows.searches, err = o.predict(ctx, rows); err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ func BenchmarkPredictionRules(b *testing.B) {
 		}
 	}
 	set.Paths, set.Splits = set.Labels, make([]string, images)
-	for _, rule := range []string{evaluate.Nearest, evaluate.Blend} {
+	for _, rule := range []string{evaluate.Nearest, evaluate.Blend, evaluate.LocalMean} {
 		index := NewIndex(set, rule)
 		b.Run(rule, func(b *testing.B) {
 			for b.Loop() {

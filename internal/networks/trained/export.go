@@ -60,7 +60,10 @@ func exportMetadata(m checkpoint.Manifest, r *recipe.Recipe) map[string]string {
 
 // predictionInWords says which similarity of a class decides the prediction, and is compared with the threshold.
 func predictionInWords(rule string) string {
-	if rule == evaluate.Blend {
+	switch rule {
+	case evaluate.LocalMean:
+		return "local_mean: the highest cosine similarity among the means of a class's 1 to 8 nearest images"
+	case evaluate.Blend:
 		return "blend: the mean of the cosine similarities of a class's nearest image and of its centroid"
 	}
 	return "nearest: the cosine similarity of a class's nearest image"

@@ -14,8 +14,21 @@ import (
 
 // The values of eval.prediction.
 const (
-	Nearest = "nearest"
-	Blend   = "blend"
+	Nearest   = "nearest"
+	Blend     = "blend"
+	LocalMean = "local_mean"
+)
+
+// Averages reports whether a rule scores a class by more than its nearest image.
+func Averages(rule string) bool { return rule == Blend || rule == LocalMean }
+
+// identical is the cosine similarity from which two embeddings are of the same image. Engines round differently.
+const identical = 1 - 1e-4
+
+// The rule LocalMean averages up to meanImages images of a class, among the localImages nearest images of a query.
+const (
+	meanImages  = 8
+	localImages = 128
 )
 
 // candidateImages is the number of nearest images whose classes the rule Blend scores.
@@ -27,12 +40,16 @@ const cachedClass = 16
 // Classifier predicts classes from a gallery, by a rule that eval.prediction names. Searches, their evaluation and the calibration of the
 // threshold all use it. It is safe for concurrent use.
 //
-// The rule Blend scores a class by the mean of two cosines: of its nearest image, and of its centroid. The centroid
-// averages out what single images have by chance, and the nearest image serves classes with several looks. Only the classes of the nearest
-// images are scored, so that a prediction needs no second pass over the gallery.
+// The rule LocalMean scores a class by the highest cosine among the means of its nearest 1, 2, ... images. A mean averages out what single
+// images have by chance. The score is never below the nearest image's, so a rare look of a class is not outvoted by its common one.
+//
+// The rule Blend scores a class by the mean of two cosines: of its nearest image, and of its centroid.
+//
+// Both score only the classes of the nearest images, so that a prediction needs no second pass over the gallery. With every rule, an
+// identical image decides alone.
 type Classifier struct {
 	gallery retrieval.Rows
-	blends  bool
+	rule    string
 	rows    map[int32][]int32 // of each class
 
 	sums sync.Map // []float64 by class
@@ -40,7 +57,7 @@ type Classifier struct {
 
 // NewClassifier prepares a gallery with labels.
 func NewClassifier(gallery retrieval.Rows, rule string) *Classifier {
-	c := &Classifier{gallery: gallery, blends: rule == Blend, rows: map[int32][]int32{}}
+	c := &Classifier{gallery: gallery, rule: rule, rows: map[int32][]int32{}}
 	for row, class := range gallery.Labels {
 		c.rows[class] = append(c.rows[class], int32(row))
 	}
@@ -49,7 +66,10 @@ func NewClassifier(gallery retrieval.Rows, rule string) *Classifier {
 
 // Candidates is the number of nearest images that Choose needs.
 func (c *Classifier) Candidates() int {
-	if c.blends {
+	switch c.rule {
+	case LocalMean:
+		return localImages
+	case Blend:
 		return candidateImages
 	}
 	return 1
@@ -58,13 +78,58 @@ func (c *Classifier) Candidates() int {
 // Choose returns the nearest image of the predicted class with the score of that class, given the nearest images of a query, of which there
 // must be one. leftOut reports whether a row of the gallery does not count for this query; it may be nil.
 func (c *Classifier) Choose(query []float32, near []retrieval.Neighbor, leftOut func(row int32) bool) retrieval.Neighbor {
-	if !c.blends {
+	near = near[:min(len(near), c.Candidates())]
+	switch {
+	case !Averages(c.rule) || near[0].Score >= identical:
 		return near[0]
+	case c.rule == LocalMean:
+		return c.chooseByLocalMean(query, near)
 	}
+	return c.chooseByBlend(query, near, leftOut)
+}
+
+func (c *Classifier) chooseByLocalMean(query []float32, near []retrieval.Neighbor) retrieval.Neighbor {
+	best := near[0]
+	sum := make([]float64, c.gallery.Dim)
+	scored := map[int32]bool{}
+	for i, first := range near {
+		class := c.gallery.Labels[first.Index]
+		if scored[class] {
+			continue
+		}
+		scored[class] = true
+		rows := c.nearestOf(class, near[i:])
+		if len(rows) == 1 { // its score is not above that of near[0]
+			continue
+		}
+		clear(sum)
+		c.add(sum, rows[:1], 1)
+		for k := 1; k < len(rows); k++ {
+			c.add(sum, rows[k:k+1], 1)
+			score := float32(cosine(query, sum))
+			if score > best.Score {
+				best = retrieval.Neighbor{Index: first.Index, Score: score}
+			}
+		}
+	}
+	return best
+}
+
+// nearestOf returns the first meanImages rows of a class among some neighbours.
+func (c *Classifier) nearestOf(class int32, near []retrieval.Neighbor) (rows []int32) {
+	for _, n := range near {
+		if c.gallery.Labels[n.Index] == class && len(rows) < meanImages {
+			rows = append(rows, n.Index)
+		}
+	}
+	return rows
+}
+
+func (c *Classifier) chooseByBlend(query []float32, near []retrieval.Neighbor, leftOut func(row int32) bool) retrieval.Neighbor {
 	best := retrieval.Neighbor{Index: near[0].Index, Score: float32(math.Inf(-1))}
 	sum := make([]float64, c.gallery.Dim)
 	var scored []int32
-	for _, n := range near[:min(len(near), candidateImages)] {
+	for _, n := range near {
 		class := c.gallery.Labels[n.Index]
 		if slices.Contains(scored, class) {
 			continue
