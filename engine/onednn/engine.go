@@ -19,8 +19,10 @@ type opener struct {
 func (e *opener) Name() string { return "onednn" }
 
 // Description implements engine.Engine.
-func (e *opener) Description() string {
-	return fmt.Sprintf("onednn: fast CPU engine on oneDNN %s, %s, %v", e.lib.version, e.lib.isa, e.precision)
+func (e *opener) Description() string { return e.describe(e.lib.version, e.lib.isa) }
+
+func (e *opener) describe(version, isa string) string {
+	return fmt.Sprintf("onednn: fast CPU engine on oneDNN %s, %s, %v", version, isa, e.precision)
 }
 
 // Open implements engine.Engine.

@@ -13,6 +13,7 @@ func isaName(level int32) string {
 	}
 	names := map[int32]string{
 		0x1: "sse41", 0x3: "avx", 0x7: "avx2", 0x27: "avx512_core", 0x67: "avx512_core_vnni", 0xe7: "avx512_core_bf16", 0x3e7: "avx512_core_amx",
+		0xfef: "avx512_core_amx", // since oneDNN 3
 	}
 	if name := names[level]; name != "" {
 		return name

@@ -54,7 +54,8 @@ func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) e
 	if err := t.Stored.Pull(ctx); err != nil {
 		return errors.Join(why, err)
 	}
-	if why == nil || errors.Is(why, ErrStopped) && rundir.Finished(t.Out) {
+	needless := errors.Is(why, ErrStopped) || w.misplaced != "" // the result of a finished run stands also if they cannot take part
+	if why == nil || needless && rundir.Finished(t.Out) {
 		return nil
 	}
 	if text := t.lostSteps(ctx, w.unsaved); text != "" {

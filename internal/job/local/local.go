@@ -44,8 +44,9 @@ type Screen interface {
 // cli.ErrInterrupted.
 func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job.Job, show Screen) (_ []job.Run, err error) {
 	j := *prepared
-	if err := engines.Check(j.Recipe); err != nil {
-		return nil, err
+	noEngine := engines.Check(j.Recipe)
+	if noEngine != nil && j.Earlier.Result == nil {
+		return nil, noEngine
 	}
 	if !j.Resume {
 		j.Recipe.Engine.Used = engines.Expected(j.Recipe)
@@ -89,6 +90,9 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	defer func() { err = errors.Join(err, unfollow()) }()
 	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *rundir.Result, err error) {
 		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
+		if noEngine != nil {
+			return withoutEngine(ctx, t, noEngine)
+		}
 		begins := event.Event{Code: r.Begins, Prefix: "\n", Text: fmt.Sprintf("%s: %s", r.ID, r.Title)}
 		if r.Begins == event.TwinBegins { // or the live line would seem to start over
 			begins.Topic = "first run"
@@ -126,6 +130,22 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		show.Tell(event.About("next", "To continue once the cause is fixed, "+repeat+"."))
 	}
 	return runs, err
+}
+
+// withoutEngine returns the result of a run that has nothing left to train, and stores its recipe. For any other run, the error is
+// noEngine, which says why this machine lacks its engine.
+func withoutEngine(ctx context.Context, t *launch.Run, noEngine error) (*rundir.Result, error) {
+	begun, _ := rundir.Begun(t.Out)
+	if begun == nil || begun.Hash() != t.Recipe.Hash() || !rundir.Finished(t.Out) {
+		return nil, noEngine
+	}
+	if t.Recipe.Engine.ISA == "auto" {
+		t.Recipe.Engine.ISA = begun.Engine.ISA
+	}
+	if err := errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx)); err != nil {
+		return nil, err
+	}
+	return rundir.ReadResult(t.Out)
 }
 
 // recordEngine corrects engine.used in the recipe of a run whose workers have not taken the expected engine.

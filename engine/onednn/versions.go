@@ -1,0 +1,30 @@
+package onednn
+
+import (
+	"runtime"
+	"slices"
+)
+
+// sameBits are the versions of oneDNN for x86-64 with which the engine computes the same bits, so that each continues the runs of the
+// others: those of today's releases, of earlier wheels and archives, and of Debian 12. scripts/onednn-check.sh compares them.
+var sameBits = [...]string{"3.2.0", "2.6.0", "2.6.3"}
+
+// EarlierDescriptions is for engine.Descriptions. It has the other versions of oneDNN with the same bits, and the number by which earlier
+// releases knew an instruction set of oneDNN 3.
+func (e *opener) EarlierDescriptions() (all []string) {
+	if e.lib.isa == "avx512_core_amx" && e.lib.major() >= 3 {
+		all = append(all, e.describe(e.lib.version, "instructions 0xfef"))
+	}
+	if runtime.GOARCH != "amd64" || !slices.Contains(sameBits[:], e.lib.version) {
+		return all
+	}
+	for _, version := range sameBits {
+		if version != e.lib.version {
+			all = append(all, e.describe(version, e.lib.isa))
+		}
+	}
+	return all
+}
+
+// major is the first number of oneDNN's version.
+func (l *library) major() int { return int(l.version[0] - '0') }
