@@ -138,7 +138,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if o.index != "" {
 		return o.measureIndex(ctx, cmd)
 	}
-	n, err := openNetwork(ctx, o.checkpoint)
+	n, err := o.openNetwork(ctx, o.checkpoint)
 	if err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 
 // checkEmbeddings refuses flags that say nothing about stored embeddings, and fills in the K's.
 func (o *evalOptions) checkEmbeddings(cmd *cobra.Command) error {
-	for _, name := range []string{"checkpoint", "data", "layout", "pattern", "label", "engine", "geometry"} {
+	for _, name := range []string{"checkpoint", "data", "layout", "pattern", "label", "engine", "precision", "geometry"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s has no effect with --embeddings, which measures stored embeddings: give only one of them", name)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -20,12 +21,20 @@ import (
 
 // openNetwork opens what a user has named as the network to use: see trained.Open.
 func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
+	return new(encoding).openNetwork(ctx, name)
+}
+
+// openNetwork also gives the network the precision of the flag.
+func (o *encoding) openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	n, err := trained.Open(ctx, name, fetching())
 	if errors.Is(err, context.Canceled) {
 		return nil, cli.ErrInterrupted
 	}
 	if result, unread := rundir.ReadResult(name); err == nil && unread == nil && result.Pending != "" {
 		fetching().Note(fmt.Sprintf("the %s of %s is pending, so this is the model from before it; metrix train with --resume continues the run", result.Pending, name))
+	}
+	if err == nil && o.precision != "" {
+		engines.UsePrecision(&n.Recipe.Engine, o.precision)
 	}
 	if err == nil && n.Recipe.KeepsFeatures() { // the feature cache is shared only with workers that use the same instructions
 		as := recipe.Engine{ISA: "auto", Precision: n.Recipe.Engine.Precision}
@@ -38,6 +47,7 @@ func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 // encoding are the flags of commands that embed images.
 type encoding struct {
 	engine    string
+	precision string // empty for the model's
 	threads   int
 	devices   engines.Count // 0 for the default of the command
 	threshold *float64      // in place of the model's
@@ -46,7 +56,16 @@ type encoding struct {
 func (o *encoding) flags(f *pflag.FlagSet) {
 	o.threads = runtime.GOMAXPROCS(0)
 	f.StringVar(&o.engine, "engine", "auto", engines.Usage)
+	f.Func("precision", "`type` to compute in: f32, tf32 or bf16; f32 is used where another is unavailable or slower (default: the model's)", o.parsePrecision)
 	f.Func("threads", "`number` of cores to use (default: all)", cli.Positive(&o.threads))
+}
+
+func (o *encoding) parsePrecision(text string) error {
+	if !slices.Contains([]string{"f32", "tf32", "bf16"}, text) {
+		return errors.New("it must be f32, tf32 or bf16")
+	}
+	o.precision = text
+	return nil
 }
 
 // devicesFlag is of the commands that embed whole datasets.
@@ -84,7 +103,7 @@ func sayPlacement(cmd *cobra.Command, at engines.Placement) {
 
 // open opens a network for embedding. If its embeddings will be compared with those of an index, that is not nil.
 func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, index *vectors.Table) (*serve.Encoder, error) {
-	n, err := openNetwork(ctx, name)
+	n, err := o.openNetwork(ctx, name)
 	if err != nil {
 		return nil, err
 	}

@@ -259,20 +259,3 @@ func openEachGPU(e recipe.Engine, count int) ([]engine.Engine, Placement, error)
 	}
 	return all, placed("xla", e.Precision, ordinals...), nil
 }
-
-// OpenToEmbed is Open for inference. Weights are float32 in every precision, so a model that was trained on tensor cores also
-// runs on a machine that has f32 alone.
-func OpenToEmbed(r *recipe.Recipe, name string, log *slog.Logger) (engine.Engine, Placement, error) {
-	eng, at, err := Open(r, name, RankDevice, log)
-	if err == nil || r.Engine.Precision == "f32" {
-		return eng, at, err
-	}
-	single := *r
-	single.Engine.Precision = "f32"
-	eng, at, failed := Open(&single, name, RankDevice, log)
-	if failed != nil {
-		return nil, at, err
-	}
-	log.Info(fmt.Sprintf("the model was trained in %s, which %s does not have here; computing in f32", r.Engine.Precision, eng.Name()))
-	return eng, at, nil
-}

@@ -53,6 +53,9 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if change := engines.Change(r); change != "" {
 		all = append(all, change)
 	}
+	if slow := engines.SlowPrecision(r); slow != "" {
+		all = append(all, slow)
+	}
 	if unused := engines.UnusedGPUs(r); unused != "" {
 		all = append(all, unused)
 	}
@@ -71,6 +74,9 @@ func (j *Job) SweepAdvice(ctx context.Context, runs int) (all []string) {
 	r, workers := j.Recipe, runs*j.Recipe.Workers
 	if change := engines.Change(r); change != "" {
 		all = append(all, change)
+	}
+	if slow := engines.SlowPrecision(r); slow != "" {
+		all = append(all, slow)
 	}
 	if unused := engines.UnusedGPUs(r); unused != "" {
 		all = append(all, unused)

@@ -30,6 +30,9 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	if err != nil {
 		return nil, err
 	}
+	if slow := engines.SlowPrecision(r); slow != "" && eng.Name() == "onednn" {
+		p.log.Warn(slow)
+	}
 	if p.Threads <= 0 {
 		p.Threads = cmp.Or(r.Engine.Threads, runtime.GOMAXPROCS(0))
 	}
