@@ -58,6 +58,9 @@ type Split struct {
 	QueryImages int
 
 	validation int // how many of the classes, the last ones, choose the best network
+	partless   int // how many of the images, the last ones, have no split in a table whose other rows have one
+
+	cells []*otherCells // of each image, see Columns; nil if none has any
 
 	places []int // of the images in the pool of the set, if they were selected
 

@@ -16,17 +16,18 @@ import (
 func (r Reading) OpenImages(path string) (*Set, error) { return r.within(opener.openImages, path) }
 
 func (r opener) openImages(path string) (*Set, error) {
+	r.keepsCells = true
 	if set, err := r.open(path, true); set != nil || err != nil {
 		return set, err
 	}
 	set := &Set{tree: r.tree, Name: baseName(path), Root: path, Layout: LayoutFolder, Train: &Split{Root: path}, Test: &Split{Root: path}, lenient: true}
-	var known map[string]item // by file
+	var known map[string][]item // by file
 	switch labelled, err := r.openFolder(path, true); {
 	case err != nil && (r.Pattern+r.Label != "" || cmp.Or(r.Layout, LayoutAuto) != LayoutAuto):
 		return nil, err
 	case err != nil:
 	case labelled.Halved || labelled.Layout == LayoutTable:
-		set.Layout, set.ambiguity, known = labelled.Layout, labelled.ambiguity, labelled.byFile()
+		set.Layout, set.ambiguity, known = labelled.Layout, labelled.ambiguity, labelled.rowsByFile()
 	default:
 		set.Layout, set.ambiguity, set.Train, set.Test = labelled.Layout, labelled.ambiguity, labelled.Train, labelled.Test
 	}
@@ -59,8 +60,24 @@ func (s *Set) byFile() map[string]item {
 	return all
 }
 
+// rowsByFile returns the images of both splits by their files. A file has several if it has several boxes.
+func (s *Set) rowsByFile() map[string][]item {
+	all := map[string][]item{}
+	for _, split := range []*Split{s.Train, s.Test} {
+		for i, im := range split.Images {
+			file, _ := filepath.Abs(split.File(i)) // "" without a working folder, which no image has
+			it := item{class: class{name: split.Classes[im.Class]}, camera: im.Camera, box: im.Box}
+			if split.cells != nil {
+				it.cells = split.cells[i]
+			}
+			all[file] = append(all[file], it)
+		}
+	}
+	return all
+}
+
 // rest returns those of some files that are in neither split, with what is known of them.
-func (s *Set) rest(files []string, known map[string]item) (items []item) {
+func (s *Set) rest(files []string, known map[string][]item) (items []item) {
 	taken := s.byFile()
 	root, _ := filepath.Abs(s.Root)
 	slices.Sort(files)
@@ -69,8 +86,14 @@ func (s *Set) rest(files []string, known map[string]item) (items []item) {
 		if _, ok := taken[file]; ok {
 			continue
 		}
-		it := known[file]
-		it.path = p
+		for _, it := range known[file] {
+			it.path = p
+			items = append(items, it)
+		}
+		if known[file] != nil {
+			continue
+		}
+		it := item{path: p}
 		folders := strings.Split(p, "/")
 		folders = folders[:len(folders)-1]
 		if len(folders) > 1 && partOf(folders[0]) != "" {

@@ -15,8 +15,9 @@ type item struct {
 	camera, episode int
 	group           int
 	box             image.Rectangle
-	row             int    // in its table, from 1, if the order is wanted
-	part            string // of the set: train, test, query or gallery
+	row             int         // in its table, from 1, if the order is wanted
+	part            string      // of the set: train, test, query or gallery
+	cells           *otherCells // nil unless OpenImages has read them
 }
 
 // class is a class as a layout names it. Classes come in the order of their numbers, or, where they have none, of
@@ -50,6 +51,11 @@ func newSplit(root string, items []item) *Split {
 	for _, it := range items {
 		n, _ := slices.BinarySearchFunc(classes, it.class, class.compare)
 		s.Images = append(s.Images, Image{Path: it.path, Class: n, Super: it.super, Camera: it.camera, Group: it.group, Episode: it.episode, Box: it.box})
+	}
+	if slices.ContainsFunc(items, func(it item) bool { return it.cells != nil }) {
+		for _, it := range items {
+			s.cells = append(s.cells, it.cells)
+		}
 	}
 	return s
 }

@@ -46,6 +46,7 @@ type opener struct {
 	Reading
 	tree       fileTree
 	merged     bool              // The tree is a merged view of archives, in which further archives are not opened.
+	keepsCells bool              // keepsCells says that the other columns of tables are read, see Split.Columns.
 	partitions map[string]string // partitions are the Hive partitions of the Parquet file that is being read.
 }
 

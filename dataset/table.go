@@ -66,13 +66,17 @@ type noLabels struct{ error }
 func isUnlabelled(err error) bool { return errors.As(err, new(noLabels)) }
 
 // tableNumbers number what the tables of a set name.
-type tableNumbers struct{ cameras, supers, groups numbering }
+type tableNumbers struct {
+	cameras, supers, groups numbering
+	keepsCells              bool // the cells of the other columns are wanted, too
+}
 
 // readTable returns the images of a table, and notes in set how it was read.
 func (r opener) readTable(set *Set, file string, numbers *tableNumbers, all bool) ([]item, error) {
 	if err := disk.CheckPlain(file); err != nil {
 		return nil, fmt.Errorf("dataset: %w", err)
 	}
+	numbers.keepsCells = r.keepsCells
 	items, found, err := r.parseFile(file, numbers)
 	if err != nil {
 		return nil, err
@@ -156,6 +160,7 @@ func (c *columns) parseLines(next func() ([]string, int, error), name string, nu
 		box  image.Rectangle
 	}
 	seen := map[crop]int{} // among the items
+	others, names := c.others()
 	for {
 		fields, line, err := next()
 		if errors.Is(err, io.EOF) {
@@ -194,6 +199,11 @@ func (c *columns) parseLines(next func() ([]string, int, error), name string, nu
 			it.part = partGallery
 		}
 		earlier, repeated := seen[key]
+		if repeated { // the first line has the other columns
+			it.cells = items[earlier].cells
+		} else if numbers.keepsCells {
+			it.cells = pickCells(fields, others, names)
+		}
 		switch {
 		case it.path == "" || strings.ContainsRune(it.path, 0):
 			return nil, fmt.Errorf("%s:%d: the path is missing", name, line)
@@ -261,6 +271,7 @@ func (s *Set) deal(root string, items []item) error {
 	}
 	s.Train, s.Test = newTraining(root, parts[partTrain], parts[partVal]), newSplit(root, slices.Concat(test, unsaid))
 	s.Test.QueryImages = len(parts[partQuery])
+	s.Test.partless = len(unsaid)
 	if len(items) > 0 && items[0].row > 0 {
 		s.order = make([]int, len(items))
 		for i, it := range slices.Concat(parts[partTrain], parts[partVal], test, unsaid) {

@@ -66,6 +66,9 @@ func (r opener) parseParquet(file string, numbers *tableNumbers) ([]item, column
 			cells[header[at]], err = table.Column(header[at])
 		}
 	}
+	if numbers.keepsCells && err == nil {
+		c.readOthers(cells, table)
+	}
 	if stored && err == nil {
 		c.images = describeImageColumn(table)
 		c.withoutImage, err = blankNullRows(table, cells)
@@ -74,6 +77,27 @@ func (r opener) parseParquet(file string, numbers *tableNumbers) ([]item, column
 		return nil, c, fmt.Errorf("dataset: %s: %w", file, err)
 	}
 	return c.parseColumns(cells, table.Rows, file, numbers)
+}
+
+// readOthers adds the other columns to cells. Further images, and columns that cannot be read as text, lose their names and so are left out.
+func (c *columns) readOthers(cells map[string][]string, table *archive.Table) {
+	places, _ := c.others()
+	for _, at := range places {
+		name := c.header[at]
+		if cells[name] != nil {
+			continue
+		}
+		if slices.Contains(table.OtherImages, name) {
+			c.header[at] = ""
+			continue
+		}
+		column, err := table.Column(name)
+		if err != nil {
+			c.header[at] = ""
+			continue
+		}
+		cells[name] = column
+	}
 }
 
 // describeImageColumn says which column has the images, unless there is no doubt.

@@ -68,6 +68,7 @@ images get their predicted class instead of being dropped.`,
 	f.BoolVar(&o.relabel, "relabel", false, "in clean.csv, give clearly mislabelled images their predicted class instead of dropping them")
 	f.BoolVar(&o.json, "json", false, "print the lists as one JSON object")
 	o.flags(f)
+	o.fitFlag(f)
 	_ = cmd.MarkFlagRequired("out") // the flag exists
 	return cmd
 }
@@ -115,9 +116,10 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return cli.Usage(err)
 	}
 	warn(cmd, set.LeftOut())
-	if slices.ContainsFunc(set.Pool().Images, func(im dataset.Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {
-		warn(cmd, auditTable+" will have no cameras or bounding boxes; copy its labels into your own table")
+	if slices.ContainsFunc(set.Pool().Images, func(im dataset.Image) bool { return im.Camera > 0 }) {
+		warn(cmd, auditTable+" will have no cameras; copy its labels into your own table")
 	}
+	sayCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
 	halved := set.Halved
 	if halved && !division.Halves { // it has no splits, and clean.csv gets none
 		set = set.Divide(set.Pool().Select(nil), set.Pool())
@@ -126,16 +128,16 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	say, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
-	release, err := disk.Claim(file)
+	target, err := vectors.OpenTarget(ctx, file)
 	if err != nil {
 		return err
 	}
-	defer release()
+	defer target.Close()
 	if err := o.checkOut(); err != nil { // another audit may have ended since
 		return err
 	}
 	progress := &counter{say: say}
-	if err := e.WriteIndex(progress.watch(ctx), progress, serve.Source{Set: set, Data: data, Reading: reading}, file, nil); err != nil {
+	if err := e.WriteIndex(progress.watch(ctx), progress, serve.Source{Set: set, Data: data, Reading: reading, Halves: division.Halves}, target, nil); err != nil {
 		return progress.interrupted(err)
 	}
 	index, err := vectors.Read(file)

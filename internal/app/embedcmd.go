@@ -1,8 +1,10 @@
 package app
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -10,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // embedOptions are the flags of metrix embed.
@@ -26,28 +27,30 @@ func newEmbed() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "embed CHECKPOINT IMAGES --out FILE",
 		Short: "Write the embeddings of a folder of images to a file",
-		Long: `embed writes each image's L2-normalised embedding to a file, with its path, class and split.
+		Long: `embed writes each image's L2-normalised embedding to a file, with its path, class and split, and with the box and
+the other columns that a table gives it.
 
-CHECKPOINT is a pretrained model such as facebook/dinov2-small, a run's folder (its best checkpoint), a folder of
-checkpoints (the newest), or one checkpoint. IMAGES is a folder of images, with or without labels, or any other dataset
-(docs/guides/search.md).
+CHECKPOINT is a pretrained model such as facebook/dinov2-small, a run's folder (its refit, or else its best
+checkpoint), a folder of checkpoints (the newest), or one checkpoint. IMAGES is a folder of images, with or without
+labels, or any other dataset (docs/guides/search.md).
 
---update embeds only new and changed images, and removes deleted ones from the file. It reads labels as the first
-command did, unless --layout, --pattern or --label is given. Removing many images, or updating from a different
-folder, also needs --force. After an interruption, the same command resumes. Unreadable images are reported and
-skipped, or keep their existing embedding. The file stores hashes of the model and the preprocessing, so that
-embeddings of different models are never mixed.`,
+--update embeds only new and changed images, and removes deleted ones from the file. Removing many images, or updating
+from a different folder, also needs --force. Both keep the file's --layout, --pattern, --label and --fit, unless you
+give others. After an interruption, the same command resumes. Unreadable images are reported and skipped, or keep
+their existing embedding. The file stores hashes of the model and the preprocessing, so that embeddings of different
+models are never mixed.`,
 		Example: `  metrix embed facebook/dinov2-small photos --out photos.npy
   metrix embed runs/photos photos --out photos.npy --update`,
 		Args: ordered(cobra.ExactArgs(2)),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.embed(cmd, args[0], args[1]) }),
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.out, "out", "", "file to write: FILE.npy or FILE.parquet (required)")
+	f.StringVar(&o.out, "out", "", "file to write: FILE.npy or FILE.parquet, also in a bucket (required)")
 	readingFlags(f, &o.reading)
 	f.BoolVar(&o.force, "force", false, "replace the file if it exists; with --update, remove or relabel any number of images")
 	f.BoolVar(&o.update, "update", false, "update the file if it exists, embedding only new and changed images")
 	o.flags(f)
+	o.fitFlag(f)
 	o.devicesFlag(f, "all")
 	_ = cmd.MarkFlagRequired("out") // the flag exists
 	return cmd
@@ -55,39 +58,36 @@ embeddings of different models are never mixed.`,
 
 func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	ctx := cmd.Context()
-	release, err := disk.Claim(o.out)
-	if err != nil {
-		return err
-	}
-	defer release()
-	known, err := o.known()
+	target, err := vectors.OpenTarget(ctx, o.out)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	asked := readingIsAsked(cmd)
-	var source serve.Source
-	if known != nil && known.Reading != nil && !asked {
-		source, err = serve.ReopenSource(images, known.Reading)
-	} else {
-		reading, _ := readingFor(folder, images, o.reading)
-		source, err = serve.OpenSource(images, reading)
+	defer target.Close()
+	old, err := o.old(ctx, target)
+	if err != nil {
+		return cli.Usage(err)
 	}
+	source, err := o.openSource(cmd, folder, images, old)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	defer source.Close()
-	e, err := o.open(ctx, cmd, folder, known)
+	followed := old
+	if !o.update && !isOf(old, images) {
+		followed = nil
+	}
+	e, err := o.open(ctx, cmd, folder, followed)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
 	var update *serve.Update
-	if known != nil {
-		if err := e.Check(o.out, known); err == nil {
-			update = &serve.Update{Old: known, Force: o.force, Rereads: asked}
-		} else if !o.force {
-			return cli.Usage(fmt.Errorf("%w: --force does it", err))
+	if old != nil {
+		mismatch := e.Check(o.out, old)
+		if mismatch != nil && !o.force {
+			return cli.Usage(fmt.Errorf("%w: --force does it", mismatch))
 		}
+		update = &serve.Update{Old: old, Force: o.force, Rereads: readingIsAsked(cmd), Replaces: mismatch != nil || !o.update}
 	}
 	if source.Set, err = e.Deliver(source.Set); err != nil {
 		return cli.Usage(err)
@@ -96,21 +96,50 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	if text := source.LeftOut(); text != "" {
 		say.line("%s", text)
 	}
+	sayCrop(cmd, e.Network, rebuildSqueeze, source.Train, source.Test, source.Rest)
 	progress := &counter{say: say}
-	if err := e.WriteIndex(progress.watch(ctx), progress, source, o.out, update); err != nil {
+	if err := e.WriteIndex(progress.watch(ctx), progress, source, target, update); err != nil {
 		return progress.interrupted(err)
 	}
 	say.next("serve", folder, "--index", o.out)
 	return nil
 }
 
-// known reads the file that is to be brought up to date; nil: there is none.
-func (o *embedOptions) known() (*vectors.Table, error) {
-	switch _, err := os.Lstat(o.out); {
-	case err != nil || o.force && !o.update:
+// old reads the file that is to be updated or replaced; nil: there is none, or one that is replaced is no index.
+func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vectors.Table, error) {
+	switch {
+	case !target.Exists:
 		return nil, nil
-	case !o.update:
+	case !o.update && !o.force:
 		return nil, fmt.Errorf("%s exists; --update brings it up to date with the same folder, and --force replaces it", o.out)
 	}
-	return vectors.ReadTable(o.out)
+	old, err := target.Old(ctx)
+	if err != nil && !o.update {
+		return nil, ctx.Err()
+	}
+	return old, err
+}
+
+// openSource opens the images, and reads their labels as the flags say, or else as the old file did, if that is updated or of the same images.
+func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old *vectors.Table) (serve.Source, error) {
+	if old == nil || old.Reading == nil || readingIsAsked(cmd) || !o.update && !isOf(old, images) {
+		reading, _ := readingFor(model, images, o.reading)
+		return serve.OpenSource(images, reading)
+	}
+	source, err := serve.ReopenSource(images, old.Reading)
+	if r := old.Reading; err != nil && (r.Pattern != "" || r.Label != "") {
+		err = fmt.Errorf("%w; the labels were read as those of %s, and --layout auto detects them anew", err, o.out)
+	}
+	return source, err
+}
+
+// isOf reports whether an index, which may be nil, was made of the images at a path.
+func isOf(index *vectors.Table, images string) bool {
+	path, err := filepath.Abs(images)
+	if index == nil || err != nil {
+		return false
+	}
+	now, err := os.Stat(path)
+	then, gone := os.Stat(index.Data)
+	return path == index.Data || err == nil && gone == nil && os.SameFile(now, then)
 }

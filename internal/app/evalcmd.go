@@ -97,6 +97,7 @@ in, which must not contain the queries.`,
 	f.BoolVar(&o.rerank, "rerank", false, "also report the scores after k-reciprocal re-ranking")
 	f.IntSliceVar(&o.recall, "recall", nil, "the K of Recall@K (default: the recipe's, or 1,10,100,1000)")
 	o.flags(f)
+	o.fitFlag(f)
 	o.devicesFlag(f, "1")
 	f.BoolVar(&o.nmi, "nmi", false, "also cluster the embeddings and measure the normalised mutual information")
 	f.BoolVar(&o.geometry, "geometry", false, "also embed the training split and measure alignment, uniformity and utilisation")
@@ -150,6 +151,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	defer set.Close()
 	warn(cmd, set.LeftOut())
 	warn(cmd, set.Faint())
+	sayCrop(cmd, n, addSqueeze, choice.Split)
 	all, at, err := engines.OpenCount(r, o.engine, o.devices)
 	if err != nil {
 		return err
@@ -247,6 +249,7 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	if err != nil {
 		return cli.Usage(err)
 	}
+	warn(cmd, notes.Part)
 	warn(cmd, notes.Seen)
 	warn(cmd, notes.Copies)
 	if notes.Restricted {
@@ -269,7 +272,7 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 
 // checkEmbeddings refuses flags that say nothing about stored embeddings, and fills in the K's.
 func (o *evalOptions) checkEmbeddings(cmd *cobra.Command) error {
-	for _, name := range []string{"checkpoint", "data", "layout", "pattern", "label", "engine", "precision", "geometry"} {
+	for _, name := range []string{"checkpoint", "data", "layout", "pattern", "label", "engine", "precision", "fit", "geometry"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s has no effect with --embeddings, which measures stored embeddings: give only one of them", name)
 		}

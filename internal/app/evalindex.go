@@ -66,6 +66,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	}
 	defer q.Set.Close()
 	warn(cmd, q.Set.LeftOut())
+	sayCrop(cmd, n, rebuildSqueeze, q.Split)
 	embedded, err := e.EmbedSplit(ctx, q.Split)
 	if err != nil {
 		return err

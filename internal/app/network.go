@@ -24,7 +24,7 @@ func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	return new(encoding).openNetwork(ctx, name)
 }
 
-// openNetwork also gives the network the precision of the flag.
+// openNetwork also gives the network the precision and the fit of the flags.
 func (o *encoding) openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	n, err := trained.Open(ctx, name, fetching())
 	if errors.Is(err, context.Canceled) {
@@ -35,6 +35,9 @@ func (o *encoding) openNetwork(ctx context.Context, name string) (*trained.Netwo
 	}
 	if err == nil && o.precision != "" {
 		engines.UsePrecision(&n.Recipe.Engine, o.precision)
+	}
+	if err == nil && o.fit != "" {
+		err = n.SetFit(o.fit)
 	}
 	if err == nil && n.Recipe.KeepsFeatures() { // the feature cache is shared only with workers that use the same instructions
 		as := recipe.Engine{ISA: "auto", Precision: n.Recipe.Engine.Precision}
@@ -48,6 +51,7 @@ func (o *encoding) openNetwork(ctx context.Context, name string) (*trained.Netwo
 type encoding struct {
 	engine    string
 	precision string // empty for the model's
+	fit       string // of a pretrained model; empty for its own
 	threads   int
 	devices   engines.Count // 0 for the default of the command
 	threshold *float64      // in place of the model's
@@ -108,6 +112,9 @@ func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, in
 		return nil, err
 	}
 	if index != nil {
+		if n.Published && o.fit == "" && index.Fit != "" { // also another pretrained model, which replaces the index
+			_ = n.SetFit(index.Fit) // only a run refuses it
+		}
 		n.PrepareAs(index.Network, index.Preprocessing)
 	}
 	e, err := o.newEncoder(n)
@@ -127,7 +134,7 @@ func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, fi
 		e, err := o.open(ctx, cmd, folder, nil)
 		return e, nil, err
 	}
-	index, err := vectors.Read(file)
+	index, err := vectors.Fetch(ctx, file)
 	if err != nil {
 		return nil, nil, cli.Usage(err)
 	}

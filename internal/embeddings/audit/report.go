@@ -80,6 +80,8 @@ func (r *Report) Table(index *vectors.Set, relabel bool) ([]byte, error) {
 		suspects[s.Image] = s
 	}
 	rows := [][]string{{"path", "label", "split", "was", "looks_like", "score"}}
+	boxes := boxCells(index)
+	rows[0] = append(rows[0], boxes[0]...)
 	for i, label := range index.Labels {
 		row := []string{disk.Text(index.File(i)), label, index.Splits[i], "", "", ""}
 		if s, ok := suspects[i]; ok {
@@ -91,9 +93,24 @@ func (r *Report) Table(index *vectors.Set, relabel bool) ([]byte, error) {
 				row[1] = s.Like
 			}
 		}
-		rows = append(rows, row)
+		rows = append(rows, append(row, boxes[1+i]...))
 	}
 	return usertext.CSV(rows)
+}
+
+// boxCells returns the cells of the boxes for each line of the table, beginning with its header. They are empty if no image has a box.
+func boxCells(index *vectors.Set) [][]string {
+	lines := slices.Repeat([][]string{{}}, 1+index.Len())
+	if len(index.Boxes) > 0 {
+		lines[0] = vectors.BoxColumns()
+	}
+	for i, box := range index.Boxes {
+		lines[1+i] = make([]string, len(box))
+		for k := 0; box != (vectors.Box{}) && k < len(box); k++ {
+			lines[1+i][k] = strconv.Itoa(box[k])
+		}
+	}
+	return lines
 }
 
 //go:embed audit.tmpl.html
@@ -119,7 +136,8 @@ func (r *Report) WritePage(path string, index *vectors.Set, pics *serve.Pictures
 		*Report
 		All      map[string][]string // for the script, which writes the table anew: a column each
 		Unlisted []map[string]any    // for the script, too: the suspects that the page does not show
+		Boxes    [][]string          // see boxCells
 		Classes  []string
 		Relabel  bool
-	}{r, map[string][]string{"files": files, "labels": index.Labels, "splits": index.Splits}, unlisted, slices.Compact(slices.Sorted(slices.Values(index.Labels))), relabel})
+	}{r, map[string][]string{"files": files, "labels": index.Labels, "splits": index.Splits}, unlisted, boxCells(index), slices.Compact(slices.Sorted(slices.Values(index.Labels))), relabel})
 }

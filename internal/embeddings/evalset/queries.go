@@ -19,7 +19,7 @@ type Queries struct {
 	Images
 	Set *dataset.Set // must be closed
 
-	sums []uint64 // of each query's file
+	sums []uint64 // of each query's file and box, as contentSum
 }
 
 // OpenQueries opens the labelled images at a path: those of the split which, or by default the test split if there is one. Of several
@@ -120,6 +120,16 @@ func (q *Queries) noteFlaws(ctx context.Context, n *trained.Network, index *vect
 		}
 		if record != nil && record.Seen.Among(q.sums) > 0 {
 			q.note(fmt.Sprintf(seenImages, record.Seen.Among(q.sums), len(q.sums)))
+		}
+	}
+	_, raw := q.Set.Packed()
+	for i, im := range q.Split.Images {
+		if !raw && im.Box.Empty() {
+			continue
+		}
+		key, err := vectors.KeyOfImage(q.Split, i, raw)
+		if err == nil { // a broken query is left out later
+			q.sums[i] = sumOfKey(key)
 		}
 	}
 	indexed := map[uint64]bool{}

@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -31,6 +32,7 @@ type Notes struct {
 	Normalised []string // files whose rows had to be
 	Restricted bool     // see vectors.Table
 	Seen       string   // says so if the model was trained on queries
+	Part       string   // says so if only some rows of the file are scored
 	Copies     string   // says so if queries have identical files in the gallery
 	Gallery    string   // says what the queries are searched in
 
@@ -45,7 +47,7 @@ type origin struct {
 
 // Model opens the model that made the embeddings. It returns nil if that is unknown, not on this machine, or no longer the same.
 func (n Notes) Model(ctx context.Context) *trained.Network {
-	if n.made == nil || !filepath.IsAbs(n.made.checkpoint) {
+	if n.made == nil || !filepath.IsAbs(n.made.checkpoint) && !bucket.Is(n.made.checkpoint) {
 		return nil
 	}
 	model, err := trained.Open(ctx, n.made.checkpoint, nil)
@@ -83,6 +85,9 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 		return queries, gallery, notes, err
 	}
 	notes.Seen, notes.made = s.seen, s.maker
+	if s.rows.Len() < s.stored {
+		notes.Part = fmt.Sprintf("%d of the file's %d rows are scored; the others have no label, or are of another split than --split selects.", s.rows.Len(), s.stored)
+	}
 	if other == "" {
 		queries, gallery = s.divide()
 		notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", gallery.Len())
@@ -104,6 +109,7 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 		err = fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model",
 			file, s.rows.Dim, other, g.rows.Dim)
 	}
+	s.rows.IDs, g.rows.IDs = numbers(0, s.rows.Len()), numbers(s.rows.Len(), g.rows.Len())
 	notes.made = cmp.Or(g.maker, s.maker)
 	notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.stored), other)
 	notes.Copies = warning(evaluate.Copies(s.rows, g.rows, s.sums, g.sums))
@@ -180,7 +186,7 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 		return s, fmt.Errorf("--split is %q; it must be test, train or all", which)
 	}
 	s.rows.Dim, s.stored = set.Dim, set.Len()
-	s.maker, s.restricted = &origin{set.Maker, set.Checkpoint}, set.Restricted
+	s.maker, s.restricted = &origin{set.Maker, cmp.Or(set.CheckpointAddress, set.Checkpoint)}, set.Restricted
 	var queries []int
 	for _, i := range bySplit(set.Splits) {
 		name := set.Labels[i]
@@ -247,14 +253,21 @@ func seenVectors(t *vectors.Table, rows []int) string {
 // divide returns the rows that are queries and those that they are compared with: each other, unless the file tells
 // queries from a gallery.
 func (s savedRows) divide() (queries, gallery retrieval.Rows) {
-	for i := range s.rows.Len() { // by which a query knows itself
-		s.rows.IDs = append(s.rows.IDs, int64(i))
-	}
+	s.rows.IDs = numbers(0, s.rows.Len())
 	first := slices.Index(s.parts, "gallery")
 	if first < 1 || s.parts[0] != "query" {
 		return s.rows, s.rows
 	}
 	return evaluate.Part(s.rows, 0, first), evaluate.Part(s.rows, first, s.rows.Len())
+}
+
+// numbers returns n IDs of rows, by which a query knows itself.
+func numbers(first, n int) []int64 {
+	ids := make([]int64, n)
+	for i := range ids {
+		ids[i] = int64(first + i)
+	}
+	return ids
 }
 
 // readTensors reads the embeddings and labels of a safetensors file.
@@ -320,6 +333,6 @@ func TrainedOn(t *vectors.Table) bool {
 }
 
 // contentSum identifies the image of a row, as dataset.Files.Sums does.
-func contentSum(t *vectors.Table, row int) uint64 {
-	return binary.BigEndian.Uint64(t.Contents[row][:]) >> 16
-}
+func contentSum(t *vectors.Table, row int) uint64 { return sumOfKey(t.Contents[row]) }
+
+func sumOfKey(key vectors.Key) uint64 { return binary.BigEndian.Uint64(key[:]) >> 16 }

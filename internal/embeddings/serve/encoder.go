@@ -64,6 +64,9 @@ func (e *Encoder) Deliver(set *dataset.Set) (*dataset.Set, error) {
 // Check says why the embeddings in a file cannot be compared with those of the encoder; nil if they can.
 func (e *Encoder) Check(file string, index *vectors.Table) error {
 	err := e.Maker.Check(file, index.Maker)
+	if fit := e.Network.ChosenFit(); err != nil && e.Maker.Network == index.Network && fit != "" && fit != index.Fit {
+		return fmt.Errorf("%s was not built with --fit %s; leave the flag out, or embed the images again", file, fit)
+	}
 	if e.Maker.Network != index.Network && e.Network.LacksOrigin() {
 		return fmt.Errorf("%w; if this is an export of that checkpoint, an earlier release wrote it or it was changed since, so export it again", err)
 	}

@@ -43,18 +43,20 @@ type indexing struct {
 	faint  map[string][]int // images of which next to nothing is left, by the reason
 }
 
-// WriteIndex embeds all images of a set and writes the file, which the caller has claimed (disk.Claim). Vectors that an
+// WriteIndex embeds all images of a set and writes the file. Vectors that an
 // interrupted command or the file of an update has are not computed again; they are the same, as the vector of an image depends
 // on nothing but its contents. update may be nil.
-func (e *Encoder) WriteIndex(ctx context.Context, show Progress, source Source, out string, update *Update) error {
-	set := source.Set
-	images, table, err := listImages(e, set, source.Data)
+func (e *Encoder) WriteIndex(ctx context.Context, show Progress, source Source, target *vectors.Target, update *Update) error {
+	set, out := source.Set, target.Address
+	images, table, err := listImages(e, source)
 	if err != nil {
 		return err
 	}
-	table.Reading = source.record()
+	for _, name := range dropLongColumns(&table) {
+		show.Line("The column %q is not stored, because it has a cell of more than %d bytes.", name, maxCell)
+	}
 	w := &indexing{show: show, encoder: e, images: images, table: table, threads: e.Embedders[0].Threads, faint: map[string][]int{}}
-	if w.partial, err = vectors.Begin(out, e.Maker, e.Dim); err != nil {
+	if w.partial, err = vectors.Begin(target.Path, e.Maker, e.Dim); err != nil {
 		return usererror.Mark(err)
 	}
 	start := time.Now()
@@ -65,10 +67,11 @@ func (e *Encoder) WriteIndex(ctx context.Context, show Progress, source Source, 
 	if err != nil {
 		return err
 	}
-	show.Line("%s: %d vectors of %d values, %.0f images/s", out, w.table.Len()-len(missing), e.Dim, float64(w.all)/time.Since(start).Seconds())
-	if update != nil {
-		show.Line("%v", vectors.Compare(update.Old, &w.table))
+	if err := target.Publish(ctx, e.Maker, e.Dim); err != nil {
+		return err
 	}
+	show.Line("%s: %d vectors of %d values, %.0f images/s", out, w.table.Len()-len(missing), e.Dim, float64(w.all)/time.Since(start).Seconds())
+	update.tell(show, &w.table)
 	if len(missing) > 0 {
 		show.Line("%d images cannot be read and are left out, such as %s", len(missing), missing[0])
 	}
@@ -83,7 +86,7 @@ func (e *Encoder) WriteIndex(ctx context.Context, show Progress, source Source, 
 
 // embed fills the partial file and the keys of the table.
 func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, update *Update) error {
-	keysFirst := update != nil || w.partial.Len() > 0 // there are vectors to know images by
+	keysFirst := update.keepsVectors() || w.partial.Len() > 0 // there are vectors to know images by
 	if keysFirst {
 		hashed := progress.Begin(ctx, "images hashed", len(w.images))
 		err := parallel.Each(ctx, w.threads, len(w.images), func(i int) error {
@@ -106,7 +109,7 @@ func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, upda
 	if err := update.check(out, &w.table); err != nil {
 		return err
 	}
-	if update != nil {
+	if update.keepsVectors() {
 		if err := w.partial.AddOld(progress.Begin(ctx, "embeddings kept", len(update.Old.Contents))); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ type Source struct {
 	*dataset.Set
 	Data    string          // what they were opened from
 	Reading dataset.Reading // how
+	Halves  bool            // the halves of a set without splits count as its splits, since the model was trained that way
 }
 
 func (s Source) record() *vectors.Reading {
@@ -27,7 +28,7 @@ func Recorded(r *vectors.Reading) dataset.Reading {
 // OpenSource opens all images at a path.
 func OpenSource(data string, reading dataset.Reading) (Source, error) {
 	set, err := reading.OpenImages(data)
-	return Source{set, data, reading}, err
+	return Source{Set: set, Data: data, Reading: reading}, err
 }
 
 // ReopenSource is OpenSource that reads labels as those of an index were read. If the images now suggest another layout of paths than

@@ -2,9 +2,11 @@ package serve
 
 import (
 	"path/filepath"
+	"slices"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -15,34 +17,17 @@ type setImage struct {
 	packed, raw bool // it is in a pack; in one of pixels
 }
 
-// key knows the image by its file, or by its pixels if it has none.
-func (im setImage) key() (vectors.Key, error) {
-	if im.raw {
-		img, err := im.split.Decode(im.at)
-		if err != nil {
-			return vectors.Key{}, err
-		}
-		return vectors.KeyOf(append(img.Pix, byte(img.Rect.Dx()), byte(img.Rect.Dx()>>8))), nil
-	}
-	var key vectors.Key
-	sum, err := im.split.Sum(im.at) // which begins with the file's SHA-256
-	if err == nil {
-		err = key.UnmarshalText([]byte(sum[:2*len(key)]))
-	}
-	if err != nil {
-		return key, err
-	}
-	if box := im.split.Images[im.at].Box; !box.Empty() {
-		key = vectors.KeyOf(append(key[:], box.String()...))
-	}
-	return key, nil
-}
+func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.split, im.at, im.raw) }
 
-// listImages lists the images of a set, in the order of its table if it has one, and describes them.
-func listImages(e *Encoder, set *dataset.Set, data string) ([]setImage, vectors.Table, error) {
-	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path}
+// listImages lists the images of a source, in the order of its table if it has one, and describes them.
+func listImages(e *Encoder, source Source) ([]setImage, vectors.Table, error) {
+	set := source.Set
+	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit()}
+	if address := e.Network.Address(); bucket.Is(address) {
+		t.CheckpointAddress = address
+	}
 	var err error
-	for _, p := range []struct{ dst, path *string }{{&t.Data, &data}, {&t.Root, &set.Root}} {
+	for _, p := range []struct{ dst, path *string }{{&t.Data, &source.Data}, {&t.Root, &set.Root}} {
 		if *p.dst, err = filepath.Abs(*p.path); err != nil {
 			return nil, t, err
 		}
@@ -53,24 +38,48 @@ func listImages(e *Encoder, set *dataset.Set, data string) ([]setImage, vectors.
 	}
 	_, raw := set.Packed()
 	var all []setImage
+	below := map[*dataset.Split]string{}
 	for _, split := range splits {
-		below, err := filepath.Rel(set.Root, split.Root)
+		below[split], err = filepath.Rel(set.Root, split.Root)
 		if err != nil {
 			return nil, t, err
 		}
-		for i, im := range split.Images {
+		for i := range split.Images {
 			all = append(all, setImage{split, i, set.Layout == dataset.LayoutPack, raw})
-			t.Paths = append(t.Paths, disk.Text(filepath.ToSlash(filepath.Join(below, filepath.FromSlash(im.Path)))))
-			t.Labels = append(t.Labels, disk.Text(split.Classes[im.Class]))
-			t.Splits = append(t.Splits, set.Part(split, i))
-			t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0
 		}
 	}
 	if order := set.Order(); order != nil {
-		all, t.Paths, t.Labels, t.Splits = permute(all, order), permute(t.Paths, order), permute(t.Labels, order), permute(t.Splits, order)
+		all = permute(all, order)
 	}
-	t.Contents = make([]vectors.Key, len(all))
+	for _, one := range all {
+		im := one.split.Images[one.at]
+		row := vectors.Row{
+			Path:    disk.Text(filepath.ToSlash(filepath.Join(below[one.split], filepath.FromSlash(im.Path)))),
+			Label:   disk.Text(one.split.Classes[im.Class]),
+			Box:     vectors.BoxOf(im.Box),
+			Columns: one.split.Columns(one.at),
+		}
+		if !set.Halved || source.Halves {
+			row.Split = set.Part(one.split, one.at)
+		}
+		t.Append(row)
+		t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0
+	}
 	return all, t, nil
+}
+
+// maxCell is the most bytes of a cell that an index stores. Every hit carries its cells, and longer ones are embeddings or images.
+const maxCell = 4096
+
+// dropLongColumns removes the columns that have a cell above maxCell, and returns their names.
+func dropLongColumns(t *vectors.Table) (dropped []string) {
+	for _, name := range t.ColumnNames() {
+		if slices.ContainsFunc(t.Columns[name], func(cell string) bool { return len(cell) > maxCell }) {
+			delete(t.Columns, name)
+			dropped = append(dropped, name)
+		}
+	}
+	return dropped
 }
 
 func permute[T any](values []T, order []int) []T {

@@ -11,34 +11,58 @@ import (
 	"github.com/metrixml/metrix/internal/usererror"
 )
 
-// Update is a file of embeddings that is brought up to date.
+// Update is a file of embeddings that is brought up to date, or replaced.
 type Update struct {
 	Old   *vectors.Table // of the file
 	Force bool           // any number of images may be removed or relabelled
 	// Rereads says that the user has said how the labels are read, so that they may differ from the file's.
 	Rereads bool
+	// Replaces says that all images are embedded anew, so that Old only tells what changes.
+	Replaces bool
+}
+
+func (u *Update) keepsVectors() bool { return u != nil && !u.Replaces }
+
+// tell says what has changed. Of a file that is replaced, that is only what a user may not expect.
+func (u *Update) tell(show Progress, t *vectors.Table) {
+	if u == nil {
+		return
+	}
+	changes := vectors.Compare(u.Old, t)
+	if !u.Replaces {
+		show.Line("%v", changes)
+		return
+	}
+	for i, row := range vectors.Match(u.Old, t) {
+		if row >= 0 && u.Old.Labels[i] != t.Labels[row] {
+			show.Line("%d images are relabelled, such as %s from %q to %q; --layout, --pattern and --label say how labels are read.",
+				changes.Relabelled, t.Paths[row], u.Old.Labels[i], t.Labels[row])
+			return
+		}
+	}
 }
 
 // keep gives the images that are there but cannot be read now the embeddings that they had, and returns their number. They
 // are the rows of t in unread, and those in the folders that the set could not list, which are appended to t.
 func (u *Update) keep(t *vectors.Table, unread []int, set *dataset.Set) (kept int) {
-	if u == nil || len(unread)+len(set.Denied) == 0 {
+	if !u.keepsVectors() || len(unread)+len(set.Denied) == 0 {
 		return 0
 	}
-	rows := map[string]int{}
+	rows := map[vectors.RowID]int{}
 	for _, i := range unread {
-		rows[t.Place(i)] = i
+		rows[t.ID(i)] = i
 	}
 	for i, key := range u.Old.Contents {
 		place := u.Old.Place(i)
-		if row, ok := rows[place]; ok {
+		if row, ok := rows[u.Old.ID(i)]; ok {
 			t.Contents[row] = key
 			kept++
 		}
 		for _, folder := range set.Denied {
 			if below, ok := strings.CutPrefix(filepath.ToSlash(place), filepath.ToSlash(filepath.Join(t.Root, disk.Text(folder)))+"/"); ok {
-				t.Paths, t.Contents = append(t.Paths, disk.Text(folder)+"/"+below), append(t.Contents, key)
-				t.Labels, t.Splits = append(t.Labels, u.Old.Labels[i]), append(t.Splits, u.Old.Splits[i])
+				row := u.Old.Row(i)
+				row.Path = disk.Text(folder) + "/" + below
+				t.Append(row)
 				kept++
 			}
 		}
@@ -67,12 +91,12 @@ func (u *Update) checkReading(file string, t *vectors.Table) error {
 	case old != nil:
 		why = "its labels were read in the layout " + old.Found
 	}
-	labels := map[string]string{}
+	labels := map[vectors.RowID]string{}
 	for i, label := range u.Old.Labels {
-		labels[u.Old.Place(i)] = label
+		labels[u.Old.ID(i)] = label
 	}
 	for i, label := range t.Labels {
-		if before := labels[t.Place(i)]; before != "" && before != label {
+		if before := labels[t.ID(i)]; before != "" && before != label {
 			return fmt.Errorf("the update would relabel images of %s, such as %s from %q to %q: %s, and now the layout %s is detected; "+
 				"say how to read them with --layout, --pattern or --label, or add --force to relabel them", file, t.Paths[i], before, label, why, found)
 		}

@@ -2,7 +2,7 @@ package vectors
 
 import (
 	"fmt"
-	"path/filepath"
+	"slices"
 )
 
 // Changes counts what an update does to the images of a file.
@@ -10,6 +10,8 @@ type Changes struct {
 	Added, Changed, Moved, Removed int
 	// Relabelled counts the images that stay or move, and get another label.
 	Relabelled int
+	// OtherColumns counts those of them that get other text in Table.Columns.
+	OtherColumns int
 }
 
 func (c Changes) String() string {
@@ -17,11 +19,11 @@ func (c Changes) String() string {
 	if c.Relabelled > 0 {
 		text += fmt.Sprintf(", %d relabelled", c.Relabelled)
 	}
+	if c.OtherColumns > 0 {
+		text += fmt.Sprintf(", %d with changed columns", c.OtherColumns)
+	}
 	return text
 }
-
-// Place is the absolute path of image i as text, which stays the same when the root of a table moves up or down.
-func (t *Table) Place(i int) string { return filepath.Join(t.Root, filepath.FromSlash(t.Paths[i])) }
 
 // Compare counts the changes from old to now. An image of now without a key cannot be read and counts as absent.
 func Compare(old, now *Table) (c Changes) {
@@ -33,70 +35,91 @@ func Compare(old, now *Table) (c Changes) {
 		}
 		c = Changes{}
 	}
-	before, after := map[string]bool{}, map[string]int{}
-	arrived, left := newTally(), newTally()
-	for i := range old.Paths {
-		before[old.Place(i)] = true
-	}
-	for i, key := range now.Contents {
-		if key == (Key{}) {
-			continue
-		}
-		place := now.Place(i)
-		after[place] = i
-		if !before[place] {
-			arrived.add(key, now.Labels[i])
+	for _, key := range now.Contents {
+		if key != (Key{}) {
 			c.Added++
 		}
 	}
-	hasKeys := len(old.Contents) > 0
-	for i := range old.Paths {
-		row, stays := after[old.Place(i)]
-		if !stays {
+	for i, row := range Match(old, now) {
+		if row < 0 {
 			c.Removed++
-			if hasKeys {
-				left.add(old.Contents[i], old.Labels[i])
-			}
 			continue
 		}
-		if hasKeys && now.Contents[row] != old.Contents[i] {
+		c.Added--
+		switch {
+		case old.Place(i) != now.Place(row):
+			c.Moved++
+		case len(old.Contents) > 0 && old.Contents[i] != now.Contents[row]:
 			c.Changed++
 		}
-		if now.Labels[row] != old.Labels[i] {
+		if old.Labels[i] != now.Labels[row] {
 			c.Relabelled++
 		}
+		if !old.hasCells(i, now, row) || !now.hasCells(row, old, i) {
+			c.OtherColumns++
+		}
 	}
-	c.Moved = common(left.contents, arrived.contents)
-	c.Added -= c.Moved
-	c.Removed -= c.Moved
-	c.Relabelled += c.Moved - common(left.labelled, arrived.labelled)
 	return c
 }
 
-// tally counts images by their contents, and by their contents and label.
-type tally struct {
-	contents map[Key]int
-	labelled map[labelledKey]int
-}
-
-type labelledKey struct {
-	Key
-	label string
-}
-
-func newTally() tally { return tally{map[Key]int{}, map[labelledKey]int{}} }
-
-func (t tally) add(key Key, label string) {
-	t.contents[key]++
-	t.labelled[labelledKey{key, label}]++
-}
-
-// common is the size of the intersection of two multisets.
-func common[K comparable](a, b map[K]int) (n int) {
-	for key, count := range a {
-		n += min(count, b[key])
+// hasCells reports whether row i has the text that a row of another table has in its Columns. A missing column is empty.
+func (t *Table) hasCells(i int, other *Table, row int) bool {
+	for name, cells := range other.Columns {
+		own := ""
+		if t.Columns[name] != nil {
+			own = t.Columns[name][i]
+		}
+		if own != cells[row] {
+			return false
+		}
 	}
-	return n
+	return true
+}
+
+// likeness is what two rows must share to be taken for the same.
+type likeness struct {
+	RowID
+	content Key
+	label   string
+}
+
+// Match returns for each row of old the row of now that it has become, or -1. Rows of now without a key are absent.
+func Match(old, now *Table) []int {
+	likenesses := []func(t *Table, i int) likeness{ // the surest first
+		func(t *Table, i int) likeness { return likeness{RowID: t.ID(i)} },
+		// Earlier releases have stored no boxes, but the keys depend on them.
+		func(t *Table, i int) likeness {
+			return likeness{RowID: RowID{Place: t.Place(i)}, content: t.content(i)}
+		},
+		// A box was redrawn.
+		func(t *Table, i int) likeness { return likeness{RowID: RowID{Place: t.Place(i)}, label: t.Labels[i]} },
+		func(t *Table, i int) likeness { return likeness{RowID: RowID{Place: t.Place(i)}} },
+		// A file has moved.
+		func(t *Table, i int) likeness { return likeness{content: t.content(i), label: t.Labels[i]} },
+		func(t *Table, i int) likeness { return likeness{content: t.content(i)} },
+	}
+	matches, taken := slices.Repeat([]int{-1}, old.Len()), make([]bool, now.Len())
+	for _, of := range likenesses {
+		free := map[likeness][]int{}
+		for row, key := range now.Contents {
+			if key != (Key{}) && !taken[row] {
+				like := of(now, row)
+				free[like] = append(free[like], row)
+			}
+		}
+		for i := 0; len(free) > 0 && i < old.Len(); i++ {
+			if matches[i] >= 0 {
+				continue
+			}
+			like := of(old, i)
+			if rows := free[like]; len(rows) > 0 {
+				matches[i] = rows[0]
+				taken[rows[0]] = true
+				free[like] = rows[1:]
+			}
+		}
+	}
+	return matches
 }
 
 // CheckRemoval refuses an update from old to now that looks like an accident: images leave because the folder is another one, or

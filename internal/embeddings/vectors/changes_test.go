@@ -46,3 +46,21 @@ func TestEveryRelabelledImageIsCounted(t *testing.T) {
 		Labels: []string{"a", "", "b", "b", "b", "a"}}
 	require.Equal(t, "0 added, 1 changed, 3 moved, 0 removed, 3 relabelled", Compare(old, now).String())
 }
+
+func TestBoxesOfOneFileAreRowsOfTheirOwn(t *testing.T) {
+	table := func(rows ...Row) *Table {
+		all := new(Table)
+		for _, row := range rows {
+			row.Path = "shelf"
+			all.Append(row)
+		}
+		return all
+	}
+	a, b := Row{Label: "a", Content: Key{1}, Box: Box{0, 0, 4, 4}}, Row{Label: "b", Content: Key{2}, Box: Box{4, 0, 8, 4}}
+	old := table(a, b)
+	require.Equal(t, Changes{}, Compare(old, table(b, a)))
+	require.Equal(t, Changes{Removed: 1}, Compare(old, table(b)))
+	require.Equal(t, Changes{Changed: 1, Removed: 1}, Compare(old, table(Row{Label: "b", Content: Key{3}, Box: Box{5, 0, 8, 4}})))
+	old.Boxes = nil // as earlier releases wrote it
+	require.Equal(t, Changes{}, Compare(old, table(b, a)))
+}

@@ -1,120 +1,124 @@
 package vectors
 
 import (
-	"cmp"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"os"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 )
 
-// record is a row of a Parquet file.
-type record struct {
-	Path      string    `parquet:"path"`
-	Label     string    `parquet:"label,dict"`
-	Split     string    `parquet:"split,dict"`
-	Embedding []float32 `parquet:"embedding,list"`
-	Content   string    `parquet:"content"` // the key in hexadecimal; files of format 0 have none
+// The columns of a Parquet file. Those of the box follow, if a row has one, and then those of Table.Columns.
+const (
+	columnPath      = "path"
+	columnLabel     = "label"
+	columnSplit     = "split"
+	columnEmbedding = "embedding"
+	columnContent   = "content" // the key in hexadecimal; files of format 0 have none
+)
+
+// BoxColumns names the four numbers of a Box, as a dataset's table does.
+func BoxColumns() []string { return []string{"x_1", "y_1", "x_2", "y_2"} }
+
+func isOwnColumn(name string) bool {
+	switch name {
+	case columnPath, columnLabel, columnSplit, columnEmbedding, columnContent:
+		return true
+	}
+	return slices.Contains(BoxColumns(), name)
 }
 
 const (
-	parquetKey   = "metrix" // of the table without its columns
-	parquetRows  = 1 << 14  // of a group, which is in memory as a whole while it is written
-	parquetBatch = 128      // rows that are read at a time
+	parquetKey  = "metrix" // of the table without its columns
+	parquetRows = 1 << 14  // of a group, which is in memory as a whole while it is written
 )
 
+// orderedGroup is a parquet.Group whose columns keep the order in which they were added.
+type orderedGroup struct {
+	parquet.Group
+	fields []parquet.Field
+}
+
+func (g *orderedGroup) add(name string, node parquet.Node) {
+	g.Group[name] = node
+	g.fields = append(g.fields, parquet.Group{name: node}.Fields()...)
+}
+
+func (g *orderedGroup) Fields() []parquet.Field { return g.fields }
+
+func schemaOf(t *Table) *parquet.Schema {
+	g := &orderedGroup{Group: parquet.Group{}}
+	repetitive := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
+	g.add(columnPath, parquet.String())
+	g.add(columnLabel, repetitive)
+	g.add(columnSplit, repetitive)
+	g.add(columnEmbedding, parquet.List(parquet.Leaf(parquet.FloatType)))
+	g.add(columnContent, parquet.String())
+	if t.Boxes != nil {
+		for _, name := range BoxColumns() {
+			g.add(name, parquet.Optional(parquet.Int(32)))
+		}
+	}
+	for _, name := range t.ColumnNames() {
+		g.add(name, repetitive)
+	}
+	return parquet.NewSchema("record", g)
+}
+
 type parquetSink struct {
-	out   *parquet.GenericWriter[record]
+	out   *parquet.Writer
 	table *Table
+	names []string // of table.Columns
 	dim   int
+	rows  []parquet.Row
 }
 
 func createParquet(f *os.File, t *Table, dim int) (sink, error) {
-	about, err := json.Marshal(t) // which has no columns yet
+	about, err := json.Marshal(t.withoutRows())
 	if err != nil {
 		return nil, err
 	}
-	out := parquet.NewGenericWriter[record](f, parquet.KeyValueMetadata(parquetKey, string(about)), parquet.MaxRowsPerRowGroup(parquetRows))
-	return &parquetSink{out, t, dim}, nil
+	out := parquet.NewWriter(f, schemaOf(t), parquet.KeyValueMetadata(parquetKey, string(about)), parquet.MaxRowsPerRowGroup(parquetRows))
+	return &parquetSink{out: out, table: t, names: t.ColumnNames(), dim: dim, rows: make([]parquet.Row, finishRows)}, nil
 }
 
 func (p *parquetSink) write(x []float32, first int) error {
-	rows := make([]record, len(x)/p.dim)
+	rows := p.rows[:len(x)/p.dim]
 	for k := range rows {
-		i := first + k
-		rows[k] = record{p.table.Paths[i], p.table.Labels[i], p.table.Splits[i], x[k*p.dim : (k+1)*p.dim], hex.EncodeToString(p.table.Contents[i][:])}
+		rows[k] = p.appendRow(rows[k][:0], first+k, x[k*p.dim:][:p.dim])
 	}
-	_, err := p.out.Write(rows)
+	_, err := p.out.WriteRows(rows)
 	return err
 }
 
+// appendRow appends the values of row i, in the order of schemaOf.
+func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parquet.Row {
+	t, column := p.table, 0
+	add := func(v parquet.Value, definition int) {
+		row = append(row, v.Level(0, definition, column))
+		column++
+	}
+	addText := func(text string) { add(parquet.ByteArrayValue([]byte(text)), 0) }
+	addText(t.Paths[i])
+	addText(t.Labels[i])
+	addText(t.Splits[i])
+	for k, v := range vector {
+		row = append(row, parquet.FloatValue(v).Level(min(k, 1), 1, column))
+	}
+	column++
+	addText(hex.EncodeToString(t.Contents[i][:]))
+	for k := 0; t.Boxes != nil && k < len(Box{}); k++ {
+		if t.Boxes[i] == (Box{}) {
+			add(parquet.NullValue(), 0)
+		} else {
+			add(parquet.Int32Value(int32(t.Boxes[i][k])), 1)
+		}
+	}
+	for _, name := range p.names {
+		addText(t.Columns[name][i])
+	}
+	return row
+}
+
 func (p *parquetSink) close() error { return p.out.Close() }
-
-func readParquet(f readerAt, size int64, visit visitor) (s *Set, rows int, err error) {
-	defer func() { // the module panics on some damaged files
-		if wrong := recover(); wrong != nil {
-			s, err = nil, fmt.Errorf("its pages cannot be read: %v", wrong)
-		}
-	}()
-	file, err := parquet.OpenFile(f, size)
-	if err != nil {
-		return nil, 0, err
-	}
-	about, ok := file.Lookup(parquetKey)
-	if !ok {
-		return nil, 0, fmt.Errorf("it has no key %q that says which model made it", parquetKey)
-	}
-	s = &Set{}
-	if err := json.Unmarshal([]byte(about), &s.Table); err != nil || s.Format > Format {
-		return s, 0, err
-	}
-	in := parquet.NewGenericReader[record](file)
-	defer in.Close()
-	for records := make([]record, parquetBatch); ; {
-		n, err := in.Read(records)
-		if rows == 0 && n > 0 {
-			if s.Dim = len(records[0].Embedding); visit == nil {
-				s.X = make([]float32, 0, min(file.NumRows()*int64(s.Dim), size/4))
-			}
-		}
-		if err := s.addRecords(records[:n], visit); err != nil {
-			return nil, 0, err
-		}
-		switch rows += n; {
-		case errors.Is(err, io.EOF):
-			return s, rows, nil
-		case err != nil || n == 0:
-			return nil, 0, cmp.Or(err, io.ErrNoProgress)
-		}
-	}
-}
-
-// addRecords appends rows. With a visitor, their vectors go there.
-func (s *Set) addRecords(records []record, visit visitor) error {
-	known := len(s.Contents)
-	for _, r := range records {
-		if len(r.Embedding) != s.Dim || s.Dim == 0 {
-			return fmt.Errorf("%s has %d values, and others have %d", r.Path, len(r.Embedding), s.Dim)
-		}
-		s.X, s.Paths = append(s.X, r.Embedding...), append(s.Paths, r.Path)
-		s.Labels, s.Splits = append(s.Labels, r.Label), append(s.Splits, r.Split)
-		if s.Format == 0 {
-			continue
-		}
-		var key Key
-		if err := key.UnmarshalText([]byte(r.Content)); err != nil {
-			return err
-		}
-		s.Contents = append(s.Contents, key)
-	}
-	if visit == nil {
-		return nil
-	}
-	x := s.X
-	s.X = s.X[:0]
-	return visit(s.Contents[known:], x)
-}

@@ -125,7 +125,7 @@ func (p *Partial) Add(keys []Key, x []float32) error {
 // AddOld is Add of the rows of the file that p will replace, a few at a time. added is told how many it has gone through.
 func (p *Partial) AddOld(added func(rows int)) error {
 	var failed error // and not the old file
-	_, err := read(p.path, func(keys []Key, x []float32) error {
+	_, err := read(p.path, p.path, func(keys []Key, x []float32) error {
 		if len(keys) == 0 {
 			return nil
 		}
@@ -168,20 +168,22 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 
 // copyTo writes the rows of the images that have a vector.
 func (p *Partial) copyTo(f *os.File, all Table) (missing []string, err error) {
-	t := all
-	t.Format, t.Paths, t.Labels, t.Splits, t.Contents = Format, nil, nil, nil, nil
+	t := all.withoutRows()
+	t.Format = Format
+	for i, key := range all.Contents {
+		if _, ok := p.rows[key]; ok {
+			t.Append(all.Row(i))
+		} else {
+			missing = append(missing, all.Paths[i])
+		}
+	}
 	out, err := p.kind.create(f, &t, p.dim)
 	if err != nil {
 		return nil, err
 	}
 	x, row, written := make([]float32, 0, finishRows*p.dim), make([]byte, p.rowSize()), 0
-	for i, key := range all.Contents {
-		at, ok := p.rows[key]
-		if !ok {
-			missing = append(missing, all.Paths[i])
-			continue
-		}
-		if err := p.reread(row, p.offset(at), key[:]); err != nil {
+	for i, key := range t.Contents {
+		if err := p.reread(row, p.offset(p.rows[key]), key[:]); err != nil {
 			return nil, err
 		}
 		if !whole(row) {
@@ -189,13 +191,11 @@ func (p *Partial) copyTo(f *os.File, all Table) (missing []string, err error) {
 		}
 		x = x[:len(x)+p.dim]
 		copy(dtype.Bytes(x[len(x)-p.dim:]), row[len(Key{}):])
-		t.Paths, t.Labels = append(t.Paths, all.Paths[i]), append(t.Labels, all.Labels[i])
-		t.Splits, t.Contents = append(t.Splits, all.Splits[i]), append(t.Contents, key)
 		if len(x) == cap(x) {
 			if err := out.write(x, written); err != nil {
 				return nil, err
 			}
-			x, written = x[:0], t.Len()
+			x, written = x[:0], i+1
 		}
 	}
 	if err := out.write(x, written); err != nil {

@@ -8,14 +8,14 @@
 // numpy.load reads or maps, and the bytes of a JSON object with the fields of Table. A file with the extension
 // .parquet holds a row for each image and the same object, without its columns, under the key "metrix".
 //
-// An image is known by its contents (Key). So the vectors of a file are worth keeping when images were added, renamed
+// A row is identified by its path and its box (RowID), and its image is known by its contents (Key).
+// So the vectors of a file are worth keeping when images were added, renamed
 // or changed, and so are those of a Partial, which lies beside the file while it is made.
 package vectors
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -72,31 +72,18 @@ type Table struct {
 	Root       string   `json:"root"`                 // folder that paths start from
 	Restricted bool     `json:"restricted,omitempty"` // cameras or episodes, which the file does not have, restrict what a query is compared with
 	Reading    *Reading `json:"reading,omitempty"`    // nil in the files of earlier releases
-	Paths      []string `json:"paths,omitempty"`      // as disk.Text writes them
-	Labels     []string `json:"labels,omitempty"`     // "" where the class is not known
-	Splits     []string `json:"splits,omitempty"`     // train, test, query or gallery
-	Contents   []Key    `json:"contents,omitempty"`   // of format 1 on
-}
+	// CheckpointAddress is that of Checkpoint in a bucket, of which Checkpoint is then a copy.
+	CheckpointAddress string `json:"checkpoint_address,omitempty"`
+	// Fit is the fit that --fit has given a pretrained model in place of its own.
+	Fit string `json:"fit,omitempty"`
 
-// Key knows an image by its contents: the beginning of a SHA-256.
-type Key [16]byte
-
-// KeyOf is the key of an image with the given contents.
-func KeyOf(contents []byte) Key {
-	sum := sha256.Sum256(contents)
-	return Key(sum[:len(Key{})])
-}
-
-// MarshalText implements encoding.TextMarshaler.
-func (k Key) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, k[:]), nil }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (k *Key) UnmarshalText(text []byte) error {
-	if len(text) != 2*len(k) {
-		return fmt.Errorf("%.40q is no key of an image", text)
-	}
-	_, err := hex.Decode(k[:], text)
-	return err
+	Paths    []string `json:"paths,omitempty"`    // as disk.Text writes them
+	Labels   []string `json:"labels,omitempty"`   // "" where the class is not known
+	Splits   []string `json:"splits,omitempty"`   // train, test, query or gallery
+	Contents []Key    `json:"contents,omitempty"` // of format 1 on, unless another program has dropped them
+	Boxes    []Box    `json:"boxes,omitempty"`    // nil if every row is a whole file, and in the files of earlier releases
+	// Columns has the other columns of the dataset's table, as text.
+	Columns map[string][]string `json:"columns,omitempty"`
 }
 
 // Set is a table with its vectors.
@@ -114,35 +101,31 @@ func (t *Table) File(i int) string {
 	return disk.Find(t.Place(i))
 }
 
-// check refuses columns that do not belong to n rows.
-func (t *Table) check(n int) error {
-	if n < 1 || t.Format > 0 && len(t.Contents) != n || len(t.Paths) != n || len(t.Labels) != n || len(t.Splits) != n || t.Network == "" {
-		return fmt.Errorf("it has %d embeddings with %d paths, %d labels and %d splits, of model %q", n, len(t.Paths), len(t.Labels), len(t.Splits), t.Network)
+// fillIn gives empty labels and splits to a table that another program has saved without them.
+func (t *Table) fillIn() {
+	if t.Labels == nil {
+		t.Labels = make([]string, t.Len())
 	}
-	return nil
+	if t.Splits == nil {
+		t.Splits = make([]string, t.Len())
+	}
 }
 
 // format writes and reads one kind of file.
 type format struct {
 	create func(f *os.File, t *Table, dim int) (sink, error)
 	// read leaves Set.X empty if there is a visitor.
-	read func(f readerAt, size int64, visit visitor) (s *Set, rows int, err error)
+	read func(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error)
 }
 
 // visitor is given the vectors of a file in order, some at a time, with their keys if the format has any. They are valid during the call.
 type visitor func(keys []Key, x []float32) error
 
-// readerAt is a file that is read from its beginning, or anywhere.
-type readerAt interface {
-	io.Reader
-	io.ReaderAt
-}
-
 // sink takes the rows of a file in order.
 type sink interface {
 	// write appends rows whose entries in the table begin at first.
 	write(x []float32, first int) error
-	// close ends the file, when the columns of the table are complete.
+	// close ends the file.
 	close() error
 }
 
@@ -160,19 +143,28 @@ func formatOf(path string) (format, error) {
 	return f, nil
 }
 
-// Read reads a file that was made through a Partial. It needs the memory of the vectors.
-func Read(path string) (*Set, error) { return read(path, nil) }
+// Read reads a file that was made through a Partial, on this machine or in a bucket. It needs the memory of the vectors.
+func Read(address string) (*Set, error) { return Fetch(context.Background(), address) }
+
+// Fetch is Read with a context for the download.
+func Fetch(ctx context.Context, address string) (*Set, error) { return readAt(ctx, address, nil) }
 
 // ReadTable is Read without the memory of the vectors.
-func ReadTable(path string) (*Table, error) {
-	s, err := read(path, func([]Key, []float32) error { return nil })
+func ReadTable(address string) (*Table, error) {
+	return tableOf(readAt(context.Background(), address, skipVectors))
+}
+
+func skipVectors([]Key, []float32) error { return nil }
+
+func tableOf(s *Set, err error) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
 	return &s.Table, nil
 }
 
-func read(path string, visit visitor) (*Set, error) {
+// read reads the file at a path, which errors call by a name.
+func read(path, name string, visit visitor) (*Set, error) {
 	kind, err := formatOf(path)
 	if err != nil {
 		return nil, err
@@ -185,13 +177,13 @@ func read(path string, visit visitor) (*Set, error) {
 	s, rows, err := kind.read(f, size, visit)
 	if s != nil && s.Format > Format {
 		return nil, fmt.Errorf("%s was written by a newer version of metrix (its format is %d, and this version reads up to %d); "+
-			"use that version: the file is whole", path, s.Format, Format)
+			"use that version: the file is whole", name, s.Format, Format)
 	}
 	if err == nil {
 		err = s.check(rows)
 	}
 	if err != nil {
-		return nil, cmp.Or(disk.CheckPlain(path), fmt.Errorf("%s is no file of `metrix embed`, or damaged: %w", path, err))
+		return nil, cmp.Or(disk.CheckPlain(path), fmt.Errorf("%s is no file of `metrix embed`, or damaged: %w", name, err))
 	}
 	return s, nil
 }

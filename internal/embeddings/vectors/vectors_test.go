@@ -14,6 +14,7 @@ func sample() Table {
 		Format: Format, Maker: Maker{Network: "a1", Preprocessing: "b2"}, Checkpoint: "/runs/x/best", Data: "/photos", Root: "/photos",
 		Paths: []string{"a.jpg", "b/ü.jpg", "b/c.jpg"}, Labels: []string{"", "b", "b"}, Splits: []string{"train", "query", "gallery"},
 		Contents: []Key{{1}, {2}, {3}},
+		Boxes:    []Box{{}, {1, 2, 3, 4}, {0, 0, 5, 6}}, Columns: map[string][]string{"size": {"007", "", "Ü, 2"}, "a,b": {"", "x", ""}},
 	}
 }
 
@@ -168,9 +169,9 @@ func TestReadRefusesOtherFiles(t *testing.T) {
 	dir := t.TempDir()
 	for name, c := range map[string]struct{ content, want string }{
 		"none.npy":  {"", "it ends before"},
-		"other.npy": {string(numpyHead("<f8", 3, 2)) + "        ", "damaged"},
+		"other.npy": {string(numpyHead("<i8", 3, 2)) + "        ", "save them as float32"},
 		"huge.npy":  {string(numpyHead(numpyFloat, 1<<40, 1<<20)), "it says that it has"},
-		"short.npy": {string(numpyHead(numpyFloat, 1, 1)) + "1234", "it ends before"},
+		"short.npy": {string(numpyHead(numpyFloat, 1, 1)) + "1234", "lacks the second array"},
 		"v.txt":     {"", "must end in .npy"},
 	} {
 		path := filepath.Join(dir, name)
@@ -208,4 +209,24 @@ func fuzz(f *testing.F, extension string) {
 			require.Len(t, s.X, s.Len()*s.Dim)
 		}
 	})
+}
+
+// Two machines update one object. The later one must not undo the other's update unseen, nor lose its own work.
+func TestAnObjectThatChangedMeanwhileIsNotOverwritten(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	object := filepath.Join(t.TempDir(), "v.npy")
+	target, err := OpenTarget(t.Context(), "file://"+filepath.ToSlash(object))
+	require.NoError(t, err)
+	require.False(t, target.Exists)
+	write(t, target.Path, x, y, z)
+	write(t, object, x, nil, nil)
+	require.ErrorContains(t, target.Publish(t.Context(), sample().Maker, 2), "another command has written")
+	target.Close()
+	other, err := Read(target.Address)
+	require.NoError(t, err)
+	require.Equal(t, 1, other.Len())
+	p, err := Begin(target.Path, sample().Maker, 2)
+	require.NoError(t, err)
+	require.Equal(t, 3, p.Len())
+	require.NoError(t, p.Close())
 }

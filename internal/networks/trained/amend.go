@@ -51,6 +51,9 @@ func (n *Network) amend(ctx context.Context, a rundir.Amendment) error {
 	return nil
 }
 
+// Address is that of a checkpoint: its path, unless it lies in a bucket. A published network has none.
+func (n *Network) Address() string { return n.address }
+
 // ThresholdIsNewer reports whether the threshold was stored after training, so that the run's results do not describe it.
 func (n *Network) ThresholdIsNewer() bool { return n.amendment.IsCalibrated() }
 

@@ -30,7 +30,8 @@ func (n *Network) Identity() (network, preprocessing string) {
 func (n *Network) LacksOrigin() bool { return n.FromExport && n.origin == nil }
 
 // PrepareAs makes the network prepare images as those of an index were, if the index is of a form of this model that differs only in
-// its decoder and its filter: an exported folder has Pillow's pixels, and its run may have others. Any other index changes nothing.
+// its decoder, its filter and its fit: an exported folder has Pillow's pixels, and its run may have others. Any other index changes
+// nothing, and neither does one that contradicts SetFit.
 func (n *Network) PrepareAs(network, preprocessing string) {
 	if own, pixels := n.Identity(); own != network || pixels == preprocessing {
 		return
@@ -45,7 +46,13 @@ func (n *Network) PrepareAs(network, preprocessing string) {
 	if asPillow.Filter == dataset.FilterBilinear {
 		asPillow.Filter = dataset.FilterExact
 	}
-	for _, form := range []recipe.Data{asPillow, asTrained} {
+	forms := []recipe.Data{asPillow, asTrained}
+	if n.chosenFit == "" {
+		for _, form := range []recipe.Data{n.Recipe.Data, asPillow, asTrained} {
+			forms = append(forms, n.withFit(form, dataset.FitCrop), n.withFit(form, dataset.FitSqueeze))
+		}
+	}
+	for _, form := range forms {
 		for _, anyDecoder := range []bool{true, false} {
 			if pixelsHash(&form, anyDecoder) == preprocessing {
 				n.Recipe.Data, n.anyDecoder = form, anyDecoder

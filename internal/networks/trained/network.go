@@ -36,6 +36,8 @@ type Network struct {
 	export     *recipe.Recipe      // of the run that was exported, or nil
 	origin     *pretrained.Origin  // of an export that has one
 	anyDecoder bool                // its indexes do not depend on the JPEG decoder, see pixelsHash
+	chosenFit  string              // see SetFit
+	ownFraming framing             // from before another fit was tried; zero until then
 
 	address   string           // of a checkpoint; that of Path unless it is in an object store
 	amendment rundir.Amendment // of a checkpoint; without a file, what the checkpoint itself says

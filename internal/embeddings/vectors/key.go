@@ -1,0 +1,53 @@
+package vectors
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+
+	"github.com/metrixml/metrix/dataset"
+)
+
+// Key knows an image by its contents: the beginning of a SHA-256.
+type Key [16]byte
+
+// KeyOf is the key of an image with the given contents.
+func KeyOf(contents []byte) Key {
+	sum := sha256.Sum256(contents)
+	return Key(sum[:len(Key{})])
+}
+
+// KeyOfImage knows image i of a split by its file and its box, or by its pixels if it is of a raw pack.
+func KeyOfImage(split *dataset.Split, i int, raw bool) (Key, error) {
+	if raw {
+		img, err := split.Decode(i)
+		if err != nil {
+			return Key{}, err
+		}
+		return KeyOf(append(img.Pix, byte(img.Rect.Dx()), byte(img.Rect.Dx()>>8))), nil
+	}
+	var key Key
+	sum, err := split.Sum(i) // which begins with the file's SHA-256
+	if err == nil {
+		err = key.UnmarshalText([]byte(sum[:2*len(key)]))
+	}
+	if err != nil {
+		return key, err
+	}
+	if box := split.Images[i].Box; !box.Empty() {
+		key = KeyOf(append(key[:], box.String()...))
+	}
+	return key, nil
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (k Key) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, k[:]), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (k *Key) UnmarshalText(text []byte) error {
+	if len(text) != 2*len(k) {
+		return fmt.Errorf("%.40q is no key of an image", text)
+	}
+	_, err := hex.Decode(k[:], text)
+	return err
+}

@@ -1,0 +1,173 @@
+package vectors
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+)
+
+// The entries of an array's header, as any program may spell them.
+var (
+	numpyType    = regexp.MustCompile(`['"]descr['"]\s*:\s*['"]([<|=]?)([a-zA-Z])(\d{1,12})['"]`)
+	numpyFortran = regexp.MustCompile(`['"]fortran_order['"]\s*:\s*True`)
+	numpyShape   = regexp.MustCompile(`['"]shape['"]\s*:\s*\(\s*(\d{0,18})\s*,?\s*(\d{0,9})\s*,?\s*\)`)
+)
+
+// array is where and how a file holds an array of up to two dimensions.
+type array struct {
+	kind      string // NumPy's letter
+	width     int64  // the number after it
+	fortran   bool   // the columns are contiguous, and not the rows
+	rows, dim int64  // 1 and 0 where the array has fewer dimensions
+	start     int64  // of the values in the file
+}
+
+// readArray reads the header at an offset, in any version of NumPy's format.
+func readArray(f io.ReaderAt, offset int64) (a array, err error) {
+	const magic, longest = "\x93NUMPY", 1 << 16
+	var begin [12]byte
+	if _, err := f.ReadAt(begin[:], offset); err != nil {
+		return a, fmt.Errorf("it ends before its arrays do: %w", err)
+	}
+	fixed, length := int64(10), int64(binary.LittleEndian.Uint16(begin[8:]))
+	if begin[len(magic)] > 1 {
+		fixed, length = 12, int64(binary.LittleEndian.Uint32(begin[8:]))
+	}
+	if string(begin[:len(magic)]) != magic || length > longest {
+		return a, errors.New("it does not hold an array of NumPy where it should")
+	}
+	header := make([]byte, length)
+	if _, err := f.ReadAt(header, offset+fixed); err != nil {
+		return a, fmt.Errorf("it ends before its arrays do: %w", err)
+	}
+	kind, shape := numpyType.FindSubmatch(header), numpyShape.FindSubmatch(header)
+	if kind == nil || shape == nil {
+		return a, fmt.Errorf("it holds an array that metrix cannot read, %.100q; save the embeddings as float32 and the JSON as uint8", bytes.TrimSpace(header))
+	}
+	number := func(digits []byte, absent int64) int64 {
+		n, err := strconv.ParseInt(string(digits), 10, 64)
+		if err != nil {
+			return absent
+		}
+		return n
+	}
+	return array{
+		kind: string(kind[2]), width: number(kind[3], 0), fortran: numpyFortran.Match(header),
+		rows: number(shape[1], 1), dim: number(shape[2], 0), start: offset + fixed + length,
+	}, nil
+}
+
+// visitFloats is how many values a visitor gets at a time.
+const visitFloats = 1 << 18
+
+func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
+	a, err := readArray(f, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	if a.kind != "f" || a.width != 2 && a.width != 4 && a.width != 8 {
+		return nil, 0, fmt.Errorf("its embeddings have the type %s%d; save them as float32", a.kind, a.width)
+	}
+	if a.rows < 1 || a.dim < 1 || a.rows > size/(a.width*a.dim) {
+		return nil, 0, fmt.Errorf("it says that it has %d embeddings of %d values, and it has %d bytes", a.rows, a.dim, size)
+	}
+	s, n := &Set{Dim: int(a.dim)}, int(a.rows)
+	if err := readNumPyTable(&s.Table, f, a.start+a.width*a.rows*a.dim, size); err != nil || s.check(n) != nil {
+		return s, n, err
+	}
+	block := max(1, visitFloats/s.Dim)
+	if visit == nil {
+		s.X = make([]float32, n*s.Dim)
+		for lo := 0; lo < n && err == nil; lo += block {
+			err = a.readRows(s.X[lo*s.Dim:min(lo+block, n)*s.Dim], f, lo)
+		}
+		return s, n, err
+	}
+	x := make([]float32, block*s.Dim)
+	for lo := 0; lo < len(s.Contents) && err == nil; lo += block {
+		keys := s.Contents[lo:min(lo+block, n)]
+		err = a.readRows(x[:len(keys)*s.Dim], f, lo)
+		if err == nil {
+			err = visit(keys, x[:len(keys)*s.Dim])
+		}
+	}
+	return s, n, err
+}
+
+// readRows fills dst with the rows of an array of floats from the first on.
+func (a array) readRows(dst []float32, f io.ReaderAt, first int) error {
+	if !a.fortran {
+		return a.readValues(dst, f, int64(first)*a.dim)
+	}
+	dim := int(a.dim)
+	column := make([]float32, len(dst)/dim)
+	for k := range dim {
+		if err := a.readValues(column, f, int64(k)*a.rows+int64(first)); err != nil {
+			return err
+		}
+		for i, v := range column {
+			dst[i*dim+k] = v
+		}
+	}
+	return nil
+}
+
+// readValues fills dst with consecutive values of an array of floats.
+func (a array) readValues(dst []float32, f io.ReaderAt, first int64) error {
+	offset := a.start + first*a.width
+	if a.width == 4 {
+		_, err := f.ReadAt(dtype.Bytes(dst), offset)
+		return err
+	}
+	width, decode := dtype.Of(fmt.Sprint("F", 8*a.width))
+	raw := make([]byte, len(dst)*width)
+	if _, err := f.ReadAt(raw, offset); err != nil {
+		return err
+	}
+	for i := range dst {
+		dst[i] = decode(raw[i*width:])
+	}
+	return nil
+}
+
+// readNumPyTable reads the JSON of the second array, which has bytes or one string.
+func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
+	if offset == size {
+		return errors.New("it has only embeddings, and lacks the second array, which names their images and their model (metrix help docs/reference/formats.md)")
+	}
+	a, err := readArray(f, offset)
+	if err != nil {
+		return err
+	}
+	width := map[string]int64{"u": 1, "i": 1, "S": a.width, "U": 4 * a.width}[a.kind]
+	if width == 0 || width < a.width || a.dim != 0 || a.rows > size/width {
+		return errors.New("its second array is no JSON text; save that as uint8")
+	}
+	text := make([]byte, a.rows*width)
+	if _, err := f.ReadAt(text, a.start); err != nil {
+		return fmt.Errorf("it ends before its arrays do: %w", err)
+	}
+	if a.kind == "U" {
+		text = fromUTF32(text)
+	}
+	if err := json.Unmarshal(text, t); err != nil {
+		return err
+	}
+	t.fillIn()
+	return nil
+}
+
+func fromUTF32(wide []byte) (text []byte) {
+	for i := 0; i < len(wide); i += 4 {
+		text = utf8.AppendRune(text, rune(binary.LittleEndian.Uint32(wide[i:])))
+	}
+	return text
+}

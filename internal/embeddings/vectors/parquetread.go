@@ -1,0 +1,215 @@
+package vectors
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+)
+
+// readParquet reads column by column, whatever types another program has given them.
+func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error) {
+	defer func() { // the module panics on some damaged files
+		if wrong := recover(); wrong != nil {
+			s, err = nil, fmt.Errorf("its pages cannot be read: %v", wrong)
+		}
+	}()
+	file, err := parquet.OpenFile(f, size)
+	if err != nil {
+		return nil, 0, err
+	}
+	about, ok := file.Lookup(parquetKey)
+	if !ok {
+		return nil, 0, fmt.Errorf("its metadata has no key %q, which says what model made it; pyarrow keeps that key, but pandas and Polars drop it", parquetKey)
+	}
+	s = &Set{}
+	if err := json.Unmarshal([]byte(about), &s.Table); err != nil || s.Format > Format {
+		return s, 0, err
+	}
+	s.Table = s.withoutRows()
+	if err := s.readColumns(file); err != nil {
+		return nil, 0, err
+	}
+	if err := s.check(s.Len()); err != nil {
+		return nil, 0, err
+	}
+	rows, err = s.readEmbeddings(file, size, visit)
+	return s, rows, err
+}
+
+// eachValue gives the values of a column to use, some at a time.
+func eachValue(file *parquet.File, leaf *parquet.Column, use func([]parquet.Value) error) error {
+	values := make([]parquet.Value, 4096)
+	for _, group := range file.RowGroups() {
+		in := parquet.NewColumnChunkValueReader(group.ColumnChunks()[leaf.Index()])
+		var err error
+		for err == nil {
+			var n int
+			n, err = in.ReadValues(values)
+			if n == 0 && err == nil {
+				err = io.ErrNoProgress
+			}
+			err = cmp.Or(use(values[:n]), err)
+		}
+		_ = in.Close() // nothing was written
+		if !errors.Is(err, io.EOF) {
+			return err
+		}
+	}
+	return nil
+}
+
+// readColumns reads all columns with one value in a row, as text.
+func (t *Table) readColumns(file *parquet.File) error {
+	own := map[string][]string{}
+	for _, column := range file.Root().Columns() {
+		name := column.Name()
+		if !column.Leaf() || column.Repeated() || strings.HasPrefix(name, "__index_level_") {
+			continue
+		}
+		var cells []string
+		err := eachValue(file, column, func(values []parquet.Value) error {
+			for _, v := range values {
+				cells = append(cells, cellOf(v))
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		if isOwnColumn(name) {
+			own[name] = cells
+			continue
+		}
+		if t.Columns == nil {
+			t.Columns = map[string][]string{}
+		}
+		t.Columns[name] = cells
+	}
+	t.Paths, t.Labels, t.Splits = own[columnPath], own[columnLabel], own[columnSplit]
+	if t.Paths == nil {
+		return fmt.Errorf("it has no rows, or no column %q", columnPath)
+	}
+	t.fillIn()
+	for _, cell := range own[columnContent] {
+		var key Key
+		if err := key.UnmarshalText([]byte(cell)); err != nil {
+			return err
+		}
+		t.Contents = append(t.Contents, key)
+	}
+	return t.parseBoxes(own)
+}
+
+// cellOf is a value as text. pandas stores whole numbers as floats if some are missing.
+func cellOf(v parquet.Value) string {
+	switch {
+	case v.IsNull(), v.Kind() == parquet.Double && math.IsNaN(v.Double()):
+		return ""
+	case v.Kind() == parquet.Double:
+		return strconv.FormatFloat(v.Double(), 'f', -1, 64)
+	}
+	return v.String()
+}
+
+func (t *Table) parseBoxes(columns map[string][]string) (err error) {
+	names := BoxColumns()
+	if columns[names[0]] == nil {
+		return nil
+	}
+	t.Boxes = make([]Box, t.Len())
+	for k, name := range names {
+		if len(columns[name]) != t.Len() {
+			return fmt.Errorf("its column %q has %d of %d rows", name, len(columns[name]), t.Len())
+		}
+		for i, cell := range columns[name] {
+			t.Boxes[i][k], err = strconv.Atoi(cmp.Or(cell, "0"))
+			if err != nil {
+				return fmt.Errorf("%s of %s is %.40q, and no whole number", name, t.Paths[i], cell)
+			}
+		}
+	}
+	return nil
+}
+
+// readEmbeddings reads the vectors, and returns their number. With a visitor, they go there.
+func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (rows int, err error) {
+	leaf := file.Root().Column(columnEmbedding)
+	for leaf != nil && len(leaf.Columns()) == 1 { // a list
+		leaf = leaf.Columns()[0]
+	}
+	if leaf == nil || !leaf.Leaf() {
+		return 0, fmt.Errorf("it has no column %q with lists of numbers", columnEmbedding)
+	}
+	number, err := floatOf(leaf.Type())
+	if err != nil {
+		return 0, err
+	}
+	length, visited := 0, 0 // of the row that is being read; rows
+	endRow := func() error {
+		if rows == 0 {
+			s.Dim = length
+			s.reserve(size, visit)
+		}
+		if rows >= s.Len() || length != s.Dim || length == 0 {
+			return fmt.Errorf("row %d of %d has %d values, and the first has %d", rows+1, s.Len(), length, s.Dim)
+		}
+		rows++
+		length = 0
+		if visit == nil || len(s.X) < visitFloats && rows < s.Len() {
+			return nil
+		}
+		keys, x := s.Contents[min(visited, len(s.Contents)):min(rows, len(s.Contents))], s.X
+		s.X, visited = s.X[:0], rows
+		return visit(keys, x)
+	}
+	err = eachValue(file, leaf, func(values []parquet.Value) error {
+		for _, v := range values {
+			if v.RepetitionLevel() == 0 && length > 0 {
+				if err := endRow(); err != nil {
+					return err
+				}
+			}
+			if v.IsNull() {
+				return fmt.Errorf("the embedding of row %d is missing or has a null", rows+1)
+			}
+			s.X = append(s.X, number(v))
+			length++
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	err = endRow()
+	return rows, err
+}
+
+// reserve makes room for all vectors, as far as a file of this size can have them without compression.
+func (s *Set) reserve(size int64, visit visitor) {
+	if visit == nil {
+		s.X = append(make([]float32, 0, min(int64(s.Len())*int64(s.Dim), size/2)), s.X...)
+	}
+}
+
+// floatOf returns what converts the values of a type.
+func floatOf(t parquet.Type) (func(parquet.Value) float32, error) {
+	switch {
+	case t.Kind() == parquet.Float:
+		return parquet.Value.Float, nil
+	case t.Kind() == parquet.Double:
+		return func(v parquet.Value) float32 { return float32(v.Double()) }, nil
+	case t.Kind() == parquet.FixedLenByteArray && t.Length() == 2:
+		_, decode := dtype.Of("F16")
+		return func(v parquet.Value) float32 { return decode(v.ByteArray()) }, nil
+	}
+	return nil, fmt.Errorf("its embeddings have the type %v; save them as float32", t)
+}
