@@ -146,7 +146,6 @@ func (c *consensus) shutdown() error {
 func (c *consensus) close() error {
 	var errs []error
 	if c.transport != nil {
-		c.transport.CloseStreams() // or others would go on reading from them
 		errs = append(errs, c.transport.Close())
 	}
 	if c.store != nil {

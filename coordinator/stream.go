@@ -20,6 +20,7 @@ type stream struct {
 	raft       atomic.Pointer[raft.Raft]
 	open       *atomic.Bool // while it is false, whoever connects is turned away
 	tls        *tls.Config  // nil: no encryption
+	conns      connections
 }
 
 // address is host:port where host may be a name.
@@ -77,8 +78,11 @@ func (s *stream) Addr() net.Addr { return s.advertised }
 func (s *stream) Accept() (net.Conn, error) {
 	for {
 		conn, err := s.Listener.Accept()
-		if err != nil || s.open.Load() {
-			return conn, err
+		if err != nil {
+			return nil, err
+		}
+		if s.open.Load() {
+			return s.conns.add(conn)
 		}
 		_ = conn.Close() // it will come again
 	}
@@ -86,9 +90,23 @@ func (s *stream) Accept() (net.Conn, error) {
 
 // Dial resolves the address anew and connects.
 func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	conn, err := s.dial(addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return s.conns.add(conn)
+}
+
+func (s *stream) dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	d := net.Dialer{Timeout: timeout}
 	if s.tls != nil {
 		return tls.DialWithDialer(&d, "tcp", string(addr), s.tls)
 	}
 	return d.Dial("tcp", string(addr))
+}
+
+// Close closes the listener, and every connection in either direction.
+func (s *stream) Close() error {
+	defer s.conns.closeAll()
+	return s.Listener.Close()
 }
