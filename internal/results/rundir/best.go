@@ -74,9 +74,11 @@ func (w *Writer) LacksBest(step int64) bool {
 	if w.kept == nil {
 		return HasJournal(w.out) && !w.HasBest(step)
 	}
-	ctx, cancel := context.WithTimeout(w.kept.ctx, answers)
-	defer cancel()
-	steps, err := storedBest(ctx, w.kept.Folder)
+	var steps []int64
+	err := w.kept.patience.ask(w.kept.ctx, func(ctx context.Context) (err error) {
+		steps, err = storedBest(ctx, w.kept.Folder)
+		return err
+	})
 	return err == nil && !slices.Contains(steps, step)
 }
 

@@ -2,7 +2,9 @@ package rundir
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"os"
@@ -22,6 +24,8 @@ type kept struct {
 	cancel context.CancelFunc
 	name   string // of this worker
 
+	patience patience
+
 	copying chan error       // has the outcome of what is being copied; nil if nothing is. The rest belongs to the copy meanwhile.
 	saved   map[string]saved // checkpoints that are to be copied, by their folder's name
 	since   time.Time        // other files that have changed since are to be copied
@@ -36,10 +40,8 @@ type saved struct {
 	best int64 // the step of the best model that it names
 }
 
-const (
-	copyEvery = 20 * time.Second // between two copies of the whole step log
-	answers   = 2 * time.Second  // for which a generation waits for the store before it goes on without
-)
+// copyEvery is the time between two copies of the whole step log.
+const copyEvery = 20 * time.Second
 
 // take makes the step log this worker's, with the lines that others have written.
 func (k *kept) take() error {
@@ -55,17 +57,16 @@ func (k *kept) take() error {
 		}
 	}
 	path := JournalFile(k.local)
-	ctx, cancel := context.WithTimeout(k.ctx, answers)
-	defer cancel()
-	o, err := k.Look(ctx, logName)
-	for got := (bucket.Object{}); err == nil && o != got; o, err = k.Look(ctx, logName) { // again, if the other one has written meanwhile
-		if o.Owner == k.name {
-			return nil
-		}
-		if err := k.Get(k.ctx, logName, path); err != nil {
-			return err
-		}
-		got = o
+	var o bucket.Object
+	err := k.patience.ask(k.ctx, func(ctx context.Context) (err error) {
+		o, err = k.Look(ctx, logName)
+		return err
+	})
+	if err == nil && o.Owner == k.name {
+		return nil
+	}
+	if err == nil {
+		err = k.download(o, path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = os.WriteFile(path, nil, 0o666)
@@ -74,6 +75,23 @@ func (k *kept) take() error {
 		return err
 	}
 	return k.Put(k.ctx, logName, path, k.name)
+}
+
+// download fetches the step log, and does so again if its writer has replaced it meanwhile. It has no deadline: the store has just
+// answered, and a long log may take its time.
+func (k *kept) download(o bucket.Object, path string) error {
+	const tries = 5
+	for range tries {
+		if err := k.Get(k.ctx, logName, path); err != nil {
+			return err
+		}
+		now, err := k.Look(k.ctx, logName)
+		if err != nil || now == o {
+			return err
+		}
+		o = now
+	}
+	return fmt.Errorf("%s has changed during each of %d downloads; check that no other run writes there", k.Folder.Address(logName), tries)
 }
 
 // owns returns ErrReplaced if another worker has taken the log.
@@ -224,21 +242,28 @@ func (k *kept) catchUp(step int64) error {
 	if k == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(k.ctx, answers)
-	defer cancel()
-	newest, err := checkpoint.Newest(ctx, k.Folder, checkpointsName, step)
+	newest, err := k.newest(k.ctx, step)
 	if err == nil && newest != "" {
 		_, err = k.fetch()
 	}
 	return err
 }
 
-// writable makes sure that this worker may write to the store.
+// newest names the newest checkpoint of a later step than the one given, or is empty.
+func (k *kept) newest(ctx context.Context, step int64) (name string, err error) {
+	err = k.patience.ask(ctx, func(ctx context.Context) (err error) {
+		name, err = checkpoint.Newest(ctx, k.Folder, checkpointsName, step)
+		return err
+	})
+	return name, err
+}
+
+// writable makes sure that this worker may write to the store. Each worker uses a name of its own, since stores throttle writes to one.
 func (k *kept) writable() error {
 	if k == nil {
 		return nil
 	}
-	const name = ".can-be-written"
+	name := ".can-be-written-" + rand.Text()
 	path := filepath.Join(k.local, name)
 	if err := os.WriteFile(path, []byte(k.name), 0o666); err != nil {
 		return err

@@ -34,16 +34,27 @@ func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release f
 }
 
 func (k *kept) reserve(ctx context.Context, step int64) (first bool, release func()) {
-	asking, cancel := context.WithTimeout(ctx, answers)
-	defer cancel()
-	for other := step - 1; other <= step+1; other++ {
-		if _, err := k.Look(asking, reservation(other)); err == nil {
-			return false, func() {}
-		}
+	if k.reserved(ctx, step-1, step+1) {
+		return false, func() {}
 	}
-	if k.WriteSmall(asking, reservation(step), nil) != nil {
-		return true, func() {}
+	err := k.patience.ask(ctx, func(ctx context.Context) error { return k.WriteSmall(ctx, reservation(step), nil) })
+	if err != nil { // a store throttles those who write the same name after the first
+		return !k.reserved(ctx, step, step), func() {}
 	}
-	written, _ := checkpoint.Newest(asking, k.Folder, checkpointsName, step-1)
+	written, _ := k.newest(ctx, step-1)
 	return written == "", func() { _ = k.Delete(ctx, reservation(step)) }
+}
+
+// reserved reports whether the store is known to have a reservation of a step from first to last.
+func (k *kept) reserved(ctx context.Context, first, last int64) bool {
+	err := k.patience.ask(ctx, func(ctx context.Context) (err error) {
+		for step := first; step <= last; step++ {
+			_, err = k.Look(ctx, reservation(step))
+			if err == nil {
+				break
+			}
+		}
+		return err
+	})
+	return err == nil
 }

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -62,6 +63,9 @@ func (f *Folder) explain(doing, name string, err error) error {
 		reason = "the store answers " + said + "; let it, and any proxy before it, accept requests of 16 MiB"
 	case status == http.StatusForbidden, status == http.StatusUnauthorized, strings.Contains(said, "access key"), ended.MatchString(said):
 		reason = "the store refuses the credentials (" + said + "); " + credentials
+	case untrusted(err) && errors.As(err, &request):
+		reason = "the store's certificate is not accepted (" + request.Err.Error() + "); " +
+			"if a private certificate authority has issued it, set AWS_CA_BUNDLE to that authority's PEM file"
 	case errors.Is(err, fs.ErrNotExist):
 		reason, kind = "it does not exist", nil
 	case strings.Contains(reason, "get credentials"), strings.Contains(reason, "refresh cached credentials"):
@@ -90,6 +94,12 @@ func statusOf(err error) int {
 		return 0
 	}
 	return status.HTTPStatusCode()
+}
+
+// untrusted reports whether a request has failed for the store's certificate, which another try does not change.
+func untrusted(err error) bool {
+	var certificate *tls.CertificateVerificationError
+	return errors.As(err, &certificate)
 }
 
 // transient reports whether a status is worth another try. Amazon throttles with 503, and Google with 429.

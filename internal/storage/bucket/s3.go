@@ -75,7 +75,16 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 		return nil, errors.New("s3://metrix is the small object store of a Kubernetes cluster, which metrix job, fetch and data pack reach through kubectl; " +
 			"if it is a bucket of another store, name that with AWS_ENDPOINT_URL")
 	}
-	return &s3Store{p, client, &name, clientWith(p.completion)}, nil
+	return &s3Store{p, client, &name, withTLSOf(cfg.HTTPClient, clientWith(p.completion))}, nil
+}
+
+// withTLSOf gives a client the TLS settings of the one that the SDK has configured, such as the authorities of AWS_CA_BUNDLE.
+func withTLSOf(configured aws.HTTPClient, client *awshttp.BuildableClient) *awshttp.BuildableClient {
+	c, ok := configured.(*awshttp.BuildableClient)
+	if !ok {
+		return client
+	}
+	return client.WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = c.GetTransport().TLSClientConfig })
 }
 
 // withoutAcceptEncoding leaves that header out of the signature. Proxies change it, such as the one in front of Google Cloud Storage.

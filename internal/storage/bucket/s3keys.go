@@ -59,6 +59,9 @@ type renewing struct {
 
 // IsErrorRetryable implements aws.Retryer.
 func (r renewing) IsErrorRetryable(err error) bool {
+	if untrusted(err) {
+		return false
+	}
 	return r.RetryerV2.IsErrorRetryable(err) || transient(statusOf(err)) || refusesKeys(err) && r.keys.renewed()
 }
 
@@ -72,7 +75,11 @@ func (r renewing) RetryDelay(attempt int, err error) (time.Duration, error) {
 	if refusesKeys(err) {
 		return 100 * time.Millisecond, nil
 	}
-	return r.RetryerV2.RetryDelay(attempt, err)
+	delay, failure := r.RetryerV2.RetryDelay(attempt, err)
+	if statusOf(err) == http.StatusTooManyRequests { // Google Cloud Storage and R2 take one write per second to a name
+		delay = max(delay, time.Second)
+	}
+	return delay, failure
 }
 
 // refusesKeys reports whether a store may have refused a request for its keys. Of those that have ended, Amazon says that the

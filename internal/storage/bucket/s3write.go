@@ -127,5 +127,5 @@ func (s *s3Store) complete(ctx context.Context, in *s3.CompleteMultipartUploadIn
 // refused reports whether a store will not complete an upload, however often it is asked.
 func refused(err error) bool {
 	code := statusOf(err)
-	return code >= 400 && code != http.StatusNotFound && !transient(code)
+	return untrusted(err) || code >= 400 && code != http.StatusNotFound && !transient(code)
 }

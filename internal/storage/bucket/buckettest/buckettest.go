@@ -1,8 +1,9 @@
-// Package buckettest gives tests a folder in an object store: in one of this machine's folders, or, if scripts/store-check.sh
-// has started a server, in a bucket of S3.
+// Package buckettest gives tests a folder in an object store: in a Strict store, or, if scripts/store-check.sh has started a server,
+// in a bucket of that.
 package buckettest
 
 import (
+	"cmp"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -23,10 +24,10 @@ func Folder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	if bucket := os.Getenv(Variable); bucket != "" {
-		return bucket + "/" + strings.ReplaceAll(strings.Trim(filepath.ToSlash(dir), "/"), "/", "-")
+	if os.Getenv(Variable) == "" && os.Getenv(strictVariable) == "" {
+		StrictStore(t)
 	}
-	return File(t, dir)
+	return cmp.Or(os.Getenv(Variable), "s3://runs") + "/" + strings.ReplaceAll(strings.Trim(filepath.ToSlash(dir), "/"), "/", "-")
 }
 
 // File returns the address of a folder of this machine, which is made if it is missing.

@@ -1,12 +1,9 @@
 package buckettest
 
 import (
-	"bytes"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,9 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
-
-	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // Keys are those of a server of S3 in this process that can end while it is used. Signatures are not checked.
@@ -34,7 +28,7 @@ type Keys struct {
 // EndingKeys starts the server, which has the bucket s3://runs in a folder of this machine, and points clients to it.
 func EndingKeys(t *testing.T) *Keys {
 	t.Helper()
-	store := bucket.OpenDir(t.TempDir())
+	store := newObjects(t)
 	k := &Keys{t: t, file: filepath.Join(t.TempDir(), "credentials")}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !k.takes(r) {
@@ -42,11 +36,7 @@ func EndingKeys(t *testing.T) *Keys {
 			_, _ = io.WriteString(w, "<Error><Code>InvalidAccessKeyId</Code><Message>there is no such key</Message></Error>")
 			return
 		}
-		if err := serve(w, r, store); errors.Is(err, fs.ErrNotExist) {
-			w.WriteHeader(http.StatusNotFound)
-		} else if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-		}
+		store.ServeHTTP(w, r)
 		if k.Served != nil {
 			k.Served(r)
 		}
@@ -96,49 +86,4 @@ func (k *Keys) takes(r *http.Request) bool {
 		k.refusals++
 	}
 	return ok
-}
-
-const ownerHeader = "X-Amz-Meta-Owner"
-
-// serve answers what metrix asks of S3 about objects that need no parts.
-func serve(w http.ResponseWriter, r *http.Request, s bucket.Store) error {
-	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/runs"), "/")
-	if r.Method == http.MethodPut {
-		content, err := io.ReadAll(r.Body)
-		if err != nil {
-			return err
-		}
-		return s.Write(r.Context(), name, bytes.NewReader(content), int64(len(content)), r.Header.Get(ownerHeader))
-	}
-	if r.Method == http.MethodDelete {
-		return s.Delete(r.Context(), name)
-	}
-	if name == "" {
-		names, err := s.List(r.Context(), r.URL.Query().Get("prefix"))
-		type object struct{ Key string }
-		list := struct {
-			XMLName  xml.Name `xml:"ListBucketResult"`
-			Contents []object
-		}{}
-		for _, name := range names {
-			list.Contents = append(list.Contents, object{name})
-		}
-		return errors.Join(err, xml.NewEncoder(w).Encode(list))
-	}
-	o, err := s.Look(r.Context(), name)
-	if err != nil {
-		return err
-	}
-	content, err := s.Read(r.Context(), name, o.Version, 0, o.Size)
-	if err != nil {
-		return err
-	}
-	all, err := io.ReadAll(content)
-	if err := errors.Join(err, content.Close()); err != nil {
-		return err
-	}
-	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, o.Version))
-	w.Header().Set(ownerHeader, o.Owner)
-	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(all))
-	return nil
 }

@@ -1,0 +1,143 @@
+package buckettest
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+const ownerHeader = "X-Amz-Meta-Owner"
+
+// objects answers what metrix asks of S3 about the bucket s3://runs, which it keeps in a folder of this machine.
+type objects struct {
+	store   bucket.Store
+	mu      sync.Mutex
+	uploads map[string]*upload // by their id
+}
+
+// upload is a multipart upload that has not been completed.
+type upload struct {
+	owner string
+	parts map[int][]byte // by their number, from 1
+}
+
+func newObjects(t *testing.T) *objects {
+	return &objects{store: bucket.OpenDir(t.TempDir()), uploads: map[string]*upload{}}
+}
+
+// nameOf is the name of the object that a request is about, or empty for the bucket.
+func nameOf(r *http.Request) string { return strings.Trim(strings.TrimPrefix(r.URL.Path, "/runs"), "/") }
+
+// ServeHTTP implements http.Handler.
+func (s *objects) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	err := s.serve(w, r)
+	if errors.Is(err, fs.ErrNotExist) {
+		w.WriteHeader(http.StatusNotFound)
+	} else if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
+	content, err := io.ReadAll(r.Body)
+	if err != nil {
+		return err
+	}
+	switch query := r.URL.Query(); {
+	case query.Has("uploads"), query.Has("uploadId"):
+		return s.multipart(w, r, content)
+	case r.Method == http.MethodPut:
+		return s.write(r, content, r.Header.Get(ownerHeader))
+	case r.Method == http.MethodDelete:
+		return s.store.Delete(r.Context(), nameOf(r))
+	case nameOf(r) == "":
+		return s.list(w, r)
+	}
+	return s.read(w, r)
+}
+
+func (s *objects) write(r *http.Request, content []byte, owner string) error {
+	return s.store.Write(r.Context(), nameOf(r), bytes.NewReader(content), int64(len(content)), owner)
+}
+
+func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := r.URL.Query().Get("uploadId")
+	if id == "" {
+		id = rand.Text()
+		s.uploads[id] = &upload{owner: r.Header.Get(ownerHeader), parts: map[int][]byte{}}
+		_, err := fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", id)
+		return err
+	}
+	u := s.uploads[id]
+	if u == nil {
+		return fs.ErrNotExist
+	}
+	if r.Method == http.MethodPut {
+		number, err := strconv.Atoi(r.URL.Query().Get("partNumber"))
+		u.parts[number] = content
+		w.Header().Set("ETag", fmt.Sprintf(`"%d"`, number))
+		return err
+	}
+	delete(s.uploads, id)
+	if r.Method == http.MethodDelete {
+		return nil
+	}
+	var whole []byte
+	for number := 1; number <= len(u.parts); number++ {
+		whole = append(whole, u.parts[number]...)
+	}
+	if err := s.write(r, whole, u.owner); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
+	return err
+}
+
+func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
+	names, err := s.store.List(r.Context(), r.URL.Query().Get("prefix"))
+	if err != nil {
+		return err
+	}
+	type object struct{ Key string }
+	list := struct {
+		XMLName  xml.Name `xml:"ListBucketResult"`
+		Contents []object
+	}{}
+	for _, name := range names {
+		list.Contents = append(list.Contents, object{name})
+	}
+	return xml.NewEncoder(w).Encode(list)
+}
+
+func (s *objects) read(w http.ResponseWriter, r *http.Request) error {
+	o, err := s.store.Look(r.Context(), nameOf(r))
+	if err != nil {
+		return err
+	}
+	content, err := s.store.Read(r.Context(), nameOf(r), o.Version, 0, o.Size)
+	if err != nil {
+		return err
+	}
+	all, err := io.ReadAll(content)
+	if err := errors.Join(err, content.Close()); err != nil {
+		return err
+	}
+	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, o.Version))
+	w.Header().Set(ownerHeader, o.Owner)
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(all))
+	return nil
+}
