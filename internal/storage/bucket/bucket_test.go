@@ -127,3 +127,12 @@ func TestReaderKeepsWhatItHasRead(t *testing.T) {
 	require.NoError(t, read(r, 1000, 1<<20), "it is here")
 	require.ErrorContains(t, read(r, 4<<20, 10), "does not exist")
 }
+
+// Another try does not make a certificate valid, so the error comes at once and names the remedy.
+func TestAStoreOfAnUnknownAuthority(t *testing.T) {
+	buckettest.StrictStore(t)
+	t.Setenv("AWS_CA_BUNDLE", "")
+	err := open(t, "s3://runs/run").Probe(t.Context(), "")
+	require.ErrorIs(t, err, bucket.ErrRefused)
+	require.ErrorContains(t, err, "set AWS_CA_BUNDLE")
+}

@@ -38,7 +38,9 @@ func newObjects(t *testing.T) *objects {
 }
 
 // nameOf is the name of the object that a request is about, or empty for the bucket.
-func nameOf(r *http.Request) string { return strings.Trim(strings.TrimPrefix(r.URL.Path, "/runs"), "/") }
+func nameOf(r *http.Request) string {
+	return strings.Trim(strings.TrimPrefix(r.URL.Path, "/runs"), "/")
+}
 
 // ServeHTTP implements http.Handler.
 func (s *objects) ServeHTTP(w http.ResponseWriter, r *http.Request) {
