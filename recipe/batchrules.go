@@ -16,8 +16,10 @@ const cachedShards = 4
 
 // fittedBase is the batch of the first file, with no more classes than there are. Shards that the smaller batch has by default are
 // taken to be meant for it.
-func (s *resolution) fittedBase() Batch {
-	b, classes := s.baseBatch(), s.trainingClasses()
+func (s *resolution) fittedBase() Batch { return s.fitToData(s.baseBatch()) }
+
+func (s *resolution) fitToData(b Batch) Batch {
+	classes := s.trainingClasses()
 	if classes == 0 || classes >= b.Classes {
 		return b
 	}
@@ -72,9 +74,9 @@ func smallerBatch(b Batch, available int) Batch {
 	return b
 }
 
-// baseRows is the size of fittedBase.
+// baseRows is the size of unsizedBatch, as it fits the data.
 func (s *resolution) baseRows() int {
-	b := s.fittedBase()
+	b := s.fitToData(s.unsizedBatch())
 	return b.Classes*b.Images + s.base.Semi.Unlabelled
 }
 
@@ -164,9 +166,9 @@ func (s *resolution) whyDivide() string {
 
 // limitWorkers gives each worker a shard, and says what allows more of them.
 func (s *resolution) limitWorkers(key string) {
-	asked := s.Workers
+	s.askedWorkers = s.Workers
 	s.Workers = s.Batch.Shards
-	s.remarks[key] = fmt.Sprintf("%d workers are started, not %d: each needs one of batch.shards. %s", s.Workers, asked, s.moreShards(asked))
+	s.remarks[key] = fmt.Sprintf("%d workers are started, not %d: each needs one of batch.shards. %s", s.Workers, s.askedWorkers, s.moreShards(s.askedWorkers))
 }
 
 // moreShards says what to set so that each of so many workers has a shard.
@@ -174,6 +176,8 @@ func (s *resolution) moreShards(workers int) string {
 	switch {
 	case s.facts.Begun != nil:
 		return "A run that has begun keeps its shards"
+	case s.onGPUs():
+		return "The key batch.gpus sizes the batch for several GPUs"
 	case s.Batch.Micro > 0:
 		return "To use all, lower batch.micro or raise batch.classes"
 	case s.live():

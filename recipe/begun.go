@@ -17,6 +17,10 @@ func (s *resolution) pinBegun() (err error) {
 		return fmt.Errorf("%s: eval.prediction is %s instead of %s, for which the run calibrates its threshold, and cannot change in a run that has begun; "+
 			"start a new run, which gives the same weights", s.given["eval.prediction"], rule, begun.Eval.Prediction)
 	}
+	if s.stated("batch.gpus") && s.Batch.GPUs != begun.Batch.GPUs {
+		return fmt.Errorf("%s: batch.gpus is %d instead of %d, and cannot change in a run that has begun; resume with --set batch.gpus=%[3]d on any number of GPUs, or start a new run",
+			s.given["batch.gpus"], s.Batch.GPUs, begun.Batch.GPUs)
+	}
 	keys := s.decidedAtStart(begun)
 	eachKey(s.Recipe, "", func(key string, _ field) {
 		if !s.stated(key) {
@@ -63,6 +67,11 @@ func (s *resolution) decidedAtStart(begun *Recipe) (keys []string) {
 		inFile("batch.classes")
 		inFile("batch.shards")
 		inFile("batch.micro")
+	}
+	for _, key := range []string{"batch.classes", "batch.images", "batch.shards", "batch.micro"} {
+		if begun.Batch.GPUs > 0 && begun.Batch.GPUs != s.base.Batch.GPUs && s.inBase(key) {
+			keys = append(keys, key)
+		}
 	}
 	return keys
 }

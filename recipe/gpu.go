@@ -1,26 +1,26 @@
 package recipe
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/facts"
+)
 
 // tinyShardRows is how many rows a shard needs to keep a GPU busy at all.
 const tinyShardRows = 32
 
 // GPUAdvice names settings that waste GPUs, if the run has so many.
 func (r *Recipe) GPUAdvice(gpus int) (found []string) {
-	shards, rows := r.Batch.Shards, r.rows()/r.Batch.Shards
 	if r.Engine.Precision == "f32" {
 		found = append(found, "engine.precision is f32, which does not use tensor cores; bf16 is an estimated 2.5 times as fast on GPUs that have it")
 	}
-	if r.KeepsFeatures() { // its steps take no time
-		return found
-	}
-	switch {
-	case shards < gpus:
-		found = append(found, fmt.Sprintf("%d of %d GPUs are idle, because batch.shards is %d and a worker opens at most one GPU for each shard; %s gives each a shard of the same size",
-			gpus-shards, gpus, shards, r.shardForEach(gpus)))
-	case shards%gpus != 0:
-		found = append(found, fmt.Sprintf("some GPUs are idle for a part of each step, because batch.shards (%d) is no multiple of their number (%d)", shards, gpus))
-	case rows < tinyShardRows && shards > gpus:
+	shards, rows := r.Batch.Shards, r.rows()/r.Batch.Shards
+	switch idle := r.idleGPUs(gpus); {
+	case idle != "":
+		found = append(found, idle+"; "+r.sizeNewRun(gpus))
+	case rows < tinyShardRows && shards > gpus && !r.KeepsFeatures():
 		key := fmt.Sprintf("lower batch.shards towards %d", gpus)
 		if r.Batch.Micro > 0 {
 			key = "raise batch.micro"
@@ -30,12 +30,108 @@ func (r *Recipe) GPUAdvice(gpus int) (found []string) {
 	return found
 }
 
-// shardForEach returns the overrides that enlarge the batch to so many shards.
-func (r *Recipe) shardForEach(gpus int) string {
-	b := r.Batch
-	classes := fmt.Sprint("--set batch.classes=", b.Classes/b.Shards*gpus)
-	if b.Micro > 0 || r.rows()/b.Shards == gpuShardRows && !r.live() { // the shards follow
-		return classes
+// idleGPUs says how the shards leave some of so many GPUs idle. It is empty if they do not.
+func (r *Recipe) idleGPUs(gpus int) string {
+	switch shards := r.Batch.Shards; {
+	case shards < gpus:
+		return fmt.Sprintf("%d of %d GPUs are idle, because each needs a shard and batch.shards is %d", gpus-shards, gpus, shards)
+	case shards%gpus != 0 && !r.KeepsFeatures(): // whose steps take no time
+		return fmt.Sprintf("some GPUs are idle for a part of each step, because batch.shards (%d) is no multiple of their number (%d)", shards, gpus)
 	}
-	return fmt.Sprint(classes, " --set batch.shards=", gpus)
+	return ""
+}
+
+// sizeNewRun is the remedy for idle GPUs if neither the data nor the layers of the recipe are known.
+func (r *Recipe) sizeNewRun(gpus int) string {
+	if r.Batch.GPUs == gpus {
+		return "the dataset is too small for batch.gpus, or other keys of batch are set"
+	}
+	return fmt.Sprintf("a new run with --set batch.gpus=%d has a batch that is sized for them", gpus)
+}
+
+// FitGPUs is for metrix's own commands, like Resolve, whose arguments it takes. It finds out how a recipe would use all of its GPUs.
+// count returns their number, given that of the workers which the recipe asks for.
+func FitGPUs(path string, set []string, known facts.All[Recipe], count func(workers int) int) (facts.GPUFit, error) {
+	files, err := load(path)
+	if err != nil {
+		return facts.GPUFit{}, err
+	}
+	in := input{path: path, files: files, set: set, facts: known}
+	s, err := in.resolve()
+	if err != nil {
+		return facts.GPUFit{}, err
+	}
+	gpus := count(max(s.Workers, s.askedWorkers))
+	fit := facts.GPUFit{GPUs: gpus, Idle: s.idleGPUs(gpus)}
+	switch most := s.mostGPUs(); {
+	case fit.Idle == "":
+	case known.Begun != nil:
+		fit.Remedy = s.sizeNewRun(gpus)
+	case gpus > most:
+		fit.TooSmall = true
+		fit.Remedy = fmt.Sprintf("the dataset is too small to be worth %d GPUs: its %d training images of %d classes are enough for %d",
+			gpus, s.trainingImages(), s.trainingClasses(), most)
+	default:
+		fit.Remedy = in.sizeFor(gpus)
+	}
+	return fit, nil
+}
+
+// mostGPUs is the number of shards that the data can fill without repeating images, if each must keep a GPU busy.
+func (s *resolution) mostGPUs() int {
+	classes := s.trainingClasses()
+	if classes == 0 {
+		return maxGPUs
+	}
+	each := ceilDiv(tinyShardRows*classes, max(1, s.trainingImages()))
+	if s.live() {
+		each = max(each, least.classes)
+	}
+	if s.Mix.Partners == "shard" { // a shard needs negatives
+		each = max(each, 2)
+	}
+	return max(1, classes/each)
+}
+
+// openShards is the override that leaves batch.shards to the rules.
+const openShards = "batch.shards=0"
+
+// sizeFor names overrides with which no GPU is idle. It resolves the recipe with them, so the advice is known to work.
+func (in input) sizeFor(gpus int) string {
+	own := in.set
+	added := []string{fmt.Sprint("batch.gpus=", gpus)}
+	const obstacles = 5 // the keys that nextObstacle knows
+	for range obstacles + 1 {
+		in.set = slices.Concat(own, added)
+		s, err := in.resolve()
+		if err != nil { // stated shards can be invalid for the new batch
+			added = append(added, openShards)
+			continue
+		}
+		if s.idleGPUs(gpus) == "" {
+			return fmt.Sprintf("--set %s gives them a batch of %d classes x %d images", strings.Join(added, " --set "), s.Batch.Classes, s.Batch.Images)
+		}
+		added = append(added, s.nextObstacle(gpus))
+	}
+	return fmt.Sprintf("set batch.gpus to %d, and leave out the other keys of batch", gpus)
+}
+
+// nextObstacle returns an override for the first stated value that keeps batch.gpus from giving each GPU its shards.
+func (s *resolution) nextObstacle(gpus int) string {
+	b := s.Batch
+	switch {
+	case s.Semi.Unlabelled%gpus != 0:
+		return fmt.Sprint("semi.unlabelled=", roundUp(s.Semi.Unlabelled, gpus))
+	case b.Micro == 0 && !s.followsGPUs("batch.shards"):
+		return openShards
+	case b.Classes%gpus != 0 && s.classesForGPUs(b.Classes)%gpus != 0:
+		return "batch.super_classes=0"
+	case b.Classes%gpus != 0:
+		return fmt.Sprint("batch.classes=", s.classesForGPUs(b.Classes))
+	}
+	shards := roundUp(b.Shards, gpus)
+	for shards < b.Classes && !s.divides(shards) {
+		shards += gpus
+	}
+	return fmt.Sprint("batch.micro=", s.rows()/shards)
 }

@@ -1,7 +1,6 @@
 package recipe
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 
@@ -45,22 +44,4 @@ func TestGPUAdvice(t *testing.T) {
 	require.Contains(t, advice(paper, 3), "no multiple")
 	require.Contains(t, advice(paper, 1), "shards of 25 images")
 	require.Contains(t, advice(paper+"engine: {precision: f32}", 4), "tensor cores")
-}
-
-func TestTheAdvisedBatchUsesAllGPUs(t *testing.T) {
-	onGPUs := worlds()[2].facts(t)
-	for _, name := range []string{"finetune", "sop/multi_similarity_baseline", "sop/contrastive_metrix_embed", "icons-vit"} {
-		r, _, _, err := Resolve(name, nil, onGPUs)
-		require.NoError(t, err)
-		var set []string
-		for _, match := range regexp.MustCompile(`--set (\S+)`).FindAllStringSubmatch(r.GPUAdvice(8)[0], -1) {
-			set = append(set, match[1])
-		}
-		if name == "finetune" {
-			require.Equal(t, []string{"batch.classes=256"}, set)
-		}
-		r, _, _, err = Resolve(name, set, onGPUs)
-		require.NoError(t, err)
-		require.Equal(t, 8, r.Batch.Shards, name)
-	}
 }

@@ -106,7 +106,7 @@ func otherValues() map[string][]string {
 		"model.arch": {"conv4", "resnet18", "vit_s14"}, "model.dim": {"24", "384", "512"}, "model.width": {"16", "64"}, "model.frozen": {"layer1"}, "model.cut": {"pool"},
 		"model.pretrained": {`""`, "a/resnet", "a/vit", "runs/tuned"}, "model.parent": {`""`}, "model.registers": {"0", "4"},
 		"loss.form": {"supcon", "multi_similarity", "nca", "arcface", "proxy_anchor"}, "loss.params": {"{}", "{margin: 0.3}", "{gamma: 40}", "{temperature: 0.2}"},
-		"mix.hardest": {"0", "2"}, "batch.classes": {"4", "8", "12", "64", "256"}, "batch.images": {"2", "8"}, "batch.shards": {"0", "1", "2", "3", "8"}, "batch.micro": {"0", "16", "24"},
+		"mix.hardest": {"0", "2"}, "batch.classes": {"4", "8", "12", "64", "256"}, "batch.images": {"2", "8"}, "batch.shards": {"0", "1", "2", "3", "8"}, "batch.micro": {"0", "16", "24"}, "batch.gpus": {"0", "3", "8"},
 		"optimizer.lr": {"1e-5", "0.003"}, "optimizer.lr_batch_size": {"0", "32"}, "optimizer.betas": {"[0.9, 0.99]"}, "optimizer.average": {"0.99"},
 		"schedule.min_lr": {"1e-6", "9e-5"}, "schedule.warmup_steps": {"0", "100", "500"}, "train.epochs": {"2", "7", "32"}, "train.steps": {"0", "200"}, "eval.recall": {"[1]"},
 		"memory.size": {"256"}, "memory.start_step": {"100"}, "semi.labelled": {"0.5"}, "semi.angle": {"30"}, "semi.unlabelled": {"0", "16"}, "workers": {"2", "8"},
@@ -137,7 +137,7 @@ func candidates() (keys []string, values map[string][]string) {
 
 // movers are settings that make other keys move.
 func movers() []string {
-	return strings.Fields(`batch.classes=64 batch.classes=256 batch.classes=4 batch.images=2 batch.micro=16 batch.shards=2 workers=8
+	return strings.Fields(`batch.gpus=8 batch.gpus=3 batch.classes=64 batch.classes=256 batch.classes=4 batch.images=2 batch.micro=16 batch.shards=2 workers=8
 		optimizer.lr=0.003 optimizer.name=sgd train.epochs=7 train.steps=200 schedule.name=step mix.level=feature mix.level=embed mix.level=random loss.form=nca loss.form=arcface
 		loss.params.gamma=40 model.pretrained=a/resnet model.pretrained=runs/tuned model.batchnorm=live model.head=linear model.dim=24 model.features=cached
 		data.size=56 data.width=56 data.fit=squeeze data.fit=auto data.protocol=new`)

@@ -27,16 +27,39 @@ func (s *resolution) remarkIfStated(key, note string) {
 }
 
 // baseBatch is the batch of the first file. What that leaves out has its default for the data, so stating a default does not move it.
-func (s *resolution) baseBatch() Batch {
+func (s *resolution) baseBatch() Batch { return s.withDefaults(s.base.Batch, s.baseKeys) }
+
+// unsizedBatch is the batch that batch.gpus enlarges, and the default base of the scaling. If the first file has that key itself, its
+// other keys describe the enlarged batch, so the default batch takes their place.
+func (s *resolution) unsizedBatch() Batch {
+	if !s.baseIsSized() {
+		return s.baseBatch()
+	}
 	b := s.base.Batch
+	b.Classes, b.Images, b.Shards = usualClasses, usualImages, 0
+	return s.withDefaults(b, nil)
+}
+
+// baseIsSized reports whether the run's batch.gpus is that of the first file, and that file is no resolved recipe.
+func (s *resolution) baseIsSized() bool {
+	return s.Batch.GPUs > 0 && s.Batch.GPUs == s.base.Batch.GPUs && !s.writtenOut
+}
+
+// isForOtherGPUs reports whether a value is the first file's, and batch.gpus has changed since.
+func (s *resolution) isForOtherGPUs(key string) bool {
+	return s.inBase(key) && s.Batch.GPUs != s.base.Batch.GPUs
+}
+
+// withDefaults gives the keys of a batch that are not among the stated ones their defaults for the data.
+func (s *resolution) withDefaults(b Batch, stated map[string]string) Batch {
 	small := s.beganOnSmallClasses || s.tunesOnSmallClasses("")
 	if s.Version < 5 || !small {
 		return b
 	}
-	if s.baseKeys["batch.images"] == "" {
+	if stated["batch.images"] == "" {
 		b.Images = pairImages
 	}
-	if s.baseKeys["batch.classes"] == "" && b.Images == pairImages {
+	if stated["batch.classes"] == "" && b.Images == pairImages {
 		b.Classes = pairClasses
 	}
 	return b
@@ -49,7 +72,7 @@ func (s *resolution) rowsOfLayer(key string) int {
 		return s.rows()
 	case s.isOpen(key):
 		return s.Optimizer.LRBatchSize
-	case s.inBase(key):
+	case s.inBase(key) && !s.baseIsSized():
 		b := s.baseBatch()
 		return b.Classes*b.Images + s.base.Semi.Unlabelled
 	}

@@ -47,6 +47,8 @@ type Batch struct {
 	Micro         int    // micro-batch size: sets batch.shards and turns on the gradient cache; 0 leaves both as they are
 	SuperClasses  int    // hierarchical sampling: the classes of a batch come from so many super classes, equally many from each; must divide batch.classes. 0 samples from all, as does data without super classes
 	Epoch         string // length of an epoch: whole passes over the "classes", as many as see about every image once; or as many batches as fit into the training "images", as in PyTorch with drop_last, and one more if over a tenth would be left out
+
+	GPUs int // number of GPUs for which the batch is sized: it chooses batch.classes, batch.images and batch.shards (docs/guides/scaling.md). The run still trains on any number; 0 sizes nothing
 }
 
 // Memory is the cross-batch memory (XBM): embeddings of earlier steps, with which the anchors are also compared.
@@ -119,7 +121,8 @@ func (m *Mix) levels() map[string]*MixLevel {
 
 func (b *Batch) fields() []field {
 	return []field{
-		intField("classes", &b.Classes, 2, maxShards).initially(16),
+		intField("gpus", &b.GPUs, 0, maxGPUs).addedWith("0").outsideRun(),
+		intField("classes", &b.Classes, 2, maxShards).initially(usualClasses),
 		intField("images", &b.Images, 1, 4096).initially(usualImages),
 		intField("shards", &b.Shards, 1, maxShards).orAuto("0"),
 		choice("gradient_cache", &b.GradientCache, "off", "on").outsideRun(),

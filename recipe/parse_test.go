@@ -82,7 +82,7 @@ engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2, used: oned
 		},
 		Memory:    Memory{1000, 50},
 		Semi:      Semi{0.3, 3, 0, 0.5, 8, 0.7, "angular", 0.3, 40, "yes", "yes"},
-		Batch:     Batch{20, 5, 10, "on", 10, 0, "images"},
+		Batch:     Batch{20, 5, 10, "on", 10, 0, "images", 0},
 		Optimizer: Optimizer{"sgd", 6e-4, 0, "auto", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 0.1, 1, 10, 0, 1, 0},
 		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6, 7, 1.5},
 		Train:     Train{3, 20, 0, 5, 7, 0, 2, "short"},

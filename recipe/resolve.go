@@ -152,6 +152,7 @@ type resolution struct {
 	weightScale *float64             // nil until it is measured
 
 	beganOnSmallClasses bool // see input
+	askedWorkers        int  // before they were limited to the shards; 0 if they were not
 
 	reasons map[string]string // for each key that a rule has set, its origin
 	remarks map[string]string // what the rules have to tell the user, by key

@@ -38,8 +38,11 @@ func (s *resolution) searchesManyClasses(key string) bool {
 	return s.Searches() && s.trainingClasses() >= manyClasses
 }
 
-// usualImages is the default of batch.images.
-const usualImages = 4
+// The defaults of batch.classes and batch.images.
+const (
+	usualClasses = 16
+	usualImages  = 4
+)
 
 // uncountedTuning is the note of fine-tuning in a Job whose images only the cluster can read.
 const uncountedTuning = "the images cannot be counted from here, so the batch does not follow the sizes of the classes; " +

@@ -46,7 +46,7 @@ If the namespace has the control plane of deploy/k8s, and no file is on this mac
 A recipe with compare: without_mixing then becomes two Jobs, which write to the folders NAME and NAME/plain.
 All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
 		Example: `  metrix job photos --image IMAGE --wait
-  metrix job recipe.yaml --data photos --image IMAGE --workers 8 --gpu --storage-class nfs --wait
+  metrix job finetune --data photos --image IMAGE --workers 8 --gpu --set batch.gpus=8 --storage-class nfs --wait
   metrix job paper/sop --data DOWNLOAD --image IMAGE --gpu --wait
   metrix job demo --out s3://BUCKET/runs | kubectl apply -f -
   metrix job s3://BUCKET/photos --out s3://BUCKET/runs --wait

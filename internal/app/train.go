@@ -35,6 +35,8 @@ type trainOptions struct {
 	json    bool
 	verbose bool
 	inPod   bool
+
+	allWorkers int // of the tasks that this one leads
 }
 
 func newTrain() *cobra.Command {
@@ -53,7 +55,7 @@ Training is bitwise reproducible; --workers changes only the speed. Failed worke
 checkpoint and stops, and --resume gives the same result as an uninterrupted run. A second Ctrl-C stops at once.
 
 --resume can also change the number of workers, batch.gradient_cache, eval.recall and the keys of train (except the
-number of steps with the cosine schedule); docs/guides/recipes.md has the whole list. To change anything else, start a new
+number of steps with the cosine schedule); docs/guides/finetune.md has the whole list. To change anything else, start a new
 run from the weights with --from.
 
 Under srun, mpirun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
@@ -69,7 +71,8 @@ A terminal shows the progress, the warnings, the result and the URL of a dashboa
   metrix train photos --out runs/photos --resume
   metrix train photos --workers 4 --dry-run
   metrix train demo
-  srun metrix train demo --out runs/demo`,
+  metrix train finetune --data photos --devices 4 --set batch.gpus=4
+  srun -N2 --gpus-per-node=4 metrix train finetune --data photos --out runs/slurm --set batch.gpus=8`,
 		Args: oneRecipe,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.launched(cmd, args[0]) },
 	}
@@ -122,7 +125,7 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 	if o.inPod && !j.Earlier.Changes.None() { // a complete Job would pass the old model off as one of these images
 		return cli.Usage(j.Earlier.Changes.Refusal(j.Data, j.Stored.Address(j.Out), job.AnotherName))
 	}
-	machine := job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil}
+	machine := job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil, Workers: o.allWorkers}
 	measuring, end := say.stage(preparing, estimating)
 	advice, expected := j.Advice(measuring, machine), j.Duration(measuring, machine)
 	end()

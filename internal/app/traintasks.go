@@ -92,6 +92,7 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, say, asi
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
 		own := *o
 		own.Cluster = c
+		own.allWorkers = tasks.Size * task.Workers
 		return own.train(ctx, stop, cmd.OutOrStdout(), say)
 	}
 	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) { return job.Agree(ctx, o.Request, r) }

@@ -31,7 +31,8 @@ var earlierXLA = regexp.MustCompile(`^$|\[revision 2\]$`)
 type Machine struct {
 	Devices engines.Count // of each worker
 	Cores   int           // 0 for all
-	Tasks   bool          // other machines take part; their workers tell how they share the shards
+	Tasks   bool          // other machines take part
+	Workers int           // of all tasks, if there are any
 }
 
 // Advice names what keeps the GPUs of a job waiting, or that it exceeds the memory of a machine without any.
@@ -62,11 +63,22 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if !gpus {
 		return all
 	}
-	g := dryrun.GPUs{Visible: engines.Visible(), Used: j.workers() * on.Devices.GPUs(), Cores: cmp.Or(on.Cores, runtime.GOMAXPROCS(0)), NoBF16: !bf16}
-	if g.Here = min(here*on.Devices.GPUs(), cmp.Or(g.Visible, g.Used)); on.Tasks {
-		g.Used, g.Here = r.Batch.Shards, g.Visible
+	advised := *r
+	if !bf16 { // so there is nothing to say about the precision
+		advised.Engine.Precision = "bf16"
 	}
-	return append(all, g.Advice(ctx, r, j.Images)...)
+	each, visible := on.Devices.GPUs(), engines.Visible()
+	all = append(all, j.GPUAdvice(&advised, func(workers int) int {
+		return cmp.Or(on.Workers, j.Planned.Tasks*j.Planned.Workers, workers) * each
+	})...)
+	busy := here * each
+	if on.Tasks {
+		busy = visible
+	} else if asked := max(here, j.Workers) * each; asked < visible && !r.KeepsFeatures() {
+		all = append(all, j.unaskedGPUs(asked, visible))
+	}
+	busy = min(busy, cmp.Or(visible, busy), r.Batch.Shards)
+	return append(all, dryrun.GPUs{Cores: cmp.Or(on.Cores, runtime.GOMAXPROCS(0))}.Loader(ctx, r, j.Images, busy)...)
 }
 
 // SweepAdvice is Advice for so many runs like this one at the same time. It leaves out what would change the recipe.

@@ -16,6 +16,7 @@ import (
 	"errors"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
@@ -35,6 +36,8 @@ type Job struct {
 
 	// Earlier is about the run that is resumed, if that had already finished.
 	Earlier Earlier
+
+	fitGPUs func(count func(workers int) int) (facts.GPUFit, error) // recipe.FitGPUs; nil if the request had a Recipe
 }
 
 // Prepare resolves the recipe, opens the dataset and decides the split. It writes nothing to the output folder.

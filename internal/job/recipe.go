@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -40,6 +41,7 @@ func (p *preparation) resolve(ctx context.Context) error {
 		known.From, known.Model, known.WeightScale = "", nil, nil
 		if plain, explained, _, failed := recipe.Resolve(p.File, p.settings(), known); failed == nil {
 			p.Recipe, p.origins, p.Fault = plain, explained, err
+			p.keepLayers(known)
 			return nil
 		}
 	}
@@ -50,8 +52,17 @@ func (p *preparation) resolve(ctx context.Context) error {
 		return usererror.Mark(err)
 	}
 	p.Recipe, p.origins = r, origins
+	p.keepLayers(known)
 	p.sayNotes(append(notes, p.differencesFromInitial()...))
 	return nil
+}
+
+// keepLayers lets the job resolve its recipe again, for other numbers of GPUs.
+func (p *preparation) keepLayers(known facts.All[recipe.Recipe]) {
+	file, set := p.File, p.settings()
+	p.fitGPUs = func(count func(workers int) int) (facts.GPUFit, error) {
+		return recipe.FitGPUs(file, set, known, count)
+	}
 }
 
 // findBegun reads the recipe of the run that is resumed. Without --out, its folder follows from the name in the recipe.

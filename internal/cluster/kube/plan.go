@@ -52,8 +52,8 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 	q.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return o.GPUs > 0, true }
 	err = o.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
 		p, err := o.plan(ctx, j, r, leavesPrecision(r.Recipe, older[r.Out]))
-		for _, text := range r.Recipe.GPUAdvice(max(1, o.GPUs*p.Workers)) {
-			if o.GPUs > 0 {
+		if o.GPUs > 0 && err == nil {
+			for _, text := range o.gpuAdvice(j, r.Recipe) {
 				q.Say("Note: %s", text)
 			}
 		}
@@ -62,6 +62,11 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 		return err
 	})
 	return all, err
+}
+
+// gpuAdvice is that for all GPUs of a run's pods. What it says about idle ones comes last.
+func (o *Order) gpuAdvice(j *job.Job, r *recipe.Recipe) []string {
+	return j.GPUAdvice(r, func(workers int) int { return max(workers, o.Workers) * o.GPUs })
 }
 
 func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision bool) (p Planned, err error) {
@@ -76,7 +81,8 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	case j.Data == "" && r.Data.Synth.Classes == 0:
 		return p, fmt.Errorf("recipe %s names no dataset; give its URL with --data", r.Name)
 	case o.GPUs > r.Batch.Shards:
-		return p, fmt.Errorf("each GPU needs a shard of the batch, and %s has %d: give --devices %[2]d, or --set batch.shards=%d", r.Name, r.Batch.Shards, o.GPUs)
+		advice := o.gpuAdvice(j, &r)
+		return p, fmt.Errorf("%s. As it is, %s runs with --devices %d", advice[len(advice)-1], r.Name, r.Batch.Shards)
 	case j.Images != nil:
 		data, train = dryrun.Describe(j.Data, j.Images, j.Split, &r)
 		_, packed = j.Images.Packed()

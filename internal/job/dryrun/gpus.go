@@ -14,27 +14,7 @@ import (
 
 // GPUs is what a run has on this machine.
 type GPUs struct {
-	Visible int // 0 on a machine that only plans the run
-	Used    int // by all workers, here and elsewhere
-	Here    int // of them
-	Cores   int
-	NoBF16  bool // they have no tensor cores for it
-}
-
-// Advice names what keeps the GPUs waiting. It measures the data loader on the training images of set, if that is not nil.
-func (g GPUs) Advice(ctx context.Context, r *recipe.Recipe, set *dataset.Set) []string {
-	advised := *r
-	if g.NoBF16 { // so there is nothing to say about the precision
-		advised.Engine.Precision = "bf16"
-	}
-	found := advised.GPUAdvice(g.Used)
-	if r.KeepsFeatures() {
-		return found
-	}
-	if g.Here < g.Visible {
-		found = append(found, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --devices all uses them, if batch.shards is at least %[2]d", g.Visible-g.Here, g.Visible))
-	}
-	return append(found, g.Loader(ctx, r, set, min(g.Here, r.Batch.Shards))...)
+	Cores int // that load their images
 }
 
 // Loader says so if the cores cannot load the images for so many busy GPUs, and what would be faster.

@@ -18,7 +18,7 @@ func TestAdviceForGPUs(t *testing.T) {
 	require.NoError(t, err)
 	require.InEpsilon(t, 4.09e9, multiplications(network.Trunk, network.Input), 0.01, "as torchvision counts them")
 
-	g := GPUs{Visible: 8, Used: 2, Here: 2, Cores: 16}
+	g := GPUs{Cores: 16}
 	require.Empty(t, g.loaderAdvice(time.Millisecond, 5000, 2, ""))
 	require.Regexp(t, "needs about 100 cores.*has 16; .*data.decoder=turbo.* or pack the images", g.loaderAdvice(10*time.Millisecond, 5000, 2, fasterLoader(r, false))[0])
 	large := *r
@@ -31,5 +31,5 @@ func TestAdviceForGPUs(t *testing.T) {
 	g.Cores = 0
 	set, err := r.Data.Reading().Open(data)
 	require.NoError(t, err)
-	require.Regexp(t, "6 of the 8 GPUs of this machine are idle.*\nthe data loader takes", strings.Join(g.Advice(t.Context(), r, set), "\n"))
+	require.Regexp(t, "^the data loader takes", strings.Join(g.Loader(t.Context(), r, set, 2), "\n"))
 }
