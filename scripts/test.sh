@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests of the given packages (default all of them). The last line is the count of everything.
 #
-# The tests of scripts/long-tests.txt run only with METRIX_TEST_ALL=yes, as in CI.
+# The tests of scripts/long-tests.txt, and slow subtests of others, run only with METRIX_TEST_ALL=yes, as in CI.
 # Then the packages in which goroutines start are tested under the race detector, too, and with all
 # packages also what can be tested of the GPU engines without a card (scripts/gpu-test.sh, scripts/xla-check.sh). The tests of the engine xla need a
 # plugin (63 MB), which is fetched first; without it they are skipped, but with METRIX_TEST_ALL=yes that is a failure.
@@ -15,6 +15,7 @@ code=0 all=${METRIX_TEST_ALL:-}
 long='^$'
 if [ -z "$all" ]; then
     long="^($(grep '^Test' scripts/long-tests.txt | paste -sd '|'))\$"
+    export METRIX_TEST_QUICK=yes # internal/longtest
     export GOGC=400 # saves a fifth of the compiler's time
 fi
 shim=$PWD/bin/libmetrix_onednn.so # so that not every package compiles one

@@ -3,6 +3,7 @@ package step
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/metrix"
@@ -121,7 +123,11 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 		workers.Wait()
 		return state, outcomes
 	}
+	quick := regexp.MustCompile(`/(\w+_per_class|feature,_all_negatives|embed,_averages_of_all)$`)
 	check := func(t *testing.T, c Config) {
+		if !quick.MatchString(t.Name()) {
+			longtest.Skip(t)
+		}
 		want, losses := train(c, testShards)
 		cached := c
 		cached.GradientCache, cached.Scratch, cached.Mix.FetchImages = true, t.TempDir(), true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/longtest"
 )
 
 // losses are the global losses by step.
@@ -93,6 +94,9 @@ func TestSameRunOnOneDNN(t *testing.T) {
 	} {
 		for _, p := range []engine.Precision{engine.F32, engine.BF16} {
 			t.Run(fmt.Sprint(name, " ", p), func(t *testing.T) {
+				if name != "group norm" {
+					longtest.Skip(t)
+				}
 				e, err := onednn.Find(p)
 				if err != nil {
 					t.Skip(err) // no library, or no bfloat16 on this processor

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -21,10 +22,20 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestGorgonia(t *testing.T) {
 	e := gorgonia.New()
 	t.Log(e.Description())
+	if longtest.Skipped() {
+		conformQuickly(t, e)
+		return
+	}
 	conform(t, e, single())
 	conformWithNonSquareImages(t, e, single())
 	conformWithTokens(t, e, single())
 	stepsOfTransformer(t, e)
+}
+
+// conformQuickly is what make test asks of a slow engine: the reference's values on one network, and the host's sums and updates.
+func conformQuickly(t *testing.T, e engine.Engine) {
+	t.Run("reference", func(t *testing.T) { testReference(t, e, pieces(t), single()) })
+	conformExactly(t, e)
 }
 
 // onOneDNN returns the engine, or skips the test where oneDNN is not installed or does without bfloat16.
@@ -137,6 +148,10 @@ func onXLA(t *testing.T, p engine.Precision) engine.Engine {
 
 func TestXLA(t *testing.T) {
 	e, most := onXLA(t, engine.F32), single()
+	if longtest.Skipped() {
+		conformQuickly(t, e)
+		return
+	}
 	most.Compiles = true
 	conform(t, e, most)
 	conformWithNonSquareImages(t, e, most)

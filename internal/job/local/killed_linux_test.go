@@ -22,6 +22,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
@@ -211,7 +212,11 @@ func TestARunThatIsKilledAfterAnyWrite(t *testing.T) {
 				})
 			}
 			dir, shortened := t.TempDir(), 0
-			for _, steps := range []int{firstSteps, allSteps} {
+			lengths := []int{firstSteps, allSteps}
+			if longtest.Skipped() {
+				lengths = lengths[:1]
+			}
+			for _, steps := range lengths {
 				for i, s := range statesOf(t, inputs, dir, scheme+dir, steps) {
 					resume(fmt.Sprintf("%d steps, write %d", steps, i), s, int64(steps))
 					if saved := newestStep(s, "checkpoints"); saved > 0 && newestStep(s, "best") > saved {
@@ -220,7 +225,7 @@ func TestARunThatIsKilledAfterAnyWrite(t *testing.T) {
 					}
 				}
 			}
-			require.NotZero(t, shortened, "with this seed, no best model replaces another")
+			require.True(t, shortened > 0 || longtest.Skipped(), "with this seed, no best model replaces another")
 		})
 	}
 }
