@@ -36,6 +36,9 @@ type Blocks struct {
 	Averages    []float32
 	AverageRate float32
 
+	// Clipping, if not empty, is the state with which the scale of Training.Scaled follows Training.ClipNorm. An update changes it.
+	Clipping []float32
+
 	// Sums are what one step sums over all workers; nil where nothing is trained. Exact are the sums over own
 	// shards of Layout.Rest, in units of exact.Unit.
 	Sums  []float32

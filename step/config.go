@@ -45,6 +45,9 @@ type Config struct {
 	ProxyRate float64 // learning rate of proxies in that of the step
 	Short     bool    // gradients are rounded to travel as fewer bytes
 	Scaled    bool    // implies Short, and scales the network's gradients to travel as one byte each; needs Adam or AdamW
+
+	ScaledUnclipped bool // the scale of Scaled is that of the gradients before ClipNorm, so that they still fit one byte
+
 	// Rate, if it is not nil, is the learning rate of a parameter of the network in that of the step.
 	Rate      func(p model.Param) float64
 	ClipValue float64 // 0 for none

@@ -89,6 +89,9 @@ func New(cfg Config) (*Trainer, error) {
 		return nil, err
 	}
 	t.blocks.Train(o, extras)
+	if cfg.Scaled && cfg.ScaledUnclipped && cfg.ClipNorm > 0 {
+		t.blocks.Clipping = make([]float32, gradscale.ClippingLen)
+	}
 	t.resetProxyState()
 	t.average = newAverages(cfg.Average, len(t.blocks.Weights), len(t.blocks.Buffers))
 	t.replica, err = cfg.Engine.Open(engine.Config{
@@ -168,6 +171,7 @@ func (t *Trainer) Initialize() error {
 	b := t.blocks
 	t.cfg.Network.Init(b.Params().Of(b.Weights), b.Buffers, t.cfg.Seed)
 	clear(b.Optimizer.Block())
+	clear(b.Clipping)
 	clear(t.memory.rows)
 	clear(t.memory.marks)
 	t.clearAverages()
@@ -212,6 +216,7 @@ type State struct {
 	ProxyState      []float32 // the optimizer's, if proxies are sampled; those are not averaged
 	Memory, Marks   []float32 // of the cross-batch memory
 	Averages        []float32 // of weights, proxies and statistics, if the run keeps them; within Averaged, the values themselves
+	Clipping        []float32 // engine.Blocks.Clipping
 }
 
 // Blocks lists all of the state.
@@ -223,6 +228,9 @@ func (s State) Blocks() [][]float32 {
 	if len(s.ProxyState) > 0 {
 		blocks = append(blocks, s.ProxyState)
 	}
+	if len(s.Clipping) > 0 {
+		blocks = append(blocks, s.Clipping)
+	}
 	return blocks
 }
 
@@ -231,7 +239,7 @@ func (t *Trainer) State() (State, error) {
 	b, err := t.blocks, diverged(t.replica.Fetch())
 	return State{
 		Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Proxies: t.proxies(), Optimizer: b.Optimizer,
-		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values, ProxyState: t.proxyState(t.average.values),
+		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values, ProxyState: t.proxyState(t.average.values), Clipping: b.Clipping,
 	}, err
 }
 

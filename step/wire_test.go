@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -47,7 +48,7 @@ func trainApart(t *testing.T, c Config, steps run.Step, counts ...int) (state []
 	return state, sent
 }
 
-func scaled(c *Config) { c.Scaled = true }
+func scaled(c *Config) { c.Scaled, c.ScaledUnclipped = true, true }
 
 // wide has several buckets and a head that is summed early. On the engine xla, its backward pass has several programs, whose
 // gradients do not begin with a block of exact.AddRounded.
@@ -130,7 +131,30 @@ func TestAScaledUpdate(t *testing.T) {
 		require.Less(t, float64(sent)/float64(n), 1.1)
 	}
 	t.Run("host", func(t *testing.T) { check(t, testConfig(t, metrix.LevelNone).Engine) })
-	t.Run("XLA", func(t *testing.T) { check(t, onXLA(t, 1)) })
+	t.Run("XLA", func(t *testing.T) {
+		longtest.Skip(t)
+		check(t, onXLA(t, 1))
+	})
+}
+
+// Clipping by the norm shrinks Adam's second moment, but not the gradients that travel.
+func TestClippingDoesNotInflateScaledGradients(t *testing.T) {
+	check := func(t *testing.T, e engine.Engine) {
+		c := testConfig(t, metrix.LevelNone, scaled, func(c *Config) { c.Engine = e })
+		c.Network, _ = model.Build(model.Spec{Arch: "conv4", Side: testSide, Dim: 6, Width: 16})
+		_, unclipped := trainApart(t, c, scaledSteps, 2, 2)
+		c.ClipNorm = 1e-3
+		_, sent := trainApart(t, c, scaledSteps, 2, 2)
+		require.Less(t, float64(sent)/float64(unclipped), 1.1)
+		c.ScaledUnclipped = false
+		_, sent = trainApart(t, c, scaledSteps, 2, 2)
+		require.Greater(t, float64(sent)/float64(unclipped), 1.3, "as earlier recipe versions scale")
+	}
+	t.Run("host", func(t *testing.T) { check(t, testConfig(t, metrix.LevelNone).Engine) })
+	t.Run("XLA", func(t *testing.T) {
+		longtest.Skip(t)
+		check(t, onXLA(t, 1))
+	})
 }
 
 func TestScaledGradientsAreRefusedWhereTheyCannotBe(t *testing.T) {

@@ -78,6 +78,9 @@ func (s *state) optimizerTensors(now step.State) []checkpoint.Tensor {
 	if p := now.ProxyState; len(p) > 0 {
 		out = append(out, checkpoint.Tensor{Name: proxyStateName, Shape: []int{len(p) / len(now.Proxies), len(now.Proxies)}, Data: p})
 	}
+	if c := now.Clipping; len(c) > 0 {
+		out = append(out, checkpoint.Tensor{Name: "clipping", Shape: []int{len(c)}, Data: c})
+	}
 	if size := len(now.Marks) / 2; size > 0 {
 		out = append(out,
 			checkpoint.Tensor{Name: "memory", Shape: []int{size, s.network.Dim}, Data: now.Memory},

@@ -52,9 +52,11 @@ func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
 	for _, p := range optim.Trained(t.Groups, active) {
 		gradients = append(gradients, p.Of(b.Sums))
 	}
-	if norm := optim.ClipNormOf(t.ClipNorm, gradients...); math.IsNaN(norm) || math.IsInf(norm, 0) {
+	norm := optim.ClipNormOf(t.ClipNorm, gradients...)
+	if math.IsNaN(norm) || math.IsInf(norm, 0) {
 		return exact.ErrRange
 	}
+	gradscale.Clipped(b, float32(min(1, t.ClipNorm/norm)))
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/optim"
 )
 
@@ -38,6 +39,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	if err != nil {
 		return err
 	}
+	gradscale.Clipped(b, clip)
 	first, moves, err := host.NextMoves(b, t, lr, active)
 	if err != nil {
 		return err

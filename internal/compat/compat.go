@@ -26,6 +26,8 @@ type Options struct {
 
 	SelectsByRecall bool // checkpoints are compared by Recall@1 alone
 	AnyParentIsKept bool // step 0 stands for the run of --from even if the model or its input differs, and a head is loaded as it is stored
+
+	ClippedByteScale bool // train.wire byte scales by the second moment alone, also with optimizer.clip_norm
 }
 
 // Of returns the options of a recipe.
@@ -39,6 +41,7 @@ func Of(r *recipe.Recipe) Options {
 		EmbeddingsAcrossShards: r.Version < 4, ConstantEMADecay: r.Version < 4,
 		Float64Softmax:  r.Version < 4,
 		SelectsByRecall: r.Version < 5, AnyParentIsKept: r.Version < 5,
+		ClippedByteScale: r.Version < 6,
 	}
 }
 

@@ -69,7 +69,7 @@ func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	correction := 1 - math.Pow(t.Optimizer.Betas[1], updates)
 	factor := resolution * resolution / float64(t.Shards) / correction // the squared step, as a share of the second moment
 	return Scale{
-		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2)),
+		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2) + unclipped(b)),
 		Least: int32(bias + math.Ilogb(max(exact.Unit, t.Optimizer.Eps*belowEps))),
 		Limit: float32(math.Floor(math.Ldexp(min(largest, exact.Max(t.Shards)), -UnitExponent))),
 		Range: float32(exact.Max(t.Shards)),

@@ -26,6 +26,7 @@ func StepConfig(cfg Config, train *dataset.Split, s *sampler.Sampler) (c step.Co
 		Schedule: r.NewSchedule(), PerEpoch: s.StepsPerEpoch(),
 	}
 	c.Scaled = r.Train.Wire == "byte"
+	c.ScaledUnclipped = !compat.Of(r).ClippedByteScale
 	c.Mix.EmbeddingsWithinShards = c.Mix.WithinShards && !compat.Of(r).EmbeddingsAcrossShards
 	c.AverageWarmup = !compat.Of(r).ConstantEMADecay && !r.Searches()
 	if r.Mix.Wire == "bfloat16" {

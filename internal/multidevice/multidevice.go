@@ -149,6 +149,7 @@ func (r *replica) take() {
 		}
 		copy(m.blocks.Buffers, r.blocks.Buffers)
 		copy(updateCounts(m.blocks), updateCounts(r.blocks))
+		copy(m.blocks.Clipping, r.blocks.Clipping)
 		m.blocks.Version++
 	}
 	r.seen = r.blocks.Version
