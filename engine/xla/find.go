@@ -184,6 +184,9 @@ func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*de
 	if err := p.checkUnmixed(); err != nil {
 		return nil, err
 	}
+	if err := p.allowVirtualGPUs(); err != nil {
+		return nil, err
+	}
 	clients, err := openClients(p, ordinals)
 	for _, c := range clients {
 		devices = append(devices, &device{c, precision})

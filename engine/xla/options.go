@@ -66,7 +66,7 @@ func (p *Plugin) version(own string) string {
 			parts = append(parts, m[1]+" "+m[2])
 		}
 	}
-	if flags := os.Getenv("XLA_FLAGS"); flags != "" {
+	if flags := userFlags(); flags != "" {
 		parts = append(parts, fmt.Sprintf("XLA_FLAGS %08x", crc32.ChecksumIEEE([]byte(flags))))
 	}
 	if len(parts) > 0 {

@@ -87,6 +87,19 @@ eval: {recall: [1]}
 		require.Contains(t, output, "4 of 8 GPUs are idle")
 		require.Equal(t, [][]int{{0, 1, 2, 3}}, machine.Trace(t)["launch"])
 	})
+	t.Run("virtual GPUs train, and are the same engine as others", func(t *testing.T) {
+		t.Setenv("STANDIN_VIRTUAL", "yes")
+		output, err := metrix(append(train, run, "--resume", "--set", "train.steps=3")...)
+		require.NoError(t, err, output)
+		require.Contains(t, output, "computing on GPU 0 ")
+		require.Equal(t, [][]int{{0}}, machine.Trace(t)["launch"])
+	})
+	t.Run("batch.gpus uses all GPUs", func(t *testing.T) {
+		output, err := metrix(append(train, run+"-sized", "--devices", "3", "--set", "batch.gpus=3", "--set", "mix.level=none")...)
+		require.NoError(t, err, output)
+		require.NotContains(t, output, "of 3 GPUs are idle")
+		require.Equal(t, [][]int{{0, 1, 2}}, machine.Trace(t)["launch"])
+	})
 	t.Run("XLA makes a graph of fused attention, for which the stand-in has no kernel", func(t *testing.T) {
 		t.Setenv("METRIX_XLA_ATTENTION", "cudnn")
 		output, err := metrix(append(train, run+"-fused", "--max-restarts", "0", "--set", "model.arch=vit4", "--set", "model.width=64", "--set", "batch.shards=1", "--set", "mix.level=none")...)

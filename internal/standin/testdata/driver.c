@@ -2,6 +2,7 @@
 // copy to the host delivers floats of 0.25. Each launch is a line "launch PID GPU" in the file STANDIN_TRACE, unless that is empty.
 // A line "pool PID MIB" has the page-locked memory that the process has allocated so far.
 // Launches fail on the GPU whose number is in STANDIN_BROKEN, and cuInit returns the code in STANDIN_INIT.
+// With STANDIN_VIRTUAL, the GPUs have no virtual memory management.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <pthread.h>
@@ -13,7 +14,7 @@
 #include <unistd.h>
 
 enum { GPUS = 8, VERSION = 12090, LONG_COPY = 128 << 10 };
-enum { INVALID = 1, OUT_OF_MEMORY = 2, UNSUPPORTED = 3, NOT_READY = 600, ALREADY_REGISTERED = 712, NOT_REGISTERED = 713, LAUNCH_FAILED = 719 };
+enum { INVALID = 1, OUT_OF_MEMORY = 2, UNSUPPORTED = 3, NOT_READY = 600, ALREADY_REGISTERED = 712, NOT_REGISTERED = 713, LAUNCH_FAILED = 719, NOT_SUPPORTED = 801 };
 static const size_t MEMORY = 80ul << 30, PAGE = 2 << 20;
 
 // A context is the number of its GPU plus one.
@@ -76,7 +77,8 @@ int cuDeviceGetAttribute(int *value, int attribute) {
     case 37: *value = 5120; break;          // width of its bus
     case 38: *value = 50 << 20; break;      // L2 cache
     case 39: *value = 2048; break;          // threads of a multiprocessor
-    case 41: case 102: *value = 1; break;   // unified addresses; virtual memory management
+    case 41: *value = 1; break;             // unified addresses
+    case 102: *value = !getenv("STANDIN_VIRTUAL"); break; // virtual memory management
     case 75: *value = 9; break;             // compute capability
     default: *value = 0;
     }
@@ -103,7 +105,7 @@ ANSWERS(cuMemGetAllocationGranularity, size_t, PAGE)
 CREATES(cuMemCreate)
 int cuMemGetInfo_v2(size_t *unused, size_t *total) { *unused = *total = MEMORY; return 0; }
 int cuMemAlloc_v2(void **address, size_t size) { *address = allocate(context, size); return 0; }
-int cuMemAddressReserve(void **address, size_t size) { return cuMemAlloc_v2(address, size); }
+int cuMemAddressReserve(void **address, size_t size) { return getenv("STANDIN_VIRTUAL") ? NOT_SUPPORTED : cuMemAlloc_v2(address, size); }
 // Page-locked memory is resident, whether it has been written or not.
 static void makeResident(char *address, size_t size) {
     for (size_t at = 0; at < size; at += 4096) __sync_fetch_and_or(address + at, 0);
