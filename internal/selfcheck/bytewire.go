@@ -1,0 +1,67 @@
+package selfcheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+const (
+	// byteSteps ends with the first step whose gradients train.wire byte scales. The steps before it are those of short.
+	byteSteps = 4
+	// byteTolerance is for Adam's first moment after that step. Rounding to a byte changes it by about 0.02.
+	byteTolerance = 0.1
+)
+
+// byteWire compares a step with train.wire byte with one with short, and repeats it.
+func (c *checker) byteWire(ctx context.Context) (string, error) {
+	if c.Engine.Name == "cuda" {
+		return "the cuda engine has no train.wire byte", errSkipped
+	}
+	_, want, err := c.firstMoment(ctx, "wire-short", "short")
+	if err != nil {
+		return "", err
+	}
+	hash, got, err := c.firstMoment(ctx, "wire-byte", "byte")
+	if err != nil {
+		return "", err
+	}
+	var difference, norm float64
+	for i, w := range want {
+		difference = math.Hypot(difference, float64(got[i]-w))
+		norm = math.Hypot(norm, float64(w))
+	}
+	relative := difference / norm
+	if !(relative > 0 && relative <= byteTolerance) { // also if it is NaN
+		return "", fmt.Errorf("with train.wire byte, the relative error of Adam's first moment against short is %.2g; it must be above 0 and at most %g", relative, byteTolerance)
+	}
+	again, _, err := c.firstMoment(ctx, "wire-byte-again", "byte")
+	if err != nil {
+		return "", err
+	}
+	text, err := sameHash("a second run", again, hash)
+	return fmt.Sprintf("relative error against short: %.2g; %s", relative, text), err
+}
+
+// firstMoment trains with a wire, and returns the parameter hash and Adam's first moment.
+func (c *checker) firstMoment(ctx context.Context, name, wire string) (hash string, moment []float32, err error) {
+	hash, err = c.train(ctx, name, byteSteps, nil, "--set=train.wire="+wire)
+	if err != nil {
+		return "", nil, err
+	}
+	_, files, err := checkpoint.Load(filepath.Join(rundir.Checkpoints(filepath.Join(c.dir, name)), fmt.Sprintf("step-%08d", byteSteps)))
+	if err != nil {
+		return "", nil, err
+	}
+	for _, t := range files["optimizer"] {
+		if t.Name == "mean" {
+			return hash, t.Data, nil
+		}
+	}
+	return "", nil, errors.New("the checkpoint has no first moment")
+}
