@@ -65,6 +65,7 @@ func (s *Submission) Locate(ctx context.Context) error {
 	}
 	s.configured = Configured(ctx)
 	s.FindImage(ctx)
+	s.adviseOnCUDA(ctx)
 	if !s.configured {
 		if s.Mounted(s.Order.Out) && s.choosesUser() {
 			s.Say("Note: kubectl has no cluster, so it is not checked whether user %d may write to %s.", imageUser, s.Order.Out)
