@@ -70,7 +70,7 @@ func FitGPUs(path string, set []string, known facts.All[Recipe], count func(work
 	case gpus > most:
 		fit.TooSmall = true
 		fit.Remedy = fmt.Sprintf("the dataset is too small to be worth %d GPUs: its %d training images of %d classes are enough for %d",
-			gpus, s.trainingImages(), s.trainingClasses(), most)
+			gpus, s.knownImages(), s.knownClasses(), most)
 	default:
 		fit.Remedy = in.sizeFor(gpus)
 	}
@@ -79,11 +79,11 @@ func FitGPUs(path string, set []string, known facts.All[Recipe], count func(work
 
 // mostGPUs is the number of shards that the data can fill without repeating images, if each must keep a GPU busy.
 func (s *resolution) mostGPUs() int {
-	classes := s.trainingClasses()
+	classes := s.knownClasses()
 	if classes == 0 {
 		return maxGPUs
 	}
-	each := ceilDiv(tinyShardRows*classes, max(1, s.trainingImages()))
+	each := ceilDiv(tinyShardRows*classes, max(1, s.knownImages()))
 	if s.live() {
 		each = max(each, least.classes)
 	}

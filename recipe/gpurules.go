@@ -15,7 +15,7 @@ const (
 
 // sizedGPUs is batch.gpus, but at most one for each class, since a shard has whole classes.
 func (s *resolution) sizedGPUs() int {
-	if classes := s.trainingClasses(); classes > 0 {
+	if classes := s.knownClasses(); classes > 0 {
 		return min(s.Batch.GPUs, classes)
 	}
 	return s.Batch.GPUs
@@ -65,11 +65,11 @@ func (s *resolution) sizeClasses(key string) {
 	switch {
 	case lowered:
 		s.remarks[key] = fmt.Sprintf("batch.classes is %d, since %s, which batch.gpus divides into equal shards", s.Batch.Classes, s.whyFewerClasses())
-	case s.trainingClasses() == 0 && s.imagesAreElsewhere():
+	case s.knownClasses() == 0 && s.imagesAreElsewhere():
 		s.remarks[key] = fmt.Sprintf("the classes cannot be counted from here, so batch.gpus takes %d for a batch; if there are fewer, set batch.classes", s.Batch.Classes)
 	}
 	if s.sizedGPUs() < s.Batch.GPUs {
-		s.remarks["batch.gpus"] = fmt.Sprintf("the batch is sized for %d GPUs instead of %d, since %s", s.sizedGPUs(), s.Batch.GPUs, s.whyFewerClasses())
+		s.remarks["batch.gpus"] = fmt.Sprintf("the batch is sized for %d GPUs instead of %d, since there are only %[1]d classes to train on", s.sizedGPUs(), s.Batch.GPUs)
 	}
 }
 
@@ -79,7 +79,7 @@ func (s *resolution) classesForGPUs(classes int) int {
 	if !s.followsGPUs("batch.shards") {
 		stated = lcm(stated, s.Batch.Shards)
 	}
-	available := s.trainingClasses()
+	available := s.knownClasses()
 	for _, unit := range []int{lcm(stated, s.sizedGPUs()), stated} {
 		rounded := roundUp(max(2, classes), unit)
 		if available > 0 && rounded > available {
@@ -98,8 +98,8 @@ func (s *resolution) sizesImages(key string) bool { return !s.KeepsFeatures() &&
 func (s *resolution) sizeImages(string) {
 	b := &s.Batch
 	images := (s.rowsForGPUs() + b.Classes/2) / b.Classes
-	if classes := s.trainingClasses(); classes > 0 {
-		images = min(images, s.trainingImages()/classes)
+	if classes := s.knownClasses(); classes > 0 {
+		images = min(images, s.knownImages()/classes)
 	}
 	if b.Micro > 0 { // a class lies in one shard
 		images = min(images, b.Micro)
@@ -107,7 +107,22 @@ func (s *resolution) sizeImages(string) {
 	b.Images = max(images, s.unsizedBatch().Images)
 }
 
-func (s *resolution) trainingImages() (images int) {
+// generates reports whether the run trains on generated images, which the resolver does not count.
+func (s *resolution) generates() bool { return s.trainingClasses() == 0 && s.images().Path == "" }
+
+// knownClasses is the number of training classes, or 0 if that is unknown.
+func (s *resolution) knownClasses() int {
+	if s.generates() {
+		return s.Data.Synth.Classes
+	}
+	return s.trainingClasses()
+}
+
+// knownImages is the number of their images.
+func (s *resolution) knownImages() (images int) {
+	if s.generates() {
+		return s.Data.Synth.Classes * s.Data.Synth.Images
+	}
 	for _, size := range s.classSizes() {
 		images += size
 	}

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/metrixml/metrix/engine/cuda/probe"
+	"github.com/ebitengine/purego"
 )
 
 // envFlags names the variable from which all of XLA takes options.
@@ -23,10 +23,43 @@ const (
 // It comes before the plugin is loaded. What the user has said about the option stays.
 func (p *Plugin) allowVirtualGPUs() error {
 	flags := os.Getenv(envFlags)
-	if !p.gpu() || strings.Contains(flags, vmmOption) || !probe.LacksVirtualMemory() || !p.hasOption(vmmOption) {
+	if !p.gpu() || strings.Contains(flags, vmmOption) || !lacksVMM() || !p.hasOption(vmmOption) {
 		return nil
 	}
 	return os.Setenv(envFlags, flags+withoutVMM)
+}
+
+// lacksVMM reports whether NVIDIA's driver has a GPU without virtual memory management. It is false without a driver.
+func lacksVMM() bool {
+	driver, err := purego.Dlopen("libcuda.so.1", purego.RTLD_NOW|purego.RTLD_GLOBAL)
+	if err != nil {
+		return false
+	}
+	var (
+		start     func(flags uint32) int32
+		count     func(n *int32) int32
+		get       func(device *int32, ordinal int32) int32
+		attribute func(value *int32, attribute, device int32) int32
+	)
+	for name, function := range map[string]any{"cuInit": &start, "cuDeviceGetCount": &count, "cuDeviceGet": &get, "cuDeviceGetAttribute": &attribute} {
+		address, err := purego.Dlsym(driver, name)
+		if err != nil {
+			return false
+		}
+		purego.RegisterFunc(function, address)
+	}
+	var gpus int32
+	if start(0) != 0 || count(&gpus) != 0 {
+		return false
+	}
+	const hasVMM = 102 // of CUdevice_attribute
+	for i := range gpus {
+		var device, has int32
+		if get(&device, i) == 0 && attribute(&has, hasVMM, device) == 0 && has == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // hasOption reports whether the plugin has the name of an option among its constants. XLA ends the process for an unknown one.

@@ -80,7 +80,6 @@ type driver struct {
 const (
 	capabilityMajor = 75
 	capabilityMinor = 76
-	virtualMemory   = 102
 )
 
 func (m *Machine) lookAtDriver() {
