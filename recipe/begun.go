@@ -13,10 +13,6 @@ func (s *resolution) pinBegun() (err error) {
 	if begun == nil {
 		return nil
 	}
-	if rule := s.Eval.Prediction; s.stated("eval.prediction") && rule != begun.Eval.Prediction {
-		return fmt.Errorf("%s: eval.prediction is %s instead of %s, for which the run calibrates its threshold, and cannot change in a run that has begun; "+
-			"start a new run, which gives the same weights", s.given["eval.prediction"], rule, begun.Eval.Prediction)
-	}
 	if s.stated("batch.gpus") && s.Batch.GPUs != begun.Batch.GPUs {
 		return fmt.Errorf("%s: batch.gpus is %d instead of %d, and cannot change in a run that has begun; resume with --set batch.gpus=%[3]d on any number of GPUs, or start a new run",
 			s.given["batch.gpus"], s.Batch.GPUs, begun.Batch.GPUs)

@@ -22,8 +22,10 @@ func TestEarlierRunsKeepTheNearestImage(t *testing.T) {
 	resumed, _, _, err := Resolve("demo", nil, facts.All[Recipe]{Begun: earlier})
 	require.NoError(t, err)
 	require.Equal(t, "nearest", resumed.Eval.Prediction)
-	_, _, _, err = Resolve("demo", []string{"eval.prediction=blend"}, facts.All[Recipe]{Begun: earlier})
-	require.ErrorContains(t, err, "eval.prediction is blend instead of nearest")
+	resumed, _, _, err = Resolve("demo", []string{"eval.prediction=blend"}, facts.All[Recipe]{Begun: earlier})
+	require.NoError(t, err)
+	require.Equal(t, "blend", resumed.Eval.Prediction)
+	require.Empty(t, resumed.Hindrances(earlier))
 
 	for version, rule := range map[string]string{"version=4": "nearest", "version=5": "blend"} {
 		r, err := Load("demo", version)

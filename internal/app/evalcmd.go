@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +60,8 @@ docs/guides/search.md explains TAR, FAR and the threshold.
 
 --index instead searches the labelled images of DATA in an index, as search and serve do. It prints the accuracy of the
 predicted classes, and the errors at the model's threshold for "unknown". --calibrate also calibrates the threshold on
-these queries, and stores it in the run's checkpoint.
+these queries, and stores it in the run's checkpoint, unless it would accept over two thirds of the impostors. With
+--threshold, it stores that one.
 
 --embeddings scores precomputed embeddings instead: a file of metrix embed, or a safetensors file with the tensors
 "embeddings" (N x d, normalised if necessary) and "labels" (N integers). --gallery names a second such file to search
@@ -169,8 +169,9 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	report := evalReport{
 		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: rows.Len(), Classes: countClasses(rows), Note: choice.Note,
 	}
+	threshold, source := o.thresholdOf(n)
 	report.scores, err = o.measure(ctx, scored{
-		queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: cmp.Or(o.threshold, n.Threshold()), seed: r.Seed, rule: r.Eval.Prediction,
+		queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction,
 	})
 	if err != nil {
 		return err
@@ -256,10 +257,12 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 		warn(cmd, "The images have cameras or episodes, which a file of embeddings does not hold, so these are not the scores of their protocol; metrix eval CHECKPOINT DATA gives those.")
 	}
 	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}
-	rows := scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed, threshold: o.threshold}
-	if n := notes.Model(ctx); n != nil {
-		rows.rule, rows.threshold = n.Recipe.Eval.Prediction, cmp.Or(o.threshold, n.Threshold())
+	rows := scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
+	n := notes.Model(ctx)
+	if n != nil {
+		rows.rule = n.Recipe.Eval.Prediction
 	}
+	rows.threshold, rows.source = o.thresholdOf(n)
 	if report.scores, err = o.measure(ctx, rows); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +18,6 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 // indexReport is what metrix eval --index prints.
@@ -30,6 +30,8 @@ type indexReport struct {
 	TradeOff []rundir.Effect `json:"trade_off,omitempty"`
 	// Calibrated is the checkpoint in which --calibrate has stored the threshold of Errors.
 	Calibrated string `json:"calibrated,omitempty"`
+	// Report is that of the run, which was written again with that threshold.
+	Report string `json:"report,omitempty"`
 }
 
 // checkIndex refuses flags that say nothing about searches in an index, or that contradict --calibrate.
@@ -37,9 +39,10 @@ func (o *evalOptions) checkIndex() error {
 	switch {
 	case o.geometry || o.nmi:
 		return errors.New("--geometry and --nmi describe one dataset, and no search in an index: leave them out, or --index")
-	case o.calibrate && (o.threshold != nil || len(o.far) > 0):
-		return errors.New("--calibrate chooses the threshold that rejects a tenth of the correct matches: leave out --threshold and --far; " +
-			"metrix train with --resume --set eval.threshold=X stores any other")
+	case o.calibrate && len(o.far) > 0:
+		return errors.New("--calibrate chooses the threshold that rejects a tenth of the correct matches: leave out --far; --calibrate --threshold X stores any other")
+	case o.calibrate && o.threshold != nil && *o.threshold == 0:
+		return errors.New("a model cannot store the threshold 0, which stands for none: give a value near it, such as 0.0001")
 	}
 	return nil
 }
@@ -71,7 +74,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if err != nil {
 		return err
 	}
-	rows := scored{rule: n.Recipe.Eval.Prediction, threshold: e.Threshold, inIndex: true}
+	rows := scored{rule: n.Recipe.Eval.Prediction, inIndex: true}
 	rows.queries, rows.gallery, rows.indexed = q.Rows(embedded, index)
 	r := indexReport{Strangers: rows.queries.Len() - rows.indexed, evalReport: evalReport{
 		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries), Note: q.Note,
@@ -79,11 +82,17 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if rows.searches, err = o.predict(ctx, rows); err != nil {
 		return err
 	}
+	rows.threshold, rows.source = o.thresholdOf(n)
+	var refused error // by --calibrate, after the scores that show why
 	if o.calibrate {
-		if r.Calibrated, err = calibrate(ctx, n, rows.searches); err != nil {
-			return err
+		var c rundir.Calibration
+		c, refused = o.calibration(&r, rows)
+		if refused == nil {
+			if err := r.store(ctx, cmd, n, c); err != nil {
+				return err
+			}
+			rows.threshold, rows.source = n.Threshold(), n.ThresholdSource()
 		}
-		rows.threshold = n.Threshold()
 	}
 	if len(o.recall) == 0 {
 		o.recall = n.Recipe.Eval.Recall
@@ -94,6 +103,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		}
 	}
 	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, rows.gallery.Len(), countClasses(rows.gallery))
+	r.ThresholdSource = rows.source
 	rows.searches.UseStandIns()
 	r.TradeOff = rows.searches.TradeOff()
 	if rows.threshold != nil {
@@ -103,9 +113,9 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		cli.Announce("scores", string(text))
 	}
 	if o.json {
-		return printJSON(cmd.OutOrStdout(), r)
+		return cmp.Or(printJSON(cmd.OutOrStdout(), r), cli.Usage(refused))
 	}
-	return r.print(cmd.OutOrStdout())
+	return cmp.Or(r.print(cmd.OutOrStdout()), cli.Usage(refused))
 }
 
 // queryReadings lists how the labels of the queries may be read: as the flags say, or else as those of the index or of the model's run.
@@ -119,20 +129,6 @@ func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIn
 		readings = append(readings, serve.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})
 	}
 	return readings
-}
-
-// calibrate stores the threshold that some searches give in a checkpoint, and returns its address.
-func calibrate(ctx context.Context, n *trained.Network, searches *evaluate.Searches) (string, error) {
-	threshold, enough := searches.Threshold()
-	if !enough {
-		return "", cli.Usage(fmt.Errorf("only %d queries get their class, too few to calibrate a threshold; give at least %.0f such queries, and better 50",
-			searches.Accuracy().Count, 1/evaluate.MostLost))
-	}
-	address, err := n.StoreThreshold(ctx, threshold)
-	if err != nil {
-		return "", fmt.Errorf("the calibrated threshold, %.4f, cannot be stored: %w; pass it to search or serve as --threshold", threshold, err)
-	}
-	return address, nil
 }
 
 func (r *indexReport) print(out io.Writer) error {
@@ -165,12 +161,14 @@ func (r *indexReport) print(out io.Writer) error {
 	if err := r.printRates(out); err != nil {
 		return err
 	}
-	if r.Calibrated == "" {
-		return nil
+	switch {
+	case r.Calibrated != "":
+		fmt.Fprintf(out, "The threshold %.4f was calibrated on these queries, and is stored in %s. Repeat exports to use it.\n", r.Errors.Threshold, r.Calibrated)
+	case r.ThresholdSource != nil:
+		fmt.Fprintf(out, "The threshold %.4f is %v.\n", r.Errors.Threshold, r.ThresholdSource)
 	}
-	fmt.Fprintf(out, "The threshold %.4f was calibrated on these queries, and is stored in %s. Restart servers and repeat exports to use it.\n", r.Errors.Threshold, r.Calibrated)
-	if r.Errors.Accepted.Share() > evaluate.MostAccepted {
-		fmt.Fprintln(out, "Warning: it accepts most strangers, so do not rely on the answer \"unknown\".")
+	if r.Report != "" {
+		fmt.Fprintf(out, "The report %s has it, too.\n", r.Report)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func TestEvalInAnIndexCountsWhatSearchAnswers(t *testing.T) {
 	require.Contains(t, says(t, append(train, "--resume")...), fmt.Sprintf("search and serve use %.4f", e.Errors.Threshold))
 	page, err := os.ReadFile(rundir.ReportFile("run"))
 	require.NoError(t, err)
-	require.Contains(t, string(page), fmt.Sprintf("%.3f, which was calibrated after training", e.Errors.Threshold))
+	require.Contains(t, string(page), fmt.Sprintf("%.3f, which was calibrated after training on the queries of", e.Errors.Threshold))
 	require.Equal(t, e.Errors.Threshold, *delivered().Threshold(), "a repeated command keeps the calibration")
 	require.NotContains(t, says(t, append(train, "--resume", "--set", "eval.threshold=0.987", "--set", "eval.recall=[1, 3]")...), "--calibrate has stored")
 	n := delivered()

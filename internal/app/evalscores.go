@@ -33,8 +33,9 @@ type scores struct {
 	Accuracy   *rundir.Rate `json:"accuracy,omitempty"`
 	Prediction string       `json:"prediction,omitempty"`
 	// Threshold is that of the model, with its rates in searches here.
-	Threshold *retrieval.OperatingPoint `json:"threshold,omitempty"`
-	TARAtFAR  []tarAtFAR                `json:"tar_at_far,omitempty"`
+	Threshold       *retrieval.OperatingPoint `json:"threshold,omitempty"`
+	ThresholdSource *rundir.ThresholdSource   `json:"threshold_source,omitempty"`
+	TARAtFAR        []tarAtFAR                `json:"tar_at_far,omitempty"`
 	// The false accept rates of searches and of pairs are shares of these numbers.
 	Impostors     int   `json:"impostor_searches,omitempty"`
 	ImpostorPairs int64 `json:"impostor_pairs,omitempty"`
@@ -43,10 +44,11 @@ type scores struct {
 // scored are rows to be scored.
 type scored struct {
 	queries, gallery, all retrieval.Rows
-	known                 int      // of the queries, the first, are of the classes of the set's training split
-	threshold             *float64 // of the model
-	seed                  uint64   // draws the first centroids of NMI, which clusters all rows
-	rule                  string   // of the model's predictions; empty for the nearest image
+	known                 int                     // of the queries, the first, are of the classes of the set's training split
+	threshold             *float64                // of the model
+	source                *rundir.ThresholdSource // of threshold
+	seed                  uint64                  // draws the first centroids of NMI, which clusters all rows
+	rule                  string                  // of the model's predictions; empty for the nearest image
 
 	// These are of searches in an index.
 	inIndex  bool
@@ -94,6 +96,7 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 		}
 		opt.Progress(most)
 	}
+	s.ThresholdSource = rows.source
 	err = o.measureRates(ctx, &s, rows)
 	return s, err
 }
@@ -129,6 +132,7 @@ func (s scores) print(out io.Writer) error {
 	}
 	if t := s.Threshold; t != nil {
 		fmt.Fprintf(out, "the model's threshold for \"unknown\" is %.3f; in these searches it has %s\n", t.Threshold, rates(*t, s.Impostors))
+		fmt.Fprintf(out, "that threshold is %v\n", s.ThresholdSource)
 	}
 	if err := s.printRates(out); err != nil {
 		return err

@@ -103,7 +103,7 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 		if folders = append(folders, r.Out); i+1 < len(runs) && strings.HasPrefix(r.Out, runs[i+1].Out+"/") {
 			continue
 		}
-		ran, err := report.ReadOwn(ctx, folders)
+		ran, err := report.ReadOwn(ctx, nil, folders)
 		if err != nil {
 			return err
 		}
@@ -112,6 +112,7 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 		if own.Result, err = rundir.FetchResult(ctx, r.Out); err != nil {
 			return err
 		}
+		own.Result = amended(own.Result, ran)
 		p.line("\n%s: %s", r.ID, r.Title)
 		if err := p.summary(own, r.Outline, ran); err != nil {
 			return err

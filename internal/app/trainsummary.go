@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 		p.reportFailure(ctx, j, own, folders, ended)
 		return ended
 	}
-	page, _, err := report.WriteOwn(ctx, own.Out, folders)
+	page, _, err := report.WriteOwn(ctx, j.Stored, own.Out, folders)
 	if ended != nil {
 		if err == nil { // otherwise it has not done a step
 			p.field("report", j.Stored.Address(page))
@@ -62,10 +63,11 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 		e.Remedy = "Repeat the command with --resume to write it."
 		p.Tell(e)
 	}
-	runs, err := report.ReadOwn(ctx, folders)
+	runs, err := report.ReadOwn(ctx, j.Stored, folders)
 	if err != nil {
 		return fmt.Errorf("the run is finished, but its results cannot be read: %w", err)
 	}
+	own.Result = amended(own.Result, runs)
 	if earlier := j.Earlier.Result; earlier != nil && earlier.Steps == own.Result.Steps {
 		text := j.Earlier.NothingTrained(j.Stored.Address(own.Out))
 		p.Tell(event.Event{Topic: "resume", Prefix: "\n", Text: text})
@@ -94,6 +96,15 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 	}
 	p.advise(ctx, own, j)
 	return nil
+}
+
+// amended returns a result with the threshold that the model of the last of some runs has now.
+func amended(result *rundir.Result, runs []report.Ran) *rundir.Result {
+	now, read := *result, runs[len(runs)-1].Result()
+	now.Tested = cmp.Or(read.Tested, result.Tested)
+	now.Threshold = read.Threshold
+	now.ThresholdSource = read.ThresholdSource
+	return &now
 }
 
 // reportFailure writes the report of a run that has failed. It leaves a folder alone that another run has taken.

@@ -39,6 +39,12 @@ const (
 	Incident    Code = "incident"
 )
 
+// The codes of notes about a threshold that was calibrated after training.
+const (
+	Calibrated      Code = "calibrated"       // a resumed run had one
+	CalibrationLost Code = "calibration_lost" // its model no longer has it
+)
+
 // NotComparable begins the notes on a copy of a benchmark that differs from the published one. Results store such notes as plain
 // text, so these words are their code.
 const NotComparable = "scores are not comparable with published ones: "

@@ -65,6 +65,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	wasCalibrated := j.noteCalibration(ctx)
 	for i := range runs {
 		if runs[i].Result, err = j.run(ctx, runs[i], train); err != nil || runs[i].Result == nil {
 			return runs, err
@@ -74,7 +75,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	if err := j.refit(ctx, own, train); err != nil || !j.Resume {
 		return runs, err
 	}
-	return runs, j.DeliverOverrides(ctx, j.Stored.Address(own.Out), own.Result)
+	return runs, j.deliverEval(ctx, *own, wasCalibrated)
 }
 
 // run stores the split for a run that has not begun, and trains it. Of standalone workers, only rank 0 may write, and does so later.

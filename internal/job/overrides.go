@@ -1,42 +1,128 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// DeliverOverrides gives the model of the finished run at an address the keys of eval that the request has now. A resumed run does not
-// write its best checkpoint again, so that can be from before they were changed.
+// OnlyAmends reports whether the job can only give its finished run a threshold or a prediction rule. Then no worker has to start, which
+// would repeat the test, and with it a head search.
+func (j *Job) OnlyAmends(ctx context.Context) bool {
+	result := j.Earlier.Result
+	begun, _ := rundir.Begun(j.Out)
+	if result == nil || result.Best == nil || !result.Ended() || begun == nil || begun.Hash() != j.Recipe.Hash() {
+		return false
+	}
+	now, before := j.Recipe.Eval, begun.Eval
+	amends := now.Threshold != 0 || before.Threshold != 0 || now.Prediction != before.Prediction || now.Prediction != ruleOf(result)
+	if !amends || j.Recipe.Data.Refit != begun.Data.Refit {
+		return false
+	}
+	out := j.Stored.Address(j.Out)
+	_, damaged := trained.Open(ctx, out, nil) // workers may restore it
+	return damaged == nil && rundir.CheckDelivery(ctx, out, result) == nil
+}
+
+// ruleOf is the prediction rule for which a run has calibrated its threshold.
+func ruleOf(result *rundir.Result) string { return cmp.Or(result.Best.Prediction, evaluate.Nearest) }
+
+// DeliverOverrides gives the model of the finished run at an address the threshold and eval.recall that the request has now. A resumed run
+// does not write its best checkpoint again, so that can be from before they were changed. The model keeps its prediction rule, of which
+// a standalone worker may have another default.
 func (q Request) DeliverOverrides(ctx context.Context, out string, result *rundir.Result) error {
+	_, err := q.deliver(ctx, out, result, "")
+	return err
+}
+
+// deliver is DeliverOverrides with a prediction rule, unless that is empty. It returns the model, or nil if the run has none.
+func (q Request) deliver(ctx context.Context, out string, result *rundir.Result, rule string) (*trained.Network, error) {
 	if result == nil || result.Best == nil || !result.Finished {
-		return nil
+		return nil, nil
 	}
 	if q.Say != nil && q.Recipe.Eval.Geometry == "yes" && result.Final != nil && result.Final.Geometry == nil {
 		q.Say("Note: eval.geometry has no effect, since the run had no evaluation left; `metrix eval --geometry` measures a finished model.")
 	}
+	const failed = "the run is finished, but the keys of eval cannot be stored in its model: %w"
+	n, err := trained.Open(ctx, out, nil)
+	if err != nil {
+		return nil, fmt.Errorf(failed, err)
+	}
+	before := n.Recipe.Eval.Prediction
+	rule = cmp.Or(rule, before)
 	var threshold *float64
 	if stated := q.Recipe.Eval.Threshold; stated != 0 {
 		threshold = &stated
-	} else if calibrated := result.Best.Threshold; calibrated != nil {
+	} else if calibrated := result.Best.Threshold; calibrated != nil && rule == ruleOf(result) {
 		threshold = &calibrated.Threshold
 	}
-	overridden := slices.ContainsFunc(q.Set, func(setting string) bool { return strings.HasPrefix(setting, "eval.threshold=") })
-	n, err := trained.Open(ctx, out, nil)
-	if err == nil {
-		err = n.Follow(ctx, threshold, overridden, q.Recipe.Eval.Recall)
+	if err := n.Follow(ctx, rule, threshold, q.Recipe.Eval.Recall); err != nil {
+		return nil, fmt.Errorf(failed, err)
 	}
-	if err != nil {
-		return fmt.Errorf("the run is finished, but eval.threshold and eval.recall cannot be stored in its model: %w", err)
+	note := event.Event{Topic: "threshold", Prefix: "Note: "}
+	if rule != before {
+		q.tell(note, fmt.Sprintf("the model now predicts classes by the rule %s, instead of %s, and %s", rule, before, describeThreshold(n)))
 	}
-	if stored := n.Threshold(); stored != nil && n.ThresholdIsNewer() {
-		q.tell(event.Event{Topic: "threshold", Prefix: "Note: "},
-			fmt.Sprintf("search and serve use %.4f, which metrix eval --calibrate has stored, instead of the run's own threshold", *stored))
+	if isCalibrated(n.ThresholdSource()) {
+		q.tell(note, fmt.Sprintf("search and serve use %.4f, which metrix eval --calibrate has stored, instead of the run's own threshold", *n.Threshold()))
 	}
+	return n, nil
+}
+
+func isCalibrated(s *rundir.ThresholdSource) bool {
+	return s != nil && s.From == rundir.FromCalibration
+}
+
+func describeThreshold(n *trained.Network) string {
+	if n.Threshold() == nil {
+		return `has no threshold for "unknown"`
+	}
+	return fmt.Sprintf("has the threshold %.4f", *n.Threshold())
+}
+
+// noteCalibration notes the threshold that was calibrated for the model of a resumed run, and reports whether there is one. Training may
+// replace that model, and the note outlasts a kill.
+func (j *Job) noteCalibration(ctx context.Context) bool {
+	if !j.Resume {
+		return false
+	}
+	a := rundir.DeliveredAmendment(ctx, j.Stored.Address(j.Out))
+	if a == nil || a.Threshold == nil || !a.IsCalibrated() {
+		return false
+	}
+	e := event.Note("")
+	e.Code = event.Calibrated
+	e.Lasting = true
+	j.tell(e, fmt.Sprintf("the threshold %.4f was %v", *a.Threshold, a.Source("")))
+	return true
+}
+
+// deliverEval is DeliverOverrides with the prediction rule. It warns if the model has lost a calibration: now, if it had one when the job
+// began, or in an earlier job, unless the recipe states a threshold in its place.
+func (j *Job) deliverEval(ctx context.Context, own Run, wasCalibrated bool) error {
+	out := j.Stored.Address(own.Out)
+	n, err := j.deliver(ctx, out, own.Result, j.Recipe.Eval.Prediction)
+	if n == nil || isCalibrated(n.ThresholdSource()) {
+		return err
+	}
+	notes := slices.DeleteFunc(event.Load(own.Out), func(e event.Event) bool { return e.Code != event.Calibrated })
+	if !wasCalibrated && (len(notes) == 0 || j.Recipe.Eval.Threshold != 0) {
+		return nil
+	}
+	lost := "a threshold was calibrated after training"
+	if len(notes) > 0 {
+		lost = notes[len(notes)-1].Text
+	}
+	e := event.Warn("")
+	e.Code = event.CalibrationLost
+	j.tell(e, fmt.Sprintf("%s, but no longer applies, since the model, eval.prediction or eval.threshold has changed. The model now %s. "+
+		"To calibrate it again, rebuild the index of a new model, and run `metrix eval %s QUERIES --index INDEX --calibrate`.", lost, describeThreshold(n), usertext.Quote(out)))
 	return nil
 }

@@ -88,10 +88,17 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, unfollow()) }()
+	onlyAmends := j.OnlyAmends(ctx)
 	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *rundir.Result, err error) {
 		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
+		if noEngine != nil || onlyAmends {
+			result, err := withoutWorkers(ctx, t)
+			if result != nil || err != nil {
+				return result, err
+			}
+		}
 		if noEngine != nil {
-			return withoutEngine(ctx, t, noEngine)
+			return nil, noEngine
 		}
 		begins := event.Event{Code: r.Begins, Prefix: "\n", Text: fmt.Sprintf("%s: %s", r.ID, r.Title)}
 		if r.Begins == event.TwinBegins { // or the live line would seem to start over
@@ -132,12 +139,11 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	return runs, err
 }
 
-// withoutEngine returns the result of a run that has nothing left to train, and stores its recipe. For any other run, the error is
-// noEngine, which says why this machine lacks its engine.
-func withoutEngine(ctx context.Context, t *launch.Run, noEngine error) (*rundir.Result, error) {
+// withoutWorkers returns the result of a run that has nothing left to train, and stores its recipe. It is nil for any other run.
+func withoutWorkers(ctx context.Context, t *launch.Run) (*rundir.Result, error) {
 	begun, _ := rundir.Begun(t.Out)
 	if begun == nil || begun.Hash() != t.Recipe.Hash() || !rundir.Finished(t.Out) {
-		return nil, noEngine
+		return nil, nil
 	}
 	if t.Recipe.Engine.ISA == "auto" {
 		t.Recipe.Engine.ISA = begun.Engine.ISA

@@ -96,11 +96,9 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, of strin
 	}
 	if run, err := report.Read(ctx, "", out); err == nil && (refit || n.Path == filepath.Join(rundir.Best(out), filepath.Base(n.Path))) {
 		run.Name = report.Title(run.Recipe)
+		run.HideCalibrationPaths()
 		var sentences []string
 		table, sentences = report.AllScores([]report.Ran{run})
-		if n.ThresholdIsNewer() {
-			sentences = append(sentences, "The threshold was then calibrated on other queries, so these rates are not those of the exported threshold.")
-		}
 		of = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
 		if refit || run.Recipe.Searches() && run.Recipe.Data.Refit != "no" {
 			of += "\n\nWhere images were held out, the exported model was then refitted on all of them."

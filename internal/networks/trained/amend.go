@@ -1,8 +1,10 @@
 package trained
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -18,9 +20,17 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return err
 	}
+	if n.address != n.Path {
+		rundir.CopyAmendment(ctx, n.Path, stored)
+	}
 	if stored == nil {
 		n.amendment = rundir.Amendment{Threshold: n.Threshold(), OfRun: n.Threshold()}
 		return nil
+	}
+	own, _ := n.Identity()
+	if c := stored.Calibration; c != nil && c.Model != own {
+		return fmt.Errorf("the threshold in %s was calibrated for another model (%.12s) than this one (%.12s); delete its amendment.json, and calibrate again",
+			n.address, c.Model, own)
 	}
 	n.apply(*stored)
 	return nil
@@ -37,6 +47,7 @@ func (n *Network) apply(a rundir.Amendment) {
 	if len(a.Recall) > 0 {
 		n.Recipe.Eval.Recall = a.Recall
 	}
+	n.Recipe.Eval.Prediction = cmp.Or(a.Prediction, n.Recipe.Eval.Prediction)
 	n.Manifest.Recipe = string(n.Recipe.Canonical())
 }
 
@@ -47,6 +58,9 @@ func (n *Network) amend(ctx context.Context, a rundir.Amendment) error {
 	if err := rundir.WriteAmendment(ctx, n.address, a); err != nil {
 		return err
 	}
+	if n.address != n.Path {
+		rundir.CopyAmendment(ctx, n.Path, &a)
+	}
 	n.apply(a)
 	return nil
 }
@@ -54,22 +68,38 @@ func (n *Network) amend(ctx context.Context, a rundir.Amendment) error {
 // Address is that of a checkpoint: its path, unless it lies in a bucket. A published network has none.
 func (n *Network) Address() string { return n.address }
 
-// ThresholdIsNewer reports whether the threshold was stored after training, so that the run's results do not describe it.
-func (n *Network) ThresholdIsNewer() bool { return n.amendment.IsCalibrated() }
-
-// StoreThreshold gives the checkpoint another threshold for "unknown", and returns the checkpoint's address.
-func (n *Network) StoreThreshold(ctx context.Context, threshold float64) (address string, err error) {
-	a := n.amendment
-	a.Threshold = &threshold
-	return n.address, n.amend(ctx, a)
+// ThresholdSource says where Threshold is from; nil if the model has none.
+func (n *Network) ThresholdSource() *rundir.ThresholdSource {
+	switch {
+	case n.Threshold() == nil:
+		return nil
+	case n.Published:
+		return &rundir.ThresholdSource{From: rundir.FromExport, Prediction: n.Recipe.Eval.Prediction}
+	}
+	return n.amendment.Source(n.Recipe.Eval.Prediction)
 }
 
-// Follow gives the checkpoint the threshold and the K's of Recall@K that its run has now. A threshold that was calibrated after training
-// stays, unless that of the run has changed since, or is insisted on.
-func (n *Network) Follow(ctx context.Context, threshold *float64, insist bool, recall []int) error {
+// StoreThreshold gives the checkpoint the threshold for "unknown" whose errors a calibration has measured.
+func (n *Network) StoreThreshold(ctx context.Context, c rundir.Calibration) error {
+	c.Model, _ = n.Identity()
 	a := n.amendment
-	if insist || !reflect.DeepEqual(threshold, a.OfRun) {
-		a.Threshold, a.OfRun = threshold, threshold
+	a.Threshold = new(c.Errors.Threshold)
+	a.Calibration = &c
+	return n.amend(ctx, a)
+}
+
+// Follow gives the checkpoint the prediction rule, the threshold and the K's of Recall@K that its run has now. A threshold that was
+// calibrated after training stays, unless the rule or the threshold of the run has changed since.
+func (n *Network) Follow(ctx context.Context, rule string, threshold *float64, recall []int) error {
+	a := n.amendment
+	otherRule := rule != n.Recipe.Eval.Prediction
+	if otherRule {
+		a.Prediction = rule
+	}
+	if otherRule || !reflect.DeepEqual(threshold, a.OfRun) {
+		a.Threshold = threshold
+		a.OfRun = threshold
+		a.Calibration = nil
 	}
 	if !slices.Equal(recall, n.Recipe.Eval.Recall) {
 		a.Recall = recall

@@ -35,9 +35,17 @@ type document struct {
 
 // writeReport writes the report of the last of some runs.
 func writeReport(path string, s *summary.Run, runs []Ran) error {
-	page, err := newPage(runs)
+	page, err := render(s, runs)
 	if err != nil {
 		return err
+	}
+	return disk.WriteFile(path, page)
+}
+
+func render(s *summary.Run, runs []Ran) ([]byte, error) {
+	page, err := newPage(runs)
+	if err != nil {
+		return nil, err
 	}
 	scores, _ := AllScores(runs)
 	d := &document{Run: s, AllScores: Telling(scores), Page: page}
@@ -47,17 +55,17 @@ func writeReport(path string, s *summary.Run, runs []Ran) error {
 	d.readAnalysis(runs[len(runs)-1])
 	t, err := watch.Templates()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	t.Funcs(template.FuncMap{"percent": Percent, "count": count, "spans": spans, "jpeg": jpegURL, "tint": tint})
 	if _, err := t.ParseFS(files, "*"); err != nil {
-		return err
+		return nil, err
 	}
 	var b bytes.Buffer
 	if err := t.ExecuteTemplate(&b, "report.tmpl.html", d); err != nil {
-		return err
+		return nil, err
 	}
-	return disk.WriteFile(path, b.Bytes())
+	return b.Bytes(), nil
 }
 
 // readAnalysis takes the run's analysis, unless training has gone on since it was written.

@@ -60,7 +60,7 @@ func analysed(t testing.TB, out string) {
 
 // written writes the report of a folder, and returns its text.
 func written(t *testing.T, out string) string {
-	page, _, err := WriteOwn(t.Context(), out, []string{out})
+	page, _, err := WriteOwn(t.Context(), nil, out, []string{out})
 	require.NoError(t, err)
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)

@@ -78,7 +78,7 @@ func completeRuns(ctx context.Context, folder string) (runs []string, err error)
 				return err
 			}
 		}
-		if _, _, err := WriteOwn(ctx, out, folders); err != nil {
+		if _, _, err := WriteOwn(ctx, nil, out, folders); err != nil {
 			return err
 		}
 		runs = append(runs, strings.TrimPrefix(out, folder))

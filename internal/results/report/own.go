@@ -4,16 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
+	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/summary"
 )
 
-// ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train.
-func ReadOwn(ctx context.Context, folders []string) (runs []Ran, err error) {
+// ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train. stored is
+// the mirror that has the folders, or nil.
+func ReadOwn(ctx context.Context, stored *rundir.Mirror, folders []string) (runs []Ran, err error) {
 	runs = make([]Ran, len(folders))
 	for i, folder := range folders {
-		if runs[i], err = Read(ctx, "", folder); err != nil {
+		if runs[i], err = read(ctx, "", folder, stored); err != nil {
 			return nil, err
 		}
 		runs[i].Name = Title(runs[i].Recipe)
@@ -26,7 +29,7 @@ func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
 
 func source(runs []Ran) summary.Source {
 	own := runs[len(runs)-1]
-	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result, Calibrated: own.calibrated}
+	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result}
 	if len(runs) > 1 {
 		from.Twin = runs[0].result
 	}
@@ -34,14 +37,45 @@ func source(runs []Ran) summary.Source {
 }
 
 // WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.
-func WriteOwn(ctx context.Context, out string, folders []string) (page string, table [][]string, err error) {
-	runs, err := ReadOwn(ctx, folders)
+func WriteOwn(ctx context.Context, stored *rundir.Mirror, out string, folders []string) (page string, table [][]string, err error) {
+	runs, err := ReadOwn(ctx, stored, folders)
 	if err != nil {
 		return "", nil, err
 	}
 	page = rundir.ReportFile(out)
 	table, _ = AllScores(runs)
 	return page, table, writeReport(page, Summarize(runs), runs)
+}
+
+// Rewrite writes the report of the finished run that has the checkpoint at an address, and returns the report's address. That is empty if the
+// checkpoint lies in no such run.
+func Rewrite(ctx context.Context, checkpoint string) (string, error) {
+	out := rundir.RunOf(checkpoint)
+	if out == "" {
+		return "", nil
+	}
+	result, err := rundir.FetchResult(ctx, out)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !result.Ended() {
+		return "", nil
+	}
+	folders := []string{out}
+	twin := rundir.InFolder(out, filepath.Base(rundir.Twin("")))
+	if _, err := rundir.FetchResult(ctx, twin); err == nil {
+		folders = []string{twin, out}
+	}
+	runs, err := ReadOwn(ctx, nil, folders)
+	if err != nil {
+		return "", err
+	}
+	page, err := render(Summarize(runs), runs)
+	if err != nil {
+		return "", err
+	}
+	address, err := rundir.WriteReport(ctx, out, page)
+	if err != nil {
+		return "", err
+	}
+	return address, nil
 }
 
 // WriteFailed is WriteOwn for a run that an error has ended, even before its first step. A finished run keeps its report.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -20,9 +21,7 @@ type Ran struct {
 	Name   string
 	out    string
 	Recipe *recipe.Recipe
-	result *rundir.Result // so far
-
-	calibrated *float64 // see summary.Source
+	result *rundir.Result // so far, with the threshold that its model has now
 
 	// Whoever compares runs sets the following from their splits.
 	Data      string   // names the dataset, if the runs have different ones
@@ -32,6 +31,18 @@ type Ran struct {
 
 // Folder returns where the files of the run are on this machine.
 func (r Ran) Folder() string { return r.out }
+
+// Result is that of the run so far, with the threshold that its model has now.
+func (r Ran) Result() *rundir.Result { return r.result }
+
+// HideCalibrationPaths keeps only the names of the queries and the index of a calibration, for a text that is published.
+func (r Ran) HideCalibrationPaths() {
+	if s := r.result.ThresholdSource; s != nil && s.Calibration != nil {
+		c := s.Calibration
+		c.Queries = filepath.Base(c.Queries)
+		c.Index = filepath.Base(c.Index)
+	}
+}
 
 // TestWarnings returns what the test stage of the run has warned of.
 func (r Ran) TestWarnings() []string {
@@ -44,7 +55,10 @@ func (r Ran) TestWarnings() []string {
 var errNoStep = errors.New("has not done a step yet")
 
 // Read reads what an output folder tells of its run.
-func Read(ctx context.Context, name, out string) (r Ran, err error) {
+func Read(ctx context.Context, name, out string) (Ran, error) { return read(ctx, name, out, nil) }
+
+// read is Read of a folder that may be the local part of a mirror, which has no checkpoints.
+func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, err error) {
 	r = Ran{Name: name, out: out}
 	if bucket.Is(out) {
 		if r.out, err = rundir.Fetch(ctx, out); err != nil {
@@ -59,9 +73,15 @@ func Read(ctx context.Context, name, out string) (r Ran, err error) {
 	if err != nil {
 		return r, err
 	}
-	r.calibrated = rundir.CalibratedThreshold(ctx, r.out)
 	if r.result, err = rundir.ResultSoFar(r.out); errors.Is(err, fs.ErrNotExist) {
 		return r, fmt.Errorf("the run in %s %w", out, errNoStep)
+	}
+	if err == nil {
+		amendment := rundir.DeliveredAmendment(ctx, stored.Address(out))
+		if stated := r.Recipe.Eval.Threshold; amendment == nil && stated != 0 { // also of a run without a test
+			amendment = &rundir.Amendment{Threshold: &stated, OfRun: &stated}
+		}
+		r.result = r.result.Amended(amendment)
 	}
 	return r, err
 }
@@ -105,6 +125,7 @@ func (r *Ran) show() (*watch.Run, error) {
 	out := &watch.Run{Name: r.Name, History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
 	out.SizesCaption, out.Sizes = SizeTable(r.result)
 	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)
+	out.TradeOffIsOpen = rateGap(r.result) != ""
 	switch n, err := rundir.ReadNeighbours(r.out); {
 	case err == nil:
 		out.Neighbours = []watch.Sample{{Neighbours: n}}

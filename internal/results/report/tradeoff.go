@@ -3,32 +3,84 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// TradeOff is the table from which a threshold for "unknown" is picked, with its caption: of the validation images if the best model has
-// them, or else of the test images. It is nil if there is neither.
+// TradeOff is the table from which a threshold for "unknown" is picked, with its caption: of the validation images and the test images,
+// as far as the run has them. It is nil if there is neither.
 func TradeOff(r *rundir.Result) (caption string, rows [][]string) {
-	points, images := cmp.Or(r.Best, r.Final, &rundir.Evaluation{}).TradeOff, "validation"
-	if points == nil && r.Tested != nil {
-		points, images = r.Tested.TradeOff, "test"
+	const use = " To use one, pass it as --threshold to search or serve."
+	t := cmp.Or(r.Tested, new(rundir.Tested))
+	points, images := validationPoints(r), "validation"
+	if len(points) > 0 && len(t.AtValidation) == len(points) {
+		return `Thresholds for "unknown" on the validation images and on the test images, with rates in percent.` + use + rateGap(r), bothTable(points, t)
+	}
+	if points == nil {
+		points, images = t.TradeOff, "test"
 	}
 	if len(points) == 0 {
 		return "", nil
 	}
-	return fmt.Sprintf("Thresholds for \"unknown\" on the %s images, with rates in percent. To use one, pass it as --threshold to search or serve.", images), ThresholdTable(points)
+	return fmt.Sprintf(`Thresholds for "unknown" on the %s images, with rates in percent.`, images) + use, ThresholdTable(points)
+}
+
+// validationPoints are the thresholds that validation has measured, unless the model now has another prediction rule.
+func validationPoints(r *rundir.Result) []rundir.Effect {
+	if r.Tested != nil && r.Tested.Rule != "" {
+		return nil
+	}
+	return cmp.Or(r.Best, r.Final, &rundir.Evaluation{}).TradeOff
+}
+
+// rateGap is a sentence if a threshold rejects far more correct matches in the test than in validation, with a space before it.
+func rateGap(r *rundir.Result) string {
+	const large = 0.1
+	points := validationPoints(r)
+	if len(points) == 0 || r.Tested == nil || len(r.Tested.AtValidation) != len(points) {
+		return ""
+	}
+	at := min(2, len(points)-1) // near the threshold that training stores
+	validation, test := points[at].Lost, r.Tested.AtValidation[at].Lost
+	if test.Share()-validation.Share() <= max(large, 2*(validation.StandardError+test.StandardError)) {
+		return ""
+	}
+	return fmt.Sprintf(" The two differ widely: %.4f rejects %s %% of the correct matches in validation, but %s %% in the test. For queries like the test images, go by the test's rates.",
+		points[at].Threshold, Percent(validation.Share()), Percent(test.Share()))
+}
+
+// bothTable has the rates of the test beside those of validation. It begins with the test's own thresholds that lie below all of validation.
+func bothTable(validation []rundir.Effect, t *rundir.Tested) [][]string {
+	rows := [][]string{{
+		"threshold", "correct matches rejected in validation", "SE", "in the test", "SE", "strangers accepted in validation", "SE", "in the test", "SE",
+	}}
+	add := func(v, test rundir.Effect) {
+		rows = append(rows, slices.Concat([]string{fmt.Sprintf("%.4f", test.Threshold)}, rateCells(v.Lost), rateCells(test.Lost), rateCells(v.Accepted), rateCells(test.Accepted)))
+	}
+	for _, test := range t.TradeOff {
+		if test.Threshold < validation[0].Threshold {
+			add(rundir.Effect{}, test)
+		}
+	}
+	for i, v := range validation {
+		add(v, t.AtValidation[i])
+	}
+	return rows
+}
+
+func rateCells(r rundir.Rate) []string {
+	if r.Of == 0 {
+		return []string{"-", "-"}
+	}
+	return []string{Percent(r.Share()), Percent(r.StandardError)}
 }
 
 // ThresholdTable has a row for each threshold, with its rates in percent.
 func ThresholdTable(points []rundir.Effect) [][]string {
 	rows := [][]string{{"threshold", "correct matches rejected", "SE", "strangers accepted", "SE"}}
 	for _, p := range points {
-		row := []string{fmt.Sprintf("%.4f", p.Threshold), Percent(p.Lost.Share()), Percent(p.Lost.StandardError), "-", "-"}
-		if p.Accepted.Of > 0 {
-			row[3], row[4] = Percent(p.Accepted.Share()), Percent(p.Accepted.StandardError)
-		}
-		rows = append(rows, row)
+		rows = append(rows, slices.Concat([]string{fmt.Sprintf("%.4f", p.Threshold)}, rateCells(p.Lost), rateCells(p.Accepted)))
 	}
 	return rows
 }

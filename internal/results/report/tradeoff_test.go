@@ -26,4 +26,9 @@ func TestTheTradeOffIsOfValidationWhereThereIsOne(t *testing.T) {
 	require.NoError(t, (&watch.Page{Runs: []*watch.Run{run}}).Write(page))
 	require.Contains(t, page.String(), "validation images")
 	require.Regexp(t, `>0.6000<.*>20.0<.*>0.0<.*>25.0<`, page.String())
+
+	r.Tested.AtValidation = []rundir.Effect{{Threshold: 0.6, Lost: rundir.Rate{Count: 7, Of: 10}}}
+	caption, rows = TradeOff(r)
+	require.Contains(t, caption, "20.0 % of the correct matches in validation, but 70.0 % in the test")
+	require.Equal(t, [][]string{{"0.5000", "-", "-", "10.0", "0.0", "-", "-", "-", "-"}, {"0.6000", "20.0", "0.0", "70.0", "0.0", "25.0", "0.0", "-", "-"}}, rows[1:])
 }

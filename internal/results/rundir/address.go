@@ -65,6 +65,12 @@ func ReadSplit(ctx context.Context, address string, v any) error {
 	})
 }
 
+// WriteReport stores the report of the run at an address, and returns the report's address.
+func WriteReport(ctx context.Context, address string, page []byte) (string, error) {
+	name := filepath.Base(ReportFile(""))
+	return InFolder(address, name), writeAt(ctx, address, name, page)
+}
+
 // WriteSplit stores the split of a run.
 func WriteSplit(out string, text []byte) error {
 	if err := Make(out); err != nil {

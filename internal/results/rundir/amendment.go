@@ -1,6 +1,7 @@
 package rundir
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
@@ -31,34 +33,86 @@ type Amendment struct {
 	OfRun *float64 `json:"threshold_of_run"`
 	// Recall takes the place of the recipe's eval.recall, unless it is empty.
 	Recall []int `json:"recall,omitempty"`
+	// Prediction takes the place of the recipe's eval.prediction, unless it is empty. Both thresholds are for that rule.
+	Prediction string `json:"prediction,omitempty"`
+	// Calibration is what Threshold was calibrated on after training. Earlier releases did not record it.
+	Calibration *Calibration `json:"calibration,omitempty"`
 }
 
 // IsCalibrated reports whether the threshold was stored after training.
-func (a Amendment) IsCalibrated() bool { return !reflect.DeepEqual(a.Threshold, a.OfRun) }
+func (a Amendment) IsCalibrated() bool {
+	return a.Calibration != nil || !reflect.DeepEqual(a.Threshold, a.OfRun)
+}
 
-// CalibratedThreshold returns the threshold that was stored after training for the model of the run in a local folder. It is nil if there
-// is none, or if it cannot be read, which the commands that use the model report.
-func CalibratedThreshold(ctx context.Context, out string) *float64 {
-	if !hasAmendment(out) { // FindCheckpoint hashes the tensors
+// Source says where Threshold is from, given the prediction rule of the checkpoint itself.
+func (a Amendment) Source(rule string) *ThresholdSource {
+	s := &ThresholdSource{From: FromTraining, Prediction: cmp.Or(a.Prediction, rule), Calibration: a.Calibration}
+	if a.IsCalibrated() {
+		s.From = FromCalibration
+	}
+	return s
+}
+
+// DeliveredAmendment returns that of the model which other commands take from the run at an address. It is nil if there is none, or if it
+// cannot be read, which those commands report.
+func DeliveredAmendment(ctx context.Context, out string) *Amendment {
+	if !hasAmendment(ctx, out) { // FindCheckpoint fetches and hashes the tensors
 		return nil
 	}
 	found, err := FindCheckpoint(out)
 	if err != nil {
 		return nil
 	}
-	a, err := ReadAmendment(ctx, found)
-	if err != nil || a == nil || !a.IsCalibrated() {
+	address, err := CheckpointAddress(ctx, out, found)
+	if err != nil {
 		return nil
 	}
-	return a.Threshold
+	a, _ := ReadAmendment(ctx, address)
+	return a
 }
 
-// hasAmendment reports whether any checkpoint of the run in a local folder has an Amendment.
-func hasAmendment(out string) bool {
-	return slices.ContainsFunc([]string{Best(Refit(out)), Best(out), Checkpoints(out)}, func(folder string) bool {
-		found, _ := fs.Glob(os.DirFS(folder), "*/"+amendmentName) // the pattern is valid
-		return len(found) > 0
-	})
+// hasAmendment reports whether any checkpoint of the run at an address has an Amendment.
+func hasAmendment(ctx context.Context, out string) bool {
+	if !bucket.Is(out) {
+		return slices.ContainsFunc([]string{Best(Refit(out)), Best(out), Checkpoints(out)}, func(folder string) bool {
+			found, _ := fs.Glob(os.DirFS(folder), "*/"+amendmentName) // the pattern is valid
+			return len(found) > 0
+		})
+	}
+	store, err := bucket.Open(ctx, out)
+	if err != nil {
+		return false
+	}
+	defer store.Close()
+	names, _ := store.List(ctx, "")
+	return slices.ContainsFunc(names, func(name string) bool { return path.Base(name) == amendmentName })
+}
+
+// RunOf returns the address of the run that has written the checkpoint at an address, or whose refit has; "" if it lies in no run's folder.
+func RunOf(address string) string {
+	if !bucket.Is(address) {
+		address = filepath.ToSlash(Absolute(address))
+	}
+	at := inRun.FindStringIndex(address)
+	if at == nil {
+		return ""
+	}
+	return address[:at[0]]
+}
+
+var inRun = regexp.MustCompile("(/" + refitName + ")?/(" + bestName + "|" + checkpointsName + ")/[^/]+/?$")
+
+// CopyAmendment gives this machine's copy of a checkpoint in a bucket the amendment that the checkpoint has, which may be nil. Indexes and
+// the Python package know the model by that copy.
+func CopyAmendment(ctx context.Context, local string, a *Amendment) {
+	old, err := ReadAmendment(ctx, local)
+	switch {
+	case err == nil && reflect.DeepEqual(old, a):
+	case a == nil:
+		_ = os.Remove(filepath.Join(local, amendmentName)) // whoever cannot write the cache still gets the bucket's
+	default:
+		_ = WriteAmendment(ctx, local, *a)
+	}
 }
 
 // CheckpointAddress returns the address of the checkpoint that FindCheckpoint has found for a name at a local path.

@@ -147,6 +147,10 @@ type Result struct {
 	Tested    *Tested            `json:"tested,omitempty"`
 	// Refit is the result of the run on all images, whose model other commands take.
 	Refit *Result `json:"refit,omitempty"`
+
+	// Threshold is the one for "unknown" that the model has now. Only Amended sets it and its source, so result.json has neither.
+	Threshold       *Effect          `json:"threshold,omitempty"`
+	ThresholdSource *ThresholdSource `json:"threshold_source,omitempty"`
 }
 
 // Ended reports whether the workers of the run have done their part, even if a later stage is pending.

@@ -34,6 +34,12 @@ type Tested struct {
 	Refitted bool `json:"refitted,omitempty"`
 	// TradeOff is what other thresholds do to the test images.
 	TradeOff []Effect `json:"trade_off,omitempty"`
+	// AtValidation is what the thresholds of validation's Evaluation.TradeOff do to them.
+	AtValidation []Effect `json:"trade_off_at_validation_thresholds,omitempty"`
+
+	// Result.Amended sets the following, which are not stored. Rule is the model's prediction rule if that is no longer Prediction.
+	Rule   string           `json:"-"`
+	source *ThresholdSource // of Threshold
 }
 
 // Effect is what a threshold for "unknown" does to some searches.
@@ -67,7 +73,7 @@ func (t *Tested) Sentences() (all []string) {
 		all = append(all, fmt.Sprintf("Without a threshold, search and serve predict the right class for %v test images (eval.prediction: %s).", t.Accuracy, t.Prediction))
 	}
 	if t.Threshold != nil {
-		all = append(all, fmt.Sprintf("Search and serve answer \"unknown\" below a similarity of %.3f. On the test images %v", t.Threshold.Threshold, t.Threshold))
+		all = append(all, `Search and serve answer "unknown" `+t.Threshold.Describe(t.source))
 	} else if t.NoThreshold != "" {
 		all = append(all, "No threshold for \"unknown\" is stored: "+t.NoThreshold+". Search and serve give the nearest class, even to a stranger, unless --threshold sets one.")
 	}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // Data describes the dataset of a run. The counts are 0 if the run's folder does not list its images.
@@ -33,7 +34,7 @@ func (s Source) data() (d Data) {
 	classes := map[string]bool{}
 	for _, image := range stored.Images {
 		classes[image.Label] = true
-		if image.Split == "test" {
+		if image.Split == "test" && s.Recipe.Data.Protocol != recipe.ProtocolAll { // whose queries are trained on
 			d.Test++
 		}
 	}

@@ -37,21 +37,20 @@ type Run struct {
 	Scores   []Comparison `json:"scores,omitempty"`
 	Verdict  string       `json:"verdict"` // the result in one sentence
 
-	Threshold  *rundir.Effect     `json:"threshold,omitempty"` // for "unknown", with its rates on the test images
-	Warnings   []Warning          `json:"warnings,omitempty"`  // the most important first
-	Remarks    []string           `json:"remarks,omitempty"`   // sentences that ask for nothing
-	Candidates []rundir.Candidate `json:"candidates,omitempty"`
+	Threshold       *rundir.Effect          `json:"threshold,omitempty"` // for "unknown", with its rates on the test images or in its calibration, if known
+	ThresholdSource *rundir.ThresholdSource `json:"threshold_source,omitempty"`
+	Warnings        []Warning               `json:"warnings,omitempty"` // the most important first
+	Remarks         []string                `json:"remarks,omitempty"`  // sentences that ask for nothing
+	Candidates      []rundir.Candidate      `json:"candidates,omitempty"`
 }
 
 // Source is what a summary is derived from.
 type Source struct {
 	Folder  string // on this machine
 	Recipe  *recipe.Recipe
-	Result  *rundir.Result // so far
+	Result  *rundir.Result // so far, and amended (rundir.Result.Amended)
 	Twin    *rundir.Result // of the run without mixup; nil if there is none
 	Failure string         // the error that ended the run, if one did
-
-	Calibrated *float64 // the threshold for "unknown" that was stored after training; nil if there is none
 }
 
 // New summarises a run.
@@ -61,16 +60,19 @@ func New(from Source) *Run {
 		Name: r.Name, State: from.state(), Failure: from.Failure, Method: Method(r), Backbone: backbone(r), Data: from.data(),
 		Baseline: Baseline(r, from.Result), Model: from.model(), Warnings: from.warnings(), Remarks: from.remarks(),
 	}
-	s.addNotes(event.Load(from.Folder))
 	s.ScoresOf, s.Scores = from.scores()
-	if t := from.Result.Tested; t != nil {
-		s.Threshold = t.Threshold
-	}
+	s.Threshold, s.ThresholdSource = from.threshold(), from.Result.ThresholdSource
+	s.addNotes(event.Load(from.Folder))
 	if final := from.Result.Final; final != nil {
 		s.Candidates = final.Candidates
 	}
 	s.Verdict = from.verdict(s)
 	return s
+}
+
+// threshold is the one for "unknown" that the model has; nil for none.
+func (s Source) threshold() *rundir.Effect {
+	return cmp.Or(s.Result.Threshold, cmp.Or(s.Result.Tested, new(rundir.Tested)).Threshold)
 }
 
 func (s Source) state() string {

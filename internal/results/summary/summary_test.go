@@ -46,6 +46,7 @@ func TestTheVerdictComparesScoresOfTheSameImages(t *testing.T) {
 
 func TestWarningsOfAllSourcesAreListedOnce(t *testing.T) {
 	from := fineTuned(t)
+	from.Result.Best = scored(10, 0.6)
 	from.Result.Tested.Warnings = []string{"few classes"}
 	require.Equal(t, []Warning{{Text: "Few classes."}}, New(from).Warnings, "as an earlier release stored them")
 
@@ -64,4 +65,13 @@ func TestDataIsCountedInTheStoredSplit(t *testing.T) {
 	from := fineTuned(t)
 	require.NoError(t, rundir.WriteSplit(from.Folder, []byte(`{"images":[{"label":"a","split":"train"},{"label":"a","split":"val"},{"label":"b","split":"test"}]}`)))
 	require.Equal(t, Data{Images: 3, Classes: 2, Training: 2, Test: 1}, New(from).Data)
+	from.Recipe.Data.Protocol = recipe.ProtocolAll
+	require.Equal(t, Data{Images: 3, Classes: 2, Training: 3}, New(from).Data)
+}
+
+func TestATestFarBelowValidationIsPointedOut(t *testing.T) {
+	from := fineTuned(t)
+	require.Contains(t, New(from).Warnings[0].Text, "90.0 in validation, but 55.0 in the test")
+	from.Result.Test = &scored(10, 0.8).Metrics
+	require.Empty(t, New(from).Warnings, "so few queries can differ by that much")
 }

@@ -16,9 +16,11 @@ func (s Source) warnings() []Warning {
 // addNotes adds what the command has told before and during the run.
 func (r *Run) addNotes(notes []event.Event) {
 	var warnings []Warning
+	calibrated := r.ThresholdSource != nil && r.ThresholdSource.From == rundir.FromCalibration
 	for _, e := range notes {
 		text := usertext.Sentence(e.Text)
 		switch {
+		case e.Code == event.Calibrated, e.Code == event.CalibrationLost && calibrated: // they are of an earlier threshold
 		case slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Text == text }):
 		case e.Kind == event.Warning:
 			warnings = append(warnings, warn(string(e.Code), text, e.Remedy))
@@ -92,13 +94,16 @@ func (s Source) testWarnings() (all []Warning) {
 	if t == nil {
 		return all
 	}
+	all = append(all, s.validationGap()...)
 	all = append(all, t.Advice...)
 	if len(t.Advice) == 0 {
 		for _, clause := range t.Warnings {
 			all = append(all, Warning{Text: usertext.Sentence(clause)})
 		}
 	}
-	if t.NoThreshold != "" && len(t.TradeOff) > 0 && s.Calibrated == nil {
+	if t.NoThreshold != "" && t.Rule != "" {
+		all = append(all, warn("no_threshold", `No threshold is stored for the rule `+t.Rule+`, so search never answers "unknown".`, "Calibrate one: `"+rundir.CalibrateCommand+"`"))
+	} else if t.NoThreshold != "" && len(t.TradeOff) > 0 {
 		all = append(all, warn("no_threshold", `No threshold is stored, so search never answers "unknown".`,
 			"Pick one from the report's table, and pass it as --threshold."))
 	}
@@ -111,8 +116,11 @@ func (s Source) testWarnings() (all []Warning) {
 
 func (s Source) remarks() (all []string) {
 	t := s.Result.Tested
+	if e := s.threshold(); e != nil {
+		all = append(all, `Search answers "unknown" `+e.Describe(s.Result.ThresholdSource))
+	}
 	if t == nil {
-		return nil
+		return all
 	}
 	all = append(all, "Tested: "+t.Description+".")
 	for _, text := range t.Grouped {
@@ -121,12 +129,7 @@ func (s Source) remarks() (all []string) {
 	if t.Accuracy.Of > 0 {
 		all = append(all, fmt.Sprintf("Without a threshold, search predicts the right class for %v test images (eval.prediction: %s).", t.Accuracy, t.Prediction))
 	}
-	switch {
-	case s.Calibrated != nil:
-		all = append(all, fmt.Sprintf(`Search answers "unknown" below a similarity of %.3f, which was calibrated after training.`, *s.Calibrated))
-	case t.Threshold != nil:
-		all = append(all, fmt.Sprintf(`Search answers "unknown" below a similarity of %.3f. On the test images %v`, t.Threshold.Threshold, t.Threshold))
-	case t.NoThreshold != "":
+	if t.Threshold == nil && t.NoThreshold != "" {
 		all = append(all, `No threshold for "unknown" is stored: `+t.NoThreshold+".")
 	}
 	if s.Result.Refit != nil || t.Refitted && !s.keepsInitial() {

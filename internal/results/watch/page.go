@@ -42,6 +42,7 @@ type Run struct {
 
 	TradeOff        [][]string // thresholds for "unknown"; the first row has the names of the columns
 	TradeOffCaption string
+	TradeOffIsOpen  bool       // its caption warns
 	Sizes           [][]string // scores by the size of the embedding, in the same form
 	SizesCaption    string
 }

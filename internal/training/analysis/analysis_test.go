@@ -135,7 +135,7 @@ func BenchmarkReport(b *testing.B) {
 		require.NoError(b, err)
 		require.Equal(b, tracedErrors, a.Traced)
 		store("analysis.json", a)
-		_, _, err = report.WriteOwn(b.Context(), out, []string{out})
+		_, _, err = report.WriteOwn(b.Context(), nil, out, []string{out})
 		require.NoError(b, err)
 	}
 	page, err := os.Stat(rundir.ReportFile(out))

@@ -117,10 +117,10 @@ func doubts(e *rundir.Effect) (all []caveat) {
 	}
 	if e.Lost.Share()-2*e.Lost.StandardError > MostLost {
 		all = append(all, caveat{
-			code:   "threshold_rejects",
-			clause: "the threshold rejects more than a tenth of the correctly recognised test images",
-			detail: ", which differ from the validation images; --threshold of search and serve sets a lower one",
-			remedy: "Pass a lower --threshold to search and serve.",
+			code:   rundir.ThresholdRejects,
+			clause: fmt.Sprintf(`the threshold rejects %.0f %% of the correct matches in the test, and calls %.0f %% of the test images of known classes "unknown"`, 100*e.Lost.Share(), 100*e.Rejected.Share()),
+			detail: "; calibrate it on such images with: " + rundir.CalibrateCommand,
+			remedy: "Calibrate it on such images: `" + rundir.CalibrateCommand + "`",
 		})
 	}
 	if e.Accepted.Share() > MostAccepted {
@@ -128,15 +128,16 @@ func doubts(e *rundir.Effect) (all []caveat) {
 		if len(all) > 0 { // it also rejects too many, so no other threshold would do
 			remedy = "Add training images, or fine-tune the model."
 			all[0].remedy = remedy
+			all[0].detail = ""
 		}
 		all = append(all, caveat{
-			code:   "threshold_accepts",
-			clause: `the threshold accepts most strangers among the test images, so do not rely on the answer "unknown"`,
+			code:   rundir.ThresholdAccepts,
+			clause: fmt.Sprintf(`the threshold accepts most strangers among the test images (%.0f %%), so do not rely on the answer "unknown"`, 100*e.Accepted.Share()),
 			remedy: remedy,
 		})
 	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
 		all = append(all, caveat{
-			code:   "few_impostor_classes",
+			code:   rundir.FewImpostorClasses,
 			clause: fmt.Sprintf("the strangers are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),
 			detail: "; strangers that resemble a known class are accepted far more often",
 			remedy: "Test it on images of other classes.",

@@ -78,6 +78,9 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 		t.NoThreshold = cmp.Or(best.NoThreshold, "the run had no validation images; data.validation holds some out")
 	}
 	t.TradeOff = f.Searches.TradeOff()
+	for i := 0; f.Scores != nil && i < len(best.TradeOff); i++ {
+		t.AtValidation = append(t.AtValidation, *f.Searches.Effect(best.TradeOff[i].Threshold))
+	}
 	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
 	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", split.NotComparable(plan.Notes()))...)
 	warn(t, caveats("copies", "Remove them, and train again.", copiesInTest(plan))...)

@@ -1,0 +1,142 @@
+package rundir
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Where a threshold for "unknown" can be from.
+const (
+	FromTraining    = "training"    // validation has calibrated it, or the recipe states it
+	FromCalibration = "calibration" // metrix eval --calibrate
+	FromExport      = "export"
+	FromFlag        = "flag" // --threshold, for one command
+)
+
+// CalibrateCommand gives a model another threshold.
+const CalibrateCommand = "metrix eval RUN QUERIES --index INDEX --calibrate"
+
+// ThresholdSource says where the threshold of a model is from.
+type ThresholdSource struct {
+	From string `json:"from"`
+	// Prediction is the rule whose similarities the threshold is compared with.
+	Prediction string `json:"prediction"`
+	// Calibration is nil unless From is FromCalibration, and for the calibrations of earlier releases.
+	Calibration *Calibration `json:"calibration,omitempty"`
+}
+
+// Calibration is what a threshold was measured on after training.
+type Calibration struct {
+	Model   string `json:"model"`   // the hash by which indexes know it
+	Queries string `json:"queries"` // their dataset
+	Split   string `json:"split"`   // of that dataset
+	Index   string `json:"index"`
+	Rows    int    `json:"index_rows"` // with a label
+
+	Errors Effect `json:"errors"`
+	// Simulated says that the impostors of Errors are queries whose class was hidden, as the index has the classes of all.
+	Simulated bool `json:"simulated_impostors,omitempty"`
+}
+
+// String completes "the threshold is ...".
+func (s *ThresholdSource) String() string {
+	switch c := s.Calibration; {
+	case c != nil:
+		return fmt.Sprintf("calibrated after training on the queries of %s, in the index %s", c.Queries, c.Index)
+	case s.From == FromCalibration:
+		return "calibrated after training"
+	case s.From == FromFlag:
+		return "set by --threshold"
+	}
+	return "from the model's " + s.From
+}
+
+// The codes of the warnings about the rates of a threshold.
+const (
+	ThresholdRejects   = "threshold_rejects"
+	ThresholdAccepts   = "threshold_accepts"
+	FewImpostorClasses = "few_impostor_classes"
+)
+
+// Amended returns the result with the threshold that its model has now, given the model's amendment, which may be nil. What the test has
+// measured of another threshold or rule is left out.
+func (r *Result) Amended(a *Amendment) *Result {
+	amended := *r
+	t := *cmp.Or(r.Tested, &Tested{Prediction: cmp.Or(r.Best, r.Final, new(Evaluation)).Prediction})
+	t.amend(a)
+	amended.Threshold = t.Threshold
+	amended.ThresholdSource = t.source
+	if r.Tested != nil {
+		amended.Tested = &t
+	}
+	return &amended
+}
+
+func (t *Tested) amend(a *Amendment) {
+	tested := cmp.Or(t.Prediction, "nearest")
+	if t.Threshold != nil {
+		t.source = &ThresholdSource{From: FromTraining, Prediction: tested}
+	}
+	if a == nil {
+		return
+	}
+	source := a.Source(tested)
+	sameRule := source.Prediction == tested
+	sameValue := a.Threshold == nil && t.Threshold == nil || a.Threshold != nil && t.Threshold != nil && *a.Threshold == t.Threshold.Threshold
+	if sameRule && sameValue && !a.IsCalibrated() {
+		return
+	}
+	t.dropThresholdWarnings()
+	if !sameRule {
+		t.Rule = source.Prediction
+		t.TradeOff = nil
+		t.AtValidation = nil
+		t.NoThreshold = fmt.Sprintf("training has calibrated for eval.prediction %s, and the rule is now %s", tested, t.Rule)
+	}
+	t.Threshold = nil
+	t.source = nil
+	if a.Threshold == nil {
+		return
+	}
+	t.NoThreshold = ""
+	t.source = source
+	t.Threshold = &Effect{Threshold: *a.Threshold}
+	measured := slices.Concat(t.TradeOff, t.AtValidation)
+	i := slices.IndexFunc(measured, func(e Effect) bool { return e.Threshold == *a.Threshold })
+	switch {
+	case source.Calibration != nil:
+		t.Threshold = &source.Calibration.Errors
+	case i >= 0 && !a.IsCalibrated():
+		t.Threshold = &measured[i]
+	}
+}
+
+// dropThresholdWarnings removes the warnings about the rates of the tested threshold. Releases that stored no codes are known by their words.
+func (t *Tested) dropThresholdWarnings() {
+	t.Advice = slices.DeleteFunc(slices.Clone(t.Advice), func(w Warning) bool {
+		return w.Code == ThresholdRejects || w.Code == ThresholdAccepts || w.Code == FewImpostorClasses
+	})
+	t.Warnings = slices.DeleteFunc(slices.Clone(t.Warnings), func(clause string) bool {
+		return strings.HasPrefix(clause, "the threshold ") || strings.HasPrefix(clause, "the strangers are ")
+	})
+}
+
+// Describe completes "search answers unknown ...", with the rates of the threshold as far as they are known. source may be nil.
+func (e *Effect) Describe(source *ThresholdSource) string {
+	text := fmt.Sprintf("below a similarity of %.3f", e.Threshold)
+	source = cmp.Or(source, new(ThresholdSource))
+	if source.From == FromCalibration {
+		text += ", which was " + source.String()
+	}
+	switch c := source.Calibration; {
+	case e.Rejected.Of == 0:
+		return text + ". `metrix eval RUN QUERIES --index INDEX` measures its error rates."
+	case c == nil:
+		return text + ". On the test images " + e.String()
+	case c.Simulated:
+		return text + fmt.Sprintf(". There it rejects %v correct matches. With their classes hidden, it accepts %v queries as impostors.", e.Lost, e.Accepted)
+	}
+	return text + ". There " + e.String()
+}
