@@ -117,6 +117,61 @@ func TestOneDNNWithMatrixProducts(t *testing.T) {
 	testBatchInvariance(t, e, networks)
 }
 
+// channelsLast is the engine of engine.layout: channels_last.
+func channelsLast(e engine.Engine) engine.Engine {
+	return e.(interface{ ChannelsLast() engine.Engine }).ChannelsLast()
+}
+
+// wholeBlocks are networks whose channels all fill whole vectors, as channels last needs, with each kind of norm and each op that is fused.
+func wholeBlocks(t testing.TB) (networks []*model.Network) {
+	for _, s := range []model.Spec{
+		{Arch: "conv4", Side: 18, Dim: 6, Width: 16},
+		{Arch: "conv4", Side: 17, Dim: 6, Width: 16, Norm: "batch"},
+		{Arch: "resnet18", Side: 40, Dim: 6, Width: 16, Cut: "layer2"},
+		{Arch: "vit_s14", Side: 56, Dim: 6, Width: 32, LoRA: 16, DropPath: 0.5},
+		{Arch: "clip_b32", Side: 64, Dim: 6, Width: 32},
+	} {
+		m, err := model.Build(s)
+		require.NoError(t, err)
+		switch s.Arch {
+		case "resnet18":
+			m, err = model.Assemble(s.Arch, m.Input, m.Trunk, []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
+		case "vit_s14", "clip_b32":
+			m, err = model.Assemble(s.Arch, m.Input, slices.Concat(m.Trunk[:6], m.Trunk[len(m.Trunk)-1:]), m.Head)
+		}
+		require.NoError(t, err)
+		networks = append(networks, m)
+	}
+	return networks
+}
+
+// The layout for AMX keeps the contract. It is the same code in f32, which any processor has.
+func TestOneDNNWithChannelsLast(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	blocked := onOneDNN(t, engine.F32)
+	e, own := channelsLast(blocked), wholeBlocks(t)
+	for _, m := range slices.Concat(own, []*model.Network{pieces(t), bottlenecks(t), crowd(t)}) {
+		t.Run(m.Name, func(t *testing.T) { testReference(t, e, m, single()) })
+	}
+	testBits(t, e, own, 33)
+	testFrozen(t, e, own, single())
+	testVersion(t, e, own[2])
+	testRows(t, e, own)
+	testBatchInvariance(t, e, slices.Concat(own, transformers(t)))
+}
+
+func TestOneDNNWithChannelsLastInBF16(t *testing.T) {
+	e, own := channelsLast(onOneDNN(t, engine.BF16)), wholeBlocks(t)
+	for _, m := range own {
+		t.Run(m.Name, func(t *testing.T) { testReference(t, e, m, tolerance{Output: 5e-2, Gradient: 1.5}) })
+	}
+	conformSmoothly(t, e, 2e-2)
+	testBits(t, e, own, 33)
+	testBatchInvariance(t, e, own)
+}
+
 // In bfloat16 a ReLU or a maximum now and then decides otherwise than in double precision, and each such
 // decision is off by a whole value. So networks with decisions are held to the contract, and gradients
 // to about the size of the true ones; smooth ones are held to 2 %.

@@ -191,9 +191,9 @@ func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *va
 
 // dataRanges cuts the rows into as few ranges as fit the cache and keep all workers busy, because each range reads the weights again.
 func (o *batchedOp) dataRanges(b *builder, written int) (rows, channels []span) {
-	workers := len(b.g.net.workers)
+	workers := b.workers
 	if o.c.matmul {
-		return matmulDataRanges(b.n, int(pixels(o.y)), written, workers)
+		return matmulDataRanges(b.n, int(pixels(o.y)), written, workers, b.parts)
 	}
 	most := taskPixels / pixels(o.y)
 	if o.tiles() > 0 {

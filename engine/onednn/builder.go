@@ -18,11 +18,13 @@ type span struct{ lo, hi int }
 // Spans depend on the number of rows alone, and every span is computed by one thread, so the bits of
 // a result do not depend on the number of workers.
 type section struct {
-	want  int // rows of a span, at most
-	spans []span
-	steps []func(r *execution, w *worker, s span)
-	extra []func(r *execution, w *worker)
-	after []func(r *execution)
+	want      int       // rows of a span, at most
+	partition partition // of a row, see parts.go
+	parts     int       // of a row; 1 without a partition
+	spans     []span
+	steps     []func(r *execution, w *worker, s span)
+	extra     []func(r *execution, w *worker)
+	after     []func(r *execution)
 
 	convs     []*convolution // used by steps, in this direction
 	direction int
@@ -33,6 +35,8 @@ type section struct {
 type builder struct {
 	g        *graph
 	n        int
+	workers  int
+	parts    int // that a row may be divided into
 	lib      *library
 	bf16     int   // 1 where activations are bfloat16
 	size     int64 // bytes of a value
@@ -61,7 +65,7 @@ func (b *builder) section() *section { return b.sections[b.now()] }
 // cut begins a new section.
 func (b *builder) cut() {
 	i := len(b.sections)
-	b.sections = append(b.sections, &section{want: b.n, extra: b.extras[i], after: b.afters[i]})
+	b.sections = append(b.sections, &section{want: b.n, parts: 1, extra: b.extras[i], after: b.afters[i]})
 	delete(b.extras, i)
 	delete(b.afters, i)
 }
@@ -149,7 +153,7 @@ func pixels(v *value) int64 { return int64(v.shape.H * v.shape.W) }
 
 // rowBytes is the size of a row of a value.
 func (b *builder) rowBytes(v *value) int64 {
-	if v.plain {
+	if v.plain || v.last {
 		return int64(v.shape.Size()) * b.size
 	}
 	return b.blocks(v) * int64(b.lib.block) * pixels(v) * b.size
@@ -251,7 +255,11 @@ const pieces = 8
 // suits is the number of rows that a convolution takes at a time: as few as keep the activations in
 // the cache, unless reading the weights again for each would cost more.
 func suits(c *convolution, direction, n int, row int64) int {
-	return int(min(max(c.lib.convWeights(c.like[direction])/row, 1), max(int64(n)/pieces, 1)))
+	least := int64(1)
+	if c.base.last != 0 {
+		least = max(enoughPixels/(c.base.outHeight*c.base.outWidth), 1)
+	}
+	return int(min(max(c.lib.convWeights(c.like[direction])/row, least), max(int64(n)/pieces, 1)))
 }
 
 // half is one direction of a program.
@@ -319,7 +327,7 @@ func (s *section) largest() (rows int64) {
 func (g *graph) builder(n int) *builder {
 	bf16 := g.net.precision(g.stage)
 	b := &builder{
-		g: g, n: n, lib: g.net.lib, bf16: bf16, size: 4 >> bf16,
+		g: g, n: n, workers: len(g.net.workers), parts: 1, lib: g.net.lib, bf16: bf16, size: 4 >> bf16,
 		extras: map[int][]func(*execution, *worker){}, afters: map[int][]func(*execution){},
 	}
 	b.cut()

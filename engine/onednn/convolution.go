@@ -17,6 +17,12 @@ const (
 type geometry struct {
 	direction, bf16, rows, in, height, width, out, outHeight, outWidth, kernelHeight, kernelWidth int64
 	stride, pad, plainInput, bias, relu, pointwise                                                int64
+	last, sum, gelu, wholeOut                                                                     int64
+}
+
+// isProduct says whether the convolution is a product of matrices, whose rows are its pixels.
+func (g geometry) isProduct() bool {
+	return g.kernelHeight == 1 && g.kernelWidth == 1 && g.stride == 1 && g.pad == 0
 }
 
 // convolution is one convolution or linear layer of an opened network: its primitives by number of
@@ -26,13 +32,16 @@ type convolution struct {
 	name  string
 	w, b  model.Ref
 	base  geometry
-	fold  *model.BatchNorm // in Eval mode: the batch norm that is part of the weights
-	byRow [3]map[int]uintptr
-	like  [3]uintptr // fixes the layout of the weights
+	fold  model.Layer        // in Eval mode: the batch norm or layer scale that is part of the weights
+	byRow [3]map[int]uintptr // 0 where each row takes a call of its own
+	like  [3]uintptr         // fixes the layout of the weights
 	// bytes that the primitives need to run
 	scratch [3]int64
 	batched bool // it has neither primitives nor packed weights, see batchedOp
 	matmul  bool // it is batched, by the kernels of shim/matmul.h
+
+	parts  map[geometry]uintptr // primitives for parts of a row; 0 where there is none
+	probed map[probeKey]bool    // shared by the network
 
 	packed  [2]lower.Piece // by direction
 	fresh   [2]bool        // packed holds the parameters of that version
@@ -47,7 +56,7 @@ func (c *convolution) taps() int64 { return c.base.kernelHeight * c.base.kernelW
 
 // prepare makes the primitive for a number of rows at the first call.
 func (c *convolution) prepare(direction, rows int) error {
-	if c.byRow[direction][rows] != 0 {
+	if _, known := c.byRow[direction][rows]; known {
 		return nil
 	}
 	if c.like[direction] == 0 && rows != 1 {
@@ -62,6 +71,11 @@ func (c *convolution) prepare(direction, rows int) error {
 		g.bias = 0
 	}
 	p := c.lib.newConv(&g, c.like[direction])
+	if g.last != 0 && rows > 1 && direction != backwardWeights && !c.suitsRows(p, direction, rows) {
+		c.lib.freeConv(p)
+		c.byRow[direction][rows] = 0
+		return nil
+	}
 	if message := c.lib.errorOf(p); message != "" {
 		c.lib.freeConv(p)
 		return fmt.Errorf("layer %s, %d rows of %dx%dx%d: %s", c.name, rows, g.in, g.height, g.width, message)
@@ -85,10 +99,25 @@ func (c *convolution) close() {
 		}
 		c.byRow[d], c.like[d] = nil, 0
 	}
+	for _, p := range c.parts {
+		c.lib.freeConv(p)
+	}
+	c.parts = nil
 	for _, r := range c.packed {
 		_ = c.lib.give(r) // cannot fail
 	}
 	c.packed = [2]lower.Piece{}
+}
+
+// isFresh reports whether refresh has nothing to do.
+func (c *convolution) isFresh(net *network, directions int) bool {
+	for d := range directions {
+		needed := c.like[d] != 0 || d == forward && c.fold != nil
+		if needed && (!c.fresh[d] || c.version[d] != *net.mem.Version) {
+			return false
+		}
+	}
+	return true
 }
 
 // refresh brings the packed weights up to date with the parameters.
@@ -124,10 +153,15 @@ func (c *convolution) refresh(w *worker, net *network, directions int) {
 	}
 }
 
-// refold computes what a batch norm with running statistics makes of a convolution: factor times its
+// refold computes what a batch norm with running statistics or a layer scale makes of a convolution: factor times its
 // weights, and a bias.
 func (c *convolution) refold(w *worker, net *network) {
-	a, b := net.running(c.fold)
+	if c.scaled == nil {
+		c.factor = make([]float32, c.base.out)
+		c.offset = make([]float32, c.base.out)
+		c.scaled = make([]float32, c.weights)
+	}
+	a, b := net.factors(c.fold)
 	for o := range c.factor {
 		c.factor[o], c.offset[o] = float32(a[o]), float32(b[o])
 		if c.b != model.None {

@@ -8,14 +8,16 @@ import (
 
 // convOp is a convolution or a linear layer.
 type convOp struct {
-	c    *convolution
-	x, y *value
+	c     *convolution
+	x, y  *value
+	other *value     // what is added to the output, see fuse
+	parts []convPart // in a divided section
 }
 
 // conv adds a convolution. In Eval mode a batch norm behind it becomes part of its weights, and a
 // ReLU behind that part of its kernel; n is the number of layers that were taken along.
 func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, n int, err error) {
-	var fold *model.BatchNorm
+	var fold model.Layer
 	relu := false
 	if g.mode == engine.Eval {
 		if bn, ok := first(rest).(*model.BatchNorm); ok {
@@ -54,11 +56,15 @@ func (g *graph) geometry(x, y *value) geometry {
 	}
 }
 
-func (g *graph) convolution(name string, w, bias model.Ref, fold *model.BatchNorm, base geometry, x, y *value) error {
-	base.pointwise = int64(count(g.net.lib.suitsPointwise(base)))
-	c, err := g.net.convolution(name, w, bias, fold, base)
-	if err != nil {
-		return err
+func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x, y *value) (err error) {
+	c := g.lastConvolution(name, w, bias, fold, base, x)
+	y.last = c != nil
+	x = g.inLayout(x, y.last)
+	if c == nil {
+		base.pointwise = int64(count(g.net.lib.suitsPointwise(base)))
+		if c, err = g.net.convolution(name, w, bias, fold, base); err != nil {
+			return err
+		}
 	}
 	if x.again == nil {
 		x.keep = true
@@ -73,11 +79,16 @@ func (g *graph) convolution(name string, w, bias model.Ref, fold *model.BatchNor
 }
 
 func (o *convOp) forward(b *builder) {
+	if b.section().parts > 1 {
+		o.forwardInParts(b)
+		return
+	}
 	c := o.c
 	b.convolve(c, forward, o.x, o.y)
-	x, y := b.read(o.x), b.write(o.y)
-	// oneDNN may choose its order of summation by the number of rows, and an image is to have one embedding in any batch.
-	singly := b.g.mode == engine.Eval && c.base.pointwise == 0 && b.lib.kernelOf(c.like[forward]) != "winograd"
+	x, y := b.read(o.x), o.output(b)
+	// oneDNN may choose its order of summation by the number of rows, and an image is to have one embedding in any batch. With channels
+	// last, suitsRows has seen to that.
+	singly := b.g.mode == engine.Eval && c.base.last == 0 && c.base.pointwise == 0 && b.lib.kernelOf(c.like[forward]) != "winograd"
 	b.step(func(r *execution, w *worker, s span) {
 		calls, each := int64(1), s
 		if singly {

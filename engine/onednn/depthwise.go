@@ -44,9 +44,16 @@ func (o *depthwiseOp) convolve(b *builder, to, from *buffer, table []float32) {
 	frame := int64(o.x.shape.H+o.l.Kernel) * int64(o.x.shape.W+o.l.Kernel) * int64(b.lib.block) * 4
 	b.scratch = max(b.scratch, frame)
 	kernel := b.kernel("depthwise")
-	b.step(func(r *execution, w *worker, s span) {
-		w.run(kernel, [10]uintptr{r.at(w, to, s), r.at(w, from, s), floats(table), w.scratch.Address}, o.numbers(b, s.rows(), 0))
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		numbers := o.numbers(b, s.rows(), 0)
+		numbers[1] = p.blocks
+		taps := table[o.at(b.lib.block, int(p.channel), 0):]
+		w.run(kernel, [10]uintptr{r.in(w, to, s, p), r.in(w, from, s, p), floats(taps), w.scratch.Address}, numbers)
 	})
+}
+
+func (o *depthwiseOp) division(b *builder) division {
+	return division{partition: partitionOf(o.y), own: true, worth: o.y.shape.Size()*o.l.Kernel*o.l.Kernel >= b.parts*leastProducts}
 }
 
 func (o *depthwiseOp) forward(b *builder) {

@@ -28,6 +28,13 @@
 // in which it lives. The backward writes gradients over activations that nobody reads any more. The
 // output of a norm that only convolutions read is not in the tape: the backward computes it again.
 //
+// With engine.layout: channels_last, a backbone keeps its activations as [row][pixel][channel] instead, which oneDNN's kernels for AMX
+// need, and oneDNN computes all its convolutions (channelslast.go). Layers without a kernel for that layout get a copy in blocks. In Eval
+// mode, convolutions also do the residual sums and activations that follow them (fuse.go).
+//
+// In Eval mode, a call with fewer rows than threads divides each row into parts (parts.go). Where oneDNN computes a part, or several
+// rows with channels last, a probe first shows that the bits are those of a call for one row (probe.go).
+//
 // The shim (shim/) is a shared object of its own because oneDNN's interface differs between versions 2
 // and 3; it compiles against either, and is tested on both (scripts/onednn-check.sh). Find looks for it, and compiles it where it can.
 package onednn

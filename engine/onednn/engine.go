@@ -2,6 +2,7 @@ package onednn
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
@@ -13,6 +14,18 @@ import (
 type opener struct {
 	lib       *library
 	precision engine.Precision
+	last      bool // see ChannelsLast
+	shared    int  // threads, see Sharing
+	busy      *atomic.Int32
+}
+
+// Sharing returns the engine for replicas that have so many threads together. While one computes alone, a forward pass of few images
+// takes them all.
+func (e *opener) Sharing(threads int) engine.Engine {
+	sharing := *e
+	sharing.shared = threads
+	sharing.busy = new(atomic.Int32)
+	return &sharing
 }
 
 // Name implements engine.Engine.
@@ -22,7 +35,11 @@ func (e *opener) Name() string { return "onednn" }
 func (e *opener) Description() string { return e.describe(e.lib.version, e.lib.isa) }
 
 func (e *opener) describe(version, isa string) string {
-	return fmt.Sprintf("onednn: fast CPU engine on oneDNN %s, %s, %v", version, isa, e.precision)
+	text := fmt.Sprintf("onednn: fast CPU engine on oneDNN %s, %s, %v", version, isa, e.precision)
+	if e.last {
+		text += ", channels last"
+	}
+	return text
 }
 
 // Open implements engine.Engine.
@@ -34,6 +51,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	}
 	net := &network{
 		lib: e.lib, model: m, mem: mem, bf16: e.precision == engine.BF16, memory: lower.NewPool(page, e.lib.take, e.lib.give),
+		last: e.last, busy: e.busy,
 		l2Eps: []float64{model.L2Eps}, short: shorten(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
 	}
 	var wrapper uintptr
@@ -42,6 +60,9 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	}
 	for range threads {
 		net.workers = append(net.workers, &worker{wrapper: wrapper})
+	}
+	for range e.shared - threads {
+		net.spare = append(net.spare, &worker{wrapper: wrapper})
 	}
 	for _, s := range []model.Stage{model.Trunk, model.Head} { // makes every convolution once
 		if _, err := net.newGraph(s, engine.Frozen, false); err != nil {

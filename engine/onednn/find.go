@@ -49,7 +49,7 @@ func Find(p engine.Precision) (engine.Engine, error) {
 	if p == engine.BF16 && lib.bf16 == 0 {
 		return nil, errors.New("onednn: bf16 needs a processor with AVX-512: use f32")
 	}
-	return &opener{lib, p}, nil
+	return &opener{lib: lib, precision: p}, nil
 }
 
 func find() (*library, error) {

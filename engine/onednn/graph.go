@@ -9,15 +9,17 @@ import (
 
 // value is what flows between two ops: rows of one shape.
 type value struct {
-	shape    model.Shape
-	buf      *buffer
-	plain    bool  // C x H x W as the caller has it, for a first convolution of few channels
-	still    bool  // images, and what no trained layer has changed: it has no gradient
-	keep     bool  // read by a backward
-	again    again // what a backward computes it with once more where it is not kept
-	mask     bool  // its op reads it in its own backward
-	readers  int
-	gradient []*buffer // contributions, while the backward is built
+	shape     model.Shape
+	buf       *buffer
+	plain     bool   // C x H x W as the caller has it, for a first convolution of few channels
+	last      bool   // channels last instead of in blocks
+	reordered *value // the same in the other layout, once that is needed
+	still     bool   // images, and what no trained layer has changed: it has no gradient
+	keep      bool   // read by a backward
+	again     again  // what a backward computes it with once more where it is not kept
+	mask      bool   // its op reads it in its own backward
+	readers   int
+	gradient  []*buffer // contributions, while the backward is built
 }
 
 // again computes a value once more, from one that is kept.
@@ -50,6 +52,7 @@ type graph struct {
 	convs   []*convolution
 	before  []func(net *network) // what a forward does with weights first
 	in, out *value
+	image   *value // in, if a first convolution of few channels alone reads it
 }
 
 func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*graph, error) {
@@ -66,6 +69,7 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*
 	g.in.still = stage == model.Trunk
 	load := &importOp{x: g.in, from: in}
 	if c, ok := first(layers).(*model.Conv); ok && g.in.still && c.In <= fewChannels {
+		g.image = g.in
 		if c.Kernel == c.Stride && c.Pad == 0 {
 			layers, load.patch = g.patches(c, layers[1:]), c.Kernel
 		} else {
@@ -77,8 +81,11 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*
 	if err != nil {
 		return nil, err
 	}
-	g.out = out
-	g.add(&exportOp{out}, nil, nil, out)
+	g.out = g.inLayout(out, false)
+	g.add(&exportOp{g.out}, nil, nil, g.out)
+	if mode == engine.Eval {
+		g.fuse()
+	}
 	g.settle()
 	return g, nil
 }
@@ -146,6 +153,9 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
 		_, relu := first(layers[i+1:]).(*model.ReLU)
 		used := 1
+		if !g.acceptsLast(layers[i], x) {
+			x = g.inLayout(x, false)
+		}
 		switch l := layers[i].(type) {
 		case *model.Conv:
 			y, n, err := g.conv(l, layers[i+1:], x)
@@ -237,10 +247,11 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	if err != nil {
 		return nil, err
 	}
+	short = g.inLayout(short, y.last)
 	if n != nil {
 		return g.normalise(n, short, relu), nil
 	}
-	sum := g.value(y.shape)
+	sum := g.like(y)
 	var add op = &joinOp{y, short, sum}
 	if dropped {
 		add = &dropOp{at: l.DropAt, x: y, other: short, y: sum}

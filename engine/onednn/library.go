@@ -32,8 +32,13 @@ type library struct {
 	flushing    uintptr                  // calls a kernel with denormal numbers flushed to zero
 }
 
+// sameKernel reports whether a new primitive works, and by the same implementation as another.
+func (l *library) sameKernel(primitive, other uintptr) bool {
+	return l.errorOf(primitive) == "" && l.kernelOf(primitive) == l.kernelOf(other)
+}
+
 // abi is METRIX_ABI of shim.h.
-const abi = 8
+const abi = 9
 
 // load opens the shim at path and starts oneDNN.
 func load(path string) (*library, error) {

@@ -8,14 +8,14 @@ const (
 // suitsMatmul says whether the kernels of shim/matmul.h compute a layer: if it is a matrix product with channels for several tasks.
 // It does not depend on the number of rows.
 func (l *library) suitsMatmul(g geometry) bool {
-	product := g.kernelHeight == 1 && g.kernelWidth == 1 && g.stride == 1 && g.pad == 0
-	return l.matmul && product && g.bf16 == 0 && g.plainInput == 0 &&
+	return l.matmul && g.isProduct() && g.bf16 == 0 && g.plainInput == 0 &&
 		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out >= 128*256
 }
 
 // matmulDataRanges cuts a forward pass or an input gradient into large tasks, of which all workers get equally many if the rows allow it.
-func matmulDataRanges(rows, area, written, workers int) (rowRanges, channels []span) {
-	channels = channelSpans(written, matmulChannels)
+// A row has at least so many parts, if the channels allow it.
+func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, channels []span) {
+	channels = channelSpans(written, min(matmulChannels, written/parts))
 	ranges := (rows*area + matmulPixels - 1) / matmulPixels
 	for ranges < rows && ranges*len(channels)%workers != 0 {
 		ranges++

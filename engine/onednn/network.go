@@ -2,6 +2,8 @@ package onednn
 
 import (
 	"fmt"
+	"slices"
+	"sync/atomic"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
@@ -16,12 +18,16 @@ type network struct {
 	short   [][]model.Layer // see shorten
 	mem     *host.Memory
 	bf16    bool
+	last    bool // see ChannelsLast
 	workers []*worker
-	memory  *lower.Pool // tapes and slabs
+	spare   []*worker     // for calls with few rows, see Sharing
+	busy    *atomic.Int32 // forward passes in progress, of the networks that share the spare threads
+	memory  *lower.Pool   // tapes and slabs
 	l2Eps   []float64
 
 	programs *lower.Cache[key, *program]
 	convs    map[convKey]*convolution
+	probed   map[probeKey]bool
 	dMaps    []float32
 }
 
@@ -52,24 +58,30 @@ func (net *network) bufferSum(ref model.Ref) []float32 {
 // work is small, always computes in single precision.
 func (net *network) precision(s model.Stage) int { return count(net.bf16 && s == model.Trunk) }
 
-// convolution returns the convolution of a layer, made at the first call.
-func (net *network) convolution(name string, w, bias model.Ref, fold *model.BatchNorm, base geometry) (*convolution, error) {
+// layer returns the convolution of a layer, made without primitives at the first call.
+func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base geometry) *convolution {
 	k := convKey{w, fold != nil, base}
 	if c := net.convs[k]; c != nil {
-		return c, nil
+		return c
+	}
+	if net.probed == nil {
+		net.probed = map[probeKey]bool{}
 	}
 	c := &convolution{
 		lib: net.lib, name: name, w: w, b: bias, fold: fold, base: base,
-		weights: int64(net.model.Params[w].Size),
+		weights: int64(net.model.Params[w].Size), probed: net.probed,
 	}
-	if net.model.BatchedKernels {
+	if net.model.BatchedKernels && base.last == 0 {
 		c.matmul = net.lib.suitsMatmul(base)
 		c.batched = c.matmul || suitsBatched(base)
 	}
-	if fold != nil {
-		c.factor, c.offset = make([]float32, fold.Channels), make([]float32, fold.Channels)
-		c.scaled = make([]float32, c.weights)
-	}
+	net.convs[k] = c
+	return c
+}
+
+// convolution returns the convolution of a layer in the blocked layout, with its primitives for one row.
+func (net *network) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry) (*convolution, error) {
+	c := net.layer(name, w, bias, fold, base)
 	directions := 3
 	if fold != nil || base.relu != 0 {
 		directions = 1 // Eval mode
@@ -82,16 +94,18 @@ func (net *network) convolution(name string, w, bias model.Ref, fold *model.Batc
 			continue // plain images have no gradient
 		}
 		if err := c.prepare(d, 1); err != nil {
-			c.close()
 			return nil, err
 		}
 	}
-	net.convs[k] = c
 	return c, nil
 }
 
 // Forward implements host.Net.
 func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n int) (host.Tape, error) {
+	if net.busy != nil {
+		net.busy.Add(1)
+		defer net.busy.Add(-1)
+	}
 	t, err := net.forward(key{stage, mode, n, net.short != nil && !net.mem.Maps}, x)
 	if err != nil {
 		return nil, fmt.Errorf("onednn: forward of the %v, %d rows: %w", stage, n, err)
@@ -134,8 +148,9 @@ func (net *network) refresh(p *program) error {
 	if p.mode == engine.Eval {
 		directions = 1
 	}
-	return parallel(net.workers, len(p.graph.convs), func(w *worker, i int) {
-		p.graph.convs[i].refresh(w, net, directions)
+	stale := slices.DeleteFunc(slices.Clone(p.graph.convs), func(c *convolution) bool { return c.isFresh(net, directions) })
+	return parallel(p.free(), len(stale), func(w *worker, i int) {
+		stale[i].refresh(w, net, directions)
 	})
 }
 
@@ -182,9 +197,8 @@ func (net *network) Close() error {
 	for _, c := range net.convs {
 		c.close()
 	}
-	for _, w := range net.workers {
-		_, _ = net.lib.give(w.scratch), net.lib.give(w.local) // cannot fail
-		w.scratch, w.local = lower.Piece{}, lower.Piece{}
+	for _, w := range slices.Concat(net.workers, net.spare) {
+		w.release(net.lib)
 	}
 	net.programs, net.convs, net.dMaps = nil, nil, nil
 	return net.memory.Close()

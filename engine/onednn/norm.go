@@ -25,6 +25,7 @@ const (
 // per row and channel.
 type norm struct {
 	bn       *model.BatchNorm
+	scale    *model.Scale
 	groups   int
 	kind     int
 	w, b     model.Ref
@@ -59,7 +60,7 @@ func (g *graph) newNorm(l model.Layer, x *value) *norm {
 	case *model.GroupNorm:
 		n.groups, n.kind, n.w, n.b = l.Groups, ofGroups, l.W, l.B
 	case *model.Scale: // a batch norm whose statistics are 0 and 1
-		n.w, n.b = l.W, model.None
+		n.scale, n.w, n.b = l, l.W, model.None
 	}
 	return n
 }
@@ -76,7 +77,7 @@ func (g *graph) measure(l model.Layer, x *value) *norm {
 // normalise adds the rest of a norm, with what is added to its output, if anything, and a ReLU.
 func (g *graph) normalise(n *norm, other *value, relu bool) *value {
 	n.other, n.relu = other, relu
-	n.y = g.value(n.x.shape)
+	n.y = g.like(n.x)
 	from := []*value{n.x}
 	if other == nil {
 		n.y.again = n
@@ -145,12 +146,12 @@ func (o measureOp) forward(b *builder) {
 	if n.kind == ofRunning {
 		return
 	}
-	x, stats := b.read(n.x), b.kernel("stats")
+	x, stats := b.read(n.x), b.kernelFor("stats", n.x)
 	n.measured = b.now()
 	b.step(func(r *execution, w *worker, s span) {
 		t := &r.p.sums[n.index]
 		from := s.lo * n.channels
-		w.run(stats, [10]uintptr{r.at(w, x, s), floats(t.s1[from:]), floats(t.s2[from:])}, [8]int64{s.rows() * n.blocks, n.area})
+		w.run(stats, [10]uintptr{r.at(w, x, s), floats(t.s1[from:]), floats(t.s2[from:])}, [8]int64{s.rows() * n.blocks, n.area, n.blocks})
 		if n.kind == ofGroups {
 			n.combineGroups(r, s)
 		}
@@ -159,6 +160,9 @@ func (o measureOp) forward(b *builder) {
 		b.after(n.combineBatch)
 	}
 }
+
+// division overrides that of the norm: statistics need whole rows.
+func (o measureOp) division(*builder) division { return division{} }
 
 func (o measureOp) backward(*builder) {}
 
@@ -212,6 +216,8 @@ func (n *norm) combineGroups(r *execution, rows span) {
 	}
 }
 
+func (n *norm) division(b *builder) division { return b.elementwise(n.y) }
+
 func (n *norm) forward(b *builder) {
 	if n.kind == ofBatch && n.measured == b.now() {
 		b.cut()
@@ -226,11 +232,12 @@ func (n *norm) forward(b *builder) {
 
 // apply emits y = relu(a x + b + other).
 func (n *norm) apply(b *builder, y, x, other *buffer) {
-	affine, relu := b.kernel("affine"), int64(count(n.relu))
-	b.step(func(r *execution, w *worker, s span) {
+	affine, relu := b.kernelFor("affine", n.x), int64(count(n.relu))
+	b.stepOver(n.y, func(r *execution, w *worker, s span, p portion) {
 		a, shift := n.coefficients(r, s)
-		w.run(affine, [10]uintptr{r.at(w, y, s), r.at(w, x, s), r.at(w, other, s), a, shift},
-			[8]int64{s.rows(), n.blocks, n.area, n.stride(), relu})
+		skip := uintptr(4 * p.channel)
+		w.run(affine, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, p), r.in(w, other, s, p), a + skip, shift + skip},
+			[8]int64{s.rows(), p.blocks, p.area, n.stride(), relu})
 	})
 }
 
@@ -275,7 +282,7 @@ func (n *norm) backward(b *builder) {
 	dx := n.place(b, g)
 	g.Use(b.now())
 	dx.Use(b.now())
-	x, slope := n.x.buf, b.kernel("slope")
+	x, slope := n.x.buf, b.kernelFor("slope", n.x)
 	b.step(func(r *execution, w *worker, s span) {
 		a, _ := n.coefficients(r, s)
 		p := [10]uintptr{r.at(w, dx, s), r.at(w, g, s), 0, a}
@@ -305,7 +312,7 @@ func (n *norm) reduce(b *builder) *buffer {
 			stop, y = byOutput, n.y.buf
 		}
 	}
-	x, reduce := n.x.buf, b.kernel("reduce")
+	x, reduce := n.x.buf, b.kernelFor("reduce", n.x)
 	b.step(func(r *execution, w *worker, s span) {
 		t, from := &r.p.sums[n.index], s.lo*n.channels
 		a, shift := n.coefficients(r, s)

@@ -16,6 +16,10 @@ func (o *importOp) forward(b *builder) {
 	x, size := b.write(o.x), o.from.Size()
 	name, numbers := "pack", func(rows int64) [8]int64 { return [8]int64{rows, int64(o.x.shape.C), pixels(o.x)} }
 	switch {
+	case o.x.last:
+		name, numbers = "patches_last", func(rows int64) [8]int64 {
+			return [8]int64{rows, int64(o.from.C), int64(o.from.H), int64(o.from.W), int64(max(o.patch, 1))}
+		}
 	case o.x.plain:
 		name, numbers = "plain", func(rows int64) [8]int64 { return [8]int64{rows * int64(size)} }
 	case o.patch > 0:
@@ -64,16 +68,17 @@ func (o *exportOp) backward(b *builder) {
 type reluOp struct{ x, y *value }
 
 func (g *graph) relu(x *value) *value {
-	y := g.value(x.shape)
+	y := g.like(x)
 	y.keep, y.mask = true, true
 	return g.add(&reluOp{x, y}, y, nil, x)
 }
 
+func (o *reluOp) division(b *builder) division { return b.elementwise(o.y) }
+
 func (o *reluOp) forward(b *builder) {
-	values, relu := b.rowBytes(o.x)/b.size, b.kernel("relu")
-	x, y := b.read(o.x), b.write(o.y)
-	b.step(func(r *execution, w *worker, s span) {
-		w.run(relu, [10]uintptr{r.at(w, y, s), r.at(w, x, s)}, [8]int64{values * s.rows()})
+	x, y, relu := b.read(o.x), b.write(o.y), b.kernel("relu")
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		w.run(relu, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, p)}, [8]int64{p.values * s.rows()})
 	})
 }
 
@@ -87,11 +92,12 @@ func (o *reluOp) backward(b *builder) {
 // joinOp adds two values.
 type joinOp struct{ a, b, y *value }
 
+func (o *joinOp) division(b *builder) division { return b.elementwise(o.y) }
+
 func (o *joinOp) forward(b *builder) {
-	values, join := b.rowBytes(o.y)/b.size, b.kernel("join")
-	left, right, y := b.read(o.a), b.read(o.b), b.write(o.y)
-	b.step(func(r *execution, w *worker, s span) {
-		w.run(join, [10]uintptr{r.at(w, y, s), r.at(w, left, s), r.at(w, right, s)}, [8]int64{values * s.rows()})
+	left, right, y, join := b.read(o.a), b.read(o.b), b.write(o.y), b.kernel("join")
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, left, s, p), r.in(w, right, s, p)}, [8]int64{p.values * s.rows()})
 	})
 }
 
@@ -155,16 +161,17 @@ func (o *dropOp) backward(b *builder) {
 // notingOp is a pooling or a normalisation of rows: its backward needs what the forward has noted, the places of
 // maxima or the lengths of rows, or its input once more.
 type notingOp struct {
-	x, y    *value
-	reads   bool  // the backward reads x
-	scratch int64 // bytes that a worker needs
-	table   []float32
-	notes   *buffer
-	redoes  bool                                  // the backward can compute y on its way, with the same bits
-	redone  *buffer                               // where the backward writes y once more
-	bytes   func(b *builder) int64                // of the notes of a row
-	kernel  string                                // of the forward; that of the backward has the suffix _back
-	numbers func(b *builder, rows int64) [8]int64 // that both kernels take
+	x, y      *value
+	reads     bool  // the backward reads x
+	anyLayout bool  // one kernel serves both
+	scratch   int64 // bytes that a worker needs
+	table     []float32
+	notes     *buffer
+	redoes    bool                                  // the backward can compute y on its way, with the same bits
+	redone    *buffer                               // where the backward writes y once more
+	bytes     func(b *builder) int64                // of the notes of a row
+	kernel    string                                // of the forward; that of the backward has the suffix _back
+	numbers   func(b *builder, rows int64) [8]int64 // that both kernels take
 }
 
 func (g *graph) maxPool(l *model.MaxPool, x *value) *value {
@@ -215,6 +222,14 @@ func (o *notingOp) forward(b *builder) {
 	})
 }
 
+// kernelOf is the address of a kernel of an op, which has the op's name and a suffix.
+func (b *builder) kernelOf(o *notingOp, suffix string) uintptr {
+	if o.anyLayout {
+		return b.kernel(o.kernel + suffix)
+	}
+	return b.kernelFor(o.kernel+suffix, o.x)
+}
+
 // again leaves the work to the backward if that can do it and comes next.
 func (o *notingOp) again(b *builder, y *buffer) {
 	if o.redoes && o.y.readers == 1 {
@@ -233,7 +248,7 @@ func (o *notingOp) recompute(b *builder, y *buffer) {
 
 func (o *notingOp) backward(b *builder) {
 	dy, dx := b.takeOne(o.y), b.temporary(b.rowBytes(o.x))
-	kernel := b.kernel(o.kernel + "_back")
+	kernel := b.kernelOf(o, "_back")
 	var y, x *buffer
 	if o.y.mask {
 		y = o.y.buf

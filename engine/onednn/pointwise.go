@@ -8,8 +8,7 @@ const mostOutputs, fewestOutputs = 192, 32
 
 // suitsPointwise says whether the kernels of shim/pointwise.h compute a convolution. It does not depend on the number of rows.
 func (l *library) suitsPointwise(g geometry) bool {
-	return l.pointwise && g.bf16 == 0 && g.plainInput == 0 && g.in%16 == 0 && g.out%16 == 0 &&
-		g.kernelHeight == 1 && g.kernelWidth == 1 && g.stride == 1 && g.pad == 0
+	return l.pointwise && g.bf16 == 0 && g.plainInput == 0 && g.in%16 == 0 && g.out%16 == 0 && g.isProduct()
 }
 
 // byOutputs says whether the workers share the gradient by the weights by its output channels instead of by pieces of rows.

@@ -21,6 +21,7 @@ type program struct {
 	key
 	net       *network
 	graph     *graph
+	workers   []*worker // those of the network, and for few rows its spare ones
 	forward   *half
 	backward  *half // made when first asked for
 	tapeBytes int64
@@ -32,9 +33,15 @@ func (net *network) newProgram(k key) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &program{key: k, net: net, graph: g}
+	p := &program{key: k, net: net, graph: g, workers: net.workers}
 	b := g.builder(k.n)
+	if all := slices.Concat(net.workers, net.spare); k.mode == engine.Eval && k.n < len(all) {
+		p.workers = all
+		b.workers = len(all)
+		b.parts = (len(all) + k.n - 1) / k.n
+	}
 	for _, o := range g.ops {
+		b.admit(o.op)
 		o.forward(b)
 	}
 	if p.forward, err = b.finish(); err != nil {
@@ -46,6 +53,14 @@ func (net *network) newProgram(k key) (*program, error) {
 		p.sums = append(p.sums, sums{make([]float32, size), make([]float32, size), make([]float32, size), make([]float32, size)})
 	}
 	return p, nil
+}
+
+// free returns the workers that the program can use now. The spare ones are the threads of other replicas.
+func (p *program) free() []*worker {
+	if p.net.busy != nil && p.net.busy.Load() > 1 {
+		return p.net.workers
+	}
+	return p.workers
 }
 
 // back returns the backward half.
@@ -98,7 +113,7 @@ func (r *execution) at(w *worker, b *buffer, s span) uintptr {
 // run goes through the sections.
 func (r *execution) run(h *half) error {
 	net := r.net
-	for _, w := range net.workers {
+	for _, w := range r.p.workers {
 		if err := w.equip(net.lib, h.scratch, h.local); err != nil {
 			return err
 		}
@@ -118,13 +133,15 @@ func (r *execution) run(h *half) error {
 }
 
 func (r *execution) section(s *section) error {
-	err := parallel(r.net.workers, len(s.extra)+len(s.spans), func(w *worker, i int) {
+	err := parallel(r.p.free(), len(s.extra)+len(s.spans)*s.parts, func(w *worker, i int) {
 		if i < len(s.extra) {
 			s.extra[i](r, w)
 			return
 		}
+		i -= len(s.extra)
+		w.part = i % s.parts
 		for _, do := range s.steps {
-			if do(r, w, s.spans[i-len(s.extra)]); w.err != nil {
+			if do(r, w, s.spans[i/s.parts]); w.err != nil {
 				return
 			}
 		}

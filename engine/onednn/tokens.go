@@ -3,22 +3,62 @@ package onednn
 import (
 	"math"
 
+	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/model"
 )
 
 func none(*builder) int64 { return 0 }
 
+// geluOp is a notingOp whose forward can be divided or fused.
+type geluOp struct {
+	*notingOp
+	exact bool // it is no approximation
+}
+
+func (o *geluOp) division(b *builder) division { return b.elementwise(o.y) }
+
+func (o *geluOp) forward(b *builder) {
+	x, y, kernel, numbers := b.read(o.x), b.write(o.y), b.kernel(o.kernel), o.numbers(b, 1)
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		w.run(kernel, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, p)}, [8]int64{p.values * s.rows(), numbers[1], numbers[2]})
+	})
+}
+
 // gelu is computed again in the backward instead of being kept.
 func (g *graph) gelu(l *model.GELU, x *value) *value {
 	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
 	o := &notingOp{
-		x: x, y: g.value(x.shape), reads: true, bytes: none,
+		x: x, y: g.like(x), reads: true, anyLayout: true,
 		redoes:  l.Slope == 0, // beside its derivative, the approximation is rounded otherwise
 		kernel:  "gelu",
 		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
 	}
 	x.keep, o.y.again = true, o
-	return g.noting(o)
+	return g.add(&geluOp{o, l.Slope == 0}, o.y, nil, x)
+}
+
+// attentionOp is a notingOp whose forward can be divided.
+type attentionOp struct {
+	*notingOp
+	heads int64
+}
+
+func (o *attentionOp) division(b *builder) division {
+	width := int64(o.y.shape.C)
+	if width/o.heads%int64(b.lib.block) != 0 {
+		return division{}
+	}
+	return division{partition: partition{byHeads, o.heads}, worth: 2*width*pixels(o.y)*pixels(o.y) >= int64(b.parts)*leastProducts}
+}
+
+func (o *attentionOp) forward(b *builder) {
+	x, y, kernel, parts := b.read(o.x), b.write(o.y), b.kernelOf(o.notingOp, ""), b.section().parts
+	b.scratch = max(b.scratch, o.scratch)
+	b.step(func(r *execution, w *worker, s span) {
+		numbers := o.numbers(b, s.rows())
+		numbers[5], numbers[6] = partition{byHeads, o.heads}.bounds(w.part, parts)
+		w.run(kernel, [10]uintptr{0: r.at(w, y, s), 1: r.at(w, x, s), 6: w.scratch.Address}, numbers)
+	})
 }
 
 // attention keeps its input and its output, but not the weights between tokens. If the next layer takes the class token alone,
@@ -30,13 +70,14 @@ func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value
 	}
 	numbers := func(rows int64) [8]int64 { return [8]int64{rows, int64(out.C), pixels(x), int64(l.Heads), queries} }
 	o := &notingOp{
-		x: x, y: g.value(out), reads: true, bytes: none,
+		x: x, y: g.value(out), reads: true,
 		kernel:  "attention",
 		numbers: func(_ *builder, rows int64) [8]int64 { return numbers(rows) },
 	}
 	o.scratch = g.net.lib.scratchOf("attention", numbers(1))
+	o.y.last = x.last
 	x.keep = true
-	return g.noting(o)
+	return g.add(&attentionOp{o, int64(l.Heads)}, o.y, nil, x)
 }
 
 // rotary turns queries and keys, by a table of cosines and sines.
@@ -109,7 +150,13 @@ func (o *tokensOp) numbers(b *builder, rows int64) [8]int64 {
 func (o *tokensOp) forward(b *builder) {
 	block := b.lib.block
 	o.table = make([]float32, b.blocks(o.y)*int64(block)*pixels(o.y))
+	filled, version := false, uint64(0)
 	b.after(func(r *execution) {
+		if filled && version == *r.net.mem.Version {
+			return
+		}
+		filled = b.g.mode == engine.Eval // a backward pass writes over the table
+		version = *r.net.mem.Version
 		clear(o.table)
 		o.each(block, r.net.param, func(learned, table *float32) { *table += *learned })
 	})
@@ -153,7 +200,7 @@ type layerNormOp struct {
 }
 
 func (g *graph) layerNorm(l *model.LayerNorm, x *value) *value {
-	o := &layerNormOp{l: l, x: x, y: g.value(x.shape), eps: []float32{float32(l.Eps)}}
+	o := &layerNormOp{l: l, x: x, y: g.like(x), eps: []float32{float32(l.Eps)}}
 	o.y.again = o
 	x.keep = true
 	return g.add(o, o.y, []model.Ref{l.W, l.B}, x)
@@ -161,6 +208,13 @@ func (g *graph) layerNorm(l *model.LayerNorm, x *value) *value {
 
 func (o *layerNormOp) numbers(s span) [8]int64 {
 	return [8]int64{s.rows(), int64(o.x.shape.C), pixels(o.x)}
+}
+
+func (o *layerNormOp) division(b *builder) division {
+	if !o.y.last {
+		return division{}
+	}
+	return b.elementwise(o.y)
 }
 
 func (o *layerNormOp) forward(b *builder) {
@@ -171,17 +225,18 @@ func (o *layerNormOp) forward(b *builder) {
 }
 
 func (o *layerNormOp) again(b *builder, y *buffer) {
-	normalise := b.kernel("layernorm")
-	b.step(func(r *execution, w *worker, s span) {
+	normalise := b.kernelFor("layernorm", o.x)
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		notes := r.at(w, o.notes, s) + uintptr(2*4*p.pixel)
 		w.run(normalise, [10]uintptr{
-			r.at(w, y, s), r.at(w, o.x.buf, s), floats(r.net.param(o.l.W)), floats(r.net.param(o.l.B)), r.at(w, o.notes, s), floats(o.eps),
-		}, o.numbers(s))
+			r.in(w, y, s, p), r.in(w, o.x.buf, s, p), floats(r.net.param(o.l.W)), floats(r.net.param(o.l.B)), notes, floats(o.eps),
+		}, [8]int64{s.rows(), int64(o.x.shape.C), p.area})
 	})
 }
 
 // backward adds what has come to x on another way, around a residual, in the same pass.
 func (o *layerNormOp) backward(b *builder) {
-	g, back := b.takeOne(o.y), b.kernel("layernorm_back")
+	g, back := b.takeOne(o.y), b.kernelFor("layernorm_back", o.x)
 	var other *buffer
 	if len(o.x.gradient) == 1 {
 		other = b.takeOne(o.x)

@@ -12,6 +12,9 @@ var sameBits = [...]string{"3.2.0", "2.6.0", "2.6.3"}
 // EarlierDescriptions is for engine.Descriptions. It has the other versions of oneDNN with the same bits, and the number by which earlier
 // releases knew an instruction set of oneDNN 3.
 func (e *opener) EarlierDescriptions() (all []string) {
+	if e.last { // whose kernels differ from version to version
+		return nil
+	}
 	if e.lib.isa == "avx512_core_amx" && e.lib.major() >= 3 {
 		all = append(all, e.describe(e.lib.version, "instructions 0xfef"))
 	}
@@ -26,5 +29,7 @@ func (e *opener) EarlierDescriptions() (all []string) {
 	return all
 }
 
-// major is the first number of oneDNN's version.
+// LibraryMajor is the first number of oneDNN's version.
+func (e *opener) LibraryMajor() int { return e.lib.major() }
+
 func (l *library) major() int { return int(l.version[0] - '0') }

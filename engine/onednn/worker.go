@@ -18,6 +18,7 @@ type worker struct {
 	scratch lower.Piece
 	local   lower.Piece
 	err     error
+	part    int     // of a row, in a divided section
 	wrapper uintptr // if set, the shim's function through which kernels are called
 }
 
@@ -66,7 +67,18 @@ func parallel(workers []*worker, n int, do func(w *worker, i int)) (first error)
 
 // convolve runs a convolution over a span; where it is a backward pass, src or weights are written.
 func (w *worker) convolve(c *convolution, direction int, s span, src, weights, bias, dst uintptr) {
-	w.p = [10]uintptr{c.byRow[direction][s.hi-s.lo], src, weights, bias, dst, w.scratch.Address}
+	if primitive := c.byRow[direction][s.hi-s.lo]; primitive != 0 {
+		w.runPrimitive(c, primitive, src, weights, bias, dst)
+		return
+	}
+	srcRow, dstRow := c.rowBytes()
+	for i := range s.rows() {
+		w.runPrimitive(c, c.like[direction], src+uintptr(i*srcRow), weights, bias, dst+uintptr(i*dstRow))
+	}
+}
+
+func (w *worker) runPrimitive(c *convolution, primitive, src, weights, bias, dst uintptr) {
+	w.p = [10]uintptr{primitive, src, weights, bias, dst, w.scratch.Address}
 	if status := w.call(c.lib.run); status != 0 {
 		w.fail(c.name, status)
 	}
@@ -74,6 +86,12 @@ func (w *worker) convolve(c *convolution, direction int, s span, src, weights, b
 
 func (w *worker) fail(layer string, status uintptr) {
 	w.err = fmt.Errorf("layer %s: oneDNN fails with status %d", layer, status)
+}
+
+// release frees what equip has given.
+func (w *worker) release(lib *library) {
+	_, _ = lib.give(w.scratch), lib.give(w.local) // cannot fail
+	w.scratch, w.local = lower.Piece{}, lower.Piece{}
 }
 
 // equip gives the worker memory of its own.

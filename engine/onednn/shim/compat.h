@@ -20,9 +20,11 @@ static void layout_free(layout l) {
     if (l) dnnl_memory_desc_destroy((dnnl_memory_desc_t)l);
 }
 
-static dnnl_status_t append_relu(dnnl_post_ops_t ops) {
-    return dnnl_post_ops_append_eltwise(ops, dnnl_eltwise_relu, 0, 0);
+static dnnl_status_t append_activation(dnnl_post_ops_t ops, dnnl_alg_kind_t kind) {
+    return dnnl_post_ops_append_eltwise(ops, kind, 0, 0);
 }
+
+static dnnl_status_t append_sum(dnnl_post_ops_t ops) { return dnnl_post_ops_append_sum(ops, 1, 0, dnnl_data_type_undef); }
 
 #else
 
@@ -37,9 +39,11 @@ static layout layout_new(int ndims, const dnnl_dims_t dims, dnnl_data_type_t typ
 
 static void layout_free(layout l) { free((void *)l); }
 
-static dnnl_status_t append_relu(dnnl_post_ops_t ops) {
-    return dnnl_post_ops_append_eltwise(ops, 1, dnnl_eltwise_relu, 0, 0);
+static dnnl_status_t append_activation(dnnl_post_ops_t ops, dnnl_alg_kind_t kind) {
+    return dnnl_post_ops_append_eltwise(ops, 1, kind, 0, 0);
 }
+
+static dnnl_status_t append_sum(dnnl_post_ops_t ops) { return dnnl_post_ops_append_sum(ops, 1); }
 
 #endif
 

@@ -135,6 +135,7 @@ static void direct_pack(void *const *p, const int64_t *n) {
 #include "gem_typed.h"
 #include "depthwise_typed.h"
 #include "tokens_typed.h"
+#include "last_typed.h"
 #undef T
 #undef TYPE
 
@@ -152,6 +153,7 @@ static void direct_pack(void *const *p, const int64_t *n) {
 #include "gem_typed.h"
 #include "depthwise_typed.h"
 #include "tokens_typed.h"
+#include "last_typed.h"
 #undef T
 #undef TYPE
 
@@ -235,12 +237,14 @@ static const entry entries[] = {
     BOTH(gelu_back), BOTH(patches), BOTH(tokens), BOTH(tokens_back), BOTH(tokens_sum), BOTH(pool_tokens), BOTH(pool_tokens_back),
     BOTH(attention), BOTH(attention_back), ANY(attention_scratch), BOTH(gem), BOTH(gem_back), BOTH(rotary),
     BOTH(rotary_back), BOTH(attention_pool), BOTH(attention_pool_back), BOTH(depthwise), BOTH(depthwise_weights),
+    BOTH(reorder), BOTH(patches_last), BOTH(stats_last), BOTH(affine_last), BOTH(reduce_last), BOTH(slope_last), BOTH(layernorm_last),
+    BOTH(layernorm_back_last), BOTH(attention_last), BOTH(attention_back_last),
     ANY(batched), ANY(batched_transform), ANY(batched_weights), ANY(batched_bias), ANY(batched_scratch),
 #ifdef MATMUL
     ANY(matmul), ANY(matmul_weights), ANY(matmul_scratch),
 #endif
 #ifdef POINTWISE
-    ANY(pointwise), ANY(pointwise_pack), ANY(pointwise_weights), ANY(pointwise_scratch),
+    ANY(pointwise), ANY(pointwise_part), ANY(pointwise_pack), ANY(pointwise_weights), ANY(pointwise_scratch),
 #endif
     {0, 0, 0},
 };

@@ -93,11 +93,9 @@ static __attribute__((noinline)) void through(panel q, const float *x, const int
         }
 }
 
-/* pointwise: y p[3] from x p[0], the weights p[1] as pointwise_pack makes them and the bias p[2], if given; or x from y for
- * BACKWARD_DATA. p[4] is scratch. n is a geometry. */
-static void pointwise(void *const *p, const int64_t *n) {
+/* pointwise_range is pointwise for the channels [lo, hi) of what it writes. */
+static void pointwise_range(void *const *p, const geometry *g, int64_t lo, int64_t hi) {
     static const float zeros[2 * BLOCK];
-    const geometry *g = (const geometry *)n;
     const int back = g->direction == BACKWARD_DATA;
     const int64_t reads = back ? g->out : g->in, writes = back ? g->in : g->out, area = g->height * g->width;
     const int64_t all = g->rows * area, parts = (all + HEIGHT - 1) / HEIGHT;
@@ -112,7 +110,7 @@ static void pointwise(void *const *p, const int64_t *n) {
             const int64_t row = (first + t) / area, pixel = (first + t) % area;
             from[t] = row * reads * area + pixel * BLOCK, to[t] = row * writes * area + pixel * BLOCK;
         }
-        panel q = {.w = p[1], .chain = back ? BACK_CHAIN : CHAIN, .apart = area * BLOCK, .stride = (BLOCK * LINE + groups - 1) / groups};
+        panel q = {.chain = back ? BACK_CHAIN : CHAIN, .apart = area * BLOCK, .stride = (BLOCK * LINE + groups - 1) / groups};
         for (int64_t r = 0; r < reads; r += DEPTH) {
             q.depth = least(DEPTH, reads - r), q.relu = g->relu && r + DEPTH >= reads;
             for (int64_t k = 0; k < q.depth; k += BLOCK)
@@ -120,13 +118,27 @@ static void pointwise(void *const *p, const int64_t *n) {
                     float *near = (float *)p[4] + bounds[i] * q.depth + k * (bounds[i + 1] - bounds[i]);
                     for (int t = bounds[i]; t < bounds[i + 1]; t++, near += BLOCK) store_f32(near, load_f32(x + from[t] + (r + k) * area));
                 }
-            for (int64_t w = 0; w < writes; w += 2 * BLOCK, q.w = q.ahead) {
+            q.w = (const float *)p[1] + r * writes + lo * q.depth;
+            for (int64_t w = lo; w < hi; w += 2 * BLOCK, q.w = q.ahead) {
                 q.ahead = q.w + q.depth * 2 * BLOCK;
                 q.y = (float *)p[3] + w * area, q.start = r ? NULL : bias ? bias + w : zeros;
                 through(q, p[4], to, bounds, groups);
             }
         }
     }
+}
+
+/* pointwise: y p[3] from x p[0], the weights p[1] as pointwise_pack makes them and the bias p[2], if given; or x from y for
+ * BACKWARD_DATA. p[4] is scratch. n is a geometry. */
+static void pointwise(void *const *p, const int64_t *n) {
+    const geometry *g = (const geometry *)n;
+    pointwise_range(p, g, 0, g->direction == BACKWARD_DATA ? g->in : g->out);
+}
+
+/* pointwise_part: the channels [n[4], n[5]) of one row of y. p as above. n = input channels, output channels, pixels, ReLU, ... */
+static void pointwise_part(void *const *p, const int64_t *n) {
+    const geometry g = {.direction = FORWARD, .rows = 1, .in = n[0], .out = n[1], .height = n[2], .width = 1, .relu = n[3]};
+    pointwise_range(p, &g, n[4], n[5]);
 }
 
 /*

@@ -93,13 +93,16 @@ void *mx_alloc(int64_t bytes) {
 
 void mx_free(void *p, int64_t bytes) { munmap(p, bytes); }
 
-static dnnl_status_t attributes(dnnl_primitive_attr_t *attr, int relu) {
+/* attributes has what follows the convolution g, if one is given. */
+static dnnl_status_t attributes(dnnl_primitive_attr_t *attr, const geometry *g) {
     dnnl_post_ops_t ops = NULL;
     dnnl_status_t status = dnnl_primitive_attr_create(attr);
     if (status == dnnl_success) status = dnnl_primitive_attr_set_scratchpad_mode(*attr, dnnl_scratchpad_mode_user);
-    if (status != dnnl_success || !relu) return status;
+    if (status != dnnl_success || !g || !(g->sum || g->relu || g->gelu)) return status;
     status = dnnl_post_ops_create(&ops);
-    if (status == dnnl_success) status = append_relu(ops);
+    if (status == dnnl_success && g->sum) status = append_sum(ops);
+    if (status == dnnl_success && g->relu) status = append_activation(ops, dnnl_eltwise_relu);
+    if (status == dnnl_success && g->gelu) status = append_activation(ops, dnnl_eltwise_gelu_erf);
     if (status == dnnl_success) status = dnnl_primitive_attr_set_post_ops(*attr, ops);
     if (ops) dnnl_post_ops_destroy(ops);
     return status;
@@ -115,8 +118,22 @@ static layout queried(const_dnnl_primitive_desc_t pd, dnnl_query_t what) {
     return (layout)dnnl_primitive_desc_query_md(pd, what, 0);
 }
 
+/* as_one_image makes one image of all rows of a product of matrices with channels last, so that oneDNN's products span them. A column of
+ * tokens becomes a line, because oneDNN's weight gradients go line by line. */
+static geometry as_one_image(geometry g) {
+    if (!g.last || g.kernel_height * g.kernel_width != 1 || g.stride != 1 || g.pad != 0) return g;
+    if (g.width == 1) {
+        g.width = g.out_width = g.height;
+        g.height = 1;
+    }
+    g.height = g.out_height = g.rows * g.height;
+    g.rows = 1;
+    return g;
+}
+
 /* describe makes the descriptor; weights may be NULL for the library's choice. */
-static dnnl_status_t describe(convolution *c, const geometry *g, layout weights) {
+static dnnl_status_t describe(convolution *c, const geometry *asked, layout weights) {
+    const geometry shape = as_one_image(*asked), *g = &shape;
     const dnnl_dims_t src = {g->rows, g->in, g->height, g->width}, dst = {g->rows, g->out, g->out_height, g->out_width};
     const dnnl_dims_t w = {g->out, g->in, g->kernel_height, g->kernel_width}, b = {g->out};
     const dnnl_dims_t stride = {g->stride, g->stride}, pad = {g->pad, g->pad};
@@ -125,11 +142,11 @@ static dnnl_status_t describe(convolution *c, const geometry *g, layout weights)
             (g->out_width - 1) * g->stride + g->kernel_width - g->width - g->pad};
     const dnnl_data_type_t type = g->bf16 ? dnnl_bf16 : dnnl_f32;
     const dnnl_data_type_t weights_type = g->direction == BACKWARD_WEIGHTS ? dnnl_f32 : type;
-    const dnnl_format_tag_t blocked = best()->block == 16 ? dnnl_nChw16c : dnnl_nChw8c;
+    const dnnl_format_tag_t order = g->last ? dnnl_nhwc : best()->block == 16 ? dnnl_nChw16c : dnnl_nChw8c;
     dnnl_primitive_attr_t attr = NULL;
-    dnnl_status_t status = attributes(&attr, g->relu);
-    c->src = layout_new(4, src, type, g->plain_input ? dnnl_nchw : blocked);
-    c->dst = layout_new(4, dst, type, blocked);
+    dnnl_status_t status = attributes(&attr, g);
+    c->src = layout_new(4, src, type, g->plain_input && !g->last ? dnnl_nchw : order);
+    c->dst = layout_new(4, dst, type, order);
     c->plain = layout_new(4, w, dnnl_f32, dnnl_oihw);
     if (g->bias) c->bias = layout_new(1, b, dnnl_f32, dnnl_x);
     layout any = weights ? NULL : layout_new(4, w, weights_type, dnnl_format_tag_any);
@@ -141,6 +158,27 @@ static dnnl_status_t describe(convolution *c, const geometry *g, layout weights)
     return status;
 }
 
+/* way names oneDNN's implementation of a convolution. */
+static const char *way(const convolution *c) {
+    const char *name = "";
+    dnnl_primitive_desc_query(c->pd, dnnl_query_impl_info_str, 0, &name);
+    return name;
+}
+
+/* is_slow says whether oneDNN would compute a convolution with channels last by its reference, or by unrolling the image. */
+static int is_slow(const convolution *c) { return strstr(way(c), "ref") || strstr(way(c), "gemm:"); }
+
+/* forget frees what describe has made. */
+static void forget(convolution *c) {
+    if (c->pd) dnnl_primitive_desc_destroy(c->pd);
+    layout_free(c->src);
+    layout_free(c->dst);
+    layout_free(c->bias);
+    layout_free(c->plain);
+    c->pd = NULL;
+    c->src = c->dst = c->bias = c->plain = NULL;
+}
+
 /* describe_weights asks for weight gradients in the layout that unpack knows; c->blocked says
  * whether that worked. */
 static dnnl_status_t describe_weights(convolution *c, const geometry *g) {
@@ -149,9 +187,11 @@ static dnnl_status_t describe_weights(convolution *c, const geometry *g) {
     layout known = layout_new(4, w, dnnl_f32,
             g->plain_input ? (wide ? dnnl_Ohwi16o : dnnl_Ohwi8o) : (wide ? dnnl_OIhw16i16o : dnnl_OIhw8i8o));
     dnnl_status_t status = describe(c, g, known);
-    c->blocked = status == dnnl_success;
+    c->blocked = status == dnnl_success && !(g->last && is_slow(c));
     layout_free(known);
-    return c->blocked ? status : describe(c, g, NULL);
+    if (c->blocked) return status;
+    forget(c);
+    return describe(c, g, NULL);
 }
 
 /* suits_winograd says whether a convolution is faster by Winograd's way: not if most of a tile would lie
@@ -160,8 +200,8 @@ static dnnl_status_t describe_weights(convolution *c, const geometry *g) {
  * bfloat16, where the direct way is twice as fast, less is saved. It must not depend on the number of
  * rows. */
 static int suits_winograd(const geometry *g) {
-    const int64_t tiles = (g->out_height + 3) / 4 * ((g->out_width + 3) / 4), size = g->in * g->out;
-    if (best() == &kernels_plain || g->plain_input || g->stride != 1 || g->pad > 2) return 0;
+    const int64_t tiles = (g->out_height + 3) / 4 * ((g->out_width + 3) / 4), size = g->in * larger(g->out, g->whole_out);
+    if (best() == &kernels_plain || g->last || g->plain_input || g->stride != 1 || g->pad > 2) return 0;
     if (g->kernel_height != 3 || g->kernel_width != 3) return 0;
     if (g->out_height != g->height + 2 * g->pad - 2 || g->out_width != g->width + 2 * g->pad - 2) return 0;
     if (g->out_height * g->out_width < 8 * tiles) return 0;
@@ -178,13 +218,6 @@ static void by_winograd(convolution *c, const geometry *g) {
     c->weights_bytes = in * out * (weights ? 9 : 36) * 4;
     c->scratch_bytes = best()->winograd_scratch(n, weights);
     c->blocked = weights;
-}
-
-/* way names oneDNN's implementation of a convolution. */
-static const char *way(const convolution *c) {
-    const char *name = "";
-    dnnl_primitive_desc_query(c->pd, dnnl_query_impl_info_str, 0, &name);
-    return name;
 }
 
 /* by_ourselves sets c up as a direct convolution. */
@@ -213,6 +246,11 @@ static void by_pointwise(convolution *c, const geometry *g) {
     ((kernel *)mx_kernel("pointwise_scratch", 0))((void *[]){&c->scratch_bytes}, (const int64_t[]){0, 0});
 }
 
+static convolution *refused(convolution *c, const char *why) {
+    snprintf(c->error, sizeof c->error, "%s", why);
+    return c;
+}
+
 /* mx_conv makes a convolution. If like is given, weights have its layout. The result has an error
  * (see mx_conv_error) if it is of no use. */
 void *mx_conv(const geometry *g, const convolution *like) {
@@ -222,6 +260,8 @@ void *mx_conv(const geometry *g, const convolution *like) {
     dnnl_primitive_attr_t attr = NULL;
     if (!c) return NULL;
     c->direction = g->direction;
+    const geometry shape = as_one_image(*g);
+    if (g->last && miscomputed(&shape)) return refused(c, "oneDNN computes it wrongly");
     if (suits_winograd(g)) {
         by_winograd(c, g);
         return c;
@@ -237,6 +277,8 @@ void *mx_conv(const geometry *g, const convolution *like) {
     dnnl_status_t status = g->direction == BACKWARD_WEIGHTS && !like ? describe_weights(c, g)
                                                                      : describe(c, g, like ? like->weights : NULL);
     if (like) c->blocked = like->blocked;
+    else if (g->last && status == dnnl_success && is_slow(c))
+        return refused(c, "oneDNN has no fast kernel for it with channels last");
     else if (status == dnnl_success && strstr(way(c), "ref")) {
         by_ourselves(c, g);
         return c;
@@ -246,7 +288,7 @@ void *mx_conv(const geometry *g, const convolution *like) {
         c->weights = queried(c->pd, g->direction == BACKWARD_WEIGHTS ? dnnl_query_diff_weights_md : dnnl_query_weights_md);
         c->weights_bytes = dnnl_memory_desc_get_size(c->weights);
         c->scratch_bytes = scratch_of(c->pd);
-        status = attributes(&attr, 0);
+        status = attributes(&attr, NULL);
     }
     if (status == dnnl_success)
         status = g->direction == BACKWARD_WEIGHTS
@@ -272,11 +314,7 @@ void mx_conv_free(convolution *c) {
     if (!c) return;
     if (c->primitive) dnnl_primitive_destroy(c->primitive);
     if (c->pack) dnnl_primitive_destroy(c->pack);
-    if (c->pd) dnnl_primitive_desc_destroy(c->pd);
-    layout_free(c->src);
-    layout_free(c->dst);
-    layout_free(c->bias);
-    layout_free(c->plain);
+    forget(c);
     free(c);
 }
 

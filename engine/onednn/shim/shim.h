@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 /* The number of this interface: raise it, here and in library.go, when a function changes its meaning. */
-#define METRIX_ABI 8
+#define METRIX_ABI 9
 
 enum direction { FORWARD, BACKWARD_DATA, BACKWARD_WEIGHTS };
 
@@ -18,6 +18,9 @@ enum direction { FORWARD, BACKWARD_DATA, BACKWARD_WEIGHTS };
 typedef struct {
     int64_t direction, bf16, rows, in, height, width, out, out_height, out_width, kernel_height, kernel_width,
             stride, pad, plain_input, bias, relu, pointwise;
+    int64_t last;      /* activations are [rows][pixels][channels], and oneDNN computes it */
+    int64_t sum, gelu; /* with last: the output is added to what is there; a GELU follows */
+    int64_t whole_out; /* if this is a range of a layer's output channels, the number of all */
 } geometry;
 
 typedef void kernel(void *const *p, const int64_t *n);

@@ -276,7 +276,8 @@ static void NAME(rotary)(void *const *p, const int64_t *n) { NAME(turn_heads)(p,
 
 static void NAME(rotary_back)(void *const *p, const int64_t *n) { NAME(turn_heads)(p, n, -1); }
 
-/* attention: y p[0] from queries, keys and values p[1]; p[6] is scratch. n = rows, channels of y, tokens, heads, queries. */
+/* attention: y p[0] from queries, keys and values p[1]; p[6] is scratch. n = rows, channels of y, tokens, heads, queries, and
+ * the range of heads that is computed, which is all unless their channels are whole blocks. */
 static void NAME(attention)(void *const *p, const int64_t *n) {
     T *y = p[0];
     const T *x = p[1];
@@ -284,7 +285,7 @@ static void NAME(attention)(void *const *p, const int64_t *n) {
     const head h = asking(head_in(p[6], channels, n[2]), n[4]);
     for (int64_t r = 0; r < n[0]; r++) {
         const int64_t size = NAME(whole)(y, n[1], n[2]);
-        for (int64_t c = 0; c < n[1]; c += channels) {
+        for (int64_t c = n[5] * channels; c < n[6] * channels; c += channels) {
             NAME(gather)(h.q, x, &h, c, channels);
             NAME(gather)(h.k, x, &h, n[1] + c, channels);
             NAME(gather)(h.v, x, &h, 2 * n[1] + c, channels);

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"image"
+	"slices"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
@@ -34,6 +35,9 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 		return nil, err
 	}
 	n.checkOrigin(blocks.Weights, blocks.Buffers)
+	if cpu, ok := engines[0].(interface{ Sharing(threads int) engine.Engine }); ok { // so that a single image takes all cores
+		engines = slices.Repeat([]engine.Engine{cpu.Sharing(threads)}, len(engines))
+	}
 	threads = max(1, threads/len(engines))
 	e := &Encoder{Dim: network.Dim, Decode: decode, evenly: engines[0].Name() == "onednn"} // xla would compile each size
 	for _, eng := range engines {

@@ -1,0 +1,104 @@
+package onednn
+
+// convPart computes a part of a convolution for one row. The addresses are those of the whole.
+type convPart func(w *worker, x, weights, bias, y uintptr)
+
+func (o *convOp) division(b *builder) division {
+	g, by := o.c.base, partitionOf(o.y)
+	d := division{partition: by, own: g.last != 0, worth: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts}
+	switch {
+	case by.by == 0, !d.worth && b.section().partition != by:
+		return division{}
+	case g.pointwise != 0:
+		o.parts = o.pointwiseParts(b, by)
+	case g.last != 0 && g.isProduct(), g.last == 0 && g.bf16 == 0: // the probe needs f32 or channels last
+		o.parts = o.libraryParts(b, by)
+	}
+	if o.parts == nil {
+		return division{}
+	}
+	return d
+}
+
+// pointwiseParts are ranges of the output channels of our own kernel, whose bits do not depend on them.
+func (o *convOp) pointwiseParts(b *builder, by partition) (parts []convPart) {
+	g, kernel := o.c.base, b.kernel("pointwise_part")
+	for i := range b.parts {
+		lo, hi := by.bounds(i, b.parts)
+		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
+			w.run(kernel, [10]uintptr{x, weights, bias, y, w.scratch.Address}, [8]int64{g.in, g.out, pixels(o.y), g.relu, lo, hi})
+		})
+	}
+	return parts
+}
+
+// libraryParts are smaller convolutions, of some output channels or some pixels. They are nil unless they have the bits of the whole.
+func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
+	c := o.c
+	bytes := c.lib.convWeights(c.like[forward])
+	for _, p := range b.portions(o.y, by) {
+		if p.values == 0 {
+			parts = append(parts, func(*worker, uintptr, uintptr, uintptr, uintptr) {})
+			continue
+		}
+		primitive := c.part(p)
+		if primitive == 0 {
+			return nil
+		}
+		toX, toWeights := uintptr(p.pixel*c.base.in*b.size), uintptr(bytes/c.base.out*p.channel)
+		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
+			if bias != 0 {
+				bias += uintptr(4 * p.channel)
+			}
+			w.runPrimitive(c, primitive, x+toX, weights+toWeights, bias, y+p.offset)
+		})
+	}
+	together := func(w *worker, x, weights, bias, y uintptr) {
+		for _, part := range parts {
+			part(w, x, weights, bias, y)
+		}
+	}
+	if !c.hasBitsOfSingleRows(together, 1, b.parts) {
+		return nil
+	}
+	return parts
+}
+
+// part returns the primitive for a portion of the output, or 0 if it would not read the packed weights of the whole.
+func (c *convolution) part(p portion) uintptr {
+	g, whole, like := c.base, c.like[forward], uintptr(0)
+	g.rows = 1
+	if g.last != 0 {
+		g.height, g.outHeight = p.area, p.area
+		g.width, g.outWidth = 1, 1
+		like = whole
+	} else {
+		g.wholeOut = g.out
+		g.out = p.blocks * int64(c.lib.block)
+	}
+	primitive, known := c.parts[g]
+	if known {
+		return primitive
+	}
+	primitive = c.lib.newConv(&g, like)
+	if !c.lib.sameKernel(primitive, whole) || c.lib.convWeights(primitive)*c.base.out != c.lib.convWeights(whole)*g.out {
+		c.lib.freeConv(primitive)
+		primitive = 0
+	} else {
+		c.scratch[forward] = max(c.scratch[forward], c.lib.convScratch(primitive))
+	}
+	if c.parts == nil {
+		c.parts = map[geometry]uintptr{}
+	}
+	c.parts[g] = primitive
+	return primitive
+}
+
+// forwardInParts emits the convolution in a divided section.
+func (o *convOp) forwardInParts(b *builder) {
+	c, x, y := o.c, b.read(o.x), o.output(b)
+	b.scratch = max(b.scratch, c.scratch[forward])
+	b.step(func(r *execution, w *worker, s span) {
+		o.parts[w.part](w, r.at(w, x, s), c.packed[forward].Address, c.bias(r.net), r.at(w, y, s))
+	})
+}

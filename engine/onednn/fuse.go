@@ -1,0 +1,109 @@
+package onednn
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/model"
+)
+
+// fuse lets convolutions with channels last do the work of the ops that alone read their output: a layer scale, a residual sum, and a
+// ReLU or a GELU. It is for Eval mode, since a backward pass needs the values between them.
+func (g *graph) fuse() {
+	for i := 0; i < len(g.ops); i++ {
+		conv, ok := g.ops[i].op.(*convOp)
+		if !ok || conv.c.base.last == 0 || conv.y.readers != 1 {
+			continue
+		}
+		at := slices.IndexFunc(g.ops, func(o placed) bool { return slices.Contains(o.from, conv.y) })
+		fused := g.absorb(conv, g.ops[at])
+		if fused == nil {
+			continue
+		}
+		from := []*value{fused.x}
+		if fused.other != nil {
+			from = append(from, fused.other)
+		}
+		g.ops[at] = placed{fused, fused.y, from, g.ops[i].learned} // where all that it reads is known
+		g.convs[slices.Index(g.convs, conv.c)] = fused.c
+		g.ops = slices.Delete(g.ops, i, i+1)
+		i--
+	}
+}
+
+// absorb returns a convolution that also does the next op, or nil if there is none.
+func (g *graph) absorb(conv *convOp, next placed) *convOp {
+	c, fused := conv.c, &convOp{x: conv.x, y: next.y, other: conv.other}
+	base, fold := c.base, c.fold
+	if base.relu != 0 || base.gelu != 0 {
+		return nil
+	}
+	switch o := next.op.(type) {
+	case *reluOp:
+		base.relu = 1
+	case *geluOp:
+		if !o.exact {
+			return nil
+		}
+		base.gelu = 1
+	case *joinOp:
+		if conv.other != nil || o.a != conv.y {
+			return nil
+		}
+		fused.other = o.b
+	case *norm:
+		if o.scale == nil || o.x != conv.y || fold != nil || conv.other != nil {
+			return nil
+		}
+		fold = o.scale
+		fused.other = o.other
+		base.bias = 1
+		base.relu = int64(count(o.relu))
+	default:
+		return nil
+	}
+	base.sum = int64(count(fused.other != nil))
+	fused.c = g.net.layer(c.name, c.w, c.b, fold, base)
+	if fused.c.prepare(forward, 1) != nil || !c.lib.sameKernel(fused.c.like[forward], c.like[forward]) {
+		return nil
+	}
+	return fused
+}
+
+// output returns the buffer that the convolution writes. For a residual sum, oneDNN adds to what is there: that is the buffer of the
+// other branch if nothing else reads it afterwards, or a copy.
+func (o *convOp) output(b *builder) *buffer {
+	if o.other == nil {
+		return b.write(o.y)
+	}
+	other := b.read(o.other)
+	if o.other != o.x && b.g.lastReader(o.other) == op(o) {
+		o.y.buf = other
+		return other
+	}
+	y, join := b.write(o.y), b.kernel("join")
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, other, s, p)}, [8]int64{p.values * s.rows()})
+	})
+	return y
+}
+
+func (g *graph) lastReader(v *value) op {
+	for _, o := range slices.Backward(g.ops) {
+		if slices.Contains(o.from, v) {
+			return o.op
+		}
+	}
+	return nil
+}
+
+// factors returns the factor and the shift of each channel, of a batch norm with running statistics or a layer scale.
+func (net *network) factors(l model.Layer) (a, b []float64) {
+	scale, ok := l.(*model.Scale)
+	if !ok {
+		return net.running(l.(*model.BatchNorm))
+	}
+	for _, w := range net.param(scale.W) {
+		a = append(a, float64(w))
+	}
+	return a, make([]float64, len(a))
+}

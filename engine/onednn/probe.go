@@ -1,0 +1,98 @@
+package onednn
+
+import (
+	"math"
+	"runtime"
+	"slices"
+	"unsafe"
+)
+
+// oneDNN chooses its order of summation by the shape of a call, and says nothing about it. That order never depends on the values. So
+// one comparison on made-up values shows whether another division of a convolution has the bits of calls for single rows.
+
+// probeKey is a division of a convolution: into calls for so many rows, or into so many parts of a row.
+type probeKey struct {
+	base        geometry
+	rows, parts int
+}
+
+// hasBitsOfSingleRows reports whether compute gives the forward pass of so many rows the bits that one call for each row gives it.
+func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) bool {
+	k := probeKey{c.base, rows, parts}
+	same, known := c.probed[k]
+	if !known {
+		same = c.probe(compute, rows, false) && (c.base.last == 0 || c.probe(compute, rows, true))
+		c.probed[k] = same
+	}
+	return same
+}
+
+// probe compares both on noise. With cancelling, which needs channels last, the exact result is zero, and the output is the rounding
+// error alone: otherwise an output in bfloat16 would hide it.
+func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
+	w := &worker{}
+	defer w.release(c.lib)
+	if w.equip(c.lib, c.scratch[forward], 0) != nil {
+		return false
+	}
+	xRow, yRow := c.rowBytes()
+	x, weights, bias := probeValues(xRow*int64(rows), 1), probeValues(c.lib.convWeights(c.like[forward]), 2), probeValues(4*c.base.out, 3)
+	want, got := probeValues(yRow*int64(rows), 4), probeValues(yRow*int64(rows), 4)
+	if cancelling {
+		c.cancel(x, weights)
+		clear(bias)
+		clear(want)
+		clear(got)
+	}
+	var biasAt uintptr
+	if c.base.bias != 0 {
+		biasAt = addressOf(bias)
+	}
+	for i := range uintptr(rows) {
+		w.runPrimitive(c, c.like[forward], addressOf(x)+i*uintptr(xRow), addressOf(weights), biasAt, addressOf(want)+i*uintptr(yRow))
+	}
+	compute(w, addressOf(x), addressOf(weights), biasAt, addressOf(got))
+	runtime.KeepAlive([][]uint16{x, weights, bias})
+	return w.err == nil && slices.Equal(want, got)
+}
+
+// cancel makes all weights equal, and the second half of each pixel's channels the negative of the first, whose sizes vary widely.
+func (c *convolution) cancel(x, weights []uint16) {
+	const sign, exponent = 0x8000, 7
+	one := uint16(math.Float32bits(1) >> 16)
+	for i := range weights {
+		weights[i] = one
+	}
+	halves := 2 >> c.base.bf16 // of a value; the last has its sign and exponent
+	for pixel := range slices.Chunk(x, int(c.base.in)*halves) {
+		for lo, hi := 0, len(pixel)-halves; lo < hi; lo, hi = lo+halves, hi-halves {
+			top := halves - 1
+			pixel[lo+top] += pixel[lo+top] % 32 << exponent
+			copy(pixel[hi:], pixel[lo:lo+halves])
+			pixel[hi+top] ^= sign
+		}
+	}
+}
+
+// probeValues returns aligned memory with noise of a size from 0.5 to 2, read as bfloat16 or as float32.
+func probeValues(bytes int64, seed uint64) []uint16 {
+	all := make([]uint16, (bytes+alignment)/2)
+	values := all[-addressOf(all)%alignment/2:][:bytes/2]
+	for i := range values {
+		seed = seed*6364136223846793005 + 1442695040888963407
+		values[i] = uint16(seed>>48)&0x80ff | 0x3f00
+	}
+	return values
+}
+
+func addressOf(x []uint16) uintptr { return uintptr(unsafe.Pointer(&x[0])) }
+
+// rowBytes are the sizes of a row of the input and of the output.
+func (c *convolution) rowBytes() (x, y int64) {
+	g, block := c.base, int64(c.lib.block)
+	in, out, size := g.in, (g.out+block-1)/block*block, int64(4>>g.bf16)
+	if g.last == 0 && g.plainInput == 0 {
+		in = (in + block - 1) / block * block
+	}
+	return in * g.height * g.width * size, out * g.outHeight * g.outWidth * size
+}
