@@ -64,7 +64,7 @@ train: {epochs: 3, steps: 20, eval_every_epochs: 0, eval_every_steps: 5, checkpo
 eval: {recall: [1, 2, 4, 8], geometry: yes}
 compare: without_mixing
 workers: 3
-engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2, used: onednn}
+engine: {name: onednn, precision: bf16, layout: channels_last, isa: avx512_core, threads: 2, used: onednn}
 `
 	want := &Recipe{
 		Version: 6, Name: "all", Seed: 1<<64 - 1,
@@ -89,7 +89,7 @@ engine: {name: onednn, precision: bf16, isa: avx512_core, threads: 2, used: oned
 		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, "local_mean"},
 		Compare:   "without_mixing",
 		Workers:   3,
-		Engine:    Engine{"onednn", "bf16", "avx512_core", 2, "onednn"},
+		Engine:    Engine{"onednn", "bf16", "channels_last", "avx512_core", 2, "onednn"},
 	}
 	got, err := Parse("all.yaml", []byte(src), nil)
 	require.NoError(t, err)

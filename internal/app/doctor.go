@@ -182,6 +182,9 @@ func printDoctor(out io.Writer, r *engines.Report) error {
 	if r.Hazard != "" {
 		line("warning", "%s", r.Hazard)
 	}
+	if r.Speed != "" {
+		line("speed", "%s", r.Speed)
+	}
 	if err := w.Flush(); err != nil {
 		return err
 	}

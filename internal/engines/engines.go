@@ -39,7 +39,7 @@ func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) {
 			return nil, nil, fmt.Errorf("engine %q is not part of this program; use %s", e.Name, Usage)
 		}
 		eng, err := OpenNamed(e.Name, e.Precision, device)
-		return eng, nil, err
+		return inLayout(eng, e.Layout), nil, err
 	}
 	var faster []Skipped
 	for _, name := range Names {
@@ -49,7 +49,7 @@ func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) {
 		}
 		eng, err := OpenNamed(name, e.Precision, device)
 		if err == nil {
-			return eng, faster, nil
+			return inLayout(eng, e.Layout), faster, nil
 		}
 		if cuda.FailureOf(err) == cuda.Lost { // it was there: going on without it would be another run
 			return nil, faster, err

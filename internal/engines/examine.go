@@ -34,6 +34,8 @@ type Report struct {
 	Device string `json:"device,omitempty"`
 	// Hazard is that of its Placement.
 	Hazard string `json:"hazard,omitempty"`
+	// Speed says why bf16 is slow on this CPU, or what a newer oneDNN would gain.
+	Speed string `json:"speed,omitempty"`
 }
 
 // Program is this binary.
@@ -106,5 +108,8 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	}
 	at := placed(eng.Name(), e.Precision, device)
 	r.Used, r.Device, r.Hazard = eng.Name(), at.Device(), at.Hazard
+	if r.Used == "onednn" {
+		r.Speed = speedNote(e.Precision, isaForBF16(), hasOneDNN2())
+	}
 	return r, Close(eng)
 }

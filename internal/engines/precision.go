@@ -1,40 +1,96 @@
 package engines
 
 import (
-	"fmt"
 	"log/slog"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/recipe"
 )
 
-// slowBF16 says why the engine onednn computes more slowly in bf16 than in f32, at the instruction set that e has or would get on this
-// machine. It is empty if that is not so.
-func slowBF16(e recipe.Engine) string {
-	if e.Precision != "bf16" {
-		return ""
+const (
+	isaEmulatingBF16 = "avx512_core"
+	isaAMX           = "avx512_core_amx"
+	channelsLast     = "channels_last"
+)
+
+// needsOneDNN3 is what a processor with AMX would gain from a newer oneDNN.
+const needsOneDNN3 = "training in bf16 uses AMX only with oneDNN 3, which the wheel, the archive and the images have; with this one it is slower than f32"
+
+// inLayout returns the engine that computes in a layout, if it has a choice.
+func inLayout(eng engine.Engine, layout string) engine.Engine {
+	if e, ok := eng.(interface{ ChannelsLast() engine.Engine }); ok && layout == channelsLast {
+		return e.ChannelsLast()
 	}
+	return eng
+}
+
+// isaForBF16 is the instruction set that bf16 gets on this machine.
+func isaForBF16() string {
+	e := recipe.Engine{Precision: "bf16", ISA: "auto"}
 	FixISA(&e)
-	switch e.ISA {
-	case "avx512_core":
+	return e.ISA
+}
+
+// hasOneDNN2 reports whether this machine's oneDNN is older than version 3.
+func hasOneDNN2() bool {
+	eng, _ := onednn.Find(engine.F32) // nil if there is none
+	e, ok := eng.(interface{ LibraryMajor() int })
+	return ok && e.LibraryMajor() < 3
+}
+
+// slowBF16 says why the engine onednn trains more slowly in bf16 than in f32, at the instruction set that e has or would get on this
+// machine. It is empty if that is not so.
+func slowBF16(e recipe.Engine, oneDNN2 bool) string {
+	FixISA(&e)
+	switch {
+	case e.Precision != "bf16":
+	case e.ISA == isaEmulatingBF16:
 		return "bf16 is emulated on this processor, and slower than f32"
-	case "avx512_core_amx":
-		return "bf16 does not use this processor's AMX, and is slower than f32"
+	case e.ISA == isaAMX && oneDNN2:
+		return needsOneDNN3
+	case e.ISA == isaAMX && e.Layout != channelsLast:
+		return "bf16 uses AMX only with engine.layout=channels_last, and is otherwise slower than f32"
 	}
 	return ""
 }
 
 // SlowPrecision warns if a recipe trains on this machine's CPU in a precision that is slower than f32. Otherwise it is empty.
 func SlowPrecision(r *recipe.Recipe) string {
-	why := slowBF16(r.Engine)
-	if why == "" || Expected(r) != "onednn" {
+	if r.Engine.Precision != "bf16" || Expected(r) != "onednn" {
 		return ""
 	}
-	return why + "; start the run with --set engine.precision=f32"
+	return slowBF16(r.Engine, hasOneDNN2())
 }
 
-// UsePrecision changes the precision of a model's recipe for inference.
-func UsePrecision(e *recipe.Engine, precision string) { e.Precision = precision }
+// speedNote is Report.Speed for the precision that was asked for, on a machine whose instruction set for bf16 is isa.
+func speedNote(precision, isa string, oneDNN2 bool) string {
+	if isa == isaAMX { // which has something to gain, whatever was asked for
+		precision = "bf16"
+	}
+	return slowBF16(recipe.Engine{Precision: precision, ISA: isa}, oneDNN2)
+}
+
+// UsePrecision changes the precision of a model's recipe for inference, and takes the layout that suits it on this machine.
+func UsePrecision(e *recipe.Engine, precision string) {
+	switch {
+	case precision == "bf16" && isaForBF16() == isaAMX:
+		e.Layout = channelsLast
+	case precision != e.Precision:
+		e.Layout = "blocked"
+	}
+	e.Precision = precision
+}
+
+// slowInference is slowBF16 for inference at an instruction set.
+func slowInference(e recipe.Engine, isa string) string {
+	e.ISA = isa
+	why := slowBF16(e, false)
+	if why != "" && isa == isaAMX {
+		return "bf16 uses AMX only with --precision bf16, and is otherwise slower than f32"
+	}
+	return why
+}
 
 // OpenToEmbed is Open for inference. Weights are float32 in every precision, so it takes f32 where the recipe's precision is unavailable,
 // or slower than f32.
@@ -46,19 +102,17 @@ func OpenToEmbed(r *recipe.Recipe, name string, log *slog.Logger) (engine.Engine
 	case err != nil:
 		why = r.Engine.Precision + " is not available here"
 	case eng.Name() == "onednn":
-		here := r.Engine
-		here.ISA = "auto" // inference is not held to the run's
-		why = slowBF16(here)
+		why = slowInference(r.Engine, isaForBF16())
 	}
 	if why == "" {
 		return eng, at, err
 	}
 	single := *r
-	single.Engine.Precision = "f32"
+	UsePrecision(&single.Engine, "f32")
 	fallback, fallbackAt, failed := Open(&single, name, RankDevice, log)
 	if failed != nil {
 		return eng, at, err
 	}
-	log.Info(fmt.Sprintf("%s; computing in f32", why))
+	log.Info(why + "; computing in f32")
 	return fallback, fallbackAt, nil
 }

@@ -10,12 +10,41 @@ import (
 )
 
 func TestWhereBF16IsSlow(t *testing.T) {
-	for isa, want := range map[string]string{"avx512_core": "emulated", "avx512_core_amx": "AMX", "avx512_core_bf16": ""} {
-		got := slowBF16(recipe.Engine{Precision: "bf16", ISA: isa})
-		require.Contains(t, got, want, isa)
-		require.Equal(t, want == "", got == "", isa)
-		require.Empty(t, slowBF16(recipe.Engine{Precision: "f32", ISA: isa}))
+	for _, c := range []struct {
+		isa, layout         string
+		oneDNN2             bool
+		training, inference string
+	}{
+		{"avx512_core", "blocked", false, "emulated", "emulated"},
+		{"avx512_core", "channels_last", false, "emulated", "emulated"},
+		{"avx512_core_bf16", "blocked", true, "", ""},
+		{"avx512_core_amx", "blocked", false, "engine.layout=channels_last", "--precision bf16"},
+		{"avx512_core_amx", "channels_last", true, "oneDNN 3", ""},
+		{"avx512_core_amx", "channels_last", false, "", ""},
+	} {
+		e := recipe.Engine{Precision: "bf16", ISA: c.isa, Layout: c.layout}
+		for _, said := range [][2]string{{slowBF16(e, c.oneDNN2), c.training}, {slowInference(e, c.isa), c.inference}} {
+			require.Contains(t, said[0], said[1], "%+v", c)
+			require.Equal(t, said[1] == "", said[0] == "", "%+v", c)
+		}
+		e.Precision = "f32"
+		require.Empty(t, slowBF16(e, c.oneDNN2))
 	}
+}
+
+func TestDoctorSaysWhatANewerOneDNNWouldGain(t *testing.T) {
+	require.Equal(t, needsOneDNN3, speedNote("f32", isaAMX, true))
+	require.Contains(t, speedNote("bf16", isaEmulatingBF16, true), "emulated")
+	require.Empty(t, speedNote("f32", isaEmulatingBF16, true))
+	require.Empty(t, speedNote("f32", "avx2", true))
+}
+
+func TestTheLayoutReachesOneDNN(t *testing.T) {
+	eng, _, err := Find(recipe.Engine{Name: "onednn", Precision: "f32", Layout: channelsLast}, RankDevice)
+	if err != nil {
+		t.Skip(err)
+	}
+	require.Contains(t, eng.Description(), "channels last")
 }
 
 func TestInferenceTakesF32WhereThePrecisionIsUnavailable(t *testing.T) {
