@@ -1,6 +1,6 @@
 """Times PyTorch's fine-tuning steps with timm and pytorch-metric-learning, for bench/real/speed.py.
 
-    python bench/peers/finetune_step.py ARCHITECTURE PIXELS STEPS THREADS [--compile]
+    python bench/peers/finetune_step.py ARCHITECTURE PIXELS STEPS THREADS [--compile] [--autocast]
 
 The step is that of the recipe `finetune`, except for the loss: 16 classes of 4 images, frozen batch norm, a linear head, multi-similarity and AdamW.
 PyTorch gets channels last and the fused optimizer, and loads no images. Prints images/s, images per CPU second and peak MiB.
@@ -23,6 +23,7 @@ def main() -> None:
     for number in ("pixels", "steps", "threads"):
         parser.add_argument(number, type=int)
     parser.add_argument("--compile", action="store_true")
+    parser.add_argument("--autocast", action="store_true", help="compute the model in bf16")
     options = parser.parse_args()
     torch.set_num_threads(options.threads)
     size = {"img_size": options.pixels} if options.architecture.startswith("vit") else {}
@@ -39,7 +40,9 @@ def main() -> None:
     def train(steps: int) -> None:
         for _ in range(steps):
             optimizer.zero_grad()
-            loss(forward(x), labels).backward()
+            with torch.autocast("cpu", torch.bfloat16, enabled=options.autocast):
+                embeddings = forward(x)
+            loss(embeddings.float(), labels).backward()
             optimizer.step()
 
     train(WARM_STEPS)

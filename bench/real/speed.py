@@ -1,6 +1,6 @@
 """Times `metrix train finetune` with its defaults beside PyTorch, in alternating rounds. Prints the first table of docs/reference/performance.md.
 
-    python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--compile]
+    python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--compile] [--bf16]
 
 GROCERY is a clone of github.com/marcusklasson/GroceryStoreDataset. Run it in the checkout, after `make build`, on Linux. Its Python needs
 torch, timm and pytorch-metric-learning, and PyTorch gets tcmalloc (apt-get install libtcmalloc-minimal4).
@@ -89,9 +89,11 @@ def wait_for_step(train: "subprocess.Popen[bytes]", out: Path, least: int) -> in
     sys.exit(f"metrix has not reached step {least}")
 
 
-def ours(work: Work, table: Path, threads: int) -> Speed:
+def ours(work: Work, table: Path, threads: int, bf16: bool) -> Speed:
     settings = [f"model.pretrained={work.pretrained}", f"data.size={work.pixels}", f"engine.threads={threads}"]
     settings.append("model.search=none")  # the initial whitening is part of the start-up
+    if bf16:
+        settings += ["engine.precision=bf16", "engine.layout=channels_last"]
     with tempfile.TemporaryDirectory() as folder:
         out = Path(folder) / "run"
         command = [METRIX, "train", "finetune", f"--data={table}", f"--out={out}", *(f"--set={s}" for s in settings)]
@@ -133,8 +135,11 @@ def main() -> None:
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS))
     parser.add_argument("--compile", action="store_true", help="also try torch.compile, which takes minutes for each model")
+    parser.add_argument("--bf16", action="store_true", help="for AMX: bf16 with channels last, against autocast")
     options = parser.parse_args()
     modes = [[], ["--compile"]] if options.compile else [[]]
+    if options.bf16:
+        modes = [[*flags, "--autocast"] for flags in modes]
     print("| work | metrix, images/s | PyTorch | ratio | metrix, images per CPU s | PyTorch | ratio | metrix, MiB | PyTorch |")
     with tempfile.TemporaryDirectory() as folder:
         table = Path(folder) / "grocery.csv"
@@ -143,7 +148,7 @@ def main() -> None:
             mine: list[Speed] = []
             theirs: list[Speed] = []
             for _ in range(options.rounds):
-                mine.append(ours(WORKS[name], table, options.threads))
+                mine.append(ours(WORKS[name], table, options.threads, options.bf16))
                 theirs += [peer(WORKS[name], options.threads, flags) for flags in modes]
             a, b = best(mine), best(theirs)
             pairs = ((a.per_second, b.per_second), (a.per_cpu_second, b.per_cpu_second))

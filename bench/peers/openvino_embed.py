@@ -1,0 +1,119 @@
+#!/usr/bin/env python3
+"""Compares metrix with OpenVINO on the same model: the latency of one query, and the throughput of `metrix embed`.
+
+    python3 bench/peers/openvino_embed.py FOLDER [--model facebook/dinov2-small] [--precision f32] [--threads 2]
+
+FOLDER holds a few hundred JPEG files. metrix gets each query by HTTP and decodes its images, while OpenVINO only runs forward passes.
+On a processor with AMX, the peer's best precision is bf16. Prints the medians of alternating rounds. Needs openvino and numpy.
+"""
+
+import argparse
+import base64
+import contextlib
+import json
+import os
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import numpy as np
+import openvino
+
+METRIX = os.environ.get("METRIX", str(Path(__file__).resolve().parents[2] / "bin/metrix"))
+QUERIES, IMAGES, PATIENCE_SECONDS = 20, 64, 60
+SHAPE = (1, 3, 224, 224)
+
+
+def latency(query: Callable[[], object]) -> float:
+    """Returns the median milliseconds of a query, after a warm-up."""
+    query()
+    times = []
+    for _ in range(QUERIES):
+        began = time.perf_counter()
+        query()
+        times.append(time.perf_counter() - began)
+    return 1000 * statistics.median(times)
+
+
+@contextlib.contextmanager
+def serving(flags: list[str], photo: Path) -> Iterator[Callable[[], object]]:
+    """Runs `metrix serve`, and yields a function that embeds the photograph there."""
+    command = [METRIX, "serve", *flags, "--listen=127.0.0.1:0"]
+    body = json.dumps({"input": base64.b64encode(photo.read_bytes()).decode()}).encode()
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server:
+        try:
+            addresses = (re.search(r"http://127\.0\.0\.1:\d+", line) for line in server.stdout or [])
+            address = next((found[0] for found in addresses if found), None) or sys.exit("metrix serve has failed")
+            request = urllib.request.Request(f"{address}/v1/embeddings", body, {"Content-Type": "application/json"})
+            yield lambda: opener.open(request, timeout=PATIENCE_SECONDS).read()
+        finally:
+            server.terminate()
+
+
+def our_throughput(flags: list[str], folder: Path, out: Path) -> float:
+    """Returns the images per second of the whole command. Published models have no feature cache."""
+    began = time.perf_counter()
+    subprocess.run([METRIX, "embed", *flags, str(folder), f"--out={out}", "--force"], check=True, capture_output=True)
+    return len(np.load(out)) / (time.perf_counter() - began)
+
+
+def peer_throughput(model: openvino.CompiledModel, image: np.ndarray) -> float:
+    """Returns the images per second of as many parallel requests as OpenVINO prefers, after a warm-up."""
+    queue = openvino.AsyncInferQueue(model)
+    for images in (len(queue), IMAGES):
+        began = time.perf_counter()
+        for _ in range(images):
+            queue.start_async([image])
+        queue.wait_all()
+    return IMAGES / (time.perf_counter() - began)
+
+
+def report(title: str, rounds: int, ours: Callable[[], float], theirs: Callable[[], float]) -> None:
+    pairs = [(ours(), theirs()) for _ in range(rounds)]
+    a, b = (statistics.median(side) for side in zip(*pairs))
+    each = ", ".join(f"{x / y:.2f}" for x, y in pairs)
+    print(f"{title}: metrix {a:.1f}, OpenVINO {b:.1f}, ratio {a / b:.2f} (rounds: {each})", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("folder", type=Path)
+    parser.add_argument("--model", default="facebook/dinov2-small")
+    parser.add_argument("--precision", choices=["f32", "bf16"], default="f32")
+    parser.add_argument("--threads", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--only", choices=["latency", "throughput"])
+    options = parser.parse_args()
+    flags = [options.model, f"--precision={options.precision}", f"--threads={options.threads}"]
+    photo = min(options.folder.rglob("*.jpg"), default=None) or sys.exit(f"{options.folder} has no .jpg file")
+    image = np.random.default_rng(0).standard_normal(SHAPE, np.float32)
+    with tempfile.TemporaryDirectory() as work:
+        onnx = f"{work}/model.onnx"
+        subprocess.run([METRIX, "export", options.model, "--format=onnx", f"--out={onnx}"], check=True, capture_output=True)
+
+        def compiled(hint: str) -> openvino.CompiledModel:
+            core = openvino.Core()
+            model = core.read_model(onnx)
+            model.reshape(list(SHAPE))
+            config = {"PERFORMANCE_HINT": hint, "INFERENCE_PRECISION_HINT": options.precision}
+            config |= {"INFERENCE_NUM_THREADS": options.threads, "ENABLE_HYPER_THREADING": True}
+            return core.compile_model(model, "CPU", config)
+
+        if options.only != "throughput":
+            request = compiled("LATENCY").create_infer_request()
+            with serving(flags, photo) as query:
+                report("one query, ms", options.rounds, lambda: latency(query), lambda: latency(lambda: request.infer([image])))
+        if options.only != "latency":
+            model, out = compiled("THROUGHPUT"), Path(work) / "vectors.npy"
+            report("images/s", options.rounds, lambda: our_throughput(flags, options.folder, out), lambda: peer_throughput(model, image))
+
+
+if __name__ == "__main__":
+    main()
