@@ -3,28 +3,25 @@ package app
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
-	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // searchOptions are the flags of metrix search.
 type searchOptions struct {
 	encoding
 	index, page string
-	top         int
+	query       serve.Query
 	json        bool
 }
 
 func newSearch() *cobra.Command {
-	o := searchOptions{top: serve.DefaultTop}
+	o := searchOptions{query: serve.Query{Top: serve.DefaultTop}}
 	cmd := &cobra.Command{
 		Use:   "search CHECKPOINT --index FILE IMAGE...",
 		Short: "Find the nearest neighbours of an image",
@@ -32,14 +29,21 @@ func newSearch() *cobra.Command {
 model. The search is exact, by cosine similarity.
 
 If the index has labels, it also predicts the class by the model's rule (eval.prediction), or "unknown" if the
-similarity is below the model's threshold. --top does not change the prediction.`,
-		Example: "  metrix search facebook/dinov2-small --index photos.npy shoe.jpg --page similar.html",
-		Args:    ordered(cobra.MinimumNArgs(2)),
-		RunE:    cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.search(cmd, args[0], args[1:]) }),
+similarity is below the model's threshold. --top and --group-by do not change the prediction.
+
+Hits have the other columns of the table that was indexed. A row passes the filters if it has one of the given values in
+every column that they name. Values are compared as text. Only such rows count for the prediction (docs/guides/serve.md).`,
+		Example: `  metrix search facebook/dinov2-small --index photos.npy shoe.jpg --page similar.html
+  metrix search runs/shop --index shop.npy shoe.jpg --filter category=boots --group-by class`,
+		Args: ordered(cobra.MinimumNArgs(2)),
+		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.search(cmd, args[0], args[1:]) }),
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.index, "index", "", indexUsage)
-	f.Func("top", "`number` of images to find (default 10)", cli.Positive(&o.top))
+	f.Func("top", "`number` of images to find (default 10)", cli.Positive(&o.query.Top))
+	f.StringArrayVar(&o.query.Classes, "class", nil, "search only in the class with this `name`; repeat it for several")
+	f.StringArrayVar(&o.query.Filters, "filter", nil, "search only in the rows with `COLUMN=VALUE`; repeat it for more values or columns")
+	f.StringVar(&o.query.GroupBy, "group-by", "", "list only the best hit of each value of this `column`; class gives one hit per class")
 	f.StringVar(&o.page, "page", "", "also write an HTML page with thumbnails to this file")
 	f.BoolVar(&o.json, "json", false, "print one JSON object")
 	o.flags(f)
@@ -59,6 +63,10 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 	}
 	defer e.Close()
 	warn(cmd, index.Outdated(o.index))
+	prepared := serve.NewIndex(index, e.Recipe.Eval.Prediction)
+	if err := prepared.CheckThreshold(o.threshold); err != nil {
+		return err
+	}
 	x := make([]float32, len(files)*e.Dim)
 	err = e.Embed(ctx, x, len(files), func(_ context.Context, pixels []float32, i int) error {
 		data, err := os.ReadFile(files[i])
@@ -74,7 +82,7 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 		return err
 	}
 	r := serve.Results{Index: o.index, Images: index.Len(), Root: index.Root}
-	r.Results, err = serve.NewIndex(index, e.Recipe.Eval.Prediction).Search(ctx, x, o.top, o.threads)
+	r.Results, err = prepared.Find(ctx, x, o.query, o.threads)
 	if err != nil {
 		return err
 	}
@@ -90,26 +98,16 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	if err := printResults(cmd.OutOrStdout(), r); err != nil {
+	p := newPrinter(cmd, false)
+	next := []string{"serve", folder, "--index", o.index}
+	if p.console != nil {
+		drawResults(p.console, r, prepared.ColumnNames(), o.query)
+		p.console.Lines(console.Plain, "next", p.command(next...))
+		return nil
+	}
+	if err := printResults(cmd.OutOrStdout(), r, prepared.ColumnNames()); err != nil {
 		return err
 	}
-	newPrinter(cmd, false).next("serve", folder, "--index", o.index)
-	return nil
-}
-
-func printResults(out io.Writer, r serve.Results) error {
-	fmt.Fprintf(out, "%d images in %s\n", r.Images, r.Root)
-	for _, f := range r.Results {
-		rows := [][]string{{f.Picture, "similarity", "class"}}
-		for _, h := range f.Hits {
-			rows = append(rows, []string{h.Path, strconv.FormatFloat(float64(h.Similarity), 'f', 3, 32), h.Label})
-		}
-		if err := report.Print(out, rows); err != nil {
-			return err
-		}
-		if f.Prediction != nil {
-			fmt.Fprintf(out, "  %s\n", usertext.Line(f.Prediction.String()))
-		}
-	}
+	p.next(next...)
 	return nil
 }

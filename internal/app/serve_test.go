@@ -36,6 +36,7 @@ func startSite(t *testing.T, args ...string) site {
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
+		http.DefaultClient.CloseIdleConnections() // which the server would wait for
 		require.NoError(t, cmd.Process.Signal(os.Interrupt))
 		require.NoError(t, cmd.Wait(), "it ends well")
 	})
@@ -125,7 +126,7 @@ func TestServe(t *testing.T) {
 		"does not fetch":       `{"input": "https://example.org/cat.jpg"}`,
 		"not an image in base": `{"input": ["?"]}`,
 		"a list of them":       `{"input": 7}`,
-		"float or base64":      strings.Replace(text, "{", `{"encoding_format":"int8",`, 1),
+		"is no parameter":      strings.Replace(text, "{", `{"encoding_format":"int8",`, 1),
 		"top is 5000":          strings.Replace(text, "{", `{"top":5000,`, 1),
 	} {
 		require.Equal(t, http.StatusBadRequest, s.call(t, "POST", "/v1/search", []byte(body), &e), want)
@@ -133,6 +134,8 @@ func TestServe(t *testing.T) {
 	}
 	require.Equal(t, http.StatusRequestEntityTooLarge, s.call(t, "POST", "/v1/search", bytes.Repeat([]byte("x"), serve.MaxBody+1), &e))
 	require.Contains(t, e.Error.Message, "larger than 64 MB")
+	require.Equal(t, http.StatusBadRequest, s.call(t, "POST", "/v1/embeddings?encoding_format=int8", read(0), &e))
+	require.Contains(t, e.Error.Message, "float or base64")
 	require.Equal(t, http.StatusBadRequest, s.call(t, "POST", "/v1/embeddings?dimensions=4", read(0), &e))
 	require.Contains(t, e.Error.Message, "have 8 values")
 	require.Equal(t, http.StatusOK, s.call(t, "POST", "/v1/embeddings?dimensions=8", read(0), &e))

@@ -5,23 +5,25 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
-	"net/http"
 	"os"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
 // serveOptions are the flags of metrix serve.
 type serveOptions struct {
 	encoding
-	index, listen, token, cert, key string
+	index, listen, cert, key string
+	config                   serve.Config
 }
 
 func newServe() *cobra.Command {
@@ -34,6 +36,11 @@ func newServe() *cobra.Command {
   POST /v1/embeddings   embeds images, in OpenAI's format
   POST /v1/search       returns each image's nearest neighbours in the index and its class, or "unknown"
   GET /                 a page to search by image
+  GET /healthz, /readyz probes, which need no token
+  GET /metrics          Prometheus metrics
+
+The model and the index may be in a bucket. A replaced index goes live without a restart, and so does a new model once
+the index is of that model (docs/guides/serve.md).
 
 Without a token or a certificate, it listens only on localhost. Clients send the token as "Authorization: Bearer TOKEN";
 browsers prompt for it as a password. Every flag can also be set by an environment variable: --token is METRIX_TOKEN.`,
@@ -45,51 +52,94 @@ browsers prompt for it as a password. Every flag can also be set by an environme
 	f := cmd.Flags()
 	f.StringVar(&o.index, "index", "", "file of embeddings to search in, written by metrix embed (default: only embeddings are served)")
 	f.StringVar(&o.listen, "listen", "127.0.0.1:8080", "address and port to listen on; port 0 takes a free one")
-	f.StringVar(&o.token, "token", "", "bearer token that every request must send")
-	f.StringVar(&o.cert, "cert", "", "certificate file for HTTPS")
+	f.StringVar(&o.config.Token, "token", "", "bearer token that every request but the probes must send")
+	f.StringVar(&o.cert, "cert", "", "certificate file for HTTPS; it is read again when it is renewed")
 	f.StringVar(&o.key, "key", "", "key file of the certificate")
+	f.StringSliceVar(&o.config.Hosts, "allow-host", nil, "host `names` to answer to, besides localhost and addresses (default: none, or any with a token or a certificate)")
+	f.StringSliceVar(&o.config.Origins, "allow-origin", nil, "`origins` whose pages may call the API (CORS), such as https://shop.example.com")
+	f.StringVar(&o.config.PathPrefix, "path-prefix", "", "`path` below which a proxy passes requests on without stripping it, such as /search")
 	o.flags(f)
 	o.thresholdFlag(f)
 	return cmd
 }
 
-// serve answers until it is stopped by a signal.
-func (o *serveOptions) serve(cmd *cobra.Command, folder string) (err error) {
+// serve answers until it is stopped by a signal. Probes are answered while the model is loaded.
+func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 	ctx, stop, release := cli.Interrupts(cmd.Context())
 	defer release()
 	if err := cli.FromEnvironment(cmd); err != nil {
 		return err
 	}
+	host, _ := os.Hostname() // only tells replicas apart
+	measuring, err := telemetry.Install(ctx, "serve", host)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = measuring.Shutdown() }() // metrics are scraped, so nothing is pending
+	o.config.Threads, o.config.Metrics, o.config.Log = o.threads, measuring.Metrics(), slog.Default()
+	if cli.Driven() { // Python raises what is refused
+		o.config.Log = slog.New(slog.DiscardHandler)
+	}
+	server, err := serve.NewServer(o.config)
+	if err != nil {
+		return cli.Usage(err)
+	}
 	listener, err := o.listener()
 	if err != nil {
 		return cli.Usage(err)
 	}
-	defer listener.Close()      // Serve closes it, too
-	seen, _ := os.Stat(o.index) // before it is read: it may be replaced meanwhile
-	loading, loaded := cli.Until(ctx, stop)
-	e, index, err := o.openIndex(loading, cmd, folder, o.index)
+
+	running, end := context.WithCancel(ctx)
+	defer end()
+	served := make(chan error, 1)
+	go func() {
+		defer end()
+		served <- server.Serve(running, listener, stop)
+	}()
+	loading, loaded := cli.Until(running, stop)
+	shelf, err := serve.OpenShelf(loading, o.origin(cmd, name), o.threads)
 	loaded()
 	if err != nil {
-		return err
+		end()
+		return errors.Join(err, <-served)
 	}
-	defer e.Close()
+	o.announce(cmd, shelf, listener.Addr())
+	var watching sync.WaitGroup
+	watching.Go(func() { shelf.Watch(running) })
+	server.Compute(running, shelf)
+	watching.Wait()
+	return errors.Join(<-served, shelf.Close())
+}
+
+// origin pins the model for Python, where a Model keeps its weights.
+func (o *serveOptions) origin(cmd *cobra.Command, name string) serve.Origin {
+	return serve.Origin{
+		Model: name, Index: o.index, Pinned: cli.Driven(),
+		Open: func(ctx context.Context, index *vectors.Table) (*serve.Encoder, error) {
+			e, err := o.open(ctx, cmd, name, index)
+			if err == nil {
+				e.Threshold, e.ThresholdSource = o.thresholdOf(e.Network)
+			}
+			return e, err
+		},
+	}
+}
+
+// announce says what is served, and where.
+func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address net.Addr) {
+	e, index := shelf.Serving()
 	cli.Announce("dimensions", strconv.Itoa(e.Dim))
 	cli.Announce(map[bool]string{false: "checkpoint", true: "pretrained"}[e.Published], e.Path)
-	var shelf *serve.Shelf
 	if index != nil {
 		warn(cmd, index.Outdated(o.index))
-		if shelf, err = serve.NewShelf(o.index, index, e.Recipe.Eval.Prediction, seen); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, shelf.Close()) }()
 	}
-	s := serve.NewServer(e, shelf, o.token, o.threads)
-	ctx, cancel := context.WithCancel(ctx)
-	var computing sync.WaitGroup
-	computing.Go(func() { s.Compute(ctx) })
-	defer computing.Wait()
-	defer cancel()
-	return o.answer(cmd, listener, s.HTTPServer(), e.Name, stop)
+	scheme := "http"
+	if o.cert != "" {
+		scheme = "https"
+	}
+	if !cli.Announce("address", address.String()) {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s://%s\n", e.Name, scheme, address)
+	}
 }
 
 // listener listens, on other machines' requests only if a token or a certificate is given.
@@ -101,16 +151,15 @@ func (o *serveOptions) listener() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--listen %s: %w; write it as HOST:PORT", o.listen, err)
 	}
-	if !address.IP.IsLoopback() && o.token == "" && o.cert == "" {
+	if !address.IP.IsLoopback() && o.config.Token == "" && o.cert == "" {
 		return nil, fmt.Errorf("--listen %s would allow unauthenticated remote access: add --token or --cert, or listen on 127.0.0.1", o.listen)
 	}
 	var secure *tls.Config
 	if o.cert != "" {
-		pair, err := tls.LoadX509KeyPair(o.cert, o.key)
+		secure, err = serve.TLSConfig(o.cert, o.key)
 		if err != nil {
 			return nil, fmt.Errorf("--cert and --key: %w", err)
 		}
-		secure = &tls.Config{Certificates: []tls.Certificate{pair}}
 	}
 	listener, err := net.ListenTCP("tcp", address)
 	switch {
@@ -120,28 +169,4 @@ func (o *serveOptions) listener() (net.Listener, error) {
 		return tls.NewListener(listener, secure), nil
 	}
 	return listener, nil
-}
-
-// shutdownTime is how long requests in progress may take when the server is stopped.
-const shutdownTime = 10 * time.Second
-
-func (o *serveOptions) answer(cmd *cobra.Command, listener net.Listener, web *http.Server, name string, stop <-chan struct{}) error {
-	ended := make(chan error, 1)
-	scheme := "http"
-	if o.cert != "" {
-		scheme = "https"
-	}
-	go func() { ended <- web.Serve(listener) }()
-	if !cli.Announce("address", listener.Addr().String()) {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s://%s\n", name, scheme, listener.Addr())
-	}
-	select {
-	case err := <-ended:
-		return err
-	case <-stop:
-	case <-cmd.Context().Done():
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
-	defer cancel()
-	return web.Shutdown(ctx)
 }

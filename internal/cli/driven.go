@@ -16,6 +16,9 @@ const drivenEnv = "METRIX_DRIVEN"
 // driven reports whether the Python package is the parent of this process. Workers inherit the variable.
 func driven() bool { return os.Getenv(drivenEnv) != "" && !Supervised() }
 
+// Driven is driven for commands that behave differently as a part of the Python package.
+func Driven() bool { return driven() }
+
 // Announce tells the Python package a fact, as a line of JSON, and reports whether that parent is there.
 func Announce(key, value string) bool {
 	return driven() && json.NewEncoder(os.Stdin).Encode(map[string]string{key: value}) == nil

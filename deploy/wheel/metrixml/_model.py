@@ -8,7 +8,7 @@ import json
 import os
 import threading
 import weakref
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict
@@ -27,7 +27,12 @@ if TYPE_CHECKING:
 IN_FLIGHT = 2  # requests, so that the server never waits for the next
 
 
-class Hit(TypedDict):
+class _OptionalHit(TypedDict, total=False):
+    box: list[int]  # xmin, ymin, xmax and ymax, if the row has a box
+    columns: dict[str, str]  # the other columns of the indexed table, as text
+
+
+class Hit(_OptionalHit):
     path: str  # relative to the indexed folder
     label: str
     similarity: float  # cosine
@@ -78,7 +83,9 @@ class Model:
         if self._closed:
             raise ValueError("the model is closed; load it again")
         wanted = None
-        if index is not None:
+        if index is not None and "://" in os.fspath(index):  # the server follows a bucket by itself
+            wanted = (os.fspath(index), 0, 0)
+        elif index is not None:
             status = os.stat(index)
             wanted = (os.path.abspath(index), status.st_ino, status.st_mtime_ns)
         if not self._server.process.poll() or wanted not in (None, self._index):
@@ -105,7 +112,7 @@ class Model:
             pool = ThreadPoolExecutor(IN_FLIGHT)
             try:
                 for batch in batches(images):
-                    pending.append(pool.submit(server.post, "/v1/embeddings", batch, encoding_format="base64"))
+                    pending.append(pool.submit(server.post, "/v1/embeddings", batch, [("encoding_format", "base64")]))
                     collect(IN_FLIGHT)
                 collect(0)
             except KeyboardInterrupt:
@@ -130,14 +137,32 @@ class Model:
         return Path(out).absolute()
 
     def search(
-        self, image: Image, index: str | os.PathLike[str], *, top: int = 10, threshold: float | None = None
+        self,
+        image: Image,
+        index: str | os.PathLike[str],
+        *,
+        top: int = 10,
+        threshold: float | None = None,
+        classes: str | Iterable[str] | None = None,
+        filter: Mapping[str, str | Iterable[str]] | None = None,
+        group_by: str | None = None,
     ) -> Hits:
         """Returns the top nearest neighbours of an image in an index, which `index` or `metrix embed` has written.
 
-        threshold overrides the similarity below which the predicted class is unknown.
+        Args:
+            threshold: Overrides the similarity below which the predicted class is unknown.
+            classes: Searches only in these classes.
+            filter: Searches only in the rows that have one of the values in each column, such as
+                `{"category": ["bags", "shoes"], "in_stock": "yes"}`. Values are text.
+            group_by: Returns only the best hit of each value of this column; "class" gives one hit per class.
         """
+        fields: list[tuple[str, object]] = [("top", top), ("threshold", threshold), ("group_by", group_by)]
+        if classes is not None:
+            fields += [("class", name) for name in _texts("classes", classes)]
+        for column, values in (filter or {}).items():
+            fields += [("filter", f"{column}={value}") for value in _texts(f"filter[{column!r}]", values)]
         with self._lock:
-            answer = self._serving(index).post("/v1/search", [encode(image, 0)], top=top, threshold=threshold)
+            answer = self._serving(index).post("/v1/search", [encode(image, 0)], fields)
         found = answer["results"][0]
         hits = Hits(found["hits"] or [])
         hits.prediction = found.get("prediction")
@@ -191,6 +216,17 @@ class Model:
 
     def __repr__(self) -> str:
         return f"Model({self._weights.name!r})"
+
+
+def _texts(name: str, values: object) -> list[str]:
+    """Refuses what is no text, as 7 is not "007", and an empty list, which would filter nothing."""
+    texts = list(values) if isinstance(values, Iterable) and not isinstance(values, str) else [values]
+    if not texts:
+        raise ValueError(f"{name} is empty; give at least one value, or leave it out")
+    for text in texts:
+        if not isinstance(text, str):
+            raise TypeError(f"{name} has {text!r}; values are compared as text, so write them as the table does")
+    return texts
 
 
 _models: weakref.WeakSet[Model] = weakref.WeakSet()

@@ -7,7 +7,6 @@ import http.client
 import json
 import re
 import secrets
-import urllib.parse
 import weakref
 from collections.abc import Sequence
 from typing import Any
@@ -35,23 +34,30 @@ class Server:
             self.close()
             raise
 
-    def post(self, route: str, images: Sequence[tuple[str, bytes]], **query: object) -> Any:
-        """Sends named image files, and returns the JSON of the response. Several threads may call it."""
+    def post(self, route: str, images: Sequence[tuple[str, bytes]], fields: Sequence[tuple[str, object]]) -> Any:
+        """Sends named image files with the fields that are not None, and returns the JSON of the response.
+
+        Several threads may call it.
+        """
         boundary = secrets.token_hex(16)
         head = f'--{boundary}\r\nContent-Disposition: form-data; name="file"; filename="image"\r\n\r\n'.encode()
         parts = [part for _, content in images for part in (head, content, b"\r\n")]
+        for name, value in fields:
+            if value is not None:
+                parts.append(
+                    f'--{boundary}\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'.encode()
+                )
         body = b"".join([*parts, f"--{boundary}--\r\n".encode()])
         headers = {
             "Authorization": f"Bearer {self._token}",
             "Content-Type": f"multipart/form-data; boundary={boundary}",
         }
-        fields = urllib.parse.urlencode({name: value for name, value in query.items() if value is not None})
         connection = http.client.HTTPConnection(
             self.process.facts["address"], timeout=REQUEST_SECONDS
         )  # ignores proxies
         try:
             with contextlib.closing(connection):
-                connection.request("POST", f"{route}?{fields}", body, headers)
+                connection.request("POST", route, body, headers)
                 response = connection.getresponse()
                 answer = json.loads(response.read())
         except (OSError, http.client.HTTPException) as error:

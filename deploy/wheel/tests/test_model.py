@@ -82,6 +82,23 @@ def test_search_is_that_of_the_command(run, model, command):
     assert len(model.search(query, model.index("few", "few.parquet"))) == 4
 
 
+def test_filters_and_groups_are_those_of_the_command(run, model, command):
+    rows = [f"photos/café {c}/a.jpg,café {c},00{c % 2}" for c in range(6)]
+    Path("shop.csv").write_text("\n".join(["path,label,size", *rows, ""]), encoding="utf-8")
+    query, index = "photos/café 3/a.jpg", model.index("shop.csv", "shop.npy")
+    hits = model.search(query, index, classes=["café 1", "café 2", "café 3"], filter={"size": "001"}, group_by="size")
+    wish = ["--class=café 1", "--class=café 2", "--class=café 3", "--filter=size=001", "--group-by=size"]
+    (want,) = json.loads(command("search", run.path, "--index=shop.npy", query, *wish, "--json"))["results"]
+    assert hits == want["hits"] and hits.prediction == want["prediction"]
+    assert [(hit["label"], hit["columns"]) for hit in hits] == [("café 3", {"size": "001"})]
+    with pytest.raises(TypeError, match="compared as text"):
+        model.search(query, index, filter={"size": 1})
+    with pytest.raises(ValueError, match="classes is empty"):
+        model.search(query, index, classes=[])
+    with pytest.raises(metrixml.MetrixError, match="no column"):
+        model.search(query, index, filter={"colour": "red"})
+
+
 def test_a_calibrated_threshold_reaches_searches_and_copies(run):
     shutil.copytree(run.path, "copy")
     with metrixml.load("copy") as model:

@@ -39,7 +39,7 @@ type Telemetry struct {
 }
 
 // Install sets the process's meter provider and, if an OTLP endpoint is configured, its tracer
-// provider. service is "coordinator", "worker" or "metrix"; id tells instances apart.
+// provider. service is "coordinator", "worker", "serve" or "metrix"; id tells instances apart.
 func Install(ctx context.Context, service, id string) (*Telemetry, error) {
 	res, err := resourceOf(ctx, service, id)
 	if err != nil {
@@ -104,6 +104,9 @@ func (t *Telemetry) Shutdown() error {
 	}
 	return errors.Join(errs...)
 }
+
+// Metrics answers with the metrics in the Prometheus text format, for a process that has an HTTP server of its own.
+func (t *Telemetry) Metrics() http.Handler { return t.metrics }
 
 // Server answers probes and metric scrapes.
 type Server struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -24,7 +25,11 @@ type Encoder struct {
 	Placement engines.Placement
 	// Threshold is the similarity below which a Prediction is "unknown"; nil for none.
 	Threshold *float64
+	// ThresholdSource says where that is from, for a server to show; it may be nil.
+	ThresholdSource *rundir.ThresholdSource
 	*trained.Encoder
+
+	engines []engine.Engine // which Close leaves open
 }
 
 // NewEncoder opens a network for embedding, on all devices.
@@ -44,7 +49,7 @@ func EncoderOn(n *trained.Network, all []engine.Engine, at engines.Placement, th
 			return nil, err
 		}
 	}
-	e := &Encoder{Path: n.Path, Published: n.Published, Network: n, Recipe: r, Threshold: n.Threshold(), Placement: at}
+	e := &Encoder{Path: n.Path, Published: n.Published, Network: n, Recipe: r, Threshold: n.Threshold(), Placement: at, engines: all}
 	if e.Encoder, err = n.Encoder(all, threads); err != nil {
 		return nil, err
 	}

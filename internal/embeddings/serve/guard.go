@@ -6,33 +6,126 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
+	"path"
+	"slices"
 	"strings"
+	"unicode"
 )
 
-// guard lets only requests through that have the token, as a bearer or as the password of a browser's dialog.
-// Without a token, it refuses names that another site may have pointed at this machine; if the server has a certificate,
-// browsers do so.
+// normalize brings what a user has written into the form in which requests have it, or refuses it.
+func (c *Config) normalize() (err error) {
+	token := strings.TrimSpace(c.Token) // a file ends in a newline, which no header can carry
+	if token == "" && c.Token != "" || strings.ContainsFunc(token, unicode.IsControl) {
+		return errors.New("--token is blank or has a control character, so no client could send it; give one line of text")
+	}
+	c.Token = token
+	prefix := strings.TrimSuffix("/"+strings.Trim(c.PathPrefix, "/"), "/")
+	if prefix != "" && path.Clean(prefix) != prefix || strings.ContainsAny(prefix, "?#%") {
+		return fmt.Errorf("--path-prefix %q must be a plain path, such as /search", c.PathPrefix)
+	}
+	c.PathPrefix = prefix
+	c.Hosts, c.Origins = slices.Clone(c.Hosts), slices.Clone(c.Origins)
+	for i, host := range c.Hosts {
+		c.Hosts[i] = hostName(strings.TrimSpace(host))
+		if c.Hosts[i] == "" || strings.ContainsAny(host, "/*") {
+			return fmt.Errorf("--allow-host %q must be the name of one host, such as search.example.com", host)
+		}
+	}
+	for i := 0; i < len(c.Origins) && err == nil; i++ {
+		c.Origins[i], err = parseOrigin(strings.TrimSpace(c.Origins[i]))
+	}
+	return err
+}
+
+// parseOrigin returns an origin as browsers write it.
+func parseOrigin(text string) (string, error) {
+	if text == "*" {
+		return text, nil
+	}
+	u, err := url.Parse(strings.ToLower(strings.TrimSuffix(text, "/")))
+	if err != nil || u.Host == "" || strings.Contains(u.Host, "*") || u.String() != u.Scheme+"://"+u.Host {
+		return "", fmt.Errorf("--allow-origin %q must be a scheme and a host, such as https://shop.example.com, or * for all", text)
+	}
+	defaultPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
+	return strings.TrimSuffix(u.String(), defaultPort), nil
+}
+
+// hostName is the name or the address in a Host header.
+func hostName(header string) string {
+	host, _, err := net.SplitHostPort(header)
+	if err != nil {
+		host = header
+	}
+	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+}
+
+// guard answers probes and preflights, which carry no token, and lets other requests through if they may be answered.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-		if !strings.EqualFold(scheme, "Bearer") {
-			given = ""
-		}
-		if _, password, ok := r.BasicAuth(); ok {
-			given = password
-		}
-		host, _, err := net.SplitHostPort(r.Host)
-		if err != nil {
-			host = r.Host
-		}
 		switch {
-		case s.token != "" && subtle.ConstantTimeCompare([]byte(given), []byte(s.token)) != 1:
+		case isProbe(r):
+			s.probe(w, r)
+		case !s.answersTo(r):
+			refuse(w, http.StatusForbidden, fmt.Errorf("this server does not answer to the host %.100q; start it with --allow-host", hostName(r.Host)))
+		case r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "":
+			s.preflight(w, r)
+		case !s.hasToken(r):
 			w.Header().Set("WWW-Authenticate", `Basic realm="metrix: the password is the token"`)
 			refuse(w, http.StatusUnauthorized, errors.New("the token is missing or wrong; send it as 'Authorization: Bearer TOKEN'"))
-		case s.token == "" && r.TLS == nil && host != "localhost" && net.ParseIP(strings.Trim(host, "[]")) == nil:
-			refuse(w, http.StatusForbidden, fmt.Errorf("without a token, this server answers only to localhost and addresses, not to %q", host))
 		default:
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+// answersTo refuses names that another site may have pointed at this machine. A token stops such a site too, and so does a certificate,
+// so with either all names are answered unless the user has listed some.
+func (s *Server) answersTo(r *http.Request) bool {
+	host := hostName(r.Host)
+	if host == "localhost" || net.ParseIP(host) != nil || slices.Contains(s.config.Hosts, host) {
+		return true
+	}
+	return len(s.config.Hosts) == 0 && (s.config.Token != "" || r.TLS != nil)
+}
+
+// hasToken takes the token as a bearer, or as the password of a browser's dialog.
+func (s *Server) hasToken(r *http.Request) bool {
+	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		given = ""
+	}
+	if _, password, ok := r.BasicAuth(); ok {
+		given = password
+	}
+	return s.config.Token == "" || subtle.ConstantTimeCompare([]byte(strings.TrimSpace(given)), []byte(s.config.Token)) == 1
+}
+
+func (s *Server) allowsOrigin(origin string) bool {
+	return origin != "" && (slices.Contains(s.config.Origins, origin) || slices.Contains(s.config.Origins, "*"))
+}
+
+// shareWithOrigins lets the pages of the allowed origins read responses (CORS), including refusals. Browsers hide them from all others.
+func (s *Server) shareWithOrigins(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if len(s.config.Origins) > 0 {
+			w.Header().Add("Vary", "Origin")
+		}
+		if origin := r.Header.Get("Origin"); s.allowsOrigin(origin) {
+			w.Header().Set("Access-Control-Allow-Origin", origin)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func (s *Server) preflight(w http.ResponseWriter, r *http.Request) {
+	origin := r.Header.Get("Origin")
+	if !s.allowsOrigin(origin) {
+		refuse(w, http.StatusForbidden, fmt.Errorf("pages of the origin %.100q may not call this server; start it with --allow-origin", origin))
+		return
+	}
+	w.Header().Set("Access-Control-Allow-Methods", "GET, POST")
+	w.Header().Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
+	w.Header().Set("Access-Control-Max-Age", "600")
+	w.WriteHeader(http.StatusNoContent)
 }

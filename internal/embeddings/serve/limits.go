@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,8 @@ const (
 	largeBytes   = 8 << 20   // a request with more leaves a quarter of that to the smaller ones
 	requestBytes = 64 << 10  // what a request counts as without its bodies; also the limit of its headers
 	stallTime    = 10 * time.Second
-	minimumRate  = 16 << 10 // bytes a second, on average, after the first stallTime of a transfer
-	idleTime     = 2 * time.Minute
+	minimumRate  = 16 << 10         // bytes a second, on average, after the first stallTime of a transfer
+	idleTime     = 11 * time.Minute // load balancers keep an idle connection for up to ten, and must be the ones to close it
 )
 
 var (
@@ -26,11 +27,6 @@ var (
 	errTooLarge = fmt.Errorf("the request is larger than %d MB; send fewer or smaller images", MaxBody>>20)
 	errTooSlow  = fmt.Errorf("the request stalled for %v, or came at less than %d KB/s; send it again", stallTime, minimumRate>>10)
 )
-
-// HTTPServer returns a server of Handler, with the limits that only it can enforce.
-func (s *Server) HTTPServer() *http.Server {
-	return &http.Server{Handler: s.Handler(), ReadHeaderTimeout: stallTime, IdleTimeout: idleTime, MaxHeaderBytes: requestBytes}
-}
 
 // exchange is a request with its response. It counts their bytes as in flight until it ends, and gives both transfers deadlines.
 type exchange struct {
@@ -70,6 +66,8 @@ func (s *Server) limit(next http.Handler) http.Handler {
 		limited := *r // the HTTP server looks at the body of its own
 		limited.Body = x
 		switch {
+		case isProbe(r): // a busy server is alive
+			next.ServeHTTP(x, &limited)
 		case r.ContentLength > MaxBody:
 			fail(x, errTooLarge)
 		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength) || !x.take(requestBytes):
@@ -117,6 +115,9 @@ func (x *exchange) Read(p []byte) (int, error) {
 // Close closes the body of the request.
 func (x *exchange) Close() error { return x.body.Close() }
 
+// Unwrap returns the response below the exchange.
+func (x *exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
+
 // Write writes to the body of the response.
 func (x *exchange) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
@@ -139,6 +140,9 @@ func send(w http.ResponseWriter, contentType string, body []byte) {
 	_, _ = w.Write(body) // the client may have gone
 }
 
+// statusClientGone is nginx's status for a request that its client has given up, which is no failure of the server.
+const statusClientGone = 499
+
 // fail responds with an error and its status.
 func fail(w http.ResponseWriter, err error) {
 	for limit, status := range map[error]int{
@@ -153,9 +157,14 @@ func fail(w http.ResponseWriter, err error) {
 			return
 		}
 	}
-	if errors.As(err, new(badRequest)) {
+	switch {
+	case errors.As(err, new(badRequest)):
 		refuse(w, http.StatusBadRequest, err)
-		return
+	case errors.As(err, new(notFound)):
+		refuse(w, http.StatusNotFound, err)
+	case errors.Is(err, context.Canceled):
+		refuse(w, statusClientGone, errors.New("the client has closed the connection"))
+	default:
+		refuse(w, http.StatusInternalServerError, err)
 	}
-	refuse(w, http.StatusInternalServerError, err)
 }

@@ -2,11 +2,14 @@ package serve
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -15,112 +18,91 @@ const DefaultTop = 10
 
 // Hit is an image that was found.
 type Hit struct {
-	Path       string  `json:"path"` // relative to the root of the index
-	Label      string  `json:"label"`
-	Split      string  `json:"split,omitempty"`
-	Similarity float32 `json:"similarity"` // cosine
-	Image      int     `json:"image"`      // number in the index
+	Path       string            `json:"path"` // relative to the root of the index
+	Box        Box               `json:"box,omitzero"`
+	Label      string            `json:"label"`
+	Split      string            `json:"split,omitempty"`
+	Similarity float32           `json:"similarity"`        // cosine
+	Image      int               `json:"image"`             // number in the index
+	Columns    map[string]string `json:"columns,omitempty"` // the other columns of the table that was indexed
 }
 
 // Found is what was found for one picture.
 type Found struct {
 	Picture string `json:"picture,omitempty"`
 	Hits    []Hit  `json:"hits"`
-	// Prediction is there if an image of the user's was searched for among all classes, and the index has labels.
+	// Prediction is there if an image of the user's was searched for among rows with labels.
 	Prediction *Prediction `json:"prediction,omitempty"`
 }
 
 // Index is a file of vectors that is ready for searches.
 type Index struct {
 	*vectors.Set
-	gallery    retrieval.Rows
-	classes    map[string][]int32 // rows by label
-	names      []string           // of the classes, sorted
-	labelled   []int32            // the rows that have a label; nil if all do
-	classifier *evaluate.Classifier
+	labels      *column
+	names       []string                  // of the classes, sorted
+	columns     map[string]func() *column // all that a query can name; each is prepared when it is first used
+	longestName int                       // of those, in bytes
+	classifier  *evaluate.Classifier
 }
 
 // NewIndex prepares vectors for searches whose classes are predicted by a rule of eval.prediction.
 func NewIndex(set *vectors.Set, rule string) *Index {
-	x := &Index{Set: set, classes: map[string][]int32{}}
-	for i, label := range set.Labels {
-		x.classes[label] = append(x.classes[label], int32(i))
+	x := &Index{Set: set, labels: newColumn(set.Labels)}
+	x.names = slices.DeleteFunc(slices.Sorted(maps.Keys(x.labels.codeOf)), func(name string) bool { return name == "" })
+	x.classifier = evaluate.NewClassifier(retrieval.Rows{X: set.X, Dim: set.Dim, Labels: x.labels.codes}, rule)
+
+	labels := func() *column { return x.labels }
+	lazily := func(values []string) func() *column {
+		return sync.OnceValue(func() *column { return newColumn(values) })
 	}
-	x.names = slices.DeleteFunc(slices.Sorted(maps.Keys(x.classes)), func(name string) bool { return name == "" })
-	x.gallery = retrieval.Rows{X: set.X, Dim: set.Dim, Labels: slices.Repeat([]int32{-1}, len(set.Labels))}
-	for class, name := range x.names {
-		for _, row := range x.classes[name] {
-			x.gallery.Labels[row] = int32(class)
-		}
+	x.columns = map[string]func() *column{"class": labels, "label": labels, "path": lazily(set.Paths), "split": lazily(set.Splits)}
+	for name, values := range set.Columns {
+		x.columns[name] = lazily(values)
 	}
-	for i := 0; len(x.classes[""]) > 0 && i < len(set.Labels); i++ {
-		if set.Labels[i] != "" {
-			x.labelled = append(x.labelled, int32(i))
-		}
+	for name := range x.columns {
+		x.longestName = max(x.longestName, len(name))
 	}
-	x.classifier = evaluate.NewClassifier(x.gallery, rule)
 	return x
 }
 
 // Search returns the top images for each of some vectors, and its prediction without a threshold, which does not depend on top.
 func (x *Index) Search(ctx context.Context, vectors []float32, top, threads int) ([]Found, error) {
-	queries, opt := retrieval.Rows{X: vectors, Dim: x.Dim}, retrieval.Options{Threads: threads}
-	needed := x.classifier.Candidates()
-	depth := needed
-	if len(x.names) == 0 {
-		depth = 0
-	} else if x.labelled != nil { // so that few queries need a second search
-		needed = min(needed, len(x.labelled))
-		depth *= 4
-	}
-	near, err := retrieval.Search(ctx, queries, x.gallery, 0, queries.Len(), max(top, depth), opt)
+	return x.Find(ctx, vectors, Query{Top: top}, threads)
+}
+
+// Find is Search with filters and groups. A prediction counts only the rows that the filters leave, and does not depend on the groups.
+func (x *Index) Find(ctx context.Context, vectors []float32, q Query, threads int) ([]Found, error) {
+	p, err := x.plan(q)
 	if err != nil {
-		return nil, err
+		return nil, usererror.Mark(err)
 	}
-	found := make([]Found, len(near))
-	var again []int32
-	for q, list := range near {
-		found[q].Hits = x.hits(list[:min(top, len(list))])
-		near[q] = slices.DeleteFunc(list, func(n retrieval.Neighbor) bool { return x.Labels[n.Index] == "" })
-		if x.labelled != nil && len(near[q]) < needed {
-			again = append(again, int32(q))
-		}
+	var all []search
+	for vector := range slices.Chunk(vectors, x.Dim) {
+		all = append(all, search{x, vector, p})
 	}
-	if len(again) > 0 {
-		lists, err := retrieval.SearchAmong(ctx, queries.Select(again), x.gallery, x.labelled, needed, opt)
-		if err != nil {
-			return nil, err
-		}
-		for k, q := range again {
-			near[q] = lists[k]
-		}
-	}
-	for q, list := range near {
-		if len(list) > 0 {
-			chosen := x.classifier.Choose(vectors[q*x.Dim:][:x.Dim], list, nil)
-			found[q].Prediction = &Prediction{Nearest: x.Labels[chosen.Index], Similarity: chosen.Score}
-		}
-	}
-	return found, nil
+	return x.answer(ctx, all, threads)
 }
 
-// searchIn is Search among the images of a class, without predictions, or among all if that is empty.
-func (x *Index) searchIn(ctx context.Context, class string, vectors []float32, top, threads int) ([]Found, error) {
-	if class == "" {
-		return x.Search(ctx, vectors, top, threads)
+// CheckThreshold refuses a threshold that a user gives if it can have no effect. It may be nil.
+func (x *Index) CheckThreshold(threshold *float64) error {
+	if threshold != nil && len(x.names) == 0 {
+		return usererror.Mark(errors.New("the threshold applies to the predicted class, and this index has no labels; leave it out"))
 	}
-	near, err := retrieval.SearchAmong(ctx, retrieval.Rows{X: vectors, Dim: x.Dim}, x.gallery, x.classes[class], top, retrieval.Options{Threads: threads})
-	found := make([]Found, len(near))
-	for q, list := range near {
-		found[q].Hits = x.hits(list)
-	}
-	return found, err
+	return nil
 }
 
-func (x *Index) hits(near []retrieval.Neighbor) (hits []Hit) {
-	for _, n := range near {
-		i := int(n.Index)
-		hits = append(hits, Hit{x.Paths[i], x.Labels[i], x.Splits[i], n.Score, i})
+// hits is never nil, so that JSON has a list.
+func (x *Index) hits(near []retrieval.Neighbor) []Hit {
+	hits := make([]Hit, len(near))
+	for k, n := range near {
+		hits[k] = x.hit(int(n.Index))
+		hits[k].Similarity = n.Score
 	}
 	return hits
+}
+
+// hit describes a row, without a similarity.
+func (x *Index) hit(row int) Hit {
+	r := x.Row(row)
+	return Hit{Path: r.Path, Box: Box(r.Box), Label: r.Label, Split: r.Split, Image: row, Columns: r.Columns}
 }

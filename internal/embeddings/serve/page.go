@@ -3,7 +3,9 @@ package serve
 import (
 	_ "embed"
 	"html/template"
+	"maps"
 	"net/http"
+	"slices"
 )
 
 //go:embed serve.tmpl.html
@@ -15,28 +17,49 @@ var servePage = template.Must(template.New("serve").Parse(serveTemplate))
 const (
 	examplesShown = 12
 	classesShown  = 2000 // to choose from; others can be typed
+	valuesShown   = 200  // the same of another column
 )
 
-// example is a picture of the index.
-type example struct {
-	Image int    `json:"image"`
-	Path  string `json:"path"`
-	Label string `json:"label"`
+// field is a column by which the page can filter and group.
+type field struct {
+	Name    string   `json:"name"`
+	Choices []string `json:"choices"`
+	Classes bool     `json:"classes"` // it has the labels
+}
+
+// pageFields lists the labels, if there is a choice of them, and the table's other columns.
+func (x *Index) pageFields() []field {
+	fields := []field{}
+	if len(x.names) > 1 {
+		name := "class"
+		if slices.Contains(x.ColumnNames(), name) {
+			name = "label"
+		}
+		fields = append(fields, field{name, x.names[:min(len(x.names), classesShown)], true})
+	}
+	for _, name := range x.ColumnNames() {
+		values := x.Columns[name]
+		distinct := map[string]bool{}
+		for row := 0; row < len(values) && len(distinct) < valuesShown; row++ {
+			distinct[values[row]] = true
+		}
+		delete(distinct, "")
+		fields = append(fields, field{Name: name, Choices: slices.Sorted(maps.Keys(distinct))})
+	}
+	return fields
 }
 
 // page answers with the page for visitors. It loads nothing from other hosts.
-func (s *Server) page(w http.ResponseWriter, _ *http.Request) {
-	index := s.shelf.current()
-	classes := index.names
-	var examples []example
-	for k := range min(examplesShown, index.Len()) { // of classes that are far apart
-		i := k * index.Len() / min(examplesShown, index.Len())
-		examples = append(examples, example{i, index.Paths[i], index.Labels[i]})
+func (s *Server) page(w http.ResponseWriter, r *http.Request) {
+	index := s.shelf.current(r.Context()).index
+	examples := make([]Hit, min(examplesShown, index.Len()))
+	for k := range examples { // of classes that are far apart
+		examples[k] = index.hit(k * index.Len() / len(examples))
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Content-Security-Policy", "default-src 'self'; img-src 'self' blob: data:; style-src 'unsafe-inline'; script-src 'unsafe-inline'")
 	_ = servePage.Execute(w, map[string]any{ // the browser may have gone
-		"Images": index.Len(), "Classes": len(classes), "Choice": classes[:min(len(classes), classesShown)], "Examples": examples,
+		"Images": index.Len(), "Classes": len(index.names), "Fields": index.fields(), "Examples": examples,
 	})
 }

@@ -17,9 +17,11 @@ import (
 func TestTheAnswerIsTheHeadlineInABrowser(t *testing.T) {
 	browser := browsertest.Find(t)
 	class := "<b>" + strings.Repeat("Milk", 20)
+	hit := Hit{Path: class + ".jpg", Label: class, Similarity: 0.5, Columns: map[string]string{class: class}}
+	fields := []field{{"class", []string{class}, true}, {Name: class}}
 	site := http.NewServeMux()
 	site.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) {
-		assert.NoError(t, servePage.Execute(w, map[string]any{"Images": 2, "Classes": 2, "Choice": []string{class}, "Examples": []example{{0, class + ".jpg", class}}}))
+		assert.NoError(t, servePage.Execute(w, map[string]any{"Images": 2, "Classes": 2, "Fields": fields, "Examples": []Hit{hit}}))
 	})
 	site.HandleFunc("/images/", func(w http.ResponseWriter, _ *http.Request) {
 		assert.NoError(t, png.Encode(w, image.NewGray(image.Rect(0, 0, 500, 20))))
@@ -27,7 +29,7 @@ func TestTheAnswerIsTheHeadlineInABrowser(t *testing.T) {
 	site.HandleFunc("/v1/search", func(w http.ResponseWriter, r *http.Request) {
 		p := &Prediction{Nearest: class, Similarity: 0.5}
 		p.Decide(map[string]*float64{"known": new(0.4), "impostor": new(0.6)}[r.FormValue("path")])
-		found := Found{Prediction: p, Hits: []Hit{{Path: class + ".jpg", Label: class, Similarity: 0.5}}}
+		found := Found{Prediction: p, Hits: []Hit{hit}}
 		assert.NoError(t, json.NewEncoder(w).Encode(Results{Results: []Found{found}}))
 	})
 	want := map[string]string{

@@ -8,6 +8,7 @@ import (
 	"html/template"
 	"image"
 	"image/jpeg"
+	"sync"
 
 	imagedraw "golang.org/x/image/draw"
 
@@ -23,6 +24,8 @@ type Pictures struct {
 	Decode func(data []byte) (*image.RGBA, error)
 	pack   *dataset.Set // holds the images; nil: files do
 	files  archive.Tree
+
+	opening sync.Once // sets pack
 }
 
 // OpenPictures finds the images of a table, which may have been moved away since: then image fails.
@@ -31,23 +34,29 @@ func OpenPictures(t *vectors.Table) (*Pictures, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Pictures{table: t, Decode: decode}
-	if set, err := dataset.OpenPack(t.Data); err == nil {
+	return &Pictures{table: t, Decode: decode}, nil
+}
+
+// openPack looks for a pack when the first image is wanted, since its bucket may be slow or out of reach.
+func (p *Pictures) openPack() {
+	if set, err := dataset.OpenPack(p.table.Data); err == nil {
 		upright, _ := set.With(dataset.Delivery{ExifRotation: dataset.RotationOn}) // a raw pack stays as it is
 		p.pack = cmp.Or(upright, set)
 	}
-	return p, nil
 }
 
+// Close closes the pack or the archives that the images are in.
 func (p *Pictures) Close() error {
+	p.opening.Do(func() {})
 	if p.pack != nil {
 		return p.pack.Close()
 	}
 	return p.files.Close()
 }
 
-// Image returns image i of the table. Packs hold no broken images, so their order is that of the table.
+// Image returns image i of the table, cropped to its box. Packs hold no broken images, so their order is that of the table.
 func (p *Pictures) Image(i int) (*image.RGBA, error) {
+	p.opening.Do(p.openPack)
 	if p.pack != nil {
 		split, at := p.pack.Train, i
 		if at >= len(split.Images) {
@@ -62,7 +71,18 @@ func (p *Pictures) Image(i int) (*image.RGBA, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.Decode(data)
+	img, err := p.Decode(data)
+	box := p.table.Box(i)
+	if err != nil || box.Empty() {
+		return img, err
+	}
+	if !box.Overlaps(img.Rect) {
+		return nil, fmt.Errorf("its box %v lies outside its %dx%d pixels", box, img.Rect.Dx(), img.Rect.Dy())
+	}
+	part := img.SubImage(box)
+	cropped := image.NewRGBA(image.Rectangle{Max: part.Bounds().Size()})
+	imagedraw.Draw(cropped, cropped.Rect, part, part.Bounds().Min, imagedraw.Src)
+	return cropped, nil
 }
 
 // shrink returns img with its longer side brought to at most side.

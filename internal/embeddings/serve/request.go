@@ -7,10 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
+	"maps"
 	"mime/multipart"
 	"net/http"
-	"strconv"
+	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -19,12 +20,16 @@ const (
 	MaxBody     = 64 << 20 // bytes
 	maxPictures = 256
 	maxTop      = 1000
+	maxValues   = 10_000 // of classes and filters together
 )
 
 // badRequest is an error that the client must mend.
 type badRequest struct{ error }
 
 func (b badRequest) Unwrap() error { return b.error }
+
+// notFound says that the server does not have what a request names.
+type notFound struct{ error }
 
 // inputs are the pictures of a request: a string or a list of strings, each a data URL or base64.
 type inputs [][]byte
@@ -54,45 +59,122 @@ func (in *inputs) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// question is what a request asks for.
-type question struct {
-	Input      inputs   `json:"input"`
-	Format     string   `json:"encoding_format"` // float or base64
-	Dimensions int      `json:"dimensions"`      // of the vectors; 0: as many as they have
-	Top        int      `json:"top"`
-	Class      string   `json:"class"`     // of the images to search in; "": all
-	Threshold  *float64 `json:"threshold"` // in place of the model's
-}
-
-// readQuestion reads a form, a JSON object or a picture: none begins with a brace. The address may say more.
-func (s *Server) readQuestion(r *http.Request) (q question, err error) {
-	if form, formErr := r.MultipartReader(); formErr == nil {
-		err = q.readForm(form)
-	} else {
-		var body []byte
-		body, err = io.ReadAll(r.Body)
-		if err == nil && bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) {
-			err = json.Unmarshal(body, &q)
-		} else {
-			q.Input = inputs{body}
-		}
-	}
-	for name, values := range r.URL.Query() {
-		if err == nil {
-			err = q.set(name, values[0])
-		}
-	}
-	switch {
-	case err != nil:
-	case len(q.Input) == 0 || len(q.Input) > maxPictures:
-		err = fmt.Errorf("the request has %d images; it must have 1 to %d", len(q.Input), maxPictures)
-	default:
-		err = q.check(s.encoder.Dim)
+// readQuestion reads the parameters of a request, and refuses all but those that its route takes. They are in the address, and in the body
+// of a POST: a form, a JSON object or a picture, none of which begins with a brace.
+func readQuestion(r *http.Request, takes []string) (*question, error) {
+	q := &question{Query: Query{Top: DefaultTop}, takes: takes, given: map[string]string{}}
+	err := q.readAddress(r.URL.RawQuery)
+	if err == nil && r.Method == http.MethodPost {
+		err = q.readBody(r)
 	}
 	if err != nil {
-		err = badRequest{err}
+		return nil, badRequest{err}
 	}
-	return q, err
+	return q, nil
+}
+
+func (q *question) readAddress(query string) error {
+	values, err := url.ParseQuery(query)
+	if err != nil {
+		return fmt.Errorf("the parameters in the address cannot be read (%w); percent-encode their values", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if err := q.set(name, values[name]...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (q *question) readBody(r *http.Request) error {
+	form, err := r.MultipartReader()
+	if err == nil {
+		err = q.readForm(form)
+	} else {
+		err = q.readPlain(r.Body)
+	}
+	if err == nil && (len(q.input) == 0 || len(q.input) > maxPictures) {
+		return fmt.Errorf("the request has %d images; it must have 1 to %d", len(q.input), maxPictures)
+	}
+	return err
+}
+
+// readPlain reads a JSON object or a picture.
+func (q *question) readPlain(from io.Reader) error {
+	body, err := io.ReadAll(from)
+	switch {
+	case err != nil:
+		return err
+	case !bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")):
+		q.input = inputs{body}
+		return nil
+	}
+	return eachMember(body, func(name string, value json.RawMessage) error { return q.setJSON(strings.ToLower(name), value) })
+}
+
+// eachMember visits the members of a JSON object in their order, also those whose name is repeated.
+func eachMember(object []byte, visit func(name string, value json.RawMessage) error) error {
+	d := json.NewDecoder(bytes.NewReader(object))
+	_, err := d.Token()
+	for err == nil && d.More() {
+		var name json.Token
+		var value json.RawMessage
+		name, err = d.Token()
+		if err == nil {
+			err = d.Decode(&value)
+		}
+		if err != nil {
+			break
+		}
+		if err := visit(fmt.Sprint(name), value); err != nil {
+			return err
+		}
+	}
+	if err == nil {
+		_, err = d.Token()
+	}
+	if err == nil && len(bytes.TrimSpace(object[d.InputOffset():])) > 0 {
+		err = errors.New("text follows the object")
+	}
+	if err != nil {
+		return fmt.Errorf("the body is no valid JSON: %w", err)
+	}
+	return nil
+}
+
+// setJSON takes a member of a JSON body. null is as good as leaving it out.
+func (q *question) setJSON(name string, value json.RawMessage) error {
+	switch {
+	case string(value) == "null":
+		return nil
+	case name == "input":
+		return q.input.UnmarshalJSON(value)
+	case !q.knows(name):
+		return q.unknown(name)
+	case name == "top" || name == "dimensions" || name == "threshold":
+		return q.set(name, string(value))
+	case name == "filter" && value[0] == '{':
+		return eachMember(value, func(column string, value json.RawMessage) error { return q.setTexts(name, column+"=", value) })
+	}
+	return q.setTexts(name, "", value)
+}
+
+// setTexts takes a JSON string or a list of them, each behind a prefix. A number is refused, as the values 7 and 007 differ.
+func (q *question) setTexts(name, prefix string, value json.RawMessage) error {
+	if value[0] != '[' {
+		value = slices.Concat([]byte("["), value, []byte("]"))
+	}
+	var texts []*string
+	err := json.Unmarshal(value, &texts)
+	if err != nil || len(texts) == 0 || slices.Contains(texts, nil) {
+		return fmt.Errorf("%.100s must be a string, or a list of one or more strings; quote numbers", strings.TrimSpace(name+" "+strings.TrimSuffix(prefix, "=")))
+	}
+	for _, text := range texts {
+		if err := q.set(name, prefix+*text); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readForm takes the files of a form as pictures.
@@ -110,51 +192,11 @@ func (q *question) readForm(form *multipart.Reader) error {
 			return err
 		}
 		if part.FileName() != "" {
-			if q.Input = append(q.Input, data); len(q.Input) > maxPictures {
+			if q.input = append(q.input, data); len(q.input) > maxPictures {
 				return fmt.Errorf("the request has more than %d images; it must have 1 to %[1]d", maxPictures)
 			}
 		} else if err := q.set(part.FormName(), string(data)); err != nil {
 			return err
 		}
 	}
-}
-
-// set takes a field of a form or an address. Others than these are for other programs.
-func (q *question) set(name, value string) (err error) {
-	switch name {
-	case "top":
-		q.Top, err = strconv.Atoi(value)
-	case "dimensions":
-		q.Dimensions, err = strconv.Atoi(value)
-	case "encoding_format":
-		q.Format = value
-	case "threshold":
-		if q.Threshold, err = ParseThreshold(value); err != nil {
-			return err
-		}
-	case "class":
-		q.Class = value
-	}
-	if err != nil {
-		err = fmt.Errorf("%s is %q; it must be a whole number", name, value)
-	}
-	return err
-}
-
-// check refuses what cannot be answered, by a network whose vectors have dim values.
-func (q *question) check(dim int) error {
-	switch {
-	case q.Top < 0 || q.Top > maxTop:
-		return fmt.Errorf("top is %d; it must be 1 to %d", q.Top, maxTop)
-	case q.Threshold != nil && math.Abs(*q.Threshold) > 1:
-		return fmt.Errorf("threshold is %g; it must be a cosine similarity from -1 to 1", *q.Threshold)
-	case q.Format != "" && q.Format != "float" && q.Format != "base64":
-		return fmt.Errorf("encoding_format is %q; it must be float or base64", q.Format)
-	case q.Dimensions != 0 && q.Dimensions != dim:
-		return fmt.Errorf("dimensions is %d, and the embeddings of this model have %d values: leave it out", q.Dimensions, dim)
-	}
-	if q.Top == 0 {
-		q.Top = DefaultTop
-	}
-	return nil
 }

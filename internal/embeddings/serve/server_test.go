@@ -22,9 +22,9 @@ func TestServeAnswersToItsName(t *testing.T) {
 	require.Equal(t, http.StatusOK, answer(&Server{}, httptest.NewRequest("GET", "https://search.example/", nil)))
 	r := httptest.NewRequest("GET", "http://search.example/", nil)
 	r.Header.Set("Authorization", "bearer T")
-	require.Equal(t, http.StatusOK, answer(&Server{token: "T"}, r))
+	require.Equal(t, http.StatusOK, answer(&Server{config: Config{Token: "T"}}, r))
 	r.Header.Set("Authorization", "T")
-	require.Equal(t, http.StatusUnauthorized, answer(&Server{token: "T"}, r))
+	require.Equal(t, http.StatusUnauthorized, answer(&Server{config: Config{Token: "T"}}, r))
 }
 
 // What arrives while a batch is computed is the next batch, up to its limit.

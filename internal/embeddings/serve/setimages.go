@@ -32,6 +32,9 @@ func listImages(e *Encoder, source Source) ([]setImage, vectors.Table, error) {
 			return nil, t, err
 		}
 	}
+	if bucket.Is(source.Data) { // a pack, which a server elsewhere can show
+		t.Data = source.Data
+	}
 	splits := []*dataset.Split{set.Train, set.Test}
 	if set.Rest != nil {
 		splits = append(splits, set.Rest)

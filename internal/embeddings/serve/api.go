@@ -1,0 +1,168 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+// embedding is one vector in the shape of OpenAI's answers.
+type embedding struct {
+	Object    string `json:"object"`
+	Index     int    `json:"index"`
+	Embedding any    `json:"embedding"` // numbers, or their bytes (float32, little endian) in base64
+}
+
+func (s *Server) embeddings(r *http.Request) (any, error) {
+	q, err := readQuestion(r, embeddingParameters)
+	if err != nil {
+		return nil, err
+	}
+	defer s.queries.begin()()
+	p, done := s.shelf.borrow(r.Context())
+	defer done()
+	if err := p.model.check(q); err != nil {
+		return nil, err
+	}
+	data := make([]embedding, len(q.input))
+	err = p.model.embed(r.Context(), q.input, func(ctx context.Context, i int, x []float32) error {
+		s.instruments.images.Add(ctx, 1)
+		data[i] = embedding{"embedding", i, x}
+		if q.format == "base64" {
+			data[i].Embedding = dtype.Bytes(x) // JSON has bytes in base64
+		}
+		return nil
+	})
+	usage := map[string]int{"prompt_tokens": 0, "total_tokens": 0} // clients expect it
+	return map[string]any{"object": "list", "data": data, "model": p.model.Name, "usage": usage}, err
+}
+
+func (s *Server) search(r *http.Request) (any, error) {
+	q, err := readQuestion(r, searchParameters)
+	if err != nil {
+		return nil, err
+	}
+	defer s.queries.begin()()
+	p, done := s.shelf.borrow(r.Context())
+	defer done()
+	wanted, err := p.plan(q)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]Found, len(q.input))
+	err = p.model.embed(r.Context(), q.input, func(ctx context.Context, i int, x []float32) (err error) {
+		s.instruments.images.Add(ctx, 1)
+		results[i], err = s.searches.ask(ctx, search{p.index.Index, x, wanted})
+		results[i].Prediction.Decide(cmp.Or(q.threshold, p.model.Threshold))
+		s.instruments.predicted(ctx, results[i].Prediction)
+		return err
+	})
+	return map[string]any{"results": results, "model": p.model.Name}, err
+}
+
+// searchStored finds the images that are similar to one of the index, which is given by its path and its box.
+func (s *Server) searchStored(r *http.Request) (any, error) {
+	q, err := readQuestion(r, storedParameters)
+	if err != nil {
+		return nil, err
+	}
+	defer s.queries.begin()()
+	p := s.shelf.current(r.Context())
+	wanted, err := p.plan(q)
+	if err != nil {
+		return nil, err
+	}
+	wanted.predicts = false // the image would find itself
+	index := p.index.Index
+	row, err := index.rowOf(q.path, q.box)
+	if err != nil {
+		return nil, badRequest{err}
+	}
+	found, err := s.searches.ask(r.Context(), search{index, index.X[row*index.Dim:][:index.Dim], wanted})
+	found.Picture = q.path
+	return map[string]any{"results": []Found{found}, "model": p.model.Name}, err
+}
+
+// plan refuses a search that the pair cannot answer.
+func (p *pair) plan(q *question) (*plan, error) {
+	if err := p.model.check(q); err != nil {
+		return nil, err
+	}
+	wanted, err := p.index.plan(q.Query)
+	err = cmp.Or(err, p.index.CheckThreshold(q.threshold))
+	if err != nil {
+		return nil, badRequest{err}
+	}
+	return wanted, nil
+}
+
+// modelID matches the end of an Encoder's Name. OpenAI's clients must name a model, so any other name stands for the one that is served.
+var modelID = regexp.MustCompile(`:[0-9a-f]{12}$`)
+
+// check refuses a question that is meant for another model.
+func (m *model) check(q *question) error {
+	asked := modelID.FindString(q.model)
+	switch {
+	case asked != "" && asked != modelID.FindString(m.Name):
+		return m.isNot(q.model)
+	case q.dimensions != 0 && q.dimensions != m.Dim:
+		return badRequest{fmt.Errorf("dimensions is %d, and the embeddings of this model have %d values: leave it out", q.dimensions, m.Dim)}
+	}
+	return nil
+}
+
+func (m *model) isNot(name string) error {
+	return notFound{fmt.Errorf("this server has the model %s, not %.200q", m.Name, name)}
+}
+
+// modelCard describes what is served. Its first four fields are OpenAI's.
+type modelCard struct {
+	ID      string `json:"id"`
+	Object  string `json:"object"`
+	Created int64  `json:"created"` // when it was loaded
+	OwnedBy string `json:"owned_by"`
+
+	Dimensions      int                     `json:"dimensions"`
+	Threshold       *float64                `json:"threshold"`
+	ThresholdSource *rundir.ThresholdSource `json:"threshold_source"`
+	Index           *indexCard              `json:"index,omitempty"`
+	Stale           bool                    `json:"stale"`
+	StaleReason     *string                 `json:"stale_reason,omitempty"`
+}
+
+type indexCard struct {
+	Images  int      `json:"images"`
+	Columns []string `json:"columns"`
+}
+
+func (s *Server) card(p *pair) modelCard {
+	m, reason := p.model, s.shelf.stale.Load()
+	card := modelCard{
+		ID: m.Name, Object: "model", Created: m.loaded.Unix(), OwnedBy: "metrix",
+		Dimensions: m.Dim, Threshold: m.Threshold, ThresholdSource: m.ThresholdSource, Stale: reason != nil, StaleReason: reason,
+	}
+	if p.index != nil {
+		card.Index = &indexCard{p.index.Len(), append([]string{}, p.index.ColumnNames()...)}
+	}
+	return card
+}
+
+func (s *Server) models(r *http.Request) (any, error) {
+	_, err := readQuestion(r, nil)
+	return map[string]any{"object": "list", "data": []modelCard{s.card(s.shelf.current(r.Context()))}}, err
+}
+
+func (s *Server) oneModel(r *http.Request) (any, error) {
+	_, err := readQuestion(r, nil)
+	p := s.shelf.current(r.Context())
+	if id := r.PathValue("id"); id != p.model.Name {
+		err = errors.Join(err, p.model.isNot(id))
+	}
+	return s.card(p), err
+}

@@ -1,0 +1,60 @@
+package serve
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+)
+
+// Box is a row's box in requests and hits: xmin, ymin, xmax and ymax. The zero box is the whole image.
+type Box vectors.Box
+
+// String writes the box as a request does.
+func (b Box) String() string { return fmt.Sprintf("%d,%d,%d,%d", b[0], b[1], b[2], b[3]) }
+
+// IsZero reports whether the box is the whole image.
+func (b Box) IsZero() bool { return b == Box{} }
+
+func parseBox(text string) (b Box, err error) {
+	numbers := strings.SplitN(text, ",", len(b))
+	for i := 0; i < len(numbers) && err == nil; i++ {
+		b[i], err = strconv.Atoi(strings.TrimSpace(numbers[i]))
+	}
+	if err != nil || len(numbers) != len(b) {
+		return b, fmt.Errorf("box is %.100q; it must be XMIN,YMIN,XMAX,YMAX in whole pixels, as in a hit", text)
+	}
+	return b, nil
+}
+
+// rowOf finds a row by its path and its box. The box may be nil if the path has only one, or has a row for the whole image.
+func (x *Index) rowOf(path string, box *Box) (int, error) {
+	var wanted Box
+	if box != nil {
+		wanted = *box
+	}
+	first, several := -1, false
+	for row, other := range x.Paths {
+		switch {
+		case other != path:
+		case boxOf(&x.Table, row) == wanted:
+			return row, nil
+		case first < 0:
+			first = row
+		case boxOf(&x.Table, row) != boxOf(&x.Table, first):
+			several = true
+		}
+	}
+	switch {
+	case first < 0:
+		return 0, fmt.Errorf("there is no image %.200q; POST searches for an image of your own", path)
+	case box != nil:
+		return 0, fmt.Errorf("the image %q has no box %v in the index", path, wanted)
+	case several:
+		return 0, fmt.Errorf("the image %q has several boxes in the index; name one, such as box=%v", path, boxOf(&x.Table, first))
+	}
+	return first, nil
+}
+
+func boxOf(t *vectors.Table, row int) Box { return Box(vectors.BoxOf(t.Box(row))) }

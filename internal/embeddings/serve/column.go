@@ -1,0 +1,42 @@
+package serve
+
+// column is a column of an index, prepared for filters and groups. Each distinct value has a code, counted from 0.
+type column struct {
+	codes  []int32 // of each row
+	codeOf map[string]int32
+	blank  int32 // the code of the empty value; -1 if no row has it
+
+	sorted []int32 // the rows by code, and ascending within one
+	starts []int32 // where each code begins in sorted, and then the end
+}
+
+func newColumn(values []string) *column {
+	c := &column{codes: make([]int32, len(values)), codeOf: map[string]int32{}, blank: -1, sorted: make([]int32, len(values))}
+	var counts []int32
+	for row, value := range values {
+		code, known := c.codeOf[value]
+		if !known {
+			code = int32(len(counts))
+			c.codeOf[value] = code
+			counts = append(counts, 0)
+		}
+		c.codes[row] = code
+		counts[code]++
+	}
+	if code, ok := c.codeOf[""]; ok {
+		c.blank = code
+	}
+	c.starts = make([]int32, len(counts)+1)
+	for code, count := range counts {
+		c.starts[code+1] = c.starts[code] + count
+	}
+	clear(counts)
+	for row, code := range c.codes {
+		c.sorted[c.starts[code]+counts[code]] = int32(row)
+		counts[code]++
+	}
+	return c
+}
+
+// rows returns the rows that have a code, ascending.
+func (c *column) rows(code int32) []int32 { return c.sorted[c.starts[code]:c.starts[code+1]] }

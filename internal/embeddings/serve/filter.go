@@ -1,0 +1,155 @@
+package serve
+
+import (
+	"cmp"
+	"fmt"
+	"math/bits"
+	"slices"
+	"strings"
+)
+
+// Query says which hits are wanted.
+type Query struct {
+	Top     int
+	Classes []string // a hit has one of them; none: any class
+	Filters []string // each COLUMN=VALUE; a hit has one of the values of every column that is named
+	GroupBy string   // a column of whose values each gets only its best hit; empty for none
+}
+
+// plan is a Query for one index.
+type plan struct {
+	top        int
+	conditions []*condition // the one with the fewest rows first
+	groups     *column      // nil for none
+	predicts   bool
+}
+
+// condition is met by the rows that have one of some values in a column.
+type condition struct {
+	column  *column
+	allowed bitset // by code
+	codes   []int32
+	rows    int
+}
+
+// bitset is a set of numbers below its size.
+type bitset []uint64
+
+func newBitset(size int) bitset   { return make(bitset, (size+63)/64) }
+func (b bitset) add(i int32)      { b[i>>6] |= 1 << (i & 63) }
+func (b bitset) has(i int32) bool { return b[i>>6]>>(i&63)&1 != 0 }
+
+// plan refuses a query that names a class or a column which the index lacks. Any other value that no row has only matches nothing.
+func (x *Index) plan(q Query) (*plan, error) {
+	p := &plan{top: q.Top, predicts: len(x.names) > 0}
+	for _, class := range q.Classes {
+		if _, known := slices.BinarySearch(x.names, class); !known {
+			return nil, fmt.Errorf("the index has no class %.100q; %s", class, x.someClasses(class))
+		}
+		p.allow(x.labels, class)
+	}
+	for _, filter := range q.Filters {
+		c, value, err := x.parseFilter(filter)
+		if err != nil {
+			return nil, err
+		}
+		p.allow(c, value)
+	}
+	slices.SortStableFunc(p.conditions, func(a, b *condition) int { return cmp.Compare(a.rows, b.rows) })
+	if q.GroupBy == "" {
+		return p, nil
+	}
+	prepared, ok := x.columns[q.GroupBy]
+	if !ok {
+		return nil, x.noColumn(q.GroupBy)
+	}
+	p.groups = prepared()
+	if len(x.names) == 0 && p.groups == x.labels {
+		return nil, fmt.Errorf("the index has no labels, so its hits cannot be grouped by %s", q.GroupBy)
+	}
+	return p, nil
+}
+
+// parseFilter splits COLUMN=VALUE at the first equals sign that follows the name of a column, as both may contain one.
+func (x *Index) parseFilter(filter string) (*column, string, error) {
+	for name, rest, found := strings.Cut(filter, "="); found && len(name) <= x.longestName; {
+		if prepared, ok := x.columns[name]; ok {
+			return prepared(), rest, nil
+		}
+		var more string
+		more, rest, found = strings.Cut(rest, "=")
+		name += "=" + more
+	}
+	name, _, found := strings.Cut(filter, "=")
+	if !found {
+		return nil, "", fmt.Errorf("the filter %.100q has no equals sign; write it as COLUMN=VALUE", filter)
+	}
+	return nil, "", x.noColumn(name)
+}
+
+func (x *Index) noColumn(name string) error {
+	return fmt.Errorf("the index has no column %.100q; it has %s", name, strings.Join(append([]string{"class", "path", "split"}, x.ColumnNames()...), ", "))
+}
+
+// someClasses names the classes that are next to a name in the alphabet.
+func (x *Index) someClasses(near string) string {
+	if len(x.names) == 0 {
+		return "it has no labels"
+	}
+	at, _ := slices.BinarySearch(x.names, near)
+	return fmt.Sprintf("its %d classes include %s", len(x.names), strings.Join(x.names[max(0, at-2):min(len(x.names), at+2)], ", "))
+}
+
+// allow adds a value to those that a column may have.
+func (p *plan) allow(c *column, value string) {
+	at := slices.IndexFunc(p.conditions, func(other *condition) bool { return other.column == c })
+	if at < 0 {
+		at = len(p.conditions)
+		p.conditions = append(p.conditions, &condition{column: c, allowed: newBitset(len(c.codeOf))})
+	}
+	own := p.conditions[at]
+	if code, ok := c.codeOf[value]; ok && !own.allowed.has(code) {
+		own.allowed.add(code)
+		own.codes = append(own.codes, code)
+		own.rows += len(c.rows(code))
+	}
+}
+
+// matches reports whether a row meets all conditions.
+func (p *plan) matches(row int32) bool {
+	for _, c := range p.conditions {
+		if !c.allowed.has(c.column.codes[row]) {
+			return false
+		}
+	}
+	return true
+}
+
+// mostRows is an upper bound of the rows that match, of so many.
+func (p *plan) mostRows(all int) int {
+	if len(p.conditions) == 0 {
+		return all
+	}
+	return p.conditions[0].rows
+}
+
+// matchingRows lists the rows that match, ascending. The plan must have a condition. The list is never nil.
+func (p *plan) matchingRows() []int32 {
+	first := p.conditions[0]
+	marked := newBitset(len(first.column.codes))
+	for _, code := range first.codes {
+		for _, row := range first.column.rows(code) {
+			marked.add(row)
+		}
+	}
+	rows := make([]int32, 0, first.rows)
+	for i, word := range marked {
+		for ; word != 0; word &= word - 1 {
+			row := int32(64*i + bits.TrailingZeros64(word))
+			if p.matches(row) {
+				rows = append(rows, row)
+			}
+		}
+	}
+	return rows
+}

@@ -1,0 +1,129 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+)
+
+// model is an encoder that embeds the pictures of many requests in batches.
+type model struct {
+	*Encoder
+	loaded time.Time
+
+	batches  int                          // how many pictures keep all devices and threads busy
+	decoding *semaphore.Weighted          // pictures that are being decoded
+	decoded  *semaphore.Weighted          // and those that wait for the network, too
+	embeds   *queue[[]float32, []float32] // pixels to vectors
+
+	users   sync.WaitGroup // requests
+	running sync.WaitGroup
+	stop    context.CancelFunc
+}
+
+// startModel takes an encoder over, until close.
+func startModel(e *Encoder, threads int) *model {
+	m := &model{Encoder: e, loaded: time.Now(), batches: len(e.Embedders)*evaluate.BlockRows + threads}
+	m.decoding = semaphore.NewWeighted(int64(threads))
+	m.decoded = semaphore.NewWeighted(int64(2 * m.batches))
+	m.embeds = newQueue[[]float32, []float32](evaluate.BlockRows)
+	var ctx context.Context
+	ctx, m.stop = context.WithCancel(context.Background())
+	for _, embedder := range e.Embedders {
+		m.running.Go(func() {
+			m.embeds.run(ctx, func(pixels [][]float32) ([][]float32, error) {
+				x := make([]float32, len(pixels)*e.Dim)
+				err := embedder.EmbedEach(ctx, x, len(pixels), func(_ context.Context, dst []float32, i int) error {
+					copy(dst, pixels[i])
+					return nil
+				})
+				return slices.Collect(slices.Chunk(x, e.Dim)), err
+			})
+		})
+	}
+	return m
+}
+
+// warmUp runs a forward pass, so that no request waits for a compiler or is the first to find that the model cannot run.
+func (m *model) warmUp(ctx context.Context) error {
+	_, err := m.embeds.ask(ctx, m.newPixels())
+	return err
+}
+
+func (m *model) newPixels() []float32 { return make([]float32, m.Embedders[0].Network.Input.Size()) }
+
+// close waits for the requests that use the model, and frees it with its devices.
+func (m *model) close() error {
+	m.users.Wait()
+	m.stop()
+	m.running.Wait()
+	return errors.Join(m.Encoder.Close(), engines.CloseAll(m.engines))
+}
+
+// checkUnchanged refuses a checkpoint that was replaced between the reading of its manifest and that of its weights, which would then
+// pass for those of another model. One that is gone by now was read whole.
+func (m *model) checkUnchanged() error {
+	if m.Published {
+		return nil
+	}
+	now, err := checkpoint.Verify(m.Path)
+	if err == nil && !maps.Equal(now.Files, m.Network.Manifest.Files) {
+		return fmt.Errorf("%s was replaced while it was read; try again", m.Path)
+	}
+	return nil
+}
+
+// embed calls use with the vector of each picture. It may be called by several goroutines.
+func (m *model) embed(ctx context.Context, pictures inputs, use func(ctx context.Context, i int, x []float32) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(m.batches) // so that the pictures of other requests get their turn
+	for i, picture := range pictures {
+		g.Go(func() error {
+			x, err := m.vector(ctx, picture, pictureName(i, len(pictures)))
+			if err != nil {
+				return err
+			}
+			return use(ctx, i, x)
+		})
+	}
+	return g.Wait()
+}
+
+// pictureName says which picture of a request is meant.
+func pictureName(i, all int) string {
+	if all == 1 {
+		return "the image"
+	}
+	return fmt.Sprintf("image %d of %d", i+1, all)
+}
+
+// vector embeds a picture. Decoded pictures are much larger than their files, so only some are in memory at a time.
+func (m *model) vector(ctx context.Context, picture []byte, name string) ([]float32, error) {
+	if err := m.decoded.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer m.decoded.Release(1)
+	if err := m.decoding.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	pixels := m.newPixels()
+	err := func() error {
+		defer m.decoding.Release(1)
+		return m.Prepare(pixels, picture)
+	}()
+	if err != nil {
+		return nil, badRequest{fmt.Errorf("%s cannot be used: %w", name, err)}
+	}
+	return m.embeds.ask(ctx, pixels)
+}

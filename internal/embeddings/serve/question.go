@@ -1,0 +1,125 @@
+package serve
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The parameters that each route takes.
+var (
+	embeddingParameters = []string{"encoding_format", "dimensions", "model"}
+	searchParameters    = []string{"top", "class", "filter", "group_by", "threshold", "dimensions", "model"}
+	storedParameters    = []string{"path", "box", "top", "class", "filter", "group_by", "model"}
+	imageParameters     = []string{"path", "box", "large"}
+	// clientParameters ask for nothing. OpenAI's and Azure's clients send them, and jQuery does to pass caches.
+	clientParameters = []string{"user", "api-version", "_"}
+)
+
+// question is what a request asks for.
+type question struct {
+	Query
+	input      inputs
+	model      string
+	format     string   // float or base64
+	dimensions int      // of the vectors; 0: as many as they have
+	threshold  *float64 // in place of the model's
+	path       string   // of a row of the index
+	box        *Box     // of that row
+	large      bool
+
+	takes []string          // the parameters of the route
+	given map[string]string // those that have one value
+}
+
+func (q *question) knows(name string) bool {
+	return slices.Contains(q.takes, name) || slices.Contains(clientParameters, name)
+}
+
+func (q *question) unknown(name string) error {
+	if len(q.takes) == 0 {
+		return fmt.Errorf("%.100q is no parameter of this route, which takes none", name)
+	}
+	hint := ""
+	if slices.Contains(q.takes, "filter") {
+		hint = "; filter by a column with filter=COLUMN=VALUE"
+	}
+	return fmt.Errorf("%.100q is no parameter of this route, which takes %s%s", name, strings.Join(q.takes, ", "), hint)
+}
+
+// set takes the values of a parameter. Only class and filter can have several.
+func (q *question) set(name string, values ...string) error {
+	if !q.knows(name) {
+		return q.unknown(name)
+	}
+	for _, value := range values {
+		before, repeated := q.given[name]
+		switch {
+		case name == "class" && value == "": // a form's empty field
+		case name == "class":
+			q.Classes = append(q.Classes, value)
+		case name == "filter":
+			q.Filters = append(q.Filters, value)
+		case repeated && before != value:
+			return fmt.Errorf("%s is given as both %.100q and %.100q; give it once", name, before, value)
+		default:
+			q.given[name] = value
+			if err := q.setOne(name, value); err != nil {
+				return err
+			}
+		}
+	}
+	if len(q.Classes)+len(q.Filters) > maxValues {
+		return fmt.Errorf("the request has more than %d classes and filters", maxValues)
+	}
+	return nil
+}
+
+func (q *question) setOne(name, value string) (err error) {
+	switch name {
+	case "top":
+		q.Top, err = strconv.Atoi(value)
+		if err != nil || q.Top < 1 || q.Top > maxTop {
+			return fmt.Errorf("top is %s; it must be a whole number from 1 to %d", shown(value), maxTop)
+		}
+	case "dimensions":
+		q.dimensions, err = strconv.Atoi(value)
+		if err != nil || q.dimensions < 1 {
+			return fmt.Errorf("dimensions is %s; it must be a whole number of 1 or more", shown(value))
+		}
+	case "encoding_format":
+		q.format = value
+		if value != "" && value != "float" && value != "base64" {
+			return fmt.Errorf("encoding_format is %s; it must be float or base64", shown(value))
+		}
+	case "threshold":
+		q.threshold, err = ParseThreshold(value)
+	case "group_by":
+		q.GroupBy = value
+	case "model":
+		q.model = value
+	case "path":
+		q.path = value
+	case "box":
+		q.box = new(Box)
+		*q.box, err = parseBox(value)
+	case "large":
+		q.large, err = strconv.ParseBool(value)
+		if value == "" {
+			q.large, err = true, nil
+		}
+		if err != nil {
+			return fmt.Errorf("large is %s; it must be 1 or 0", shown(value))
+		}
+	}
+	return err
+}
+
+// shown is a value for a message: a whole number as it is, and the beginning of anything else in quotes.
+func shown(value string) string {
+	if _, err := strconv.Atoi(value); err == nil && len(value) < 100 {
+		return value
+	}
+	return fmt.Sprintf("%.100q", value)
+}

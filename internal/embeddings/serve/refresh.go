@@ -1,0 +1,180 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/usererror"
+)
+
+const (
+	// smallIndex is the size of a local file that takes milliseconds to load, so the next request does that and never sees the old one.
+	smallIndex = 16 << 20
+
+	pollInterval       = time.Second
+	bucketPollInterval = 5 * time.Second // each request to a store has a price
+	lookTime           = time.Minute     // that a store may take to tell the versions
+	retryInterval      = 30 * time.Second
+)
+
+// mismatch says that a model and an index do not belong together, which reading them again cannot change.
+type mismatch struct{ error }
+
+// Watch refreshes the pair until ctx ends.
+func (s *Shelf) Watch(ctx context.Context) {
+	interval := pollInterval
+	if bucket.Is(s.origin.Index) || bucket.Is(s.origin.Model) && !s.origin.Pinned {
+		interval = bucketPollInterval
+	}
+	for tick := time.Tick(interval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		if s.refresh(ctx) {
+			debug.FreeOSMemory()
+		}
+	}
+}
+
+// look returns the versions that the origin has now.
+func (s *Shelf) look(ctx context.Context) (seen versions, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	defer cancel()
+	if !s.origin.Pinned {
+		seen.model, err = versionOf(ctx, s.origin.Model)
+	}
+	if err == nil && s.origin.Index != "" {
+		seen.index, err = versionOf(ctx, s.origin.Index)
+	}
+	return seen, err
+}
+
+// refresh loads what has changed at the origin, and reports whether it has read anything. A new index goes live with the model that made it,
+// whether that is the current one or the origin's new one. Until they match, the old pair answers and is stale.
+func (s *Shelf) refresh(ctx context.Context) bool {
+	before := s.now.Load()
+	seen, err := s.look(ctx)
+	s.loading.Lock()
+	defer s.loading.Unlock()
+	switch {
+	case s.now.Load() != before: // a request has loaded an index, which may be newer than what was seen
+		return false
+	case err != nil:
+		s.tried, s.retry = versions{}, time.Now()
+		s.markStale(ctx, fmt.Errorf("the model and the index cannot be checked for changes: %w", err))
+		return false
+	case seen == s.tried && (s.retry.IsZero() || time.Now().Before(s.retry)):
+		return false
+	}
+	err = s.load(ctx, seen)
+	s.tried, s.retry = seen, time.Time{}
+	if err != nil && !errors.As(err, new(mismatch)) {
+		s.retry = time.Now().Add(retryInterval)
+	}
+	s.markStale(ctx, err)
+	return seen != before.from
+}
+
+// load brings the pair as near to the origin's versions as it can, and says why it is not there.
+func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
+	old := s.now.Load()
+	if seen == old.from {
+		return nil
+	}
+	var set *vectors.Set
+	switch {
+	case seen.index != old.from.index:
+		set, err = vectors.Fetch(ctx, s.origin.Index)
+	case old.index != nil:
+		set = old.index.Set
+	}
+	if err != nil {
+		return err
+	}
+	oldMismatch := s.match(old.model.Encoder, set)
+	if oldMismatch == nil && seen.model == old.from.model {
+		return s.put(old.model, set, seen)
+	}
+	if s.origin.Pinned {
+		return oldMismatch
+	}
+	err = s.loadModel(ctx, set, seen)
+	if err != nil && oldMismatch == nil && seen.index != old.from.index { // the index was updated with the old model
+		return cmp.Or(s.put(old.model, set, versions{old.from.model, seen.index}), err)
+	}
+	return err
+}
+
+// loadModel makes the origin's model live, if it has made the index.
+func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, seen versions) error {
+	if seen.model == "" && s.now.Load().from.model != "" { // its name must not be taken for that of a pretrained model
+		return mismatch{fmt.Errorf("the model %s is gone", s.origin.Model)}
+	}
+	m, err := s.openModel(ctx, set, func(e *Encoder) error { return s.match(e, set) })
+	if err != nil {
+		return err
+	}
+	if err := s.put(m, set, seen); err != nil {
+		return errors.Join(err, m.close())
+	}
+	return nil
+}
+
+// match returns a mismatch unless a model has made an index. Without an index, clients keep the embeddings, so only the same model matches.
+func (s *Shelf) match(e *Encoder, set *vectors.Set) error {
+	switch {
+	case set == nil && e.Maker != s.now.Load().model.Maker:
+		return mismatch{fmt.Errorf("%s is now the model %s, whose embeddings cannot be compared with those that clients have stored; "+
+			"restart the server to use it", s.origin.Model, e.Name)}
+	case set != nil && e.Maker != set.Maker:
+		return mismatch{fmt.Errorf("the model %s (%.12s, preprocessing %.12s) has not made the index %s (%.12s, preprocessing %.12s); "+
+			"they go live together once they match", s.origin.Model, e.Maker.Network, e.Maker.Preprocessing, s.origin.Index, set.Network, set.Preprocessing)}
+	}
+	return nil
+}
+
+// markStale keeps why the pair is stale, which is nil if it is not, and logs each change of that.
+func (s *Shelf) markStale(ctx context.Context, why error) {
+	if ctx.Err() != nil {
+		return
+	}
+	if why == nil {
+		if s.stale.Swap(nil) != nil {
+			slog.Info("no longer stale")
+		}
+		return
+	}
+	reason := usererror.Sentence(why)
+	before := s.stale.Swap(&reason)
+	if before == nil || *before != reason {
+		slog.Warn("stale: the previous model and index go on answering", "reason", reason)
+	}
+}
+
+// glance loads a small local index of the current model before a request. All else is left to refresh.
+func (s *Shelf) glance(ctx context.Context) {
+	info, err := os.Stat(s.origin.Index)
+	if err != nil || info.Size() > smallIndex || fileVersion(info) == s.now.Load().from.index || !s.loading.TryLock() {
+		return
+	}
+	defer s.loading.Unlock()
+	seen, old := fileVersion(info), s.now.Load()
+	if seen == s.glanced || seen == old.from.index {
+		return
+	}
+	s.glanced = seen
+	set, err := vectors.Fetch(ctx, s.origin.Index)
+	if err == nil && s.match(old.model.Encoder, set) == nil {
+		_ = s.put(old.model, set, versions{old.from.model, seen}) // refresh meets the same error, and reports it
+	}
+}

@@ -1,0 +1,140 @@
+package serve
+
+import (
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/retrieval"
+	"github.com/metrixml/metrix/run"
+)
+
+// search is a vector whose nearest images are wanted.
+type search struct {
+	index  *Index
+	vector []float32
+	plan   *plan
+}
+
+const (
+	scanQueries = 128  // searches that share a pass over the rows
+	threadRows  = 1024 // the fewest rows that are worth a thread
+	// gatherCost is about how many times longer a row takes if it must first be copied beside others.
+	gatherCost = 4
+)
+
+// answer answers searches in the index. If their filters leave few rows, only those are scored. Otherwise all searches share a pass over
+// all rows, in which a filter is asked only about the few rows that would enter a ranking. So a filter adds no work either way.
+func (x *Index) answer(ctx context.Context, all []search, threads int) ([]Found, error) {
+	var runs [][]search // neighbours with one plan
+	rows := 0
+	for i, s := range all {
+		if i == 0 || s.plan != all[i-1].plan {
+			runs = append(runs, nil)
+			rows += s.plan.mostRows(x.Len())
+		}
+		runs[len(runs)-1] = append(runs[len(runs)-1], s)
+	}
+	gathers := gatherCost*rows < x.Len()
+	if !gathers {
+		runs = [][]search{all}
+	}
+	var found []Found
+	for _, together := range runs {
+		var among []int32
+		if gathers {
+			among = together[0].plan.matchingRows()
+		}
+		for block := range slices.Chunk(together, scanQueries) {
+			some, err := x.scan(ctx, block, among, threads)
+			if err != nil {
+				return nil, err
+			}
+			found = append(found, some...)
+		}
+	}
+	return found, nil
+}
+
+// rankings are what a scan keeps for one search.
+type rankings struct {
+	hits       ranking
+	candidates ranking // the labelled rows from which the class is predicted
+}
+
+// scan answers searches by one pass over some rows, or over all if among is nil. Each thread ranks a part of them.
+func (x *Index) scan(ctx context.Context, all []search, among []int32, threads int) ([]Found, error) {
+	queries := retrieval.Rows{Dim: x.Dim}
+	for _, s := range all {
+		queries.X = append(queries.X, s.vector...)
+	}
+	rows := x.Len()
+	if among != nil {
+		rows = len(among)
+	}
+	parts := make([][]rankings, max(1, min(threads, rows/threadRows)))
+	err := parallel.Each(ctx, threads, len(parts), func(part int) (err error) {
+		from, to := run.Part(rows, run.Rank(part), len(parts))
+		if among == nil {
+			parts[part], err = x.rank(ctx, all, queries, from, to, nil)
+		} else {
+			parts[part], err = x.rank(ctx, all, queries, 0, x.Len(), among[from:to])
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	found := make([]Found, len(all))
+	for q, s := range all {
+		own := &parts[0][q]
+		for _, later := range parts[1:] {
+			own.hits.merge(&later[q].hits)
+			own.candidates.merge(&later[q].candidates)
+		}
+		found[q] = Found{Hits: x.hits(own.hits.near), Prediction: x.predict(s, own.candidates.near)}
+	}
+	return found, nil
+}
+
+// rank ranks the rows [from, to) for each search, or those of them that are listed, counted from there.
+func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, from, to int, listed []int32) ([]rankings, error) {
+	ranked := make([]rankings, len(all))
+	floors := make([]float32, len(all))
+	for q, s := range all {
+		candidates := 0
+		if s.plan.predicts {
+			candidates = x.classifier.Candidates()
+		}
+		ranked[q] = rankings{newRanking(s.plan.top, s.plan.groups), newRanking(candidates, nil)}
+		floors[q] = min(ranked[q].hits.floor, ranked[q].candidates.floor)
+	}
+	gallery := retrieval.Rows{X: x.X[from*x.Dim : to*x.Dim], Dim: x.Dim}
+	return ranked, retrieval.Scan(ctx, queries, gallery, listed, func(row int, scores []float32) {
+		for q, floor := range floors {
+			if !(scores[q] > floor) || !all[q].plan.matches(int32(from+row)) {
+				continue
+			}
+			n := retrieval.Neighbor{Index: int32(from + row), Score: scores[q]}
+			own := &ranked[q]
+			own.hits.offer(n)
+			if x.labels.codes[n.Index] != x.labels.blank {
+				own.candidates.offer(n)
+			}
+			floors[q] = min(own.hits.floor, own.candidates.floor)
+		}
+	})
+}
+
+// predict chooses a class from the nearest labelled rows, as if the index had only the rows that the search's filters leave.
+func (x *Index) predict(s search, near []retrieval.Neighbor) *Prediction {
+	if len(near) == 0 {
+		return nil
+	}
+	var leftOut func(row int32) bool
+	if len(s.plan.conditions) > 0 {
+		leftOut = func(row int32) bool { return !s.plan.matches(row) }
+	}
+	chosen := x.classifier.Choose(s.vector, near, leftOut)
+	return &Prediction{Nearest: x.Labels[chosen.Index], Similarity: chosen.Score}
+}

@@ -1,0 +1,187 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/usererror"
+)
+
+// Origin says where a server's model and index come from.
+type Origin struct {
+	Model string // as the user has named it
+	Index string // empty if only embeddings are served
+	// Pinned keeps the first model for good, and does not look at its files again.
+	Pinned bool
+	// Open opens the model as it is now, for an index that may be nil.
+	Open func(ctx context.Context, index *vectors.Table) (*Encoder, error)
+}
+
+// collection is an index and the pictures that it was made of. Requests may use it after it was replaced, so it is left to the garbage
+// collector, which also closes the file of its pack.
+type collection struct {
+	*Index
+	pictures *Pictures
+	fields   func() []field // that the page offers
+}
+
+func newCollection(set *vectors.Set, e *Encoder) (*collection, error) {
+	pictures, err := OpenPictures(&set.Table)
+	if err != nil {
+		return nil, err
+	}
+	index := NewIndex(set, e.Recipe.Eval.Prediction)
+	return &collection{index, pictures, sync.OnceValue(index.pageFields)}, nil
+}
+
+// versions are those of a model and an index.
+type versions struct{ model, index version }
+
+// pair is a model with an index that it has made. It never changes, and a request uses only one, so no answer mixes two models.
+type pair struct {
+	model *model
+	index *collection // nil if only embeddings are served
+	from  versions
+}
+
+// Shelf has the pair that a server answers with, and replaces it when its files have been replaced (see refresh).
+type Shelf struct {
+	origin  Origin
+	threads int
+
+	swapping sync.RWMutex // held to count a user of the model, so that a replaced one gets no more
+	now      atomic.Pointer[pair]
+	stale    atomic.Pointer[string] // why the pair is not what the origin has now; nil if it is
+	retiring sync.WaitGroup         // replaced models that still have requests
+
+	loading sync.Mutex // held while files are read; requests go on with the last pair. It guards the following.
+	tried   versions
+	retry   time.Time // when tried is tried again; zero for never
+	glanced version   // of the small index that a request has last read
+}
+
+// OpenShelf loads a model and its index. Close must be called.
+func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) {
+	s := &Shelf{origin: origin, threads: threads}
+	seen, err := s.look(ctx) // before the files are read: they may be replaced meanwhile
+	if err != nil {
+		return nil, usererror.Mark(err)
+	}
+	var set *vectors.Set
+	if origin.Index != "" {
+		set, err = vectors.Fetch(ctx, origin.Index)
+	}
+	if err != nil {
+		return nil, usererror.Mark(err)
+	}
+	m, err := s.openModel(ctx, set, func(e *Encoder) error {
+		if set == nil {
+			return nil
+		}
+		return usererror.Mark(e.Check(origin.Index, &set.Table))
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := s.put(m, set, seen); err != nil {
+		return nil, errors.Join(err, m.close())
+	}
+	s.tried = seen
+	return s, nil
+}
+
+// openModel opens the origin's model for an index, which may be nil, unless check refuses it.
+func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*Encoder) error) (*model, error) {
+	var table *vectors.Table
+	if set != nil {
+		table = &set.Table
+	}
+	e, err := s.origin.Open(ctx, table)
+	if err != nil {
+		return nil, err
+	}
+	m := startModel(e, s.threads)
+	err = check(e)
+	if err == nil && !s.origin.Pinned {
+		err = errors.Join(m.checkUnchanged(), m.warmUp(ctx))
+	}
+	if err != nil {
+		return nil, errors.Join(err, m.close())
+	}
+	return m, nil
+}
+
+// put makes a model and an index, which may be nil, the pair that answers. A replaced model is freed once its requests have ended.
+func (s *Shelf) put(m *model, set *vectors.Set, from versions) (err error) {
+	next := &pair{model: m, from: from}
+	if set != nil {
+		next.index, err = newCollection(set, m.Encoder)
+	}
+	if err != nil {
+		return err
+	}
+	s.swapping.Lock()
+	old := s.now.Swap(next)
+	s.swapping.Unlock()
+	if old == nil {
+		return nil
+	}
+	slog.Info("reloaded", "model", m.Name, "images", next.rows())
+	if replaced := old.model; replaced != m {
+		s.retiring.Go(func() {
+			if err := replaced.close(); err != nil {
+				slog.Warn("the replaced model was not freed", "err", err)
+			}
+		})
+	}
+	return nil
+}
+
+// rows is the number of images that are searched.
+func (p *pair) rows() int {
+	if p.index == nil {
+		return 0
+	}
+	return p.index.Len()
+}
+
+// current returns the pair for a request that embeds nothing.
+func (s *Shelf) current(ctx context.Context) *pair {
+	s.glance(ctx)
+	return s.now.Load()
+}
+
+// borrow returns the pair with a model that stays open until done is called.
+func (s *Shelf) borrow(ctx context.Context) (p *pair, done func()) {
+	s.glance(ctx)
+	s.swapping.RLock()
+	defer s.swapping.RUnlock()
+	p = s.now.Load()
+	p.model.users.Add(1)
+	return p, p.model.users.Done
+}
+
+// Serving returns what answers now: the encoder, and the table of the index or nil.
+func (s *Shelf) Serving() (*Encoder, *vectors.Table) {
+	p := s.now.Load()
+	if p.index == nil {
+		return p.model.Encoder, nil
+	}
+	return p.model.Encoder, &p.index.Table
+}
+
+// Close waits for the requests that use a model, and frees it. No new ones may come.
+func (s *Shelf) Close() error {
+	s.retiring.Wait()
+	p := s.now.Load()
+	err := p.model.close()
+	if p.index != nil {
+		err = errors.Join(err, p.index.pictures.Close())
+	}
+	return err
+}

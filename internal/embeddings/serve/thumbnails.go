@@ -1,0 +1,169 @@
+package serve
+
+import (
+	"bytes"
+	"container/list"
+	"context"
+	"fmt"
+	"image/jpeg"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+)
+
+const (
+	thumbnailBytes = 64 << 20 // of the cache
+	entryBytes     = 256      // what a thumbnail in it costs besides its file
+	// thumbnailPatience is how long a thumbnail waits for a moment without queries. A server that has none must still show its page.
+	thumbnailPatience = 2 * time.Second
+	// waitingThumbnails is how many may wait for their turn. More would take the bytes in flight from the queries.
+	waitingThumbnails = 512
+)
+
+// image answers with a copy of an image of the index: a small one, or with large=1 one that fills a screen.
+func (s *Server) image(w http.ResponseWriter, r *http.Request) {
+	q, err := readQuestion(r, imageParameters)
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	p := s.shelf.current(r.Context())
+	row, err := p.index.rowOfImage(r.PathValue("number"), q)
+	if err != nil {
+		fail(w, notFound{err})
+		return
+	}
+	side := 2 * pictureSide
+	if q.large {
+		side = screenSide
+	}
+	tag := fmt.Sprintf(`"%x-%d"`, p.keyOf(row), side)
+	keep := func() { // a number may come to mean another image, so browsers must ask again
+		w.Header().Set("ETag", tag)
+		w.Header().Set("Cache-Control", "private, no-cache")
+	}
+	if strings.Contains(r.Header.Get("If-None-Match"), tag) {
+		keep()
+		w.WriteHeader(http.StatusNotModified)
+		return
+	}
+	file, err := s.thumbnails.get(r.Context(), tag, &s.queries, func() ([]byte, error) {
+		img, err := p.index.pictures.Image(row)
+		if err != nil {
+			return nil, notFound{fmt.Errorf("image %d cannot be read any more: %w", row, err)}
+		}
+		var b bytes.Buffer
+		err = jpeg.Encode(&b, shrink(img, side), &jpeg.Options{Quality: 85})
+		return bytes.Clone(b.Bytes()), err
+	})
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	keep()
+	send(w, "image/jpeg", file)
+}
+
+// rowOfImage finds the row that a request names by its number. Numbers can change when images are added; a path and a box that are
+// given, too, find the image all the same.
+func (x *Index) rowOfImage(number string, q *question) (int, error) {
+	row, err := strconv.Atoi(number)
+	exists := err == nil && row >= 0 && row < x.Len()
+	switch {
+	case exists && (q.path == "" || q.path == x.Paths[row]) && (q.box == nil || *q.box == boxOf(&x.Table, row)):
+		return row, nil
+	case q.path != "":
+		return x.rowOf(q.path, q.box)
+	case exists:
+		return 0, fmt.Errorf("image %d has not the box %v", row, *q.box)
+	}
+	return 0, fmt.Errorf("the images have the numbers 0 to %d", x.Len()-1)
+}
+
+// keyOf knows a row's picture by its contents and its box, so that its thumbnails outlast a reload. Not every index has the contents.
+func (p *pair) keyOf(row int) vectors.Key {
+	r := p.index.Row(row)
+	if r.Content == (vectors.Key{}) {
+		return vectors.KeyOf(fmt.Append(nil, p.from.index, row))
+	}
+	return vectors.KeyOf(fmt.Append(r.Content[:], r.Box))
+}
+
+// thumbnails is a cache that drops what was used least recently. It makes one thumbnail at a time, between queries.
+type thumbnails struct {
+	turn    *semaphore.Weighted
+	waiting atomic.Int64
+
+	mu     sync.Mutex
+	room   int       // bytes that are free
+	recent list.List // of thumbnail, the last used first
+	byTag  map[string]*list.Element
+}
+
+type thumbnail struct {
+	tag  string
+	file []byte
+}
+
+func newThumbnails(bytes int) *thumbnails {
+	return &thumbnails{turn: semaphore.NewWeighted(1), room: bytes, byTag: map[string]*list.Element{}}
+}
+
+// get returns a thumbnail from the cache, or from render.
+func (t *thumbnails) get(ctx context.Context, tag string, queries *activity, render func() ([]byte, error)) ([]byte, error) {
+	if file := t.cached(tag); file != nil {
+		return file, nil
+	}
+	defer t.waiting.Add(-1)
+	if t.waiting.Add(1) > waitingThumbnails {
+		return nil, errBusy
+	}
+	patience, cancel := context.WithTimeout(ctx, thumbnailPatience)
+	defer cancel()
+	if err := t.turn.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer t.turn.Release(1)
+	if file := t.cached(tag); file != nil { // another request has made it meanwhile
+		return file, nil
+	}
+	queries.wait(patience)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	file, err := render()
+	if err == nil {
+		t.add(thumbnail{tag, file})
+	}
+	return file, err
+}
+
+func (t *thumbnails) cached(tag string) []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.byTag[tag]
+	if e == nil {
+		return nil
+	}
+	t.recent.MoveToFront(e)
+	return e.Value.(thumbnail).file
+}
+
+func (t *thumbnails) add(made thumbnail) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.byTag[made.tag] = t.recent.PushFront(made)
+	t.room -= len(made.file) + entryBytes
+	for t.room < 0 {
+		oldest := t.recent.Remove(t.recent.Back()).(thumbnail)
+		delete(t.byTag, oldest.tag)
+		t.room += len(oldest.file) + entryBytes
+	}
+}

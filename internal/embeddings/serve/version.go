@@ -1,0 +1,117 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// version changes when a model or an index is replaced, and is found without reading it. It is empty for what is not there, which includes
+// a pretrained model that is given by its name.
+type version string
+
+func fileVersion(info fs.FileInfo) version {
+	var inode uint64
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		inode = stat.Ino
+	}
+	return version(fmt.Sprintln(inode, info.Size(), info.ModTime().UnixNano()))
+}
+
+// versionOf returns the version of a file or of a model's folder, on a disk or in a bucket.
+func versionOf(ctx context.Context, address string) (v version, err error) {
+	if bucket.Is(address) {
+		v, err = objectVersion(ctx, strings.TrimSuffix(address, "/"))
+	} else {
+		v, err = localVersion(address)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return v, err
+}
+
+func localVersion(name string) (version, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return "", err
+	}
+	if !info.IsDir() {
+		return fileVersion(info), nil
+	}
+	glob := func(pattern string) []string {
+		names, _ := fs.Glob(os.DirFS(name), pattern) // the pattern is valid
+		return names
+	}
+	return folderVersion(glob, func(file string) (version, error) {
+		info, err := os.Stat(filepath.Join(name, file))
+		if err != nil || info.IsDir() {
+			return "", err
+		}
+		return fileVersion(info), nil
+	})
+}
+
+// fileExtensions are those of indexes and of models that are a single file.
+var fileExtensions = []string{".npy", ".parquet", ".safetensors", ".pt", ".pth", ".bin"}
+
+func objectVersion(ctx context.Context, address string) (_ version, err error) {
+	folder, file := address, ""
+	if slices.Contains(fileExtensions, path.Ext(address)) {
+		file = path.Base(address)
+		folder = strings.TrimSuffix(address, "/"+file)
+	}
+	store, err := bucket.Open(ctx, folder)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	look := func(name string) (version, error) {
+		o, err := store.Look(ctx, name)
+		return version(o.Version), err
+	}
+	if file != "" {
+		return look(file)
+	}
+	all, err := store.List(ctx, "")
+	if err != nil {
+		return "", err
+	}
+	return folderVersion(func(pattern string) []string {
+		return slices.DeleteFunc(slices.Clone(all), func(name string) bool {
+			matches, _ := path.Match(pattern, name) // the pattern is valid
+			return !matches
+		})
+	}, look)
+}
+
+// folderVersion joins the versions of the files that identify a model. Of a run, these are the JSON files of the checkpoints among which
+// rundir.FindCheckpoint chooses: a manifest has the hashes of the weights, and an amendment the threshold. Of an export, they are all files.
+func folderVersion(glob func(pattern string) []string, look func(name string) (version, error)) (version, error) {
+	pattern := "*"
+	for _, folder := range []string{"", "*", rundir.Best(rundir.Refit("")) + "/*", rundir.Best("") + "/*", rundir.Checkpoints("") + "/*"} {
+		if len(glob(path.Join(folder, "manifest.json"))) > 0 {
+			pattern = path.Join(folder, "*.json")
+			break
+		}
+	}
+	var all version
+	for _, name := range glob(pattern) {
+		v, err := look(name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have been deleted just now
+			return "", err
+		}
+		all += version(name+" ") + v
+	}
+	return all, nil
+}
