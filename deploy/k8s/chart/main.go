@@ -1,5 +1,5 @@
-// Command chart writes the Helm chart of the control plane: NAME.tgz for Helm, and NAME.oci.tar for registries. The chart holds what
-// the kustomizations of deploy/k8s make; its templates only change it. scripts/kube-chart.sh calls it.
+// Command chart writes the Helm chart of the control plane and the search service: NAME.tgz for Helm, and NAME.oci.tar for registries. The chart holds what
+// the kustomizations of deploy/k8s make; its templates change it, and add metrix serve. scripts/kube-chart.sh calls it.
 package main
 
 import (
@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 )
 
-//go:embed Chart.yaml values.yaml templates
+//go:embed Chart.yaml values.yaml values.schema.json templates
 var own embed.FS
 
 // kustomizations are the folders of deploy/k8s whose objects the chart holds.

@@ -48,7 +48,7 @@ func install(t *testing.T, values string, there object) (objects map[string]obje
 		v[key] = value
 	}
 	objects = map[string]object{}
-	for _, name := range []string{"templates/manifests.yaml", "templates/secrets.yaml", "templates/workers.yaml", "templates/NOTES.txt"} {
+	for _, name := range []string{"templates/manifests.yaml", "templates/secrets.yaml", "templates/workers.yaml", "templates/serve.yaml", "templates/NOTES.txt"} {
 		parsed, err := template.New(name).Funcs(functions).Parse(string(files[name]))
 		require.NoError(t, err)
 		var out strings.Builder
@@ -232,7 +232,7 @@ var (
 	used     = regexp.MustCompile(`\bmetrix_[a-z0-9_]+`)
 	counted  = regexp.MustCompile(`"(metrix\.[a-z0-9_.]+)"|gauge\(\d, "([a-z]+)"`)
 	endings  = regexp.MustCompile(`(_seconds)?(_total|_sum|_count|_bucket)$`)
-	measured = []string{"coordinator/instruments.go", "worker/instruments.go"}
+	measured = []string{"coordinator/instruments.go", "worker/instruments.go", "internal/embeddings/serve/instruments.go"}
 )
 
 // Alerts and dashboard use metrics that there are.
@@ -251,7 +251,7 @@ func TestMetricsAreThere(t *testing.T) {
 	}
 	files, err := chart("1.2.3", "metrix-coordinator:dev", "..")
 	require.NoError(t, err)
-	all := used.FindAllString(string(files["manifests/monitoring.yaml"]), -1)
+	all := used.FindAllString(string(files["manifests/monitoring.yaml"])+string(files["templates/serve.yaml"]), -1)
 	require.NotEmpty(t, all)
 	for _, name := range all {
 		require.Contains(t, there, endings.ReplaceAllString(name, ""))

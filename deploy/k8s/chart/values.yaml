@@ -36,3 +36,21 @@ storePort: 443 # at which workers reach the object storage, such as 9000 for a M
 
 # A PodMonitor and alerts for the Prometheus operator, and a dashboard for Grafana.
 monitoring: false
+
+# false installs no coordinators and no NATS servers, for a namespace that only serves.
+controlPlane: true
+
+# metrix serve, behind the Service "serve" on port 8080. It is installed once a model is named (docs/guides/serve.md).
+serve:
+  model: "" # in a bucket, such as s3://BUCKET/runs/shop, or on the claim, such as /data/runs/shop
+  index: "" # the same; without one, only embeddings are served
+  claim: "" # a PersistentVolumeClaim to mount read-only at /data
+  replicas: 2
+  image: "" # by default the workers', and their image for GPUs if resources has a limit on nvidia.com/gpu
+  args: [] # more flags, such as --path-prefix=/search
+  tokenSecret: "" # a Secret with the key "token"; by default, the chart makes "serve-token"
+  tlsSecret: "" # a Secret of the type kubernetes.io/tls, for HTTPS
+  serviceAccount: "" # with a role for the bucket; otherwise its key is in the Secret "storage", as for workers
+  # The requested cores are the number of threads. A reload holds two models and two indexes in memory.
+  resources:
+    requests: {cpu: "1", memory: 2Gi}

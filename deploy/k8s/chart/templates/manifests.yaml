@@ -18,6 +18,10 @@
 {{- $folders := list (ternary "small" "base" (eq (int $v.replicas) 1)) }}
 {{- if $v.objectStore }}{{ $folders = append $folders "s3" }}{{ end }}
 {{- if $v.monitoring }}{{ $folders = append $folders "monitoring" }}{{ end }}
+{{- if eq (toString $v.controlPlane) "false" }}
+{{- if $v.objectStore }}{{ fail "objectStore is a part of the control plane, so it needs controlPlane=true" }}{{ end }}
+{{- $folders = list }}
+{{- end }}
 {{- range $folder := $folders }}
 {{- range splitList "\n---\n" ($.Files.Get (printf "manifests/%s.yaml" $folder)) }}
 {{- $o := fromYaml . }}

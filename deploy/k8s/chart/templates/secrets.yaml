@@ -1,6 +1,6 @@
 {{- /* Certificates like those of "metrix certs", and the key of the object store. They are made once. Those that somebody else has
 made stay as they are. */ -}}
-{{- if ne (toString .Values.createSecrets) "false" }}
+{{- if and (ne (toString .Values.createSecrets) "false") (ne (toString .Values.controlPlane) "false") }}
 {{- $space := .Release.Namespace }}
 {{- $authority := genCAWithKey "metrix authority" 3650 (genPrivateKey "ecdsa") }}
 {{- $made := lookup "v1" "Secret" $space "worker-tls" }}
