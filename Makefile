@@ -11,11 +11,11 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 # Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults or settings.
 NOT_QUICK = XLA|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp
 
-CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/testdata/model_card.py metrix/testdata
+CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/testdata/model_card.py metrix/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
-.PHONY: site workflow-check release-all arm-check release-check runner-space publish
+.PHONY: pgvector-check site workflow-check release-all arm-check release-check runner-space publish
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
@@ -119,6 +119,9 @@ tensorboard-check: ## read the events of a run with TensorBoard's Python package
 
 store-check: ## test packs and output in an object store with a real S3 server, built from its Go module
 	@GO="$(GO)" scripts/store-check.sh
+
+pgvector-check: build ## run the pgvector guide against PostgreSQL from conda-forge, and compare its hits with those of metrix search
+	@scripts/pgvector-check.sh
 
 slurm-test: build ## train on a real Slurm of three nodes in namespaces while jobs are requeued and nodes lost; needs root
 	@scripts/slurm-test.sh
