@@ -11,7 +11,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 # Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults or settings.
 NOT_QUICK = XLA|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp
 
-CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/testdata/model_card.py metrix/testdata scripts/pgvector_check.py
+CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/testdata/model_card.py metrix/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
@@ -99,7 +99,7 @@ gpu-check: ## test and measure the engines for GPUs on a machine with a GPU
 xla-check: ## test the engine xla with NVIDIA's plugin on a stand-in driver, and its budgets for an H100 (downloads 230 MB)
 	@GO="$(GO)" scripts/xla-check.sh
 
-onednn-check: ## test the oneDNN engine with oneDNN 3 from a Python package
+onednn-check: bin/libmetrix_onednn.so ## test the oneDNN engine with the releases' oneDNN 3, and compare its bits with the installed one's
 	@scripts/onednn-check.sh
 
 onnx-check: ## run exported networks with onnxruntime from a Python package
@@ -151,7 +151,7 @@ arm-check: ## build the archive and the wheel for linux/arm64, and train with th
 	@$(MAKE) release PLATFORM=linux/arm64
 	@scripts/arm-check.sh
 
-release-check: huggingface-check upgrade-check arm-check ## run what a release needs besides CI: the comparison with timm, the rolling upgrade, and arm64
+release-check: huggingface-check onednn-check upgrade-check arm-check ## run what a release needs besides CI: the comparison with timm, the bundled oneDNN, the rolling upgrade, and arm64
 
 runner-space: ## on a runner that GitHub hosts, delete unused SDKs to make room for the GPU image; elsewhere, do nothing
 	@if [ "$${RUNNER_ENVIRONMENT:-}" = github-hosted ]; then sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/ghc; fi

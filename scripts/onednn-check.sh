@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs the tests of the engine onednn on a oneDNN 3.x that this machine need not have installed:
+# Runs the tests of the engine onednn on a oneDNN 3.x that this machine need not have installed, and compares its bits with those of the installed one:
 #
-#   scripts/onednn-check.sh                the oneDNN 3.2 of the Python package onednn-cpu-gomp
+#   scripts/onednn-check.sh                the oneDNN of the releases (scripts/release-onednn.txt)
 #   scripts/onednn-check.sh trixie         the one of another release of Debian (trixie is Debian 13, with 3.7)
 #   scripts/onednn-check.sh trixie COMMAND runs COMMAND instead, such as a compiled benchmark
 #
-# Nothing is installed: packages are unpacked under bin/onednn3. The first way needs python3 with venv, the second a
+# Nothing is installed: packages are unpacked under bin/onednn3. The first way needs pip, the second a
 # Debian with apt; both need gcc. Programs of the second run with the C library of that release.
 set -eu
 cd "$(dirname "$0")/.."
@@ -17,9 +17,9 @@ shim=$place/libmetrix_onednn.so
 mkdir -p "$place"
 
 wheel() {
-    [ -e "$place/lib/libdnnl.so.3" ] || {
-        python3 -m venv "$place"
-        "$place/bin/pip" install -q onednn-cpu-gomp==2023.2.0 onednn-devel-cpu-gomp==2023.2.0
+    cmp -s scripts/release-onednn.txt "$place/fetched.txt" || {
+        scripts/fetch-onednn.sh "$place"
+        cp scripts/release-onednn.txt "$place/fetched.txt"
     }
     include=$place/include lib=$place/lib
 }
@@ -65,9 +65,10 @@ export METRIX_ONEDNN_SHIM=$shim
 if [ $# -gt 0 ]; then
     exec "${run[@]}" "$@"
 fi
+tests='OneDNN|Size|Parts|ChannelsLast|Fused|Probe|WriteBits'
 for package in onednn enginetest; do
     go test -c -o "$place/$package.test" "./engine/$package"
-    (cd "engine/$package" && "${run[@]}" "$place/$package.test" -test.v -test.run 'OneDNN|Size') >"$place/$package.log" 2>&1 || {
+    (cd "engine/$package" && METRIX_ONEDNN_BITS=$place/bits.txt "${run[@]}" "$place/$package.test" -test.v -test.run "$tests") >"$place/$package.log" 2>&1 || {
         grep -vE '^=== |^ *--- (PASS|SKIP)' "$place/$package.log" >&2
         exit 1
     }
@@ -77,4 +78,11 @@ grep -m1 'on oneDNN 3\.' "$place/log" || {
     echo "onednn-check: no test ran on oneDNN 3: see $place/log" >&2
     exit 1
 }
+if [ -f bin/libmetrix_onednn.so ]; then
+    METRIX_ONEDNN_SHIM=$PWD/bin/libmetrix_onednn.so METRIX_ONEDNN_BITS=$place/installed.txt "$place/onednn.test" -test.run WriteBits
+    diff "$place/installed.txt" "$place/bits.txt" >&2 || {
+        echo "onednn-check: this oneDNN and the installed one give other bits, so engine/onednn/versions.go must not list both" >&2
+        exit 1
+    }
+fi
 echo "onednn-check: $(grep -c -- '--- PASS' "$place/log") passed, $(grep -c -- '--- SKIP' "$place/log") skipped (a skip for each tolerance that leaves a test out)"

@@ -37,6 +37,7 @@ grep -qF "version: $version " <<<"$(tar -xzOf "$root/bin/release/metrix-chart-$v
 bare venv/bin/coordinator --help >/dev/null
 bare venv/bin/worker --help >/dev/null
 bare tests/bin/metrix doctor | tee doctor.txt || true # it may miss a GPU
+grep -q 'on oneDNN 3\.' doctor.txt || fail "the wheel does not compute with oneDNN 3"
 [ -z "${EXTRA:-}" ] || grep -q "$work/tests/.*jax_plugins" doctor.txt || fail "metrix does not find the plugin of $EXTRA"
 bare venv/bin/metrix doctor --train --engine onednn || fail "metrix doctor --train fails"
 

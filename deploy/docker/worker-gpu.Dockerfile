@@ -3,13 +3,17 @@
 #   DOCKER_BUILDKIT=1 docker build -f deploy/docker/worker-gpu.Dockerfile -t metrix-worker-gpu:dev .
 # A B200, GB200 or B300 needs --build-arg CUDA=13, because the cuBLAS of CUDA 12 can silently corrupt its results.
 FROM golang:1.26-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends libdnnl-dev
 ARG LDFLAGS
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s $LDFLAGS" -o /out/ ./cmd/worker ./cmd/metrix \
- && sh engine/onednn/shim/build.sh /out/libmetrix_onednn.so
+    CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s $LDFLAGS" -o /out/ ./cmd/worker ./cmd/metrix
+
+FROM python:3.12-slim-bookworm AS onednn
+RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev libdnnl-dev
+COPY scripts/fetch-onednn.sh scripts/image-onednn.sh scripts/release-onednn.txt /src/scripts/
+COPY engine/onednn/shim /src/engine/onednn/shim
+RUN /src/scripts/image-onednn.sh /out
 
 FROM python:3.12-slim-bookworm AS plugin
 ARG CUDA=12
@@ -20,10 +24,11 @@ RUN sed -n "s/^cuda$CUDA //p" gpu-packages.txt >packages.txt \
 
 FROM debian:bookworm-slim
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libdnnl2 libgomp1 libopenblas0-pthread libturbojpeg0 ca-certificates \
+ && apt-get install -y --no-install-recommends libstdc++6 libgomp1 libopenblas0-pthread libturbojpeg0 ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=plugin /xla /usr/local/bin/xla
-COPY --from=build /out/worker /out/metrix /out/libmetrix_onednn.so /usr/local/bin/
+COPY --from=build /out/worker /out/metrix /usr/local/bin/
+COPY --from=onednn /out/usr/local /usr/local
 # What the container runtime brings from the node: the driver.
 ENV NVIDIA_VISIBLE_DEVICES=all NVIDIA_DRIVER_CAPABILITIES=compute,utility
 # GKE mounts the driver here instead, and tells the loader nothing.

@@ -10,17 +10,18 @@ COPY . .
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -ldflags="-s $LDFLAGS" -o /out/ ./cmd/worker ./cmd/metrix
 
-FROM debian:bookworm-slim AS shim
+FROM python:3.12-slim-bookworm AS onednn
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev libdnnl-dev
-COPY engine/onednn/shim /shim
-RUN sh /shim/build.sh /libmetrix_onednn.so
+COPY scripts/fetch-onednn.sh scripts/image-onednn.sh scripts/release-onednn.txt /src/scripts/
+COPY engine/onednn/shim /src/engine/onednn/shim
+RUN /src/scripts/image-onednn.sh /out
 
 FROM debian:bookworm-slim
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libdnnl2 libgomp1 libopenblas0-pthread libturbojpeg0 ca-certificates \
+ && apt-get install -y --no-install-recommends libstdc++6 libgomp1 libopenblas0-pthread libturbojpeg0 ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/worker /out/metrix /usr/local/bin/
-COPY --from=shim /libmetrix_onednn.so /usr/local/bin/
+COPY --from=onednn /out/usr/local /usr/local
 USER 65532:65532
 EXPOSE 8080
 ENTRYPOINT ["/usr/local/bin/worker"]
