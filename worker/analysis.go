@@ -10,9 +10,21 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// keepScored keeps an evaluation for analyse: the last one of the run, and then that of the test stage.
+// isAnalysed reports whether an evaluation is the one to analyse so far: that of the best model, or the last if this worker has not scored all
+// queries for the best.
+func (t *trainer) isAnalysed(e *Evaluation) bool {
+	best := t.best
+	if best.Offer(t.cfg.Recipe, e) && e.Metrics.SampledFrom == 0 {
+		return true
+	}
+	return t.endsWith(e) && (t.scored == nil || t.scored.Step != int64(best.BestAt))
+}
+
+// keepScored keeps an evaluation for analyse: one of the run, and then that of the test stage.
 func (t *trainer) keepScored(step run.Step, images string, of method.Embedded, results []retrieval.Result) {
 	t.scored = &analysis.Scored{Step: int64(step), Images: images, Split: of.Split, Rows: of.Rows, Results: results, Known: of.Known}
+	t.scored.Rule = t.cfg.Recipe.Eval.Prediction
+	t.scored.Transform = t.cfg.Recipe.Data.Transform()
 }
 
 // analyse makes the error analysis for the report due. The run can do without it, so the only error is that of ctx.

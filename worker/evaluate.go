@@ -30,7 +30,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 			sample = t.sample(ctx, test.Split, test.Rows, results)
 			t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.Split, test.Rows, results))
 		}
-		if g.Rank == 0 && e.Images != rundir.OnTraining && t.endsWith(e) {
+		if g.Rank == 0 && e.Images != rundir.OnTraining && t.isAnalysed(e) {
 			t.keepScored(t.step, e.Images, test, results)
 		}
 		return e, nil

@@ -37,7 +37,7 @@ type evalOptions struct {
 	checkpoint, data, split  string
 	reading                  dataset.Reading
 	embeddings, gallery      string
-	index                    string
+	index, predictions       string
 	recall                   []int
 	far                      []float64
 	mAP, nmi, geometry, json bool
@@ -89,6 +89,7 @@ in, which must not contain the queries.`,
 	f.StringVar(&o.gallery, "gallery", "", "file of embeddings to search in (default: the file of --embeddings)")
 	f.StringVar(&o.index, "index", "", "search the images in this file of metrix embed, and not among each other")
 	f.BoolVar(&o.calibrate, "calibrate", false, "with --index, calibrate the threshold on the images and store it in the model")
+	f.StringVar(&o.predictions, "predictions", "", "write every query with its label, predicted class, similarity and nearest image to this CSV `file`")
 	o.thresholdFlag(f)
 	f.StringVar(&o.split, "split", "", "images to evaluate: test, train or all (default: test, or all if there are no splits)")
 	readingFlags(f, &o.reading)
@@ -112,6 +113,9 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	}
 	if i := slices.IndexFunc(o.far, func(far float64) bool { return !(far >= 0 && far <= 1) }); i >= 0 {
 		return fmt.Errorf("--far holds %g; each rate must be from 0 to 1, such as 0.01 for 1 %%", o.far[i])
+	}
+	if err := o.checkPredictions(); err != nil {
+		return err
 	}
 	switch {
 	case o.embeddings != "":
@@ -170,10 +174,11 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: rows.Len(), Classes: countClasses(rows), Note: choice.Note,
 	}
 	threshold, source := o.thresholdOf(n)
-	report.scores, err = o.measure(ctx, scored{
-		queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction,
-	})
-	if err != nil {
+	searched := scored{queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}
+	if report.scores, err = o.measure(ctx, searched); err != nil {
+		return err
+	}
+	if err := o.writePredictions(ctx, cmd, searched, evaluate.NamesOf(choice.Split)); err != nil {
 		return err
 	}
 	report.Gallery = choice.DescribeGallery()
@@ -264,6 +269,9 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	}
 	rows.threshold, rows.source = o.thresholdOf(n)
 	if report.scores, err = o.measure(ctx, rows); err != nil {
+		return err
+	}
+	if err := o.writePredictions(ctx, cmd, rows, notes.Names); err != nil {
 		return err
 	}
 	report.scores.Gallery = notes.Gallery

@@ -37,7 +37,7 @@ func TestEveryCombinationOfEvalsInputsAndFlags(t *testing.T) {
 		"--embeddings new.parquet --gallery " + tensors:     "",
 		"--embeddings " + tensors + " --gallery photos.npy": "",
 	}
-	flags := []string{"--far=0.5", "--threshold=0.5", "--map", "--rerank", "--nmi", "--geometry", "--split=all", "--json"}
+	flags := []string{"--far=0.5", "--threshold=0.5", "--map --predictions=p.csv", "--rerank", "--nmi", "--geometry", "--split=all", "--json"}
 	for input, refused := range inputs {
 		for set := range 1 << len(flags) {
 			if bits.OnesCount(uint(set)) > 2 && os.Getenv("METRIX_TEST_ALL") == "" {
@@ -46,7 +46,7 @@ func TestEveryCombinationOfEvalsInputsAndFlags(t *testing.T) {
 			args := append([]string{"eval", "--threads=1"}, strings.Fields(input)...)
 			for k, flag := range flags {
 				if set>>k&1 == 1 {
-					args = append(args, flag)
+					args = append(args, strings.Fields(flag)...)
 				}
 			}
 			has := func(flag string) bool { return slices.Contains(args, flag) }

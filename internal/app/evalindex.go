@@ -102,6 +102,9 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 			return err
 		}
 	}
+	if err := o.writePredictions(ctx, cmd, rows, q.Names(&index.Table)); err != nil {
+		return err
+	}
 	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, rows.gallery.Len(), countClasses(rows.gallery))
 	r.ThresholdSource = rows.source
 	rows.searches.UseStandIns()

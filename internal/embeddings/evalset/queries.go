@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -175,4 +176,19 @@ func (q *Queries) Rows(embedded retrieval.Rows, index *vectors.Set) (queries, ga
 		queries.Labels, queries.IDs = append(queries.Labels, classes.of(disk.Text(q.Classes[im.Class]))), append(queries.IDs, int64(q.sums[i]))
 	}
 	return queries, gallery, known
+}
+
+// Names names what Rows returns.
+func (q *Queries) Names(index *vectors.Table) (names evaluate.Names) {
+	for row, label := range index.Labels {
+		if label != "" {
+			names.Gallery = append(names.Gallery, nameOf(index, row))
+		}
+	}
+	for i := range q.Split.Images {
+		if q.Lost(i) == nil {
+			names.Queries = append(names.Queries, evaluate.NameOf(q.Split, i))
+		}
+	}
+	return names
 }

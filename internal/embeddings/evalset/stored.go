@@ -36,6 +36,8 @@ type Notes struct {
 	Copies     string   // says so if queries have identical files in the gallery
 	Gallery    string   // says what the queries are searched in
 
+	Names evaluate.Names // of the rows; those of tensors have their numbers as paths
+
 	made *origin // of the gallery, or else of the queries; nil if neither says
 }
 
@@ -90,6 +92,7 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 	}
 	if other == "" {
 		queries, gallery = s.divide()
+		notes.Names = evaluate.Names{Queries: s.names[:queries.Len()], Gallery: s.names[len(s.names)-gallery.Len():]}
 		notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", gallery.Len())
 		if gallery.Len() < s.rows.Len() {
 			notes.Gallery = fmt.Sprintf("the %d rows of the file's split gallery", gallery.Len())
@@ -110,6 +113,7 @@ func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Not
 			file, s.rows.Dim, other, g.rows.Dim)
 	}
 	s.rows.IDs, g.rows.IDs = numbers(0, s.rows.Len()), numbers(s.rows.Len(), g.rows.Len())
+	notes.Names = evaluate.Names{Queries: s.names, Gallery: g.names}
 	notes.made = cmp.Or(g.maker, s.maker)
 	notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.stored), other)
 	notes.Copies = warning(evaluate.Copies(s.rows, g.rows, s.sums, g.sums))
@@ -149,10 +153,11 @@ type savedRows struct {
 	restricted bool // see vectors.Table
 	seen       string
 	rows       retrieval.Rows
-	parts      []string // of each row, such as query or gallery; nil: the file says nothing
-	stored     int      // rows of a file of metrix embed, of which rows are some
-	maker      *origin  // nil likewise
-	sums       []uint64 // of the contents of each row's image; nil likewise
+	names      []evaluate.Name // of each row
+	parts      []string        // of each row, such as query or gallery; nil: the file says nothing
+	stored     int             // rows of a file of metrix embed, of which rows are some
+	maker      *origin         // nil likewise
+	sums       []uint64        // of the contents of each row's image; nil likewise
 }
 
 // readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
@@ -169,7 +174,15 @@ func readStored(path, which string, classes classNumbers) (savedRows, error) {
 		return savedRows{}, errors.New("--split has no effect: this file does not say which split an image belongs to")
 	}
 	rows, err := readTensors(path, classes)
-	return savedRows{rows: rows}, err
+	s := savedRows{rows: rows}
+	labels := make([]string, len(classes))
+	for label, number := range classes {
+		labels[number] = label
+	}
+	for i, class := range rows.Labels {
+		s.names = append(s.names, evaluate.Name{Path: strconv.Itoa(i), Label: labels[class]})
+	}
+	return s, err
 }
 
 // chooseVectors returns the vectors of one split, as --split says. Without it they are those for testing, or all where no
@@ -198,6 +211,7 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 		}
 		s.rows.X = append(s.rows.X, set.X[i*set.Dim:(i+1)*set.Dim]...)
 		s.rows.Labels, s.parts = append(s.rows.Labels, classes.of(name)), append(s.parts, set.Splits[i])
+		s.names = append(s.names, nameOf(&set.Table, i))
 		if len(set.Contents) > 0 {
 			s.sums = append(s.sums, contentSum(&set.Table, i))
 		}
@@ -207,6 +221,10 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 	}
 	s.seen = seenVectors(&set.Table, queries)
 	return s, err
+}
+
+func nameOf(t *vectors.Table, row int) evaluate.Name {
+	return evaluate.Name{Path: t.Paths[row], Label: t.Labels[row], Box: t.Box(row)}
 }
 
 // bySplit returns the rows of a file, which may be in a table's order, split by split.

@@ -15,6 +15,26 @@ type Analysis struct {
 	Confusions []Confusion  `json:"confusions"` // the most frequent first
 	Worst      []Miss       `json:"worst_queries"`
 	Map        []Placed     `json:"map"` // by class
+
+	// Earlier releases stored none of the following.
+	Mistakes []Mistake `json:"mistakes,omitempty"` // by class; of many only some
+	Framing  []Framed  `json:"framing,omitempty"`
+	// Predictions is a CSV file with every query, which is stored beside the analysis. Large tests have none.
+	Predictions    []byte `json:"-"`
+	HasPredictions bool   `json:"has_predictions,omitempty"`
+}
+
+// Mistake is a query with its nearest image, which is of another class.
+type Mistake struct {
+	Query      *Thumbnail `json:"query"`
+	Nearest    *Thumbnail `json:"nearest"`
+	Similarity float32    `json:"similarity"`
+}
+
+// Framed is an image, and what the model sees of it.
+type Framed struct {
+	Whole *Thumbnail `json:"whole"`
+	Input *Thumbnail `json:"input"`
 }
 
 // Thumbnail is a small copy of an image.
@@ -75,6 +95,12 @@ func (a *Analysis) Complete() bool {
 		for _, r := range m.Nearest {
 			images = append(images, r.Image)
 		}
+	}
+	for _, m := range a.Mistakes {
+		images = append(images, m.Query, m.Nearest)
+	}
+	for _, f := range a.Framing {
+		images = append(images, f.Whole, f.Input)
 	}
 	for _, p := range a.Map {
 		images = append(images, p.Image)

@@ -2,7 +2,10 @@
 // however long the run is.
 package history
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // most bounds the points and scores of a run; of changes the last are kept.
 const (
@@ -70,10 +73,36 @@ func (c *Run) Step(p Point) {
 // Score adds an evaluation.
 func (c *Run) Score(s Score) {
 	c.Scores = append(before(c.Scores, s.Step, func(s Score) int64 { return s.Step }), s)
-	if len(c.Scores) > most { // every second, and the last
-		i := 0
-		c.Scores = slices.DeleteFunc(c.Scores, func(Score) bool { i++; return i%2 == 0 })
+	if len(c.Scores) > most {
+		i := c.leastMissed()
+		c.Scores = slices.Delete(c.Scores, i, i+1)
 	}
+}
+
+// leastMissed returns the score whose removal leaves the smallest gap, so that a curve thins out evenly. It is not the first or the last, nor
+// the best by Recall@1, by MAP@R or by their sum.
+func (c *Run) leastMissed() (least int) {
+	var best [3]int
+	merits := func(i int) [3]float64 {
+		s := c.Scores[i]
+		return [3]float64{s.RecallAt1, s.MAPAtR, s.RecallAt1 + s.MAPAtR}
+	}
+	highest := merits(0)
+	for i := range c.Scores {
+		for k, merit := range merits(i) {
+			if merit > highest[k] {
+				best[k], highest[k] = i, merit
+			}
+		}
+	}
+	smallest := int64(math.MaxInt64)
+	for i := 1; i < len(c.Scores)-1; i++ {
+		gap := c.Scores[i+1].Step - c.Scores[i-1].Step
+		if gap < smallest && !slices.Contains(best[:], i) {
+			least, smallest = i, gap
+		}
+	}
+	return least
 }
 
 // Change adds the begin of a generation, unless it is known.

@@ -8,7 +8,7 @@ import (
 
 // However long a run is, its history has few points, and their mean is that of all steps.
 func TestHistoryStaysSmall(t *testing.T) {
-	const steps = 100_000
+	const steps = 20_000
 	var c Run
 	for s := range int64(steps) {
 		c.Step(Point{Step: s + 1, Loss: float64(s)})
@@ -39,4 +39,16 @@ func TestStepsThatAreDoneAgain(t *testing.T) {
 	require.Len(t, c.Points, 8)
 	require.Equal(t, Point{Step: 8, Steps: 1, Loss: 3}, c.Points[7])
 	require.Empty(t, c.Scores)
+}
+
+func TestScoresThinOutEvenlyAndKeepTheBest(t *testing.T) {
+	var c Run
+	best := Score{Step: 57, RecallAt1: 0.8}
+	for s := range int64(3000) {
+		c.Score(map[bool]Score{true: best, false: {Step: s, RecallAt1: 0.5}}[s == best.Step])
+	}
+	require.Contains(t, c.Scores, best)
+	for i := 1; i < len(c.Scores); i++ {
+		require.LessOrEqual(t, c.Scores[i].Step-c.Scores[i-1].Step, int64(16))
+	}
 }

@@ -54,6 +54,8 @@ func analysed(t testing.TB, out string) {
 		Step: 1, Errors: 1, ByClass: []history.ClassScore{{Class: awkward, Example: picture}},
 		Confusions: []history.Confusion{{Query: picture, Nearest: picture}},
 		Worst:      []history.Miss{{Query: picture, Nearest: slices.Repeat([]history.Retrieved{{Image: picture}}, 6)}},
+		Mistakes:   []history.Mistake{{Query: picture, Nearest: picture}, {Query: &history.Thumbnail{Class: "unreadable"}, Nearest: picture}},
+		Framing:    []history.Framed{{Whole: picture, Input: picture}},
 		Map:        []history.Placed{{Image: picture, X: 1, Y: 1}, {Image: &history.Thumbnail{Class: "unreadable"}}},
 	})
 }
@@ -104,6 +106,11 @@ func TestReportsInABrowser(t *testing.T) {
 		const box = dot.getBoundingClientRect();
 		dot.dispatchEvent(new PointerEvent("pointermove", {bubbles: true, clientX: box.x + 10, clientY: box.y + 10}));
 		if (!document.querySelector(".tip img").checkVisibility()) throw new Error("the image is not shown");
+	}
+	for (const opener of document.querySelectorAll("[data-opens]")) {
+		opener.click();
+		const shown = [...document.querySelectorAll("#mistakes .pair")].filter(pair => pair.checkVisibility());
+		if (shown.length !== 1) throw new Error(shown.length + " errors are shown");
 	}`
 	views := browser.RequireWhole(t, http.FileServer(http.Dir(failed)), hover, "/finished/report.html", "/report.html")
 	require.Contains(t, views[0].Text, awkward+"\n"+awkward+".jpg", "the class and the file under the pointer")
@@ -112,7 +119,7 @@ func TestReportsInABrowser(t *testing.T) {
 
 // A damaged analysis does not cost the rest of the report.
 func FuzzAnalysis(f *testing.F) {
-	for _, seed := range []string{`{"step":1,"map":[{}]}`, `{"step":1,"confusions":[{}]}`, `{"step":1,"worst_queries":[{"query":{},"nearest":[{}]}]}`, `{"format":9}`, `{"st`} {
+	for _, seed := range []string{`{"step":1,"map":[{}]}`, `{"step":1,"confusions":[{}]}`, `{"step":1,"worst_queries":[{"query":{},"nearest":[{}]}]}`, `{"step":1,"mistakes":[{}],"framing":[{}]}`, `{"format":9}`, `{"st`} {
 		f.Add([]byte(seed))
 	}
 	out := f.TempDir()

@@ -3,6 +3,36 @@ for (const button of document.querySelectorAll("[data-section]")) {
   button.onclick = () => document.getElementById(button.dataset.section).scrollIntoView({behavior: "smooth"});
 }
 
+// A class, also in the table of all, or a confused pair opens its errors.
+for (const list of document.querySelectorAll("#mistakes")) {
+  const all = list.querySelector("button");
+  const show = (query, nearest) => {
+    let shown = 0;
+    for (const pair of list.querySelectorAll(".pair")) {
+      pair.hidden = query !== undefined && (pair.dataset.query !== query || nearest !== undefined && pair.dataset.nearest !== nearest);
+      if (!pair.hidden) shown++;
+    }
+    const subject = nearest === undefined ? query : `${query} → ${nearest}`;
+    list.querySelector("[role=status]").textContent = query === undefined ? "" : `${subject}: ${shown} in this report`;
+    all.hidden = query === undefined;
+    list.open = true;
+    list.scrollIntoView({behavior: "smooth"});
+  };
+  all.onclick = () => show();
+  for (const row of [...document.querySelectorAll("#classes tr")].slice(1)) {
+    row.dataset.opens = row.firstElementChild.textContent;
+    row.tabIndex = 0;
+  }
+  for (const opener of document.querySelectorAll("[data-opens]")) {
+    opener.onclick = () => show(opener.dataset.opens, opener.dataset.nearest);
+    opener.onkeydown = e => {
+      if (e.key !== "Enter" && e.key !== " ") return;
+      e.preventDefault();
+      opener.click();
+    };
+  }
+}
+
 // The map shows the image nearest to the pointer. The legend highlights a class, and a click keeps it highlighted.
 for (const atlas of document.querySelectorAll(".atlas")) {
   const plane = atlas.querySelector(".plane");

@@ -15,7 +15,7 @@ func TradeOff(r *rundir.Result) (caption string, rows [][]string) {
 	t := cmp.Or(r.Tested, new(rundir.Tested))
 	points, images := validationPoints(r), "validation"
 	if len(points) > 0 && len(t.AtValidation) == len(points) {
-		return `Thresholds for "unknown" on the validation images and on the test images, with rates in percent.` + use + rateGap(r), bothTable(points, t)
+		return `Thresholds for "unknown" on the validation images and on the test images, with the percentages of correct matches that they reject and of impostors that they accept.` + use + rateGap(r), bothTable(points, t)
 	}
 	if points == nil {
 		points, images = t.TradeOff, "test"
@@ -53,7 +53,7 @@ func rateGap(r *rundir.Result) string {
 // bothTable has the rates of the test beside those of validation. It begins with the test's own thresholds that lie below all of validation.
 func bothTable(validation []rundir.Effect, t *rundir.Tested) [][]string {
 	rows := [][]string{{
-		"threshold", "correct matches rejected in validation", "SE", "in the test", "SE", "strangers accepted in validation", "SE", "in the test", "SE",
+		"threshold", "rejected in validation", "SE", "in the test", "SE", "accepted in validation", "SE", "in the test", "SE",
 	}}
 	add := func(v, test rundir.Effect) {
 		rows = append(rows, slices.Concat([]string{fmt.Sprintf("%.4f", test.Threshold)}, rateCells(v.Lost), rateCells(test.Lost), rateCells(v.Accepted), rateCells(test.Accepted)))

@@ -20,6 +20,11 @@ func (w *Writer) WriteAnalysis(a *history.Analysis) error {
 	if err != nil {
 		return err
 	}
+	if a.HasPredictions {
+		if err := writeObject(filepath.Join(w.out, predictionsName), "table of predictions", a.Predictions); err != nil {
+			return err
+		}
+	}
 	return writeObject(filepath.Join(w.out, analysisName), "error analysis", text)
 }
 

@@ -18,15 +18,16 @@ import (
 
 // The files of an output folder.
 const (
-	recipeName     = "recipe.yaml"     // with every key
-	splitName      = "split.json"      // which images train, validate and test
-	logName        = "steps.jsonl"     // a StepRecord a line
-	neighboursName = "neighbours.json" // of sample queries, after the last evaluation
-	analysisName   = "analysis.json"   // errors and map for the report, once the run is finished
-	resultName     = "result.json"     // once the run is finished
-	reportName     = "report.html"
-	manifestName   = "manifest.json" // of each checkpoint
-	clusterName    = "cluster.json"  // where the coordinators of the run answer, while it goes on
+	recipeName      = "recipe.yaml"     // with every key
+	splitName       = "split.json"      // which images train, validate and test
+	logName         = "steps.jsonl"     // a StepRecord a line
+	neighboursName  = "neighbours.json" // of sample queries, after the last evaluation
+	predictionsName = "predictions.csv" // every query of the analysis below
+	analysisName    = "analysis.json"   // errors and map for the report, once the run is finished
+	resultName      = "result.json"     // once the run is finished
+	reportName      = "report.html"
+	manifestName    = "manifest.json" // of each checkpoint
+	clusterName     = "cluster.json"  // where the coordinators of the run answer, while it goes on
 )
 
 // Its folders.

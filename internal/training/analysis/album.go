@@ -31,17 +31,21 @@ type album struct {
 
 type sized struct {
 	*history.Thumbnail
-	side int
+	side    int
+	through *dataset.Transform // nil for the whole image
 }
 
 // add returns the thumbnail of an image, which gets its pixels from draw.
-func (a *album) add(i int32, side int) *history.Thumbnail {
+func (a *album) add(i int32, side int) *history.Thumbnail { return a.addInput(i, side, nil) }
+
+// addInput is add of what a transform makes of the image.
+func (a *album) addInput(i int32, side int, through *dataset.Transform) *history.Thumbnail {
 	if a.wanted == nil {
 		a.wanted = map[int][]sized{}
 	}
 	im := a.split.Images[i]
 	t := &history.Thumbnail{Path: disk.Text(im.Path), Class: disk.Text(a.split.Classes[im.Class])}
-	a.wanted[int(i)] = append(a.wanted[int(i)], sized{t, side})
+	a.wanted[int(i)] = append(a.wanted[int(i)], sized{t, side, through})
 	return t
 }
 
@@ -62,8 +66,12 @@ func (a *album) draw(ctx context.Context, threads int) error {
 				return nil
 			}
 			for _, t := range a.wanted[i] {
+				shown := img
+				if t.through != nil {
+					shown = inputOf(img, t.through)
+				}
 				var b bytes.Buffer
-				if err := jpeg.Encode(&b, shrink(img, t.side), &jpeg.Options{Quality: 70}); err != nil {
+				if err := jpeg.Encode(&b, shrink(shown, t.side), &jpeg.Options{Quality: 70}); err != nil {
 					return err
 				}
 				t.JPEG = b.Bytes()

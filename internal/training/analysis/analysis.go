@@ -26,6 +26,9 @@ type Scored struct {
 	Rows    retrieval.Rows     // of the whole split
 	Results []retrieval.Result // of its queries
 	Known   int                // so many queries, the first, are of classes that were trained on
+
+	Rule      string             // of eval.prediction
+	Transform *dataset.Transform // with which the images were embedded; may be nil
 }
 
 // class has the scored queries of a class, and those of them whose nearest image is of another.
@@ -48,12 +51,21 @@ func (s *Scored) Analyse(ctx context.Context, threads int) (*history.Analysis, e
 	}
 	out.ByClass = a.worstClasses()
 	out.Map = a.project()
-	traced := a.errorsToTrace(out.Errors)
-	out.Traced = len(traced)
-	var err error
-	if out.Confusions, err = a.confusions(ctx, traced); err != nil {
+	out.Framing = a.framing()
+	errors := a.errorsToTrace(out.Errors)
+	out.Traced = len(errors)
+	traced, err := a.trace(ctx, errors)
+	if err != nil {
 		return nil, err
 	}
+	out.Confusions = a.confusions(traced)
+	if out.Mistakes, err = a.mistakes(ctx, traced, out); err != nil {
+		return nil, err
+	}
+	if out.Predictions, err = a.predictions(ctx); err != nil {
+		return nil, err
+	}
+	out.HasPredictions = out.Predictions != nil
 	if out.Worst, err = a.worstQueries(ctx); err != nil {
 		return nil, err
 	}

@@ -65,6 +65,7 @@ func TestPlantedErrorsAreFound(t *testing.T) {
 		rows.X[4*i+c] = 1
 	}
 	scored := score(t, s, rows)
+	scored.Transform = &dataset.Transform{Size: 32, Width: 16, Std: [3]float32{1, 1, 1}}
 	a, err := scored.Analyse(t.Context(), 1)
 	require.NoError(t, err)
 	require.Equal(t, []int{12, 4, 3, 3}, []int{a.Queries, a.Classes, a.Errors, a.Traced})
@@ -79,6 +80,13 @@ func TestPlantedErrorsAreFound(t *testing.T) {
 	for _, miss := range a.Worst {
 		require.True(t, miss.Nearest[miss.Rank-1].Same)
 	}
+	require.Len(t, a.Mistakes, 3)
+	require.Equal(t, []string{"2.jpg", "12.jpg"}, []string{a.Mistakes[2].Query.Path, a.Mistakes[2].Nearest.Path})
+	require.Equal(t, 13, bytes.Count(a.Predictions, []byte("\n")))
+	require.Contains(t, string(a.Predictions), "\n2.jpg,class 2,class 0,1,12.jpg,class 0,1\n")
+	input, err := jpeg.DecodeConfig(bytes.NewReader(a.Framing[1].Input.JPEG))
+	require.NoError(t, err)
+	require.Equal(t, []int{16, 32}, []int{input.Width, input.Height})
 	require.Len(t, a.Map, 12, "the queries, without the gallery")
 	require.Empty(t, a.Map[0].Image.JPEG)
 	thumbnail, err := jpeg.DecodeConfig(bytes.NewReader(a.Map[1].Image.JPEG))

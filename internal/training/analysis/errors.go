@@ -46,11 +46,7 @@ func (a *analyser) errorsToTrace(total int) (traced []int32) {
 }
 
 // confusions returns the largest entries of the confusion matrix, each with its most confident error.
-func (a *analyser) confusions(ctx context.Context, errors []int32) (most []history.Confusion, err error) {
-	found, err := a.search(ctx, errors, 1)
-	if err != nil {
-		return nil, err
-	}
+func (a *analyser) confusions(errors []mistake) (most []history.Confusion) {
 	type pair struct {
 		count   int
 		query   int32
@@ -58,12 +54,9 @@ func (a *analyser) confusions(ctx context.Context, errors []int32) (most []histo
 	}
 	var pairs []*pair
 	byClasses := map[[2]int]*pair{}
-	for i, q := range errors {
-		nearest := found[i][0]
+	for _, m := range errors {
+		q, nearest := m.query, m.nearest
 		key := [2]int{a.classOf(q), a.classOf(nearest.Index)}
-		if key[0] == key[1] { // the evaluation has ranked otherwise, as with a tie
-			continue
-		}
 		p := byClasses[key]
 		if p == nil {
 			p = new(pair)
@@ -83,7 +76,7 @@ func (a *analyser) confusions(ctx context.Context, errors []int32) (most []histo
 			Query: a.album.add(p.query, largeSide), Nearest: a.album.add(p.nearest.Index, largeSide),
 		})
 	}
-	return most, nil
+	return most
 }
 
 // worstQueries returns those whose first match has the highest rank, at most one of each class.

@@ -202,6 +202,9 @@ func (c *Classifier) classify(ctx context.Context, dst []search, queries retriev
 		if len(near[q]) > 0 {
 			chosen := c.Choose(queries.X[q*g.Dim:][:g.Dim], near[q], leftOut)
 			dst[q].similarity, dst[q].correct = chosen.Score, g.Labels[chosen.Index] == queries.Labels[q]
+			dst[q].answered = true
+			dst[q].chosen = chosen.Index
+			dst[q].nearest = near[q][0]
 		}
 		return nil
 	})

@@ -31,6 +31,10 @@ type search struct {
 	similarity float32
 	correct    bool
 	alone      bool // the gallery has no image of its class for it
+
+	answered bool  // the gallery has any image for it; otherwise the following are not set
+	chosen   int32 // the nearest image of the predicted class
+	nearest  retrieval.Neighbor
 }
 
 // Searches are those on which a threshold for "unknown" is calibrated or measured: of known images, whose class the gallery has, and of

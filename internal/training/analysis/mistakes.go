@@ -1,0 +1,89 @@
+package analysis
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// The report has up to shownMistakes errors, and of too many first featuredMistakes of each class and pair that it pictures.
+const (
+	shownMistakes    = 250
+	featuredMistakes = 16
+)
+
+// mostCompared bounds the pairs of a query and a gallery image for which a run writes its predictions, which take a search of their own.
+const mostCompared = 500_000_000
+
+// mistake is a query whose nearest image is of another class.
+type mistake struct {
+	query   int32
+	nearest retrieval.Neighbor
+}
+
+// trace finds the nearest images of some errors.
+func (a *analyser) trace(ctx context.Context, errors []int32) (all []mistake, err error) {
+	found, err := a.search(ctx, errors, 1)
+	if err != nil {
+		return nil, err
+	}
+	for i, q := range errors {
+		if nearest := found[i][0]; a.classOf(q) != a.classOf(nearest.Index) { // or the evaluation has ranked otherwise, as with a tie
+			all = append(all, mistake{q, nearest})
+		}
+	}
+	return all, nil
+}
+
+// mistakes returns the errors that the report shows, by their classes, and the most confident first.
+func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.Analysis) (shown []history.Mistake, err error) {
+	name := func(image int32) string { return disk.Text(a.Split.Classes[a.classOf(image)]) }
+	pictured := func(q int32) bool {
+		return slices.ContainsFunc(first(out.ByClass, picturedClasses), func(c history.ClassScore) bool { return c.Class == name(q) })
+	}
+	var ofClasses []int32
+	for _, c := range a.classes {
+		if pictured(c.queries[0]) {
+			ofClasses = append(ofClasses, spread(c.errors, featuredMistakes)...)
+		}
+	}
+	wanted, err := a.trace(ctx, ofClasses)
+	if err != nil {
+		return nil, err
+	}
+	for _, pair := range out.Confusions {
+		ofPair := slices.DeleteFunc(slices.Clone(traced), func(m mistake) bool {
+			return name(m.query) != pair.Query.Class || name(m.nearest.Index) != pair.Nearest.Class
+		})
+		wanted = append(wanted, spread(ofPair, featuredMistakes)...)
+	}
+	var chosen []mistake
+	taken := map[int32]bool{}
+	for _, m := range slices.Concat(wanted, spread(traced, shownMistakes)) {
+		if !taken[m.query] && len(chosen) < shownMistakes {
+			taken[m.query] = true
+			chosen = append(chosen, m)
+		}
+	}
+	slices.SortStableFunc(chosen, func(x, y mistake) int {
+		return cmp.Or(a.classOf(x.query)-a.classOf(y.query), cmp.Compare(y.nearest.Score, x.nearest.Score))
+	})
+	for _, m := range chosen {
+		shown = append(shown, history.Mistake{Query: a.album.add(m.query, smallSide), Nearest: a.album.add(m.nearest.Index, smallSide), Similarity: m.nearest.Score})
+	}
+	return shown, nil
+}
+
+// predictions returns the table of all queries, or nil if they are too many.
+func (a *analyser) predictions(ctx context.Context) ([]byte, error) {
+	queries, gallery := evaluate.Queries(a.Split, a.Rows)
+	if queries.Len()*gallery.Len() > mostCompared || queries.Len() == 0 {
+		return nil, nil
+	}
+	return evaluate.Predictions(ctx, queries, gallery, evaluate.NamesOf(a.Split), a.Rule, nil, retrieval.Options{Threads: a.threads})
+}
