@@ -31,7 +31,9 @@ func TestTrainingOnTheUnlabelledRowsOfATable(t *testing.T) {
 	require.Contains(t, says(t, train("none", 0, 1, "--dry-run")...), "24 rows have no label, and are left out")
 	require.Contains(t, says(t, train("one", 8, 1)...), "24 rows have no label; semi.unlabelled trains on 24 of them")
 	hash := func(args []string) string { return answers[trainReport](t, args...).ParameterHash }
-	want := hash(train("one", 8, 1, "--resume"))
+	resumed := answers[trainReport](t, train("one", 8, 1, "--resume")...)
+	require.Equal(t, 24, resumed.Summary.Data.Unlabelled)
+	want := resumed.ParameterHash
 	require.Equal(t, want, hash(train("two", 8, 2)))
 
 	for class := 16; class < 20; class++ {

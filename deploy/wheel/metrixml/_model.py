@@ -125,16 +125,22 @@ class Model:
         return numpy.stack(rows)
 
     def index(
-        self, images: str | os.PathLike[str] | DataFrame, out: str | os.PathLike[str], *, force: bool = False
-    ) -> Path:
+        self,
+        images: str | os.PathLike[str] | DataFrame,
+        out: str | os.PathLike[str],
+        *,
+        force: bool = False,
+        fit: str | None = None,
+    ) -> Path | str:
         """Embeds a folder, table or DataFrame into the .npy or .parquet file out, for `search`, and returns its path.
 
         Only new and changed images are embedded. force replaces another model's file, and allows removing many images.
+        fit is "crop" or "squeeze", for a pretrained model. If out lies in a bucket, the result is its address.
         """
-        options = flags(out=out, update=True, force=force)
+        options = flags(out=out, update=True, force=force, fit=fit)
         with self._weights.source() as source:
             call(["embed", *self._flags, *options, "--", source, dataset(images)], self._progress)
-        return Path(out).absolute()
+        return os.fspath(out) if "://" in os.fspath(out) else Path(out).absolute()
 
     def search(
         self,
@@ -179,7 +185,8 @@ class Model:
         """Searches a labelled folder, table or DataFrame in an index, and returns the object of `metrix eval --json`.
 
         `accuracy` has the `count` of right classes `of` the queries. `errors` has the rates at the threshold, if there
-        is one. calibrate calibrates the threshold on these queries, and stores it in the run's checkpoint.
+        is one. calibrate calibrates the threshold on these queries, and stores it in the run's checkpoint. It
+        raises MetrixError if that would accept most impostors. With a threshold, calibrate stores that one.
         """
         options = flags(index=index, threshold=threshold, calibrate=calibrate)
         with self._lock:

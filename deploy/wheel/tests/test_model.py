@@ -103,7 +103,7 @@ def test_a_calibrated_threshold_reaches_searches_and_copies(run):
     shutil.copytree(run.path, "copy")
     with metrixml.load("copy") as model:
         index = model.index("photos", "all.npy")
-        scores = model.evaluate("photos", index, calibrate=True)
+        scores = model.evaluate("photos", index, calibrate=True, threshold=0.875)
         assert scores["accuracy"]["of"] == 40
         threshold = scores["errors"]["threshold"]
         assert model.search("photos/café 3/a.jpg", index).prediction["threshold"] == threshold
@@ -111,6 +111,18 @@ def test_a_calibrated_threshold_reaches_searches_and_copies(run):
         assert model.evaluate("photos", index)["errors"] == scores["errors"]
         with pytest.raises(metrixml.MetrixError, match="cannot be stored"):
             model.evaluate("photos", index, calibrate=True)
+
+
+def test_a_model_in_a_bucket_has_its_stored_threshold(run, command, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    shutil.copytree(run.path, "bucket/run")
+    address = f"file://{tmp_path}/bucket"
+    command("embed", f"{address}/run", "photos", "--out", "all.npy")
+    command("eval", f"{address}/run", "photos", "--index", "all.npy", "--calibrate", "--threshold", 0.875)
+    with metrixml.load(f"{address}/run") as model:
+        index = model.index("photos", f"{address}/all.npy")
+        assert model.search("photos/café 3/a.jpg", index).prediction["threshold"] == 0.875
+        assert model.evaluate("photos", index)["threshold_source"]["from"] == "calibration"
 
 
 def test_bad_input_is_named_and_leaves_the_model_usable(model):

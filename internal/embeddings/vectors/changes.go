@@ -40,9 +40,10 @@ func Compare(old, now *Table) (c Changes) {
 			c.Added++
 		}
 	}
-	for i, row := range Match(old, now) {
+	matches := Match(old, now)
+	c.Removed = old.countRemoved(matches)
+	for i, row := range matches {
 		if row < 0 {
-			c.Removed++
 			continue
 		}
 		c.Added--
@@ -60,6 +61,23 @@ func Compare(old, now *Table) (c Changes) {
 		}
 	}
 	return c
+}
+
+// countRemoved counts the rows without a match. Rows that another program has repeated count once, and not at all if one of them stays.
+func (t *Table) countRemoved(matches []int) int {
+	of := func(i int) likeness { return likeness{RowID: t.ID(i), content: t.content(i)} } // the boxes of earlier releases differ only by their keys
+	removed := map[likeness]bool{}
+	for i, row := range matches {
+		if row < 0 {
+			removed[of(i)] = true
+		}
+	}
+	for i := 0; len(removed) > 0 && i < len(matches); i++ {
+		if matches[i] >= 0 {
+			delete(removed, of(i))
+		}
+	}
+	return len(removed)
 }
 
 // hasCells reports whether row i has the text that a row of another table has in its Columns. A missing column is empty.

@@ -61,6 +61,7 @@ func TestBoxesOfOneFileAreRowsOfTheirOwn(t *testing.T) {
 	require.Equal(t, Changes{}, Compare(old, table(b, a)))
 	require.Equal(t, Changes{Removed: 1}, Compare(old, table(b)))
 	require.Equal(t, Changes{Changed: 1, Removed: 1}, Compare(old, table(Row{Label: "b", Content: Key{3}, Box: Box{5, 0, 8, 4}})))
+	require.Equal(t, Changes{Removed: 1}, Compare(table(a, a, b, b), table(a)), "repeated rows count once")
 	old.Boxes = nil // as earlier releases wrote it
 	require.Equal(t, Changes{}, Compare(old, table(b, a)))
 }

@@ -148,6 +148,9 @@ type Result struct {
 	// Refit is the result of the run on all images, whose model other commands take.
 	Refit *Result `json:"refit,omitempty"`
 
+	// Unlabelled is the number of rows without a label that semi.unlabelled has trained on.
+	Unlabelled int `json:"unlabelled_images,omitempty"`
+
 	// Threshold is the one for "unknown" that the model has now. Only Amended sets it and its source, so result.json has neither.
 	Threshold       *Effect          `json:"threshold,omitempty"`
 	ThresholdSource *ThresholdSource `json:"threshold_source,omitempty"`

@@ -15,7 +15,8 @@ type Data struct {
 	Classes     int    `json:"classes,omitempty"`
 	Training    int    `json:"training_images,omitempty"` // with those for validation
 	Test        int    `json:"test_images,omitempty"`
-	Description string `json:"description,omitempty"` // of the test
+	Unlabelled  int    `json:"unlabelled_images,omitempty"` // that were trained on, besides Images
+	Description string `json:"description,omitempty"`       // of the test
 }
 
 func (s Source) data() (d Data) {
@@ -26,7 +27,8 @@ func (s Source) data() (d Data) {
 		d.Description = t.Description
 	}
 	var stored struct {
-		Images []struct{ Label, Split string }
+		Images     []struct{ Label, Split string }
+		Unlabelled []struct{} // of a catalogue
 	}
 	if rundir.ReadSplit(context.Background(), s.Folder, &stored) != nil { // the first releases stored no split
 		return d
@@ -39,6 +41,7 @@ func (s Source) data() (d Data) {
 		}
 	}
 	d.Images = len(stored.Images)
+	d.Unlabelled = max(s.Result.Unlabelled, len(stored.Unlabelled))
 	d.Classes = len(classes)
 	d.Training = d.Images - d.Test
 	return d

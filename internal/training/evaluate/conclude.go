@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
@@ -48,6 +49,9 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 
 // Conclude completes the result of a run with its test, and with the stage that is pending after it. f is nil if there was no test.
 func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Findings) {
+	if plan != nil && split.TrainsOnUnlabelledRows(r) {
+		result.Unlabelled = countUnlabelled(plan.Described().Train)
+	}
 	if f == nil {
 		return
 	}
@@ -93,6 +97,15 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 			remedy: "Select it on a validation set: --set data.validation=0.1",
 		})
 	}
+}
+
+func countUnlabelled(s *dataset.Split) (n int) {
+	for _, im := range s.Images {
+		if im.Class < 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // related counts the test queries that have a related, near-identical or identical training image.
