@@ -16,7 +16,7 @@ LEAST_RECALL = 0.95
 
 def main(guide: Path) -> None:
     load, search, approximate = re.findall(r"```python\n(.*?)```", guide.read_text(), re.DOTALL)
-    images = sorted(str(path) for path in Path("photos").rglob("*") if path.suffix in (".jpg", ".png"))
+    images = sorted(str(path) for path in Path("photos").rglob("*") if path.suffix.lower() in (".jpg", ".png"))
     queries = images[:: len(images) // QUERIES]
     shutil.copy(queries[0], "shoe.jpg")
     command = ["metrix", "search", "runs/photos", "--index=photos.parquet", "--json", "--top=20", *queries]

@@ -165,6 +165,8 @@ class Model:
         fields: list[tuple[str, object]] = [("top", top), ("threshold", threshold), ("group_by", group_by)]
         if classes is not None:
             fields += [("class", name) for name in _texts("classes", classes)]
+        if ("class", "") in fields:  # the server would take it for a form's empty field
+            raise ValueError("classes has an empty name; filter={'label': ''} finds the rows without a label")
         for column, values in (filter or {}).items():
             fields += [("filter", f"{column}={value}") for value in _texts(f"filter[{column!r}]", values)]
         with self._lock:
@@ -227,7 +229,7 @@ class Model:
 
 def _texts(name: str, values: object) -> list[str]:
     """Refuses what is no text, as 7 is not "007", and an empty list, which would filter nothing."""
-    texts = list(values) if isinstance(values, Iterable) and not isinstance(values, str) else [values]
+    texts: list[Any] = list(values) if isinstance(values, Iterable) and not isinstance(values, str) else [values]
     if not texts:
         raise ValueError(f"{name} is empty; give at least one value, or leave it out")
     for text in texts:
