@@ -17,8 +17,8 @@ func drawn(seed uint64, n int, strangers float64) *Searches {
 	s, d := new(Searches), random.Of(seed, random.Test)
 	for i := range n {
 		o := rundir.Observation{Class: int32(i % 20), Group: int64(i)}
-		s.known = append(s.known, search{o, float32(0.7 + 0.1*d.Norm()), i%4 > 0, false})
-		s.strangers = append(s.strangers, search{o, float32(strangers + 0.1*d.Norm()), false, true})
+		s.known = append(s.known, search{Observation: o, similarity: float32(0.7 + 0.1*d.Norm()), correct: i%4 > 0, alone: false})
+		s.strangers = append(s.strangers, search{Observation: o, similarity: float32(strangers + 0.1*d.Norm()), correct: false, alone: true})
 	}
 	return s
 }
