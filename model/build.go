@@ -84,6 +84,9 @@ type Spec struct {
 	// feature map. "mean" is the mean of patches or feature map alone, "both" puts it behind the class token, and "gem" is the
 	// generalised mean of a feature map.
 	Pool string
+	// InnerBlocks appends three vectors to the pooled features of a vision transformer: the mean of the patches after half of its blocks,
+	// three quarters, and all. Each is taken behind a layer norm like the final one. The trunk then ends after the pooling.
+	InnerBlocks bool
 	// Head is what follows the pooling: one of Heads, the first by default.
 	Head string
 	// Cut is the layer or stage after which features are mixed, one of Cuts: the trunk ends there, with
@@ -136,6 +139,10 @@ func (s Spec) Validate() error {
 		return fmt.Errorf("model: %s has no class token: use the pooling \"class\", which is its own, or \"mean\"", s.Arch)
 	case a.Patch > 0 && s.Pool == "gem":
 		return fmt.Errorf("model: %s has tokens, and the pooling \"gem\" is for feature maps: use class, mean or both", s.Arch)
+	case s.InnerBlocks && !s.hasInnerBlocks():
+		return fmt.Errorf("model: %s has no inner blocks to pool: they are for vision transformers", s.Arch)
+	case s.InnerBlocks && s.Cut != "" && s.Cut != AfterPooling:
+		return fmt.Errorf("model: a trunk whose inner blocks are pooled can be cut only after the pooling, not after %q", s.Cut)
 	case s.Head != "" && !slices.Contains(Heads(), s.Head):
 		return fmt.Errorf("model: the head %q is unknown: use one of %s", s.Head, strings.Join(Heads(), ", "))
 	case s.keepsFeatures() && s.Dim != s.Pooled():
@@ -171,6 +178,10 @@ func (s Spec) Cuts() []string {
 
 // End returns where in the flat block the parameters up to one of Cuts end.
 func (s Spec) End(cut string) (int, error) {
+	if s.InnerBlocks && cut != AfterPooling { // the parameters up to any other cut are those of the plain trunk
+		s.InnerBlocks = false
+		s.Head = "linear"
+	}
 	s.Cut = cut
 	n, err := Build(s)
 	if err != nil {
@@ -183,7 +194,7 @@ func (s Spec) End(cut string) (int, error) {
 // Made returns where in the flat block the parameters end that the makers of a network trained: those of the trunk, and of
 // the pooling if it is their own.
 func (s Spec) Made() (int, error) {
-	if s.poolsItself() {
+	if s.poolsItself() || s.InnerBlocks {
 		return s.End(AfterPooling)
 	}
 	return s.End("")
@@ -218,9 +229,11 @@ func Build(spec Spec) (*Network, error) {
 	spec = spec.withDefaults()
 	layers, _ := spec.layers()
 	trunk, rest, head := layers, []Layer(nil), spec.head()
-	switch spec.Cut {
-	case "":
-	case AfterPooling:
+	switch {
+	case spec.InnerBlocks:
+		trunk, head = spec.innerTrunk(), head[len(spec.pool()):]
+	case spec.Cut == "":
+	case spec.Cut == AfterPooling:
 		pool := len(spec.pool())
 		trunk, head = append(trunk, head[:pool]...), head[pool:]
 	default:
@@ -262,6 +275,15 @@ func (s Spec) Pooled() int {
 	if _, ok := Find(s.Arch); !ok {
 		return 0
 	}
+	if s.InnerBlocks {
+		_, channels := s.layers()
+		return s.ownPooled() + innerMeans*channels
+	}
+	return s.ownPooled()
+}
+
+// ownPooled is Pooled without inner blocks.
+func (s Spec) ownPooled() int {
 	_, channels := s.layers()
 	out := Shape{channels, 1, 1}
 	for _, l := range s.pool() {

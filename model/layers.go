@@ -8,7 +8,7 @@ const L2Eps = 1e-12
 
 // Layer is one of the kinds of this file: *Conv, *BatchNorm, *GroupNorm, *ReLU, *MaxPool,
 // *Residual, *AvgMaxPool, *GeM, *Linear, *L2Norm, *Depthwise, *External, or one of those for tokens: *Tokens, *LayerNorm, *GELU,
-// *Scale, *Rotary, *Attention, *PoolTokens, *AttentionPool. Fields of type Ref are set by Assemble.
+// *Scale, *Rotary, *Attention, *PoolTokens, *AttentionPool, *Pad. Fields of type Ref are set by Assemble.
 type Layer interface {
 	// Output is the shape of a row that leaves the layer when one of shape in enters. It assumes
 	// that the layer accepts in, which Assemble checks.

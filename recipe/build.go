@@ -88,7 +88,7 @@ func (r *Recipe) spec() model.Spec {
 	}
 	spec := model.Spec{
 		Arch: m.Arch, Side: r.Data.Size, ImageWidth: r.Data.Width, Dim: m.Dim, Norm: m.Norm, Width: m.Width, Registers: m.Registers,
-		LoRA: m.LoRA, DropPath: m.DropPath, Pool: m.Pool, Head: m.Head, Cut: m.Cut,
+		LoRA: m.LoRA, DropPath: m.DropPath, Pool: m.Pool, InnerBlocks: m.InnerBlocks == "yes", Head: m.Head, Cut: m.Cut,
 	}
 	if m.Head == "residual" && m.Dim < spec.Pooled() { // the head and its projection are one layer
 		spec.Head = "linear"

@@ -9,23 +9,24 @@ import (
 
 // Model describes the trunk and the head.
 type Model struct {
-	Arch       string  // architecture of the trunk
-	Dim        int     // embedding dimension. With the head "residual", fewer than the trunk has features are a PCA projection (docs/guides/finetune.md)
-	Norm       string  // normalisation layers of the trunk: "group" for conv4, "batch" for ResNets, "layer" for vision transformers and ConvNeXt
-	Width      int     // channels of the first block, or the hidden size of a transformer: 32 for conv4, 64 for ResNets, 384 for vit_s16, 768 for vit_b16
-	Pool       string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/guides/models.md)
-	Head       string  // embedding head after the pooling: a "linear" layer; "norm_linear", with a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a zero-initialised linear layer that is added to them
-	Features   string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/guides/finetune.md)
-	Search     string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto"), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/guides/finetune.md). The resolved recipe has only what the run can do
-	Registers  int     // for vision transformers, number of register tokens; 4 for DINOv2 "with registers" and DINOv3
-	Positions  string  // how the position embeddings of a pretrained vision transformer are interpolated to data.size: "antialiased" as in timm, or "plain" as in transformers' Dinov2Model
-	LoRA       int     // LoRA rank of the attention layers of a vision transformer, whose other weights are then frozen; 0 for none
-	DropPath   float64 // stochastic depth rate of the last block of a vision transformer or ConvNeXt; it falls linearly to 0 for the first block
-	Frozen     string  // freezes the layers up to and including this layer, block or stage, such as "blocks.5"; empty to train all
-	BatchNorm  string  // "live" batch norm uses the statistics of each shard, "frozen" the running statistics; no effect on group norm
-	Cut        string  // layer or stage after which feature maps are mixed, such as "layer3"; the default is the last one before the pooling
-	Pretrained string  // initial weights: a pretrained model such as facebook/dinov2-small, its files, or the folder of another run (docs/guides/models.md); random initialisation if empty
-	Parent     string  // hash that the weights in model.pretrained must have; set when a run begins
+	Arch        string  // architecture of the trunk
+	Dim         int     // embedding dimension. With the head "residual", fewer than the trunk has features are a PCA projection (docs/guides/finetune.md)
+	Norm        string  // normalisation layers of the trunk: "group" for conv4, "batch" for ResNets, "layer" for vision transformers and ConvNeXt
+	Width       int     // channels of the first block, or the hidden size of a transformer: 32 for conv4, 64 for ResNets, 384 for vit_s16, 768 for vit_b16
+	Pool        string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/guides/models.md)
+	InnerBlocks string  // for vision transformers, appends the mean patch tokens of three blocks to the pooled features; the embedding keeps its size. With "auto", the head search validates both (docs/guides/finetune.md)
+	Head        string  // embedding head after the pooling: a "linear" layer; "norm_linear", with a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a zero-initialised linear layer that is added to them
+	Features    string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/guides/finetune.md)
+	Search      string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening, a trained head, both, and Metrix ("auto"), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/guides/finetune.md). The resolved recipe has only what the run can do
+	Registers   int     // for vision transformers, number of register tokens; 4 for DINOv2 "with registers" and DINOv3
+	Positions   string  // how the position embeddings of a pretrained vision transformer are interpolated to data.size: "antialiased" as in timm, or "plain" as in transformers' Dinov2Model
+	LoRA        int     // LoRA rank of the attention layers of a vision transformer, whose other weights are then frozen; 0 for none
+	DropPath    float64 // stochastic depth rate of the last block of a vision transformer or ConvNeXt; it falls linearly to 0 for the first block
+	Frozen      string  // freezes the layers up to and including this layer, block or stage, such as "blocks.5"; empty to train all
+	BatchNorm   string  // "live" batch norm uses the statistics of each shard, "frozen" the running statistics; no effect on group norm
+	Cut         string  // layer or stage after which feature maps are mixed, such as "layer3"; the default is the last one before the pooling
+	Pretrained  string  // initial weights: a pretrained model such as facebook/dinov2-small, its files, or the folder of another run (docs/guides/models.md); random initialisation if empty
+	Parent      string  // hash that the weights in model.pretrained must have; set when a run begins
 }
 
 // Engine selects the compute backend.
@@ -46,6 +47,7 @@ func (m *Model) fields() []field {
 		{key: "width", value: &m.Width, valid: "a multiple of 8 from 8 to 1024", schema: schema{"minimum": 8, "maximum": 1024, "multipleOf": 8},
 			ok: func() bool { return m.Width >= 8 && m.Width <= 1024 && m.Width%8 == 0 }},
 		choice("pool", &m.Pool, "class", "mean", "both", "gem").addedWith("class"),
+		choice("inner_blocks", &m.InnerBlocks, "no", "auto", "yes").addedWith(`"no"`),
 		choice("head", &m.Head, model.Heads()...).addedWith("linear"),
 		choice("features", &m.Features, "train", "keep").addedWith("train").withUsualValue("cached", "keep"),
 		choice("search", &m.Search, "none", "auto", "whitening").addedWith("none"),
@@ -129,6 +131,8 @@ func featuresCanBeKept(r *Recipe) *problem {
 	case m.Search == "whitening" && !r.canWhiten():
 		return refuse("model.search model.head", "model.search is %s; it needs model.head residual and all labels, so set model.search to none", m.Search)
 	case !r.KeepsFeatures():
+	case r.Searches() && m.InnerBlocks == "yes" && m.Dim > r.ownPooled():
+		return refuse("model.dim model.inner_blocks", "model.dim is %d; the head search gives at most %d dimensions, also with inner blocks", m.Dim, r.ownPooled())
 	case m.Head == "none":
 		return because("model.head", m.Head, "nothing would be left to train")
 	case m.LoRA > 0:

@@ -157,7 +157,7 @@ func (s *resolution) pretrained() bool { return s.fineTunes }
 func (s *resolution) fineTuned() bool { return s.fineTunes && !s.KeepsFeatures() }
 
 func (s *resolution) keepsPooled(string) bool {
-	return s.pretrained() && s.allows("model.dim", strconv.Itoa(s.spec().Pooled()))
+	return s.pretrained() && s.allows("model.dim", strconv.Itoa(s.ownPooled()))
 }
 
 func (s *resolution) keepsHead(key string) bool {
@@ -177,6 +177,41 @@ func (s *resolution) keepsDim(key string) bool {
 }
 
 func (s *resolution) headKeepsSize(string) bool { return !strings.HasSuffix(s.Model.Head, "linear") }
+
+// ownPooled is the number of pooled features without inner blocks.
+func (r *Recipe) ownPooled() int {
+	spec := r.spec()
+	spec.InnerBlocks = false
+	return spec.Pooled()
+}
+
+func (s *resolution) takePooledSize(string) {
+	s.Model.Dim = s.ownPooled()
+	if s.Model.Head == "none" {
+		s.Model.Dim = s.spec().Pooled()
+	}
+}
+
+// keepsInnerBlocks reports whether the run goes on with the initial model's head, which may take inner blocks. A head search chooses anew.
+func (s *resolution) keepsInnerBlocks(key string) bool {
+	m := s.Model
+	searches := s.KeepsFeatures() && m.Search != "none"
+	pooledCut := m.Cut == "" || m.Cut == model.AfterPooling
+	sameHead := s.allows("model.head", s.modelValue("model.head")) && s.allows("model.dim", s.modelValue("model.dim"))
+	return s.trunkHas(key) && s.sameAsModel("model.pool") && sameHead && pooledCut && !searches
+}
+
+// canSearchInnerBlocks reports whether the run is a head search, on a trunk that has inner blocks.
+func (s *resolution) canSearchInnerBlocks() bool {
+	return s.Searches() && model.Spec{Arch: s.Model.Arch, Side: s.Data.Size, InnerBlocks: true}.Validate() == nil
+}
+
+func (s *resolution) searchesInnerBlocks(string) bool {
+	return s.Version >= innerBlocksVersion && s.canSearchInnerBlocks()
+}
+
+// innerBlocksVersion is the first version of recipes whose head search tries inner blocks by default.
+const innerBlocksVersion = 6
 
 // whyLessSearch says why a run does less than model.search auto asks for.
 func (s *resolution) whyLessSearch() string {

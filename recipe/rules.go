@@ -112,10 +112,11 @@ func rules() []rule {
 			applies: func(s R, key string) bool { return s.trunkHas(key) && !s.KeepsFeatures() }, set: R.takeFromModel, from: R.modelOrigin},
 
 		// The head. The pooled features of a pretrained model are a good embedding already, so fine-tuning begins with them.
+		{key: "model.inner_blocks", value: "the initial model's", when: "the run goes on with that model's head, and `model.cut` is after the pooling or empty",
+			applies: R.keepsInnerBlocks, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.head", value: "`residual`", when: whenPretrained + ", and `model.dim` can be the number of pooled features", applies: R.keepsPooled, set: to("residual")},
 		{key: "model.head", value: "the initial model's", when: "metrix has trained it, and that head can have `model.dim`", applies: R.keepsHead, set: R.takeFromModel, from: R.modelOrigin},
-		{key: "model.dim", value: "the number of pooled features", when: "`model.head` is `none` or `residual`", applies: R.headKeepsSize,
-			set: func(s R, _ string) { s.Model.Dim = s.spec().Pooled() }},
+		{key: "model.dim", value: "the number of pooled features", when: "`model.head` is `none` or `residual`", applies: R.headKeepsSize, set: R.takePooledSize},
 		{key: "model.dim", value: "the initial model's", when: "metrix has trained it, and `model.head` can hold its head", applies: R.keepsDim, set: R.takeFromModel, from: R.modelOrigin},
 
 		// The loss and the schedule.
@@ -131,6 +132,9 @@ func rules() []rule {
 			applies: func(s R, _ string) bool { return s.fineTuned() && s.canWhiten() && !s.live() }, set: to("auto")},
 		{key: "model.search", value: "`whitening` or `none` in place of `auto`", when: "the run cannot whiten at its end, or not at all", reach: everyValue,
 			set: func(s R, _ string) { s.Model.Search = s.possibleSearch() }, change: "cut to what the run can do", because: R.whyLessSearch},
+		{key: "model.inner_blocks", value: "`auto`", when: "the head of a vision transformer is searched", applies: R.searchesInnerBlocks, set: to("auto")},
+		{key: "model.inner_blocks", value: "`no` in place of `auto`", when: "no head of a vision transformer is searched", reach: everyValue,
+			applies: func(s R, _ string) bool { return s.Model.InnerBlocks == "auto" && !s.canSearchInnerBlocks() }, set: to("no"), change: "cut to what the run can do"},
 
 		// The size of the batch.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: R.takePairs},
@@ -215,7 +219,7 @@ func rules() []rule {
 // inheritedKeys lists the keys of a section that describe a model and have no rule of their own.
 func inheritedKeys(path string) string {
 	own := strings.Fields(`data.store data.decoder data.exif_rotation data.width data.resize data.augment.ratio
-		model.arch model.head model.dim model.batchnorm model.lora model.drop_path`)
+		model.arch model.inner_blocks model.head model.dim model.batchnorm model.lora model.drop_path`)
 	var keys []string
 	r := new(Recipe)
 	eachKey(fieldAt(r, path).value.(section), path, func(key string, _ field) {

@@ -132,7 +132,7 @@ func networkExists(r *Recipe) *problem {
 		return nil
 	}
 	if err := spec.Validate(); err != nil {
-		return refuse("model.cut model.arch", "model.cut is %s: %s", quote(m.Cut), why(err))
+		return refuse("model.cut model.arch model.inner_blocks", "model.cut is %s: %s", quote(m.Cut), why(err))
 	}
 	if r.Schedule.HeadOnlyEpochs > 0 && m.Cut != model.AfterPooling {
 		return refuse("model.cut schedule.head_only_epochs",
@@ -178,6 +178,7 @@ func (r *Recipe) blameSpec(spec model.Spec, why string) *problem {
 		{"model.lora", func() { trial.LoRA = spec.LoRA }},
 		{"model.drop_path", func() { trial.DropPath = spec.DropPath }},
 		{"model.pool", func() { trial.Pool = spec.Pool }},
+		{"model.inner_blocks", func() { trial.InnerBlocks = spec.InnerBlocks }},
 	} {
 		step.add()
 		if trial.Validate() != nil {

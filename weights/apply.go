@@ -66,6 +66,7 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 			a.ignore(t.Name)
 		}
 	}
+	a.matchInnerBlocks(network)
 	a.report.Kept = a.keepsEmbedding(network)
 	for _, p := range network.Params {
 		if a.report.Kept && root(p.Name) == embedding {
@@ -142,6 +143,30 @@ type pendingCopy struct {
 
 // embedding is the name of the layer that gives a network its number of dimensions.
 const embedding = "embedding"
+
+// innerNorm is the root of the names of the norms of model.Spec.InnerBlocks.
+const innerNorm = "inner_norm"
+
+// matchInnerBlocks makes tensors fit that differ from the network in whether inner blocks are pooled. Their embedding layer is ignored,
+// and the norms of inner blocks begin as the final one.
+func (a *applier) matchInnerBlocks(network *model.Network) {
+	_, stored := a.byName[innerNorm+".0.weight"]
+	if stored == slices.ContainsFunc(network.Params, func(p model.Param) bool { return root(p.Name) == innerNorm }) {
+		return
+	}
+	for name := range a.byName {
+		if root(name) == embedding || root(name) == "embedding_norm" {
+			a.ignore(name)
+			delete(a.byName, name)
+		}
+	}
+	for _, p := range network.Params {
+		final, found := a.byName["norm"+p.Name[max(0, strings.LastIndex(p.Name, ".")):]]
+		if found && root(p.Name) == innerNorm {
+			a.byName[p.Name] = final
+		}
+	}
+}
 
 // keepsEmbedding says whether the tensors have nothing of the embedding layer, or all of it with
 // the same inputs for another number of dimensions.

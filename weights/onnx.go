@@ -131,6 +131,9 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 			return g.flatten(value{g.node("GlobalAveragePool", "pool", []string{v.name}), out, false}), nil
 		}
 		return value{g.poolTokens(l, v), out, true}, nil
+	case *model.Pad:
+		amounts := g.ints(fmt.Sprintf("pads_%d_%d", l.Before, l.After), 0, l.Before, 0, l.After)
+		return value{g.node("Pad", "", []string{g.flatten(v).name, amounts}), out, true}, nil
 	case *model.L2Norm:
 		return value{g.l2Norm(g.flatten(v).name), out, true}, nil
 	case *model.External:

@@ -1,6 +1,7 @@
 package weights
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/metrixml/metrix/model"
@@ -129,16 +130,21 @@ func (g *graph) attentionPool(l *model.AttentionPool, v value) string {
 }
 
 func (g *graph) poolTokens(l *model.PoolTokens, v value) string {
+	name := "pool"
+	if g.poolings > 0 { // of inner blocks
+		name = fmt.Sprint("pool_", g.poolings)
+	}
+	g.poolings++
 	var parts []string
 	if l.Class {
-		parts = append(parts, g.reshape("pool.class", g.slice("pool.first", v.name, 1, 0, 1), 0, v.shape.C))
+		parts = append(parts, g.reshape(name+".class", g.slice(name+".first", v.name, 1, 0, 1), 0, v.shape.C))
 	}
 	if l.Mean {
-		patches := g.slice("pool.patches", v.name, 1, l.Skip, v.shape.H*v.shape.W)
-		parts = append(parts, g.node("ReduceMean", "pool.mean", []string{patches}, intsOf("axes", 1), intOf("keepdims", 0)))
+		patches := g.slice(name+".patches", v.name, 1, l.Skip, v.shape.H*v.shape.W)
+		parts = append(parts, g.node("ReduceMean", name+".mean", []string{patches}, intsOf("axes", 1), intOf("keepdims", 0)))
 	}
 	if len(parts) == 1 {
 		return parts[0]
 	}
-	return g.node("Concat", "pool", parts, intOf("axis", 1))
+	return g.node("Concat", name, parts, intOf("axis", 1))
 }

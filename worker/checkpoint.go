@@ -41,6 +41,9 @@ func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
 		m.Extra[meritKey] = strconv.FormatFloat(s.best.Merit, 'g', -1, 64)
 	}
 	s.noteEngine(&m)
+	if s.training.ChoseInnerBlocks() {
+		trained.WriteInnerBlocks(&m)
+	}
 	var classes []string
 	if s.step > 0 {
 		classes = s.classes.Classes
@@ -144,6 +147,7 @@ func (s *state) load(path string) error {
 	if m.RecipeHash != s.cfg.Recipe.Hash() && !continues(s.cfg.Recipe, m.Recipe) {
 		return fmt.Errorf("checkpoint %s %w", s.cfg.folder.Address(path), ErrOtherRecipe)
 	}
+	s.training.RestoreInnerBlocks(files[rundir.ModelFile])
 	err = s.steps.Averaged(run.Step(m.Step), func() error {
 		err := errors.Join(trained.FillTensors(s.modelTensors(now), files[rundir.ModelFile]), trained.FillTensors(s.optimizerTensors(now), files[optimizerFile]))
 		s.training.Written(now)

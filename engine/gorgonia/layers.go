@@ -85,6 +85,8 @@ func (p assembler) layer(l model.Layer, x *gg.Node, in model.Shape, relu bool) (
 		return p.attention(l, x, in)
 	case *model.PoolTokens:
 		return p.poolTokens(l, x, in)
+	case *model.Pad:
+		return p.pad(l, x, in)
 	case *model.External:
 		return p.external(l, x)
 	}

@@ -159,6 +159,22 @@ func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (
 	})
 }
 
+// pad adds zeros around vectors.
+func (p assembler) pad(l *model.Pad, x *gg.Node, in model.Shape) (*gg.Node, error) {
+	out := l.Output(in)
+	forward := func(y, x []float32) {
+		clear(y)
+		for i := range p.n {
+			copy(y[i*out.C+l.Before:], x[i*in.C:][:in.C])
+		}
+	}
+	return p.unary("pad", x, out, forward, func(dx, _, dy []float32) {
+		for i := range p.n {
+			copy(dx[i*in.C:][:in.C], dy[i*out.C+l.Before:])
+		}
+	})
+}
+
 // drop multiplies each row by its factor, see engine.Forward.
 func (p assembler) drop(at int, x *gg.Node, shape model.Shape) (*gg.Node, error) {
 	size := shape.Size()

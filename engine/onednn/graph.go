@@ -204,6 +204,8 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 			x = g.attention(l, first(layers[i+1:]), x)
 		case *model.PoolTokens:
 			x = g.poolTokens(l, x)
+		case *model.Pad:
+			x = g.pad(l, x)
 		case *model.L2Norm:
 			x = g.l2(x)
 		default:

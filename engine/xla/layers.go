@@ -120,6 +120,8 @@ func (l *lowering) layer(layer model.Layer, x tensor) (y tensor, b back, err err
 		y, b = l.attention(layer, x)
 	case *model.PoolTokens:
 		y, b = l.single(x, func(x tensor) (tensor, back) { return l.poolTokens(layer, x) })
+	case *model.Pad:
+		y, b = l.padVector(layer, x)
 	case *model.External:
 		err = fmt.Errorf("layer %s is external: only the engine gorgonia computes it", layer.Name)
 	default:

@@ -102,3 +102,9 @@ func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, back) 
 		return l.reshape(dx, x.dims...)
 	}
 }
+
+// padVector puts zeros around the channels.
+func (l *lowering) padVector(layer *model.Pad, x tensor) (tensor, back) {
+	y := l.pad(x, l.number(tensor{kind: x.kind}, 0), []int{0, 0, 0, layer.Before}, []int{0, 0, 0, layer.After}, make([]int, 4))
+	return y, func(dy tensor) tensor { return l.narrow(dy, 3, layer.Before, layer.Before+x.dims[3]) }
+}

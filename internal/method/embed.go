@@ -23,6 +23,11 @@ func (t *Training) AddGeometry(ctx context.Context, g *Group, e *rundir.Evaluati
 	if err != nil {
 		return err
 	}
+	return t.AddGeometryWith(ctx, e, test, train)
+}
+
+// AddGeometryWith is AddGeometry, given the embeddings of the labelled training images.
+func (t *Training) AddGeometryWith(ctx context.Context, e *rundir.Evaluation, test Embedded, train retrieval.Rows) (err error) {
 	e.Geometry, err = evaluate.Geometry(ctx, test.Rows, train, t.Recipe, t.Threads)
 	if err != nil {
 		return fmt.Errorf("evaluation: %w", err)

@@ -34,12 +34,12 @@ func (t *frozenTrunk) computeAll(ctx context.Context, g *Group, split *dataset.S
 		}
 		k.blocks, k.done = blocks, make([]bool, len(blocks))
 	}
-	parts, width := g.Deal(len(k.blocks)), t.network.Features.Size()
+	parts, width := g.Deal(len(k.blocks)), t.width()
 	compute := t.compute
 	if r := t.cfg.Recipe; r.Searches() && !compat.Of(r).FeaturesByBatch && featurecache.BatchInvariant(t.cfg.Engine) {
 		compute = t.computeByImage
 	}
-	if err := compute(ctx, split, k, parts[g.Rank]); err != nil {
+	if err := compute(ctx, t.extractor(), split, k, parts[g.Rank]); err != nil {
 		return err
 	}
 	order, sizes := slices.Concat(k.blocks...), make([]int, len(parts))
@@ -66,15 +66,15 @@ func (k *featureRows) put(images []int, rows []float32) {
 }
 
 // compute makes the features of some blocks of a split: those that neither this worker nor its disk has.
-func (t *frozenTrunk) compute(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
-	e := evaluate.Embedder{Network: t.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
+func (t *frozenTrunk) compute(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
+	e := evaluate.Embedder{Network: x.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
 	defer func() {
 		if e.Replica != nil {
 			_ = e.Replica.Close() // it has given what it had
 		}
-		t.blocks.Sums, t.blocks.Exact = nil, nil
+		x.blocks.Sums, x.blocks.Exact = nil, nil
 	}()
-	store := t.store(e.Frozen)
+	store := t.store(x, e.Frozen)
 	cached := progress.BeginShare(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
 	for b := p.Lo; b < p.Hi; b++ {
 		if k.done[b] {
@@ -95,7 +95,7 @@ func (t *frozenTrunk) compute(ctx context.Context, split *dataset.Split, k *feat
 		if !store.Load(rows, sums) {
 			if e.Replica == nil {
 				t.cfg.Log.Info("computing the features of images", "blocks", p.Len())
-				if e.Replica, err = t.open(e.Frozen); err != nil {
+				if e.Replica, err = t.open(x, e.Frozen); err != nil {
 					return err
 				}
 			}
@@ -120,7 +120,7 @@ func (t *frozenTrunk) compute(ctx context.Context, split *dataset.Split, k *feat
 
 // computeByImage is compute with the cache that embed, eval and audit share, on all devices of the worker. Several blocks go through the
 // trunk in one call, so that a GPU computes one while the next is decoded.
-func (t *frozenTrunk) computeByImage(ctx context.Context, split *dataset.Split, k *featureRows, p engine.Part) error {
+func (t *frozenTrunk) computeByImage(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) error {
 	images := len(slices.Concat(k.blocks[p.Lo:p.Hi]...))
 	cached := progress.BeginShare(ctx, "images with cached features", images)
 	devices := multidevice.Devices(t.cfg.Engine)
@@ -129,14 +129,14 @@ func (t *frozenTrunk) computeByImage(ctx context.Context, split *dataset.Split, 
 	var next atomic.Int64
 	var changed atomic.Bool
 	err := parallel.Each(ctx, len(devices), len(devices), func(device int) error {
-		replica, err := devices[device].Open(engine.Config{Network: t.network, Blocks: t.blocks, Threads: t.cfg.Threads})
+		replica, err := devices[device].Open(engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads})
 		if err != nil {
 			return err
 		}
 		defer replica.Close()
-		r := t.cfg.Recipe
-		e := evaluate.Embedder{Replica: replica, Network: t.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
-		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, t.network, t.blocks, t.cfg.Engine)
+		r := x.recipe
+		e := evaluate.Embedder{Replica: replica, Network: x.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
+		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, x.network, x.blocks, t.cfg.Engine)
 		for call := device; call < len(calls); call = len(devices) + int(next.Add(1)) - 1 {
 			images := k.imagesOf(calls[call])
 			rows := make([]float32, len(images)*e.Width())
@@ -196,10 +196,10 @@ func (k *featureRows) sumsOf(images []int) []string {
 }
 
 // open opens a replica that gives features: frozen, as one that trains does.
-func (t *frozenTrunk) open(frozen bool) (engine.Replica, error) {
-	c := engine.Config{Network: t.network, Blocks: t.blocks, Threads: t.cfg.Threads}
+func (t *frozenTrunk) open(x extractor, frozen bool) (engine.Replica, error) {
+	c := engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads}
 	if frozen {
-		t.blocks.Train(nil, 0)
+		x.blocks.Train(nil, 0)
 		c.Training = &engine.Training{Shards: 1}
 	}
 	return t.cfg.Engine.Open(c)
@@ -238,16 +238,16 @@ func sumsOf(ctx context.Context, split *dataset.Split, images []int, threads int
 }
 
 // store is the one of this network; nil if nothing is to be kept.
-func (t *frozenTrunk) store(frozen bool) *featurecache.Store {
+func (t *frozenTrunk) store(x extractor, frozen bool) *featurecache.Store {
 	if t.cfg.Cache.Folder == "" {
 		return nil
 	}
 	sum := sha256.New()
-	for _, block := range t.weights() {
+	for _, block := range [][]float32{x.blocks.Trunk.Of(x.blocks.Weights), x.blocks.Buffers} {
 		sum.Write(dtype.Bytes(block))
 	}
 	fmt.Fprintln(sum, frozen && len(t.blocks.Buffers) > 0) // otherwise there is nothing to freeze
-	for _, p := range t.network.Params {
+	for _, p := range x.network.Params {
 		fmt.Fprintln(sum, p.Name, p.Shape, p.Stage)
 	}
 	m := t.cfg.Recipe.Model

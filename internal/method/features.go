@@ -18,6 +18,7 @@ type frozenTrunk struct {
 	cfg     *Config
 	network *model.Network // the whole
 	blocks  *engine.Blocks // its weights and statistics; those of the head are copied from the steps when they are asked for
+	inner   *innerOption   // nil unless the search decides on inner blocks
 	pool    *dataset.Split // all images of the set, whatever the run holds out
 	images  map[*dataset.Split]*featureRows
 }
@@ -36,12 +37,20 @@ func newFrozenTrunk(cfg *Config) (*frozenTrunk, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &frozenTrunk{cfg: cfg, network: n, blocks: engine.NewBlocks(n, 0), pool: cfg.Data.Pool(), images: map[*dataset.Split]*featureRows{}}, nil
+	inner, err := newInnerOption(cfg.Recipe)
+	if err != nil {
+		return nil, err
+	}
+	return &frozenTrunk{cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), pool: cfg.Data.Pool(), images: map[*dataset.Split]*featureRows{}}, nil
 }
 
-// weights are those that are not trained.
+// weights are those that no step trains.
 func (t *frozenTrunk) weights() [][]float32 {
-	return [][]float32{t.blocks.Trunk.Of(t.blocks.Weights), t.blocks.Buffers}
+	blocks := [][]float32{t.blocks.Trunk.Of(t.blocks.Weights), t.blocks.Buffers}
+	if t.inner != nil {
+		blocks = append(blocks, t.inner.head)
+	}
+	return blocks
 }
 
 // GatherFeatures gives all ranks the features of the training and the evaluation images, if features are cached.
@@ -66,6 +75,9 @@ func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *datase
 	}
 	return t.trunk.prepare(ctx, g, split, false)
 }
+
+// FeatureWidth is the number of cached features of an image, with those of inner blocks if the run may use them.
+func (t *Training) FeatureWidth() int { return t.trunk.width() }
 
 // PoolFeatures returns the cached features of all images, after GatherFeatures.
 func (t *Training) PoolFeatures() []float32 { return t.trunk.images[t.trunk.pool].rows }
@@ -95,9 +107,10 @@ func (t *frozenTrunk) bySplit() bool {
 // fromPool returns the features of a split. In training, another image of its class takes the place of a broken one.
 func (t *frozenTrunk) fromPool(split *dataset.Split, training bool) (rows []float32) {
 	width, pool := t.network.Features.Size(), t.images[t.pool].rows
+	stride := t.width()
 	whole := map[int][]float32{} // of each class
 	for i, im := range split.Images {
-		row := pool[t.cfg.Data.Place(split, i)*width:][:width]
+		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
 		if rows = append(rows, row...); !evaluate.IsZero(row) {
 			whole[im.Class] = row
 		}
@@ -113,7 +126,7 @@ func (t *frozenTrunk) fromPool(split *dataset.Split, training bool) (rows []floa
 // gather gives all workers the features of all images of a split. What one of them has is sent to those who join; what none
 // has is computed by all, each a part.
 func (t *frozenTrunk) gather(ctx context.Context, g *Group, split *dataset.Split) error {
-	width, k := t.network.Features.Size(), t.images[split]
+	width, k := t.width(), t.images[split]
 	if k == nil {
 		k = &featureRows{rows: make([]float32, len(split.Images)*width)}
 		t.images[split] = k

@@ -106,6 +106,9 @@ func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error)
 func (t *Training) Initialize() error {
 	if k := t.trunk; k != nil {
 		k.network.Init(k.blocks.Weights, k.blocks.Buffers, t.Recipe.Seed)
+		if k.inner != nil {
+			clear(k.inner.head)
+		}
 	}
 	return t.Steps.Initialize()
 }
@@ -117,6 +120,10 @@ func (t *Training) Whole(now step.State) weights.Model {
 	}
 	b := t.trunk.blocks
 	copy(b.Head.Of(b.Weights), now.Params)
+	if inner := t.trunk.inner; inner.isChosen() {
+		b = inner.fill(b)
+		return weights.Model{Network: inner.network, Params: b.Weights, Buffers: b.Buffers}
+	}
 	return weights.Model{Network: t.trunk.network, Params: b.Weights, Buffers: b.Buffers}
 }
 

@@ -236,7 +236,7 @@ static const entry entries[] = {
     BOTH(l2), BOTH(l2_back), ANY(unpack), ANY(fold), ANY(scale), BOTH(layernorm), BOTH(layernorm_back), BOTH(gelu),
     BOTH(gelu_back), BOTH(patches), BOTH(tokens), BOTH(tokens_back), BOTH(tokens_sum), BOTH(pool_tokens), BOTH(pool_tokens_back),
     BOTH(attention), BOTH(attention_back), ANY(attention_scratch), BOTH(gem), BOTH(gem_back), BOTH(rotary),
-    BOTH(rotary_back), BOTH(attention_pool), BOTH(attention_pool_back), BOTH(depthwise), BOTH(depthwise_weights),
+    BOTH(rotary_back), BOTH(pad), BOTH(pad_back), BOTH(attention_pool), BOTH(attention_pool_back), BOTH(depthwise), BOTH(depthwise_weights),
     BOTH(reorder), BOTH(patches_last), BOTH(stats_last), BOTH(affine_last), BOTH(reduce_last), BOTH(slope_last), BOTH(layernorm_last),
     BOTH(layernorm_back_last), BOTH(attention_last), BOTH(attention_back_last),
     ANY(batched), ANY(batched_transform), ANY(batched_weights), ANY(batched_bias), ANY(batched_scratch),

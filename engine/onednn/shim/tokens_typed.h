@@ -211,6 +211,20 @@ static void NAME(pool_tokens_back)(void *const *p, const int64_t *n) {
         }
 }
 
+/* pad: vectors y p[0] = zeros, with x p[1] from channel n[3] on. n = rows, channels of x, channels of y, ... */
+static void NAME(pad)(void *const *p, const int64_t *n) {
+    const int64_t narrow = (n[1] + BLOCK - 1) / BLOCK * BLOCK, wide = (n[2] + BLOCK - 1) / BLOCK * BLOCK;
+    memset(p[0], 0, n[0] * wide * sizeof(T));
+    for (int64_t r = 0; r < n[0]; r++) memcpy((T *)p[0] + r * wide + n[3], (const T *)p[1] + r * narrow, n[1] * sizeof(T));
+}
+
+/* pad_back: dx p[0] from dy p[1]. n as above. */
+static void NAME(pad_back)(void *const *p, const int64_t *n) {
+    const int64_t narrow = (n[1] + BLOCK - 1) / BLOCK * BLOCK, wide = (n[2] + BLOCK - 1) / BLOCK * BLOCK;
+    memset(p[0], 0, n[0] * narrow * sizeof(T));
+    for (int64_t r = 0; r < n[0]; r++) memcpy((T *)p[0] + r * narrow, (const T *)p[1] + r * wide + n[3], n[1] * sizeof(T));
+}
+
 /* gather copies a head's channels, from first on, of [block][token][BLOCK] to scratch. */
 static void NAME(gather)(float *to, const T *x, const head *h, int64_t first, int64_t channels) {
     for (int64_t k = 0; k < h->blocks; k++)

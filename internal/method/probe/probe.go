@@ -45,8 +45,11 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 		return nil, nil, err
 	}
 	t.ValidatesWithinStep = true
+	plain := *r
+	plain.Model.InnerBlocks = "no"
+	dim := headsearch.FullSize(&plain).Model.Dim
 	p := &linearProbe{Training: t, search: headsearch.Search{
-		Plan: t.Plan, Dim: headsearch.FullSize(r).Model.Dim, Size: t.Network.Dim, Stops: stops(r, t.Sampler.StepsPerEpoch()),
+		Plan: t.Plan, Dim: dim, Inner: t.FeatureWidth() - dim, OnlyInner: r.Model.InnerBlocks == "yes", Size: t.Network.Dim, Stops: stops(r, t.Sampler.StepsPerEpoch()),
 		Refits: split.HasStage(split.RefitStage, r, t.Plan), Strict: compat.Of(r).StrictSelection,
 	}}
 	configure := func(r *recipe.Recipe, train *dataset.Split, batches *sampler.Sampler) (step.Config, error) {
@@ -123,13 +126,7 @@ func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, 
 
 // Advance gives the model the chosen head.
 func (p *linearProbe) Advance(context.Context, *method.Group) (step.Outcome, error) {
-	now, err := p.Steps.State()
-	if err != nil {
-		return step.Outcome{}, err
-	}
-	copy(now.Params, p.found.Final.Parameters(p.search.Size, p.search.Dim))
-	p.Steps.Written()
-	return step.Outcome{}, nil
+	return step.Outcome{}, p.SetHead(p.found.Final.Parameters(p.search.Size, p.search.Dim))
 }
 
 func (*linearProbe) Close() {}
@@ -166,7 +163,19 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 		e.TradeOff = p.found.TradeOff
 		e.Sizes = p.found.Sizes
 	}
-	return e, p.AddGeometry(ctx, g, e, test)
+	return e, p.addGeometry(ctx, g, e, test)
+}
+
+// addGeometry is AddGeometry, also for a head that the steps' network cannot hold.
+func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *rundir.Evaluation, test method.Embedded) error {
+	if p.Recipe.Eval.Geometry != "yes" || !p.ChoseInnerBlocks() {
+		return p.AddGeometry(ctx, g, e, test)
+	}
+	train, err := p.search.Embed(ctx, p.found.Final, split.Fold{Queries: p.Plan.Final, Gallery: p.Plan.Final})
+	if err != nil {
+		return err
+	}
+	return p.AddGeometryWith(ctx, e, test, headsearch.Truncated(train, p.search.Size))
 }
 
 func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ rundir.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
@@ -181,7 +190,7 @@ func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ rundir.Select
 
 func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 	add := func(name string, h headsearch.Head) {
-		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{p.search.Dim + 1, p.search.Size}, Data: h.Parameters(p.search.Size, p.search.Dim)})
+		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{h.Inputs(p.search.Dim) + 1, p.search.Size}, Data: h.Parameters(p.search.Size, p.search.Dim)})
 	}
 	if p.found == nil || at == 0 {
 		return nil

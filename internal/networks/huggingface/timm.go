@@ -33,6 +33,8 @@ func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 	t = &timmModel{args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
 	family, _, _ := strings.Cut(r.Arch, "_")
 	switch arch, _ := model.Find(r.Arch); {
+	case r.InnerBlocks == "yes":
+		return nil, errors.New("its head takes inner blocks, which timm does not pool; train with --set model.inner_blocks=no for this format")
 	case r.Pool == "gem" || r.Pool == "both":
 		return nil, fmt.Errorf("timm has no pooling like model.pool %s", r.Pool)
 	case slices.Contains([]string{"resnet18", "resnet34", "resnet50", "resnet101"}, r.Arch):

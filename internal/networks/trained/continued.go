@@ -23,6 +23,7 @@ func Compare(r, initial *recipe.Recipe) (d Difference) {
 		text := fmt.Sprintf("%s is %s instead of %s", key, row[2], row[1])
 		switch role := facts.RoleOf(key); {
 		case key == "model.head" && canHold(r.Model.Head, initial.Model.Head):
+		case key == "model.inner_blocks" && r.Model.InnerBlocks == "auto":
 		case role == facts.Embedding:
 			d.Embedding = append(d.Embedding, text)
 		case role == facts.Training && !r.KeepsFeatures() && !initial.KeepsFeatures():

@@ -1,6 +1,7 @@
 package trained
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,8 +41,19 @@ func findRun(name string) (*Network, error) {
 // readManifest verifies the files of a checkpoint, and sets Manifest and Recipe.
 func (n *Network) readManifest() (err error) {
 	_, n.Manifest, n.Recipe, err = rundir.Checkpoint(n.Path)
-	return err
+	if err != nil || n.Recipe.Model.InnerBlocks != "auto" {
+		return err
+	}
+	n.Recipe.Model.InnerBlocks = cmp.Or(n.Manifest.Extra[innerBlocksKey], "no")
+	n.Manifest.Recipe = string(n.Recipe.Canonical())
+	return nil
 }
+
+// innerBlocksKey of checkpoint.Manifest.Extra is what a head search has made of model.inner_blocks auto, unless that is "no".
+const innerBlocksKey = "inner_blocks"
+
+// WriteInnerBlocks notes in a manifest that the head search has chosen inner blocks.
+func WriteInnerBlocks(m *checkpoint.Manifest) { m.Extra[innerBlocksKey] = "yes" }
 
 // readWeights returns the model's tensors, and sets Manifest and Record. The model must have the hash, unless that is empty. The manifest of
 // a published model lists no files.

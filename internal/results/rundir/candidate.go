@@ -12,10 +12,11 @@ import (
 
 // Candidate is a way to make a head, with its scores in validation. With neither whitening nor steps, it is the pretrained model.
 type Candidate struct {
-	Shrinkage float64 `json:"shrinkage,omitempty"` // of within-class whitening; 0 for none
-	Steps     int64   `json:"steps,omitempty"`     // of training
-	Mixed     bool    `json:"mixed,omitempty"`     // with Metrix
-	Chosen    bool    `json:"chosen,omitempty"`
+	InnerBlocks bool    `json:"inner_blocks,omitempty"` // are among its features
+	Shrinkage   float64 `json:"shrinkage,omitempty"`    // of within-class whitening; 0 for none
+	Steps       int64   `json:"steps,omitempty"`        // of training
+	Mixed       bool    `json:"mixed,omitempty"`        // with Metrix
+	Chosen      bool    `json:"chosen,omitempty"`
 	Jobs
 }
 
@@ -79,6 +80,9 @@ func (j Jobs) Worse(other Jobs, strict bool) bool {
 // String says how the head is made.
 func (c Candidate) String() string {
 	var parts []string
+	if c.InnerBlocks {
+		parts = append(parts, "inner blocks")
+	}
 	if c.Shrinkage > 0 {
 		parts = append(parts, fmt.Sprintf("whitening (shrinkage %g)", c.Shrinkage))
 	}

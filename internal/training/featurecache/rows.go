@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 type Rows struct {
 	folder, dir string
 	width       int
+	wider       *Rows // of the same trunk with inner blocks, whose rows begin with these; may be nil
 
 	mu      sync.Mutex
 	index   map[key]place // nil before the folder is read
@@ -49,11 +51,30 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 		return nil
 	}
 	weights := sha256.New()
+	open := func(features model.Shape) *Rows {
+		m := r.Model
+		maker := name(rowsRevision, weights.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, features), Preprocessing(r.Data.Transform()), e.Description())
+		return &Rows{folder: folder, dir: filepath.Join(folder, maker), width: features.Size()}
+	}
 	weights.Write(dtype.Bytes(b.Trunk.Of(b.Weights)))
 	weights.Write(dtype.Bytes(b.Buffers))
-	m := r.Model
-	maker := name(rowsRevision, weights.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, n.Features), Preprocessing(r.Data.Transform()), e.Description())
-	return &Rows{folder: folder, dir: filepath.Join(folder, maker), width: n.Features.Size()}
+	rows := open(n.Features)
+	if r.Model.InnerBlocks == "yes" || e.Name() != "onednn" { // xla may fuse the layers of another network otherwise
+		return rows
+	}
+	with := *r
+	with.Model.InnerBlocks = "yes"
+	wide, err := with.NewNetwork()
+	if err != nil || len(b.Buffers) > 0 {
+		return rows
+	}
+	final := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "norm.weight" })
+	for range 2 { // the norms of the inner blocks, which a head search copies from the final one
+		weights.Write(dtype.Bytes(n.Params[final].Slice(b.Weights)))
+		weights.Write(dtype.Bytes(n.Params[final+1].Slice(b.Weights)))
+	}
+	rows.wider = open(wide.Features)
+	return rows
 }
 
 // BatchInvariant reports whether an engine embeds an image to the same bits in any batch.
@@ -68,6 +89,17 @@ func rowSum(k key, row []float32) uint32 { return sum(k[:]) ^ sum(dtype.Bytes(ro
 
 // Load fills row with the features of an image, given by its dataset.Split.Sum, and reports whether they are cached.
 func (c *Rows) Load(row []float32, image string) bool {
+	found := c.load(row, image)
+	if found || c.wider == nil {
+		return found
+	}
+	wide := make([]float32, c.wider.width)
+	found = c.wider.load(wide, image)
+	copy(row, wide)
+	return found
+}
+
+func (c *Rows) load(row []float32, image string) bool {
 	k := keyOf(image)
 	c.mu.Lock()
 	c.scan()

@@ -9,8 +9,17 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Head maps features x to W x + b. It holds the rows of W and then b; nil is the identity.
+// Head maps features x to W x + b. It holds the rows of W and then b; nil is the identity. Its methods take the number of its
+// outputs, dim. Only a head on inner blocks has more inputs than that.
 type Head []float32
+
+// Inputs is the number of features that the head takes.
+func (h Head) Inputs(dim int) int {
+	if h == nil {
+		return dim
+	}
+	return len(h)/dim - 1
+}
 
 func identity(dim int) Head {
 	h := make(Head, dim*dim+dim)
@@ -48,35 +57,42 @@ func (h Head) Apply(ctx context.Context, x []float32, dim int) ([]float32, error
 	if h == nil {
 		return slices.Clone(x), nil
 	}
-	y := make([]float32, len(x))
-	err := retrieval.Products(ctx, y, retrieval.Rows{X: x, Dim: dim}, retrieval.Rows{X: h[:dim*dim], Dim: dim}, oneThread)
-	for at := 0; at < len(y); at += dim {
-		if !evaluate.IsZero(x[at : at+dim]) {
-			for k, b := range h[dim*dim:] {
-				y[at+k] += b
+	in := h.Inputs(dim)
+	y := make([]float32, len(x)/in*dim)
+	err := retrieval.Products(ctx, y, retrieval.Rows{X: x, Dim: in}, retrieval.Rows{X: h[:dim*in], Dim: in}, oneThread)
+	for i := range len(x) / in {
+		if !evaluate.IsZero(x[i*in:][:in]) {
+			for k, b := range h[dim*in:] {
+				y[i*dim+k] += b
 			}
 		}
 	}
 	return y, err
 }
 
-// after returns the head that applies first, and then h.
+// after returns the head that applies first, and then h, which is square.
 func (h Head) after(ctx context.Context, first Head, dim int) (Head, error) {
 	if first == nil {
 		return h, nil
 	}
-	out, w := make(Head, len(h)), retrieval.Rows{X: h[:dim*dim], Dim: dim}
+	in := first.Inputs(dim)
+	out, w := make(Head, len(first)), retrieval.Rows{X: h[:dim*dim], Dim: dim}
 	for i := range dim {
-		out[dim*dim+i] = h[dim*dim+i] + float32(dot(h[i*dim:][:dim], first[dim*dim:]))
+		out[dim*in+i] = h[dim*dim+i] + float32(dot(h[i*dim:][:dim], first[dim*in:]))
 	}
-	return out, retrieval.Products(ctx, out, w, retrieval.Rows{X: transpose(first[:dim*dim], dim), Dim: dim}, oneThread)
+	return out, retrieval.Products(ctx, out, w, retrieval.Rows{X: transpose(first[:dim*in], in), Dim: dim}, oneThread)
 }
 
 // transpose returns the columns of rows of a width as rows.
 func transpose(x []float32, width int) []float32 {
 	out, n := make([]float32, len(x)), len(x)/width
-	for i, v := range x {
-		out[i%width*n+i/width] = v
+	const tile = 16 // rows whose values share a cache line of the result
+	for lo := 0; lo < n; lo += tile {
+		for k := range width {
+			for i := lo; i < min(lo+tile, n); i++ {
+				out[k*n+i] = x[i*width+k]
+			}
+		}
 	}
 	return out
 }
@@ -145,12 +161,17 @@ func newScatter(ctx context.Context, x []float32, labels []int32, dim int) (*sca
 // whitening returns the head that centres features and whitens S = (1 - shrinkage) within + shrinkage I, for a shrinkage in (0, 1].
 // With S = L L' its matrix is the inverse of L, which gives the same cosines as the inverse root of S in a tenth of the time.
 func (s *scatter) whitening(shrinkage float64) Head {
-	dim := len(s.mean)
+	return whitener(s.within, s.mean, 1-shrinkage, shrinkage)
+}
+
+// whitener returns the head that subtracts a mean and whitens S = weight within + shrinkage I.
+func whitener(within, mean []float64, weight, shrinkage float64) Head {
+	dim := len(mean)
 	l := make([]float64, dim*dim)
 	for i := range dim {
 		row := l[i*dim:]
 		for j := range i + 1 {
-			v := float64((1-shrinkage)*s.within[i*dim+j]) - dot(row[:j], l[j*dim:])
+			v := float64(weight*within[i*dim+j]) - dot(row[:j], l[j*dim:])
 			if j < i {
 				row[j] = v / l[j*dim+j]
 			} else {
@@ -167,7 +188,7 @@ func (s *scatter) whitening(shrinkage float64) Head {
 			}
 			column[i] = v / l[i*dim+i]
 			h[i*dim+j] = float32(column[i])
-			bias[i] -= float64(column[i] * s.mean[j])
+			bias[i] -= float64(column[i] * mean[j])
 		}
 	}
 	for i, b := range bias {

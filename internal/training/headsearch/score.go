@@ -14,11 +14,16 @@ import (
 const sumWidth = 6
 
 // Embed returns the embeddings that a head gives the images of a fold, in the order of Plan.Split.
-func (s *Search) Embed(ctx context.Context, h Head, f split.Fold) (rows retrieval.Rows, err error) {
+func (s *Search) Embed(ctx context.Context, h Head, f split.Fold) (retrieval.Rows, error) {
+	return s.embedIn(ctx, h, s.Dim, f)
+}
+
+// embedIn is Embed for a head with dim outputs.
+func (s *Search) embedIn(ctx context.Context, h Head, dim int, f split.Fold) (retrieval.Rows, error) {
 	images, _ := f.Scored()
-	rows = evaluate.RowsOf(s.Plan.Split(f), s.Dim)
-	x, err := h.Apply(ctx, s.rows(images), s.Dim)
-	metrix.Normalize(rows.X, x, s.Dim)
+	rows := evaluate.RowsOf(s.Plan.Split(f), dim)
+	x, err := h.Apply(ctx, s.rows(images, h.Inputs(dim)), dim)
+	metrix.Normalize(rows.X, x, dim)
 	return rows, err
 }
 
@@ -28,12 +33,13 @@ func (s *Search) embed(ctx context.Context, h Head, f split.Fold) (queries, gall
 	return queries, gallery, err
 }
 
-// score writes the sums of a head on a fold to dst.
-func (s *Search) score(ctx context.Context, dst []float32, h Head, f split.Fold) error {
-	queries, gallery, err := s.embed(ctx, h, f)
+// score writes the sums of a head with dim outputs on a fold to dst.
+func (s *Search) score(ctx context.Context, dst []float32, h Head, dim int, f split.Fold) error {
+	rows, err := s.embedIn(ctx, h, dim, f)
 	if err != nil {
 		return err
 	}
+	queries, gallery := evaluate.Queries(s.Plan.Split(f), rows)
 	return scoreRows(ctx, dst, queries, gallery, f.Known)
 }
 
@@ -77,4 +83,17 @@ func (s *Search) best(all []rundir.Candidate, base rundir.Candidate) (at int) {
 		}
 	}
 	return at
+}
+
+// choose is best among the candidates that the run can deliver.
+func (s *Search) choose(all []rundir.Candidate, base rundir.Candidate) int {
+	var places []int
+	var allowed []rundir.Candidate
+	for i, c := range all {
+		if c.InnerBlocks || !s.OnlyInner {
+			places = append(places, i)
+			allowed = append(allowed, c)
+		}
+	}
+	return places[s.best(allowed, base)]
 }

@@ -2,7 +2,7 @@
 //
 // The candidates are the pretrained model, within-class whitening, a trained head, a head trained on whitened features, and that
 // with Metrix. Each is an affine map of the features, so the one that is chosen becomes the residual head of the network, which
-// every engine and export format has.
+// every engine and export format has. If whitening does better with the features of inner blocks, heads are trained on that.
 //
 // The work is a fixed list of fits. Each is a function of the features and the seed, and runs on one thread of one worker, so the
 // result has the same bits for any number of them.
@@ -33,12 +33,14 @@ const RefitFits = "refit"
 
 // Search is one search for a head.
 type Search struct {
-	Plan     *split.Plan
-	Features []float32 // Dim values for each image of the pool; zeros for a broken one
-	Dim      int
-	Size     int  // of the embeddings, at most Dim; 0 for Dim
-	Refits   bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
-	Strict   bool // see rundir.Jobs.Worse
+	Plan      *split.Plan
+	Features  []float32 // Dim+Inner values for each image of the pool; zeros for a broken one
+	Dim       int
+	Inner     int  // features of inner blocks, behind the pooled ones; 0 if they are not tried
+	OnlyInner bool // only candidates with inner blocks can be chosen
+	Size      int  // of the embeddings, at most Dim; 0 for Dim
+	Refits    bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
+	Strict    bool // see rundir.Jobs.Worse
 	// Prediction is the rule of eval.prediction for which the threshold is calibrated.
 	Prediction string
 
@@ -51,6 +53,8 @@ type Search struct {
 	Train func(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func(params []float32) error) error
 	// Share runs n fits, each of which fills dst with width values, on any workers, and returns the values of all fits.
 	Share func(ctx context.Context, name string, n, width int, fit func(ctx context.Context, i int, dst []float32) error) ([]float32, error)
+
+	fits *innerFits
 }
 
 // Result is what a search has found.
@@ -70,6 +74,8 @@ type Result struct {
 
 // Run does the search.
 func (s *Search) Run(ctx context.Context) (*Result, error) {
+	s.fits = &innerFits{known: map[string]func() (Head, error){}}
+	defer func() { s.fits = nil }()
 	folds := s.affordable(s.Plan.Validation)
 	closed, err := s.validateWhitening(ctx, folds)
 	if err != nil {
@@ -77,14 +83,23 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	}
 	base := closed[0]
 	r := &Result{Candidates: []rundir.Candidate{base, closed[1+s.best(closed[1:], base)]}}
+	white := r.Candidates[1]
+	if s.Inner > 0 {
+		inner, err := s.validateInnerBlocks(ctx, folds, base)
+		if err != nil {
+			return nil, err
+		}
+		r.Candidates = append(r.Candidates, inner)
+		white = r.Candidates[1+s.choose(r.Candidates[1:], base)]
+	}
 	if len(s.Stops) > 0 {
-		trained, err := s.validateTraining(ctx, folds, r.Candidates[1].Shrinkage, base)
+		trained, err := s.validateTraining(ctx, folds, white, base)
 		if err != nil {
 			return nil, err
 		}
 		r.Candidates = append(r.Candidates, trained...)
 	}
-	chosen := &r.Candidates[s.best(r.Candidates, base)]
+	chosen := &r.Candidates[s.choose(r.Candidates, base)]
 	chosen.Chosen = true
 	return r, s.refit(ctx, *chosen, folds, r)
 }
@@ -111,25 +126,29 @@ func (s *Search) affordable(all []split.Fold) (folds []split.Fold) {
 
 // whole leaves broken images out of the training images of a fold.
 func (s *Search) whole(f split.Fold) split.Fold {
-	f.Train = slices.DeleteFunc(slices.Clone(f.Train), func(i int) bool { return evaluate.IsZero(s.Features[i*s.Dim:][:s.Dim]) })
+	f.Train = slices.DeleteFunc(slices.Clone(f.Train), func(i int) bool { return evaluate.IsZero(s.Features[i*(s.Dim+s.Inner):][:s.Dim]) })
 	return f
 }
 
-// rows returns the features of some images.
-func (s *Search) rows(images []int) []float32 {
-	x := make([]float32, 0, len(images)*s.Dim)
+// rows returns the first width features of some images.
+func (s *Search) rows(images []int, width int) []float32 {
+	x := make([]float32, 0, len(images)*width)
 	for _, i := range images {
-		x = append(x, s.Features[i*s.Dim:][:s.Dim]...)
+		x = append(x, s.Features[i*(s.Dim+s.Inner):][:width]...)
 	}
 	return x
 }
 
-func (s *Search) scatter(ctx context.Context, images []int) (*scatter, error) {
+func (s *Search) labels(images []int) []int32 {
 	labels := make([]int32, len(images))
 	for k, i := range images {
 		labels[k] = int32(s.Plan.Pool.Images[i].Class)
 	}
-	return newScatter(ctx, s.rows(images), labels, s.Dim)
+	return labels
+}
+
+func (s *Search) scatter(ctx context.Context, images []int) (*scatter, error) {
+	return newScatter(ctx, s.rows(images, s.Dim), s.labels(images), s.Dim)
 }
 
 // validateWhitening scores the pretrained model, and then whitening with each shrinkage.
@@ -145,7 +164,7 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]r
 			if k > 0 {
 				h = spread.whitening(all[k].Shrinkage)
 			}
-			err = s.score(ctx, dst[k*sumWidth:], h, folds[f])
+			err = s.score(ctx, dst[k*sumWidth:], h, s.Dim, folds[f])
 		}
 		return err
 	})
@@ -154,17 +173,17 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]r
 }
 
 // validateTraining returns the best step of each way to train a head. Metrix is tried on whitened features.
-func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, shrinkage float64, base rundir.Candidate) (found []rundir.Candidate, err error) {
+func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white, base rundir.Candidate) (found []rundir.Candidate, err error) {
 	kinds := []rundir.Candidate{{Mixed: s.Mixing[0]}}
 	for _, mixed := range s.Mixing {
-		kinds = append(kinds, rundir.Candidate{Shrinkage: shrinkage, Mixed: mixed})
+		kinds = append(kinds, rundir.Candidate{InnerBlocks: white.InnerBlocks, Shrinkage: white.Shrinkage, Mixed: mixed})
 	}
 	width := len(s.Stops) * sumWidth
 	sums, err := s.Share(ctx, "heads", len(kinds)*len(folds), width, func(ctx context.Context, i int, dst []float32) error {
 		c, f := kinds[i%len(kinds)], folds[i/len(kinds)]
 		c.Steps = s.Stops[len(s.Stops)-1]
 		return s.fit(ctx, c, f.Train, func(h Head) error {
-			err := s.score(ctx, dst, h, f)
+			err := s.score(ctx, dst, h, s.Dim, f)
 			dst = dst[sumWidth:]
 			return err
 		})
@@ -182,20 +201,31 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, shrin
 	return found, err
 }
 
+// whitening returns the head that a candidate begins with, for some images.
+func (s *Search) whitening(ctx context.Context, c rundir.Candidate, images []int) (Head, error) {
+	if c.InnerBlocks {
+		return s.innerWhitening(ctx, images, c.Shrinkage)
+	}
+	if c.Shrinkage == 0 {
+		return nil, nil
+	}
+	spread, err := s.scatter(ctx, images)
+	if err != nil {
+		return nil, err
+	}
+	return spread.whitening(c.Shrinkage), nil
+}
+
 // fit makes the head of a candidate from some images. It calls use with the head after each stop of its training, or once without any.
 func (s *Search) fit(ctx context.Context, c rundir.Candidate, images []int, use func(Head) error) error {
-	var white Head
-	if c.Shrinkage > 0 {
-		spread, err := s.scatter(ctx, images)
-		if err != nil {
-			return err
-		}
-		white = spread.whitening(c.Shrinkage)
+	white, err := s.whitening(ctx, c, images)
+	if err != nil {
+		return err
 	}
 	if c.Steps == 0 {
 		return use(white)
 	}
-	x, err := white.Apply(ctx, s.rows(images), s.Dim)
+	x, err := white.Apply(ctx, s.rows(images, white.Inputs(s.Dim)), s.Dim)
 	if err != nil {
 		return err
 	}
@@ -220,6 +250,9 @@ func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []spl
 		open = s.affordable(slices.DeleteFunc(s.Plan.OpenSet(), func(f split.Fold) bool { return !hasNewClasses(f) }))
 	}
 	heads, width := slices.Concat(folds, validation, open), s.Dim*s.Dim+s.Dim
+	if c.InnerBlocks {
+		width += s.Dim * s.Inner
+	}
 	all, err := s.Share(ctx, RefitFits, len(heads), width, func(ctx context.Context, i int, dst []float32) error {
 		return s.fit(ctx, c, heads[i].Train, func(h Head) error {
 			if h == nil {

@@ -25,7 +25,7 @@ import (
 // FullSize returns a recipe with the residual head that has as many dimensions as the trunk has features.
 func FullSize(r *recipe.Recipe) *recipe.Recipe {
 	full, m := *r, r.Model
-	spec := model.Spec{Arch: m.Arch, Side: r.Data.Size, ImageWidth: r.Data.Width, Norm: m.Norm, Width: m.Width, Registers: m.Registers, Pool: m.Pool}
+	spec := model.Spec{Arch: m.Arch, Side: r.Data.Size, ImageWidth: r.Data.Width, Norm: m.Norm, Width: m.Width, Registers: m.Registers, Pool: m.Pool, InnerBlocks: m.InnerBlocks == "yes"}
 	full.Model.Head = "residual"
 	full.Model.Dim = spec.Pooled()
 	return &full
@@ -40,7 +40,7 @@ func IsShort(r *recipe.Recipe) bool {
 func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, error) {
 	const block = 1024 // rows whose products are summed in float32
 	moments, products := make([]float64, dim*dim), make([]float32, dim*dim)
-	for rows := range slices.Chunk(x, block*dim) {
+	for rows := range slices.Chunk(x, block*h.Inputs(dim)) {
 		y, err := h.Apply(ctx, rows, dim)
 		if err != nil {
 			return nil, err
@@ -82,17 +82,19 @@ func (h Head) rotated(ctx context.Context, x []float32, dim int) (Head, error) {
 // cut returns the head whose values after the first size are 0.
 func (h Head) cut(size, dim int) Head {
 	short := slices.Clone(h)
-	clear(short[size*dim : dim*dim])
-	clear(short[dim*dim+size:])
+	in := h.Inputs(dim)
+	clear(short[size*in : dim*in])
+	clear(short[dim*in+size:])
 	return short
 }
 
 // Parameters returns those of a network's head that computes the first size values of h.
 func (h Head) Parameters(size, dim int) []float32 {
-	if size == dim {
+	in := h.Inputs(dim)
+	if size == in {
 		return h.Residual(dim)
 	}
-	return slices.Concat(h[:size*dim], h[dim*dim:][:size])
+	return slices.Concat(h[:size*in], h[dim*in:][:size])
 }
 
 // Shorten returns the parameters of a head of size values. x are the embeddings that a residual head with the parameters full gives a
@@ -178,11 +180,12 @@ func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fol
 	if sizes == nil || lo == hi {
 		return nil, nil
 	}
-	width, scored := s.Dim*s.Dim+s.Dim, len(sizes)*sumWidth
+	width, scored := len(heads)/len(folds), len(sizes)*sumWidth
 	validates := func(fold int) bool { return fold >= first && fold < first+count }
 	all, err := s.Share(ctx, "projection", hi-lo, width+scored, func(ctx context.Context, i int, dst []float32) error {
 		fold := folds[lo+i]
-		rotated, err := Head(heads[(lo+i)*width:][:width]).rotated(ctx, s.rows(fold.Train), s.Dim)
+		h := Head(heads[(lo+i)*width:][:width])
+		rotated, err := h.rotated(ctx, s.rows(fold.Train, h.Inputs(s.Dim)), s.Dim)
 		if err != nil {
 			return err
 		}

@@ -36,7 +36,7 @@ func (t *Trainer) Attach() {
 // recipe is that of one candidate: its batch is a single shard, with no more classes than there are.
 func (t *Trainer) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, error) {
 	r := t.Recipe
-	set := []string{"model.search=none", "workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off", fmt.Sprint("model.dim=", t.Search.Dim)}
+	set := []string{"model.search=none", "model.inner_blocks=no", "workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off", fmt.Sprint("model.dim=", t.Search.Dim)}
 	if mixed && r.Mix.Level == "none" {
 		set = append(set, "mix.level=embed")
 	}

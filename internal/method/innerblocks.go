@@ -1,0 +1,125 @@
+package method
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/weights"
+)
+
+// innerOption is the network with inner blocks in a run with model.inner_blocks auto. It gives the features, of which those of the run's
+// plain network are the first. It is also the run's model, once the search has given it a head.
+type innerOption struct {
+	recipe  *recipe.Recipe
+	network *model.Network
+	head    []float32      // zeros unless it is chosen
+	blocks  *engine.Blocks // see fill
+}
+
+// newInnerOption returns nil for a recipe that leaves nothing to choose.
+func newInnerOption(r *recipe.Recipe) (*innerOption, error) {
+	if r.Model.InnerBlocks != "auto" {
+		return nil, nil
+	}
+	with := *r
+	with.Model.InnerBlocks = "yes"
+	network, err := with.NewNetwork()
+	if err != nil {
+		return nil, err
+	}
+	lo, hi := network.StageRange(model.Head)
+	return &innerOption{recipe: &with, network: network, head: make([]float32, hi-lo)}, nil
+}
+
+func (o *innerOption) isChosen() bool { return o != nil && !evaluate.IsZero(o.head) }
+
+// fill returns the weights of the network: the trunk of the plain one, whose final norm the inner blocks get too, and the head.
+func (o *innerOption) fill(plain *engine.Blocks) *engine.Blocks {
+	if o.blocks == nil {
+		o.blocks = engine.NewBlocks(o.network, 0)
+	}
+	weights := o.blocks.Weights
+	shared := copy(weights, plain.Trunk.Of(plain.Weights))
+	for _, p := range o.network.Params {
+		if p.Offset < shared || p.Stage != model.Trunk {
+			continue
+		}
+		final := "norm" + p.Name[strings.LastIndex(p.Name, "."):]
+		at := slices.IndexFunc(o.network.Params, func(p model.Param) bool { return p.Name == final })
+		copy(p.Slice(weights), o.network.Params[at].Slice(weights))
+	}
+	copy(o.blocks.Head.Of(weights), o.head)
+	copy(o.blocks.Buffers, plain.Buffers)
+	return o.blocks
+}
+
+// extractor is the network that computes the features, with its recipe and its weights.
+type extractor struct {
+	recipe  *recipe.Recipe
+	network *model.Network
+	blocks  *engine.Blocks
+}
+
+func (t *frozenTrunk) extractor() extractor {
+	if t.inner == nil {
+		return extractor{t.cfg.Recipe, t.network, t.blocks}
+	}
+	return extractor{t.inner.recipe, t.inner.network, t.inner.fill(t.blocks)}
+}
+
+// width is the number of features that are computed for an image.
+func (t *frozenTrunk) width() int {
+	if t.inner == nil {
+		return t.network.Features.Size()
+	}
+	return t.inner.network.Features.Size()
+}
+
+// ChoseInnerBlocks reports whether the model has inner blocks that its recipe leaves to the search.
+func (t *Training) ChoseInnerBlocks() bool { return t.trunk != nil && t.trunk.inner.isChosen() }
+
+// SetHead gives the model the parameters of a head on cached features. Their number tells whether it takes the inner blocks.
+func (t *Training) SetHead(params []float32) error {
+	now, err := t.Steps.State()
+	if err != nil {
+		return err
+	}
+	if len(params) > len(now.Params) {
+		copy(t.trunk.inner.head, params)
+		clear(now.Params) // as in a worker that has loaded the checkpoint
+	} else {
+		copy(now.Params, params)
+	}
+	t.Steps.Written()
+	return nil
+}
+
+// RestoreInnerBlocks makes Whole the model of a checkpoint of the run, given its tensors, if that has chosen inner blocks. The model has
+// just been initialized.
+func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
+	if t.trunk == nil || t.trunk.inner == nil {
+		return
+	}
+	var head []float32
+	for _, tensor := range stored {
+		if strings.HasPrefix(tensor.Name, "embedding.") {
+			head = append(head, tensor.Data...)
+		}
+	}
+	k := t.trunk
+	if len(head) != len(k.inner.head) {
+		return
+	}
+	copy(k.inner.head, head)
+	for _, view := range weights.Tensors(k.network, k.blocks.Weights, k.blocks.Buffers) {
+		at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == view.Name })
+		if at >= 0 && !strings.HasPrefix(view.Name, "embedding.") {
+			copy(view.Data, stored[at].Data)
+		}
+	}
+}

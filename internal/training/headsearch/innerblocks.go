@@ -1,0 +1,162 @@
+package headsearch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// The candidates with inner blocks (model.Spec.InnerBlocks) begin with a map from all features to Search.Dim values. It scales the pooled
+// features and the three means to equal variance, whitens them together, and then keeps their principal subspace. In the opposite order,
+// the projection would drop the weak directions that whitening finds useful.
+
+// innerShrinkages are fewer than shrinkages, since each costs 64 times as much.
+var innerShrinkages = []float64{0.7, 0.3, 0.05}
+
+const (
+	innerParts     = 3
+	subspaceImages = 8192 // at most so many decide the principal subspace
+)
+
+// innerScatter is the scatter of all features of some images, with their parts scaled.
+type innerScatter struct {
+	*scatter
+	scales []float32 // of each feature
+}
+
+func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter, error) {
+	width := s.Dim + s.Inner
+	x := s.rows(images, width)
+	scales := s.equalScales(x)
+	for row := range slices.Chunk(x, width) {
+		for k, scale := range scales {
+			row[k] *= scale
+		}
+	}
+	spread, err := newScatter(ctx, x, s.labels(images), width)
+	return &innerScatter{spread, scales}, err
+}
+
+// equalScales returns the factor of each feature that gives all parts of rows x the variance of the first.
+func (s *Search) equalScales(x []float32) []float32 {
+	width := s.Dim + s.Inner
+	sums, squares := make([]float64, width), make([]float64, width)
+	for row := range slices.Chunk(x, width) {
+		for k, v := range row {
+			sums[k] += float64(v)
+			squares[k] += float64(float64(v) * float64(v))
+		}
+	}
+	variance := func(lo, hi int) (total float64) {
+		for k := lo; k < hi; k++ {
+			total += squares[k] - sums[k]*sums[k]/float64(len(x)/width)
+		}
+		return total
+	}
+	scales := slices.Repeat([]float32{1}, width)
+	pooled := variance(0, s.Dim)
+	for lo := s.Dim; lo < width; lo += s.Inner / innerParts {
+		hi := lo + s.Inner/innerParts
+		own := variance(lo, hi)
+		for k := lo; k < hi && own > 0 && pooled > 0; k++ {
+			scales[k] = float32(math.Sqrt(pooled / own))
+		}
+	}
+	return scales
+}
+
+// whitening is scatter.whitening, as a head of the features before their scaling.
+func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
+	width := len(s.mean)
+	within, mean := make([]float32, width*width), make([]float32, width)
+	for i, v := range s.within {
+		within[i] = float32((1 - shrinkage) * v)
+	}
+	for k, v := range s.mean {
+		mean[k] = float32(v)
+	}
+	matrix := a.inverseFactor(within, width, shrinkage)
+	bias := make([]float32, width)
+	for i := range width {
+		row := matrix[i*width:][:width]
+		bias[i] = float32(-dot(row, mean))
+		for k, scale := range s.scales {
+			row[k] *= scale
+		}
+	}
+	return append(matrix, bias...)
+}
+
+// reduced returns a head of all features, followed by the projection on the principal subspace of its embeddings of some images.
+func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
+	width := s.Dim + s.Inner
+	y, err := h.Apply(a.ctx, s.rows(spaced(images, subspaceImages), width), width)
+	if err != nil {
+		return nil, err
+	}
+	unit := make([]float32, len(y))
+	metrix.Normalize(unit, y, width)
+	byFeature := transpose(unit, width)
+	axes := a.principalSubspace(a.products(byFeature, byFeature, len(unit)/width), width, s.Dim)
+	out := slices.Concat(a.products(axes, transpose(h[:width*width], width), width), a.products(axes, h[width*width:], width))
+	return out, a.err
+}
+
+// innerFits keeps the maps of the folds, which several candidates begin with.
+type innerFits struct {
+	mu    sync.Mutex
+	known map[string]func() (Head, error)
+}
+
+// innerWhitening returns the map from all features to Dim values for some training images.
+func (s *Search) innerWhitening(ctx context.Context, images []int, shrinkage float64) (Head, error) {
+	key := fmt.Sprint(shrinkage, images)
+	s.fits.mu.Lock()
+	fit := s.fits.known[key]
+	if fit == nil {
+		fit = sync.OnceValues(func() (Head, error) {
+			spread, err := s.innerScatter(ctx, images)
+			if err != nil {
+				return nil, err
+			}
+			a := &algebra{ctx: ctx}
+			return s.reduced(a, spread.whitening(a, shrinkage), images)
+		})
+		s.fits.known[key] = fit
+	}
+	s.fits.mu.Unlock()
+	return fit()
+}
+
+// validateInnerBlocks scores the whitening with inner blocks. Its shrinkage is chosen without the projection, which takes most of the time.
+func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, base rundir.Candidate) (rundir.Candidate, error) {
+	var all []rundir.Candidate
+	for _, shrinkage := range innerShrinkages {
+		all = append(all, rundir.Candidate{InnerBlocks: true, Shrinkage: shrinkage})
+	}
+	sums, err := s.Share(ctx, "inner blocks", len(folds), len(all)*sumWidth, func(ctx context.Context, f int, dst []float32) error {
+		spread, err := s.innerScatter(ctx, folds[f].Train)
+		a := &algebra{ctx: ctx}
+		for k := 0; k < len(all) && err == nil; k++ {
+			err = s.score(ctx, dst[k*sumWidth:], spread.whitening(a, all[k].Shrinkage), s.Dim+s.Inner, folds[f])
+		}
+		return errors.Join(err, a.err)
+	})
+	if err != nil {
+		return rundir.Candidate{}, err
+	}
+	tally(all, sums)
+	best := []rundir.Candidate{{InnerBlocks: true, Shrinkage: all[s.best(all, base)].Shrinkage}}
+	sums, err = s.Share(ctx, "projected inner blocks", len(folds), sumWidth, func(ctx context.Context, f int, dst []float32) error {
+		return s.fit(ctx, best[0], folds[f].Train, func(h Head) error { return s.score(ctx, dst, h, s.Dim, folds[f]) })
+	})
+	tally(best, sums)
+	return best[0], err
+}
