@@ -127,6 +127,7 @@ func (s *resolution) applyPin(key string) bool {
 func (s *resolution) pinsOfVersion5() []pin {
 	return []pin{
 		{key: "eval.prediction", upTo: 5, when: true, decide: then(func() { s.Eval.Prediction = "blend" })},
+		{key: "model.inner_blocks", upTo: 5, when: true},
 	}
 }
 

@@ -202,16 +202,9 @@ func (s *resolution) keepsInnerBlocks(key string) bool {
 }
 
 // canSearchInnerBlocks reports whether the run is a head search, on a trunk that has inner blocks.
-func (s *resolution) canSearchInnerBlocks() bool {
+func (s *resolution) canSearchInnerBlocks(string) bool {
 	return s.Searches() && model.Spec{Arch: s.Model.Arch, Side: s.Data.Size, InnerBlocks: true}.Validate() == nil
 }
-
-func (s *resolution) searchesInnerBlocks(string) bool {
-	return s.Version >= innerBlocksVersion && s.canSearchInnerBlocks()
-}
-
-// innerBlocksVersion is the first version of recipes whose head search tries inner blocks by default.
-const innerBlocksVersion = 6
 
 // whyLessSearch says why a run does less than model.search auto asks for.
 func (s *resolution) whyLessSearch() string {
