@@ -58,21 +58,25 @@ func (s *Set) openClasses(r Reading) error {
 		folders[partTest], folders[partVal] = folders[partVal], "" // what chooses the model is then what tests it
 	}
 	train, val, test := folders[partTrain], folders[partVal], cmp.Or(folders[partTest], folders[partQuery])
-	if test == "" || train == "" && (folders[partQuery] == "" || !s.lenient) {
+	loose := ""
+	if !r.Legacy {
+		loose = s.listUnlabelled()
+	}
+	if test == "" && loose == "" || train == "" && (folders[partQuery] == "" || !s.lenient) {
 		missing := map[bool]string{true: partTest, false: partTrain}[test == ""]
 		return fmt.Errorf("dataset: %s is missing; %s needs both train and test, each with one folder per class", filepath.Join(s.Root, missing), s.Root)
 	}
-	if train != partTrain || test != partTest || val != "" && val != partVal {
+	if train != partTrain || test != partTest && test != "" || val != "" && val != partVal {
 		s.corrected = append(s.corrected, splitFolders)
 	}
-	s.noteUnused(train, test, folders[partGallery], val)
+	s.noteUnused(train, test, folders[partGallery], val, loose)
 
 	// Paths begin at the folder of a split, or at the root if it has two.
 	trainRoot, testRoot := s.Root, s.Root
 	if val == "" && train != "" {
 		trainRoot, folders[partTrain] = filepath.Join(s.Root, train), "."
 	}
-	if folders[partQuery] == "" {
+	if folders[partQuery] == "" && test != "" {
 		testRoot, folders[partTest] = filepath.Join(s.Root, test), "."
 	}
 	items := map[string][]item{}
@@ -138,6 +142,9 @@ func (s *Set) openWhole(r Reading) error {
 	items, _, err := s.listLabelled(r, nil, s.Root, ".")
 	if err != nil {
 		return err
+	}
+	if !r.Legacy {
+		items = s.withoutUnlabelledFolder(items)
 	}
 	if len(classesOf(items)) < 2 {
 		return fmt.Errorf("dataset: %s holds neither two or more class folders nor a public benchmark; "+

@@ -143,7 +143,8 @@ func (t fileTree) walk(dir string, visit func(file string) bool) bool {
 
 // remarks are the notes, after that on the layout.
 func (s *Set) remarks() []string {
-	notes := slices.Concat([]string{s.ambiguity}, s.notes, s.placeholderLabels(), []string{s.unlabelled.note()})
+	isCatalogue := s.Train != nil && len(s.Train.Images) == len(s.Train.Classes)
+	notes := slices.Concat([]string{s.ambiguity}, s.notes, s.placeholderLabels(), []string{s.unlabelled.note(isCatalogue)})
 	if s.withoutImage > 0 {
 		notes = append(notes, count(s.withoutImage, "row is", "rows are")+" left out, in which the image is null")
 	}

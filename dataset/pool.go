@@ -53,7 +53,9 @@ func (s *Split) Select(images []int) *Split {
 	out.Images, out.places = slices.Grow(out.Images, len(images)), slices.Grow(out.places, len(images))
 	kept, number := make([]bool, len(s.Classes)), make([]int, len(s.Classes))
 	for _, i := range images {
-		kept[s.Images[i].Class] = true
+		if class := s.Images[i].Class; class != noClass {
+			kept[class] = true
+		}
 	}
 	for class, name := range s.Classes {
 		if number[class] = len(out.Classes); kept[class] {
@@ -62,7 +64,9 @@ func (s *Split) Select(images []int) *Split {
 	}
 	for _, i := range images {
 		im := s.Images[i]
-		im.Class = number[im.Class]
+		if im.Class != noClass {
+			im.Class = number[im.Class]
+		}
 		out.Images, out.places = append(out.Images, im), append(out.places, s.place(i))
 		if s.numbers != nil {
 			out.numbers = append(out.numbers, s.numbers[i])

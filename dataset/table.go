@@ -259,7 +259,7 @@ func (s *Set) deal(root string, items []item) error {
 		parts[it.part] = append(slices.Grow(parts[it.part], sizes[it.part]-len(parts[it.part])), it)
 	}
 	unsaid := parts[""]
-	if len(unsaid) == len(items) {
+	if len(unsaid) == len(items) || len(parts[partTrain]) == len(items) && len(s.unlabelled.items) > 0 { // a catalogue may have nothing to test
 		s.Halved = true
 		parts[partTrain], parts[partTest] = halve(items)
 		unsaid = nil

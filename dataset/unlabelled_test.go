@@ -23,7 +23,7 @@ known/hidden.jpg,,test
 	require.Contains(t, set.Notes(), "3 rows have no label, and are left out; semi.unlabelled trains on the 2 that are not in a validation or test split")
 
 	all := set.WithUnlabelled()
-	require.Contains(t, all.Notes(), "3 rows have no label; semi.unlabelled trains on 2 of them")
+	require.Contains(t, all.Notes(), "3 rows have no label; the run trains on 2 of them")
 	require.Equal(t, []int32{0, 0, -1, -1}, all.Train.Labels())
 	require.Equal(t, filepath.Join(dir, "other", "x.jpg"), all.Train.File(2))
 	require.Equal(t, filepath.Join(dir, "known", "y.jpg"), all.Train.File(3))

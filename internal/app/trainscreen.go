@@ -29,7 +29,12 @@ func (p *printer) introduce(j *job.Job) {
 	}
 	r, plan := j.Recipe, j.Split
 	data := fmt.Sprintf("%d images of %d classes", len(plan.Pool.Images), len(plan.Pool.Classes))
-	if r.Data.Protocol != recipe.ProtocolAll {
+	switch {
+	case plan.Unscored():
+		data += fmt.Sprintf(", and %d unlabelled ones", plan.Guessed)
+	case plan.Guessed > 0:
+		data += fmt.Sprintf(": %d for training, %d test queries; and %d unlabelled ones", len(plan.Test.Train), len(plan.Test.Queries), plan.Guessed)
+	case r.Data.Protocol != recipe.ProtocolAll:
 		data += fmt.Sprintf(": %d for training and validation, %d test queries", len(plan.Test.Train), len(plan.Test.Queries))
 	}
 	p.Tell(event.About("data", data))
@@ -79,7 +84,7 @@ func lacksGain(c summary.Comparison) bool {
 func (p *printer) nextCommands(ctx context.Context, j *job.Job, own job.Run) []string {
 	out, images := j.Stored.Address(own.Out), relative(j.Data)
 	commands := []string{p.command("embed", out, images, "--out", job.RunName(images)+".npy")}
-	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) {
+	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) || j.Outline().Catalogue {
 		return commands
 	}
 	tune := p.command("train", images, "--from", out) + "  # fine-tunes all layers"
@@ -94,6 +99,8 @@ func (p *printer) nextCommands(ctx context.Context, j *job.Job, own job.Run) []s
 // selection says which model the scores are of.
 func selection(own job.Run, s *summary.Run) string {
 	switch {
+	case own.Recipe.Searches() && len(s.Candidates) > 1 && s.Candidates[1].Guessed > 0:
+		return s.Model
 	case own.Recipe.Searches() && len(s.Candidates) > 1:
 		return "Validation, which selects the head, chose: " + s.Model
 	case own.Recipe.Searches() || s.Model == "":

@@ -168,13 +168,22 @@ func (p *printer) searched(own job.Run, plan job.Outline, table [][]string) erro
 		return fmt.Errorf("the step log in %s does not say which head was chosen", own.Out)
 	}
 	chosen := final.Chosen()
-	if queries := chosen.Known.Queries + chosen.New.Queries; queries == 0 {
+	switch queries := chosen.Known.Queries + chosen.New.Queries; {
+	case queries == 0 && chosen.Guessed > 0:
+		p.line("\nThe head is not validated: %v.", chosen)
+	case queries == 0:
 		p.line("\nThere are too few images to validate a head, so the pretrained model is kept.")
-	} else {
+	default:
 		p.line("\nValidation, which selects the head (%d queries):\n", queries)
 		if err := report.Print(p.out, report.CandidateTable(final.Candidates)); err != nil {
 			return err
 		}
+	}
+	if (summary.Source{Result: own.Result}).Unscored() {
+		p.line("The run has no score and no threshold for \"unknown\", as it has no labelled test images.")
+		p.line("Label some photographs, and score them with `metrix eval RUN PHOTOS --index INDEX`; --calibrate then stores a threshold.")
+		p.line("\nparameters  %.16s", own.Result.ParameterHash)
+		return nil
 	}
 	p.line("\nTest, on held-out images:\n")
 	if err := report.Print(p.out, report.Telling(table)); err != nil {
@@ -257,7 +266,7 @@ func (p *printer) advise(ctx context.Context, own job.Run, j *job.Job) {
 	out, images := j.Stored.Address(own.Out), relative(j.Data)
 	p.line("")
 	p.next("embed", out, images, "--out", job.RunName(images)+".npy")
-	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) {
+	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) || j.Outline().Catalogue {
 		return
 	}
 	p.line("or train all layers: metrix train %s --from %s", quote(images), quote(out))

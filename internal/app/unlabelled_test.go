@@ -29,7 +29,7 @@ func TestTrainingOnTheUnlabelledRowsOfATable(t *testing.T) {
 		}, more...)
 	}
 	require.Contains(t, says(t, train("none", 0, 1, "--dry-run")...), "24 rows have no label, and are left out")
-	require.Contains(t, says(t, train("one", 8, 1)...), "24 rows have no label; semi.unlabelled trains on 24 of them")
+	require.Contains(t, says(t, train("one", 8, 1)...), "24 rows have no label; the run trains on 24 of them")
 	hash := func(args []string) string { return answers[trainReport](t, args...).ParameterHash }
 	resumed := answers[trainReport](t, train("one", 8, 1, "--resume")...)
 	require.Equal(t, 24, resumed.Summary.Data.Unlabelled)

@@ -28,6 +28,7 @@ type Options struct {
 	AnyParentIsKept bool // step 0 stands for the run of --from even if the model or its input differs, and a head is loaded as it is stored
 
 	ClippedByteScale bool // train.wire byte scales by the second moment alone, also with optimizer.clip_norm
+	NoCatalogues     bool // a head search leaves out unlabelled images, also if each class has a single labelled one
 }
 
 // Of returns the options of a recipe.
@@ -42,6 +43,7 @@ func Of(r *recipe.Recipe) Options {
 		Float64Softmax:  r.Version < 4,
 		SelectsByRecall: r.Version < 5, AnyParentIsKept: r.Version < 5,
 		ClippedByteScale: r.Version < 6,
+		NoCatalogues:     legacy || r.Version < 6,
 	}
 }
 

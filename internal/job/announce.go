@@ -25,7 +25,7 @@ func (p *preparation) announce(context.Context) error {
 		return nil
 	}
 	r, plan, repeated := p.Recipe, p.Split, ""
-	if p.Images != nil {
+	if p.Images != nil && plan.Guessed == 0 { // a catalogue has no batches
 		repeated = repeatedImages(r.Batch.Images, split.Trained(p.Images, plan, r))
 	}
 	if p.Purpose == DryRun {

@@ -236,6 +236,7 @@ type Outline struct {
 	Steps         int64  // that were planned; 0 if unknown
 	All           string // "all", with the number of the final model's images if that is known
 	Given, Refits bool   // whether the dataset has a test split, and the run a refit
+	Catalogue     bool   // the run guesses the labels of unlabelled images
 }
 
 // Outline returns that of the job.
@@ -243,5 +244,5 @@ func (j *Job) Outline() Outline {
 	if j.Split == nil {
 		return Outline{Steps: j.Recipe.Train.Steps, All: "all", Given: j.Data == "", Refits: j.Recipe.Data.Refit != "no"}
 	}
-	return Outline{j.Needs.Steps, fmt.Sprint("all ", len(j.Split.Final)), j.Split.Given, split.HasStage(split.RefitStage, j.Recipe, j.Split)}
+	return Outline{j.Needs.Steps, fmt.Sprint("all ", len(j.Split.Final)), j.Split.Given, split.HasStage(split.RefitStage, j.Recipe, j.Split), j.Split.Guessed > 0}
 }

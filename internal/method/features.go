@@ -8,6 +8,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
 )
@@ -15,12 +16,13 @@ import (
 // frozenTrunk has the cached features of a run with model.features cached. The steps train a head whose inputs are these features. Each
 // rank computes those of a part of the images, and all ranks have all. Checkpoints have the whole network.
 type frozenTrunk struct {
-	cfg     *Config
-	network *model.Network // the whole
-	blocks  *engine.Blocks // its weights and statistics; those of the head are copied from the steps when they are asked for
-	inner   *innerOption   // nil unless the search decides on inner blocks
-	pool    *dataset.Split // all images of the set, whatever the run holds out
-	images  map[*dataset.Split]*featureRows
+	cfg        *Config
+	network    *model.Network // the whole
+	blocks     *engine.Blocks // its weights and statistics; those of the head are copied from the steps when they are asked for
+	inner      *innerOption   // nil unless the search decides on inner blocks
+	pool       *dataset.Split // all images of the set, whatever the run holds out
+	unlabelled *dataset.Split // of a catalogue; nil for other data
+	images     map[*dataset.Split]*featureRows
 }
 
 // featureRows are the features of a split.
@@ -41,7 +43,7 @@ func newFrozenTrunk(cfg *Config) (*frozenTrunk, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &frozenTrunk{cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), pool: cfg.Data.Pool(), images: map[*dataset.Split]*featureRows{}}, nil
+	return &frozenTrunk{cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), pool: cfg.Data.Pool(), unlabelled: split.Unlabelled(cfg.Data), images: map[*dataset.Split]*featureRows{}}, nil
 }
 
 // weights are those that no step trains.
@@ -58,6 +60,9 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	if t.trunk == nil {
 		return nil
 	}
+	if t.Plan != nil && t.Plan.Guessed > 0 { // no step is taken
+		return t.trunk.gatherCatalogue(ctx, g)
+	}
 	for _, split := range []*dataset.Split{t.Data.Test, t.Data.Train} {
 		if err := t.trunk.prepare(ctx, g, split, split == t.Data.Train); err != nil {
 			return err
@@ -66,6 +71,24 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	t.Batches.Features = t.trunk.images[t.Data.Train].rows
 	t.Batches.Width = t.Network.Input.Size()
 	return nil
+}
+
+// gatherCatalogue gives all ranks the features of the labelled and of the unlabelled images.
+func (t *frozenTrunk) gatherCatalogue(ctx context.Context, g *Group) error {
+	for _, images := range []*dataset.Split{t.pool, t.unlabelled} {
+		if err := t.gather(ctx, g, images); err != nil {
+			return fmt.Errorf("features: %w", err)
+		}
+	}
+	return nil
+}
+
+// UnlabelledFeatures returns the cached features of a catalogue's unlabelled images, after GatherFeatures; nil for other data.
+func (t *Training) UnlabelledFeatures() []float32 {
+	if t.trunk.unlabelled == nil {
+		return nil
+	}
+	return t.trunk.images[t.trunk.unlabelled].rows
 }
 
 // GatherFeaturesOf readies a selection of the images for Embed, if features are cached.

@@ -40,13 +40,16 @@ type item struct {
 
 func identify(s *dataset.Split, i int) identity {
 	im := s.Images[i]
+	if im.Class < 0 {
+		return identity{Path: disk.Text(im.Path), Box: im.Box}
+	}
 	return identity{disk.Text(im.Path), disk.Text(s.Classes[im.Class]), im.Box}
 }
 
 // takeInventory lists the images of a dataset. Without sums, their contents are unknown.
 func takeInventory(set *dataset.Set, r *recipe.Recipe, sums []uint64) *Inventory {
 	pool := set.Pool()
-	v := &Inventory{digest: set.Digest(), annotations: annotations(set, r), images: make([]item, len(pool.Images))}
+	v := &Inventory{digest: digest(set, r), annotations: annotations(set, r), images: make([]item, len(pool.Images))}
 	for i := range v.images {
 		v.images[i].identity = identify(pool, i)
 		if sums != nil {
@@ -54,6 +57,13 @@ func takeInventory(set *dataset.Set, r *recipe.Recipe, sums []uint64) *Inventory
 		}
 	}
 	return v
+}
+
+// add appends the unlabelled images of a catalogue.
+func (v *Inventory) add(unlabelled []storedImage) {
+	for _, im := range unlabelled {
+		v.images = append(v.images, item{im.identity, im.Sum})
+	}
 }
 
 // annotations identifies the groups and the validation split that a dataset declares, which its own digest leaves out.
@@ -122,12 +132,18 @@ func (o *Opener) Compare(ctx context.Context, earlier *Inventory, path string, r
 		return Changes{}, err
 	}
 	var sums []uint64
-	if earlier.hasContents() && (depth == Contents || set.Digest() != earlier.digest) {
+	if earlier.hasContents() && (depth == Contents || digest(set, r) != earlier.digest) {
 		if sums, err = o.hash(ctx, set); err != nil {
 			return Changes{}, err
 		}
 	}
-	return earlier.Diff(takeInventory(set, r, sums)), nil
+	unlabelled, err := listUnlabelled(ctx, set, r, sums != nil)
+	if err != nil {
+		return Changes{}, err
+	}
+	now := takeInventory(set, r, sums)
+	now.add(unlabelled)
+	return earlier.Diff(now), nil
 }
 
 // Distinguish returns, for each inventory, the place of the first one that has the same data. Nil inventories are only like each other.

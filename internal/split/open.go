@@ -103,7 +103,7 @@ func TrainsOnUnlabelledRows(r *recipe.Recipe) bool {
 
 // withUnlabelled adds the rows without a label to a set, if the recipe trains on them.
 func withUnlabelled(set *dataset.Set, r *recipe.Recipe) *dataset.Set {
-	if TrainsOnUnlabelledRows(r) {
+	if TrainsOnUnlabelledRows(r) || isCatalogue(set, r) {
 		return set.WithUnlabelled()
 	}
 	return set
@@ -154,6 +154,9 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 		return nil, err
 	}
 	plan = plan.WithSums(sums)
+	if plan.unlabelled, err = listUnlabelled(o.keepingHashes(ctx, r), set, r, Contents); err != nil {
+		return nil, err
+	}
 	if recorded && r.Data.Protocol != recipe.ProtocolAll && r.Data.Protocol != recipe.ProtocolTrain && !compat.Of(r).Halves {
 		return parent.Apply(plan, r)
 	}

@@ -32,6 +32,8 @@ type Plan struct {
 	OwnValidation bool
 	// Final are the images that the delivered model is trained on.
 	Final []int
+	// Guessed is the number of unlabelled images of a catalogue, which are not in Pool; 0 for other sets.
+	Guessed int
 
 	// Groups has, for each image, the first one that is related to it. Grouped says what was grouped, and Ungrouped what could not be.
 	Groups             []int32
@@ -51,13 +53,17 @@ type Plan struct {
 
 	set         *dataset.Set
 	recipe      *recipe.Recipe
-	read        []uint64 // see NoteSums
-	indexGroups bool     // the index shows related images
+	read        []uint64      // see NoteSums
+	unlabelled  []storedImage // of a catalogue
+	indexGroups bool          // the index shows related images
 }
 
 // New divides a set as a recipe says. It knows the related images that the index shows, and reads no file.
 func New(set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
 	p := &Plan{Pool: set.Pool(), set: set, recipe: r}
+	if isCatalogue(set, r) {
+		p.Guessed = len(Unlabelled(set.WithUnlabelled()).Images)
+	}
 	if err := p.learnable(set); err != nil {
 		return nil, err
 	}
@@ -71,7 +77,11 @@ func (p *Plan) Source() (*dataset.Set, *recipe.Recipe) { return p.set, p.recipe 
 // draw makes the test and the validation folds for the present groups.
 func (p *Plan) draw() error {
 	set, r, asked := p.set, p.recipe, p.recipe.Data.Protocol
-	if asked == recipe.ProtocolTrain {
+	if p.Unscored() {
+		p.drawCatalogue()
+		return nil
+	}
+	if asked == recipe.ProtocolTrain || p.Guessed > 0 {
 		asked = recipe.ProtocolAuto
 	}
 	var validation []int
@@ -135,8 +145,9 @@ func (p *Plan) learnable(set *dataset.Set) error {
 	switch {
 	case classes < 2:
 		return fmt.Errorf("%s has a single class; there must be two or more", set.Root)
-	case images == classes:
-		return fmt.Errorf("%s has too few images to learn from: each of its %d classes, such as %q, has a single one", set.Root, classes, p.Pool.Classes[0])
+	case images == classes && p.Guessed == 0:
+		return fmt.Errorf("%s has too few images to learn from: each of its %d classes, such as %q, has a single one; "+
+			"only the head search adapts to such a catalogue, with unlabelled images (metrix help docs/guides/data.md)", set.Root, classes, p.Pool.Classes[0])
 	}
 	return nil
 }

@@ -24,6 +24,8 @@ const (
 func Stages(r *recipe.Recipe, plan *Plan) []Stage {
 	stages, refits := []Stage{BaselineStage, TrainingStage, TestStage}, r.Data.Refit != "no" && (!plan.Given || plan.Inherited)
 	switch {
+	case plan.Unscored():
+		return []Stage{SearchStage}
 	case r.Searches():
 		stages[1], refits = SearchStage, !plan.Given && (r.Data.Refit != "no" || r.Data.Protocol == recipe.ProtocolAll || compat.Of(r).AlwaysRefitsHead)
 	case r.DeliversLast(): // nothing is held out

@@ -32,6 +32,8 @@ type storedSplit struct {
 	Hashes *filehash.Table `json:"file_hashes,omitempty"`
 	// Images are in the order of the pool. If the splits are given and nothing was drawn, earlier releases listed none.
 	Images []storedImage `json:"images,omitempty"`
+	// Unlabelled are the images of a catalogue whose labels are guessed.
+	Unlabelled []storedImage `json:"unlabelled,omitempty"`
 }
 
 type storedImage struct {
@@ -56,9 +58,9 @@ func drawnBy(r *recipe.Recipe) string {
 func Store(out string, plan *Plan) error {
 	set, r := plan.Source()
 	s := storedSplit{
-		Format: rundir.SplitFormat, Digest: set.Digest(), Annotations: annotations(set, r), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
+		Format: rundir.SplitFormat, Digest: digest(set, r), Annotations: annotations(set, r), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
 		Grouped: plan.Grouped, Ungrouped: plan.Ungrouped, Settled: plan.Settled, Inherited: plan.Inherited, ByIndex: plan.Sums == nil,
-		Hashes: plan.Hashes,
+		Hashes: plan.Hashes, Unlabelled: plan.unlabelled,
 	}
 	if !plan.Given || !s.ByIndex || len(plan.Pool.Images) <= mostListed {
 		s.Images = plan.list()
@@ -119,12 +121,13 @@ func (s *storedSplit) inventory() *Inventory {
 		v.images[i] = item{im.identity, im.Sum}
 		v.validates = v.validates || im.Role == validates
 	}
+	v.add(s.Unlabelled)
 	return v
 }
 
 // asBegun returns the set as it was when the split was stored: without the images that were added since. Any other change is an error.
 func (o *Opener) asBegun(ctx context.Context, s *storedSplit, set *dataset.Set, from Source, r *recipe.Recipe) (*dataset.Set, error) {
-	if set.Digest() == s.Digest {
+	if digest(set, r) == s.Digest {
 		return set, nil
 	}
 	if own := s.restrict(set); own != nil {
@@ -179,6 +182,7 @@ func (s *storedSplit) apply(set *dataset.Set, out string, r *recipe.Recipe) (*Pl
 		return nil, err
 	}
 	plan.Stored = true
+	plan.unlabelled = s.Unlabelled
 	if len(s.Images) == 0 {
 		return plan, nil
 	}

@@ -51,9 +51,13 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		if r.Unreadable != "" {
 			return r, errors.New(r.Unreadable)
 		}
-		if split.TrainsOnUnlabelledRows(full) {
-			return r, fmt.Errorf("semi.unlabelled needs the rows of %s that have no label, but metrix job copies only labelled images; "+
-				"put the table and its images on a volume, and mount it with --volume CLAIM:PATH", r.Data)
+		if split.TrainsOnUnlabelledRows(full) || r.Outline.Catalogue {
+			user := "semi.unlabelled"
+			if r.Outline.Catalogue {
+				user = "a catalogue"
+			}
+			return r, fmt.Errorf("%s needs the rows of %s that have no label, but metrix job copies only labelled images; "+
+				"put the table and its images on a volume, and mount it with --volume CLAIM:PATH", user, r.Data)
 		}
 		in, err := s.input(r.Data, full.Data.Reading(), func(in *input) error { return in.findData(ctx) })
 		if err != nil {

@@ -85,6 +85,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	}
 	progress.Enter(p.Monitor.WithProgress(ctx), progress.HeadSearch)
 	p.search.Features = p.PoolFeatures()
+	p.search.Unlabelled = p.UnlabelledFeatures()
 	p.search.Share = p.share(g)
 	p.search.Prediction = p.Recipe.Eval.Prediction
 	if p.related, err = p.search.Settle(ctx, p.Threads); err != nil {
@@ -166,8 +167,11 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 	return e, p.addGeometry(ctx, g, e, test)
 }
 
-// addGeometry is AddGeometry, also for a head that the steps' network cannot hold.
+// addGeometry is AddGeometry, also for a head that the steps' network cannot hold, and for a catalogue.
 func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *rundir.Evaluation, test method.Embedded) error {
+	if p.Plan.Guessed > 0 { // its classes have no spread
+		return nil
+	}
 	if p.Recipe.Eval.Geometry != "yes" || !p.ChoseInnerBlocks() {
 		return p.AddGeometry(ctx, g, e, test)
 	}
@@ -205,8 +209,11 @@ func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 }
 
 func (p *linearProbe) Fitted(sums []uint64) (own []uint64) {
-	if p.search.Refits {
+	if p.search.Refits || p.Plan.Unscored() {
 		return sums
+	}
+	if p.Plan.Guessed > 0 {
+		return sums[:len(p.Data.Train.Images)]
 	}
 	for _, i := range p.Plan.Test.Train {
 		own = append(own, sums[i])

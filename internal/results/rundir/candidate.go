@@ -14,6 +14,7 @@ import (
 type Candidate struct {
 	InnerBlocks bool    `json:"inner_blocks,omitempty"` // are among its features
 	Shrinkage   float64 `json:"shrinkage,omitempty"`    // of within-class whitening; 0 for none
+	Guessed     int     `json:"guessed,omitempty"`      // unlabelled images whose labels are guessed for the whitening
 	Steps       int64   `json:"steps,omitempty"`        // of training
 	Mixed       bool    `json:"mixed,omitempty"`        // with Metrix
 	Chosen      bool    `json:"chosen,omitempty"`
@@ -82,6 +83,9 @@ func (c Candidate) String() string {
 	var parts []string
 	if c.InnerBlocks {
 		parts = append(parts, "inner blocks")
+	}
+	if c.Guessed > 0 {
+		parts = append(parts, fmt.Sprintf("guessed labels (%d images)", c.Guessed))
 	}
 	if c.Shrinkage > 0 {
 		parts = append(parts, fmt.Sprintf("whitening (shrinkage %g)", c.Shrinkage))

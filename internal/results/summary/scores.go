@@ -69,6 +69,12 @@ func (s Source) delivered() *rundir.Evaluation {
 	return cmp.Or(s.Result.Best, s.Result.Final)
 }
 
+// Unscored reports whether the run has adapted to a catalogue without test images.
+func (s Source) Unscored() bool {
+	e := s.Result.Final
+	return e != nil && e.Chosen() != nil && e.Metrics.Queries == 0
+}
+
 // keepsInitial reports whether no trained model was preferred to the initial one.
 func (s Source) keepsInitial() bool {
 	e := s.delivered()
@@ -106,7 +112,7 @@ func (s Source) evaluations() (images string, before, after *rundir.Evaluation) 
 
 func (s Source) scores() (images string, all []Comparison) {
 	images, before, after := s.evaluations()
-	if after == nil {
+	if after == nil || s.Unscored() {
 		return images, nil
 	}
 	var plain *rundir.Evaluation
@@ -153,6 +159,8 @@ func (s Source) verdict(run *Run) string {
 		return "The run failed " + when + "."
 	case run.State == Unfinished:
 		return "The run stopped " + when + "."
+	case s.Unscored():
+		return `The run has no score and no threshold for "unknown", as it has no labelled test images.`
 	case len(run.Scores) == 0:
 		return "The run has no scores."
 	case s.keepsInitial():

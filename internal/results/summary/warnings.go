@@ -86,6 +86,9 @@ func (s Source) testWarnings() (all []Warning) {
 	t := s.Result.Tested
 	switch images, _, after := s.evaluations(); {
 	case after == nil:
+	case s.Unscored():
+		all = append(all, warn("unscored", "Nothing has validated the guessed labels.",
+			"Label some photographs, and score them with `metrix eval RUN PHOTOS --index INDEX`; --calibrate then stores a threshold."))
 	case images == rundir.OnTraining:
 		all = append(all, warn("training_scores", "These are scores of images that were trained on.", scoreOthers))
 	case t == nil && !s.Recipe.Searches() && after.Step > 0:

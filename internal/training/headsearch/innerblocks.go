@@ -10,7 +10,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
-	"github.com/metrixml/metrix/metrix"
 )
 
 // The candidates with inner blocks (model.Spec.InnerBlocks) begin with a map from all features to Search.Dim values. It scales the pooled
@@ -101,8 +100,7 @@ func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
 	if err != nil {
 		return nil, err
 	}
-	unit := make([]float32, len(y))
-	metrix.Normalize(unit, y, width)
+	unit := unitRows(y, width)
 	byFeature := transpose(unit, width)
 	axes := a.principalSubspace(a.products(byFeature, byFeature, len(unit)/width), width, s.Dim)
 	out := slices.Concat(a.products(axes, transpose(h[:width*width], width), width), a.products(axes, h[width*width:], width))
@@ -114,6 +112,8 @@ type innerFits struct {
 	mu    sync.Mutex
 	known map[string]func() (Head, error)
 }
+
+func newInnerFits() *innerFits { return &innerFits{known: map[string]func() (Head, error){}} }
 
 // innerWhitening returns the map from all features to Dim values for some training images.
 func (s *Search) innerWhitening(ctx context.Context, images []int, shrinkage float64) (Head, error) {

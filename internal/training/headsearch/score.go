@@ -2,6 +2,7 @@ package headsearch
 
 import (
 	"context"
+	"math"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
@@ -76,13 +77,26 @@ func tally(all []rundir.Candidate, sums []float32) {
 
 // best returns the candidate with the highest merit. Of equals it is the first, which is the simplest.
 func (s *Search) best(all []rundir.Candidate, base rundir.Candidate) (at int) {
-	merit := func(c rundir.Candidate) float64 { return c.Merit(c.Steps > 0, base.Jobs, s.Strict) }
+	merit := func(c rundir.Candidate) float64 {
+		if c.InnerBlocks && c.Steps > 0 {
+			return c.Merit(false, base.Jobs, s.Strict) - recallError(c.Jobs)
+		}
+		return c.Merit(c.Steps > 0, base.Jobs, s.Strict)
+	}
 	for i, c := range all {
 		if merit(c) > merit(all[at]) {
 			at = i
 		}
 	}
 	return at
+}
+
+// recallError is the standard error of a Recall@1, plus one query. It takes the place of Jobs.Margin with inner blocks, whose whitening
+// often validates so close to 100 % that no trained head could lead by that margin.
+func recallError(j rundir.Jobs) float64 {
+	queries := float64(max(j.Known.Queries+j.New.Queries, 1))
+	recall := (float64(j.Known.RecallAt1*float64(j.Known.Queries)) + float64(j.New.RecallAt1*float64(j.New.Queries))) / queries
+	return math.Sqrt(max(0, recall*(1-recall))/queries) + 1/queries
 }
 
 // choose is best among the candidates that the run can deliver.

@@ -41,6 +41,8 @@ type Search struct {
 	Size      int  // of the embeddings, at most Dim; 0 for Dim
 	Refits    bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
 	Strict    bool // see rundir.Jobs.Worse
+	// Unlabelled are the features of the images without a label, if the plan is that of a catalogue.
+	Unlabelled []float32
 	// Prediction is the rule of eval.prediction for which the threshold is calibrated.
 	Prediction string
 
@@ -74,9 +76,12 @@ type Result struct {
 
 // Run does the search.
 func (s *Search) Run(ctx context.Context) (*Result, error) {
-	s.fits = &innerFits{known: map[string]func() (Head, error){}}
+	s.fits = newInnerFits()
 	defer func() { s.fits = nil }()
 	folds := s.affordable(s.Plan.Validation)
+	if s.Plan.Guessed > 0 {
+		return s.searchCatalogue(ctx, folds)
+	}
 	closed, err := s.validateWhitening(ctx, folds)
 	if err != nil {
 		return nil, err
@@ -203,6 +208,9 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 
 // whitening returns the head that a candidate begins with, for some images.
 func (s *Search) whitening(ctx context.Context, c rundir.Candidate, images []int) (Head, error) {
+	if c.Guessed > 0 {
+		return s.guessedWhitening(ctx, c, images)
+	}
 	if c.InnerBlocks {
 		return s.innerWhitening(ctx, images, c.Shrinkage)
 	}

@@ -1,0 +1,205 @@
+package headsearch
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// A catalogue has one image of each class, so it does not show how a class varies. Its head is a within-class whitening with guessed
+// labels (pseudo-labels) for the images of Search.Unlabelled. Each round guesses with the head of the last one, and keeps the more
+// confident half of each class.
+
+const (
+	guessRounds      = 3
+	guessTemperature = 0.05
+	guessBlock       = 256 // unlabelled images whose similarities to all classes are in memory at a time
+)
+
+// guess is the class of an unlabelled image, and its probability.
+type guess struct {
+	image, class int
+	confidence   float64
+}
+
+// searchCatalogue is Run for a catalogue. Without validation images, nothing could reject the whitening, so it is chosen.
+func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Result, error) {
+	s.Unlabelled = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(s.Unlabelled, s.Dim+s.Inner)), evaluate.IsZero)...) // broken images
+	white := rundir.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / (s.Dim + s.Inner)}
+	r := &Result{Candidates: []rundir.Candidate{{}, white}}
+	chosen := &r.Candidates[1]
+	if len(folds) > 0 {
+		if s.Inner > 0 && !s.OnlyInner {
+			white.InnerBlocks = true
+			r.Candidates = append(r.Candidates, white)
+		}
+		n := len(r.Candidates)
+		sums, err := s.Share(ctx, "guessed labels", n*len(folds), sumWidth, func(ctx context.Context, i int, dst []float32) error {
+			return s.fit(ctx, r.Candidates[i%n], folds[i/n].Train, func(h Head) error { return s.score(ctx, dst, h, s.Dim, folds[i/n]) })
+		})
+		if err != nil {
+			return nil, err
+		}
+		tally(r.Candidates, sums)
+		chosen = &r.Candidates[s.choose(r.Candidates, r.Candidates[0])]
+	}
+	chosen.Chosen = true
+	err := s.refit(ctx, *chosen, folds, r)
+	if len(folds) == 0 {
+		r.NoThreshold = "a catalogue has no labelled validation images"
+	}
+	return r, err
+}
+
+// guessedWhitening returns the whitening of a candidate for some labelled images and the unlabelled ones.
+func (s *Search) guessedWhitening(ctx context.Context, c rundir.Candidate, images []int) (h Head, err error) {
+	width := s.Dim + s.Inner
+	labelled := s.Plan.Pool.Select(images)
+	features := s.rows(images, width)
+	var kept []guess
+	for round := range guessRounds {
+		if kept, err = s.guessLabels(ctx, h, features, labelled, kept); err != nil {
+			return nil, err
+		}
+		pool := &dataset.Split{Images: slices.Clone(labelled.Images)}
+		both := Search{Plan: &split.Plan{Pool: pool}, Features: slices.Clone(features), Dim: s.Dim, Inner: s.Inner, fits: newInnerFits()}
+		for _, g := range kept {
+			pool.Images = append(pool.Images, dataset.Image{Class: g.class})
+			both.Features = append(both.Features, s.Unlabelled[g.image*width:][:width]...)
+		}
+		all := make([]int, len(pool.Images))
+		for i := range all {
+			all[i] = i
+		}
+		h, err = both.whitening(ctx, rundir.Candidate{InnerBlocks: c.InnerBlocks && round == guessRounds-1, Shrinkage: c.Shrinkage}, all)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return h, nil
+}
+
+// guessLabels returns the more confident half of each class's guesses. A class is known by its labelled images, whose features are
+// given, and by the earlier guesses.
+func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, labelled *dataset.Split, earlier []guess) ([]guess, error) {
+	own, err := s.centred(ctx, h, features)
+	if err != nil {
+		return nil, err
+	}
+	others, err := s.centred(ctx, h, s.Unlabelled)
+	if err != nil {
+		return nil, err
+	}
+	var given []guess
+	for i, im := range labelled.Images {
+		given = append(given, guess{image: i, class: im.Class})
+	}
+	centroids := s.centroids(own, given, len(labelled.Classes))
+	for k, v := range s.centroids(others, earlier, len(labelled.Classes)) {
+		centroids[k] += v
+	}
+	guesses, err := s.assign(ctx, others, unitRows(centroids, s.Dim))
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(guesses, func(a, b guess) int { return cmp.Compare(b.confidence, a.confidence) })
+	places := make([]int, len(labelled.Classes)) // twice the number that a class can still keep
+	for _, g := range guesses {
+		places[g.class]++
+	}
+	var kept []guess
+	for _, g := range guesses {
+		if places[g.class] > 0 {
+			places[g.class] -= 2
+			kept = append(kept, g)
+		}
+	}
+	return kept, nil
+}
+
+// centred returns unit embeddings around their own mean, which removes what all studio images or all photographs have in common.
+func (s *Search) centred(ctx context.Context, h Head, features []float32) ([]float32, error) {
+	x, err := h.Apply(ctx, columns(features, s.Dim+s.Inner, 0, s.Dim), s.Dim)
+	mean := make([]float64, s.Dim)
+	for i, v := range x {
+		mean[i%s.Dim] += float64(v) / float64(len(x)/s.Dim)
+	}
+	for i := range x {
+		x[i] -= float32(mean[i%s.Dim])
+	}
+	return unitRows(x, s.Dim), err
+}
+
+func unitRows(x []float32, dim int) []float32 {
+	unit := make([]float32, len(x))
+	metrix.Normalize(unit, x, dim)
+	return unit
+}
+
+// centroids returns the unit mean of each class's rows of x, or zeros if it has none.
+func (s *Search) centroids(x []float32, members []guess, classes int) []float32 {
+	sums := make([]float32, classes*s.Dim)
+	for _, g := range members {
+		for k, v := range x[g.image*s.Dim:][:s.Dim] {
+			sums[g.class*s.Dim+k] += v
+		}
+	}
+	return unitRows(sums, s.Dim)
+}
+
+// assign guesses the class of each row of x. Its softmax probabilities are divided by each class's total over all rows, as in one step of
+// Sinkhorn's algorithm, so that no class attracts most images.
+func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []guess, err error) {
+	totals := make([]float64, len(centroids)/s.Dim)
+	err = s.softmax(ctx, x, centroids, func(p []float64) {
+		for class, v := range p {
+			totals[class] += v
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = s.softmax(ctx, x, centroids, func(p []float64) {
+		best, sum := 0, 0.0
+		for class := range p {
+			p[class] /= totals[class]
+			sum += p[class]
+			if p[class] > p[best] {
+				best = class
+			}
+		}
+		guesses = append(guesses, guess{image: len(guesses), class: best, confidence: p[best] / sum})
+	})
+	return guesses, err
+}
+
+// softmax calls visit with the class probabilities of each row of x, in turn.
+func (s *Search) softmax(ctx context.Context, x, centroids []float32, visit func(p []float64)) error {
+	a := &algebra{ctx: ctx}
+	p := make([]float64, len(centroids)/s.Dim)
+	for block := range slices.Chunk(x, guessBlock*s.Dim) {
+		all := a.products(block, centroids, s.Dim)
+		if a.err != nil {
+			return a.err
+		}
+		for similarities := range slices.Chunk(all, len(p)) {
+			sum := 0.0
+			for class, v := range similarities {
+				p[class] = math.Exp(float64(v) / guessTemperature)
+				sum += p[class]
+			}
+			for class := range p {
+				p[class] /= sum
+			}
+			visit(p)
+		}
+	}
+	return nil
+}
