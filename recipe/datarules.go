@@ -89,6 +89,9 @@ func turboOrigin(*resolution, string) string { return "default if libjpeg-turbo 
 // and of video frames (16:9), and a centre crop keeps less than half of such an image.
 const elongated = 1.6
 
+// elongatedUpright takes its place for upright images. Those of 2:3 are mostly of products or people that fill the frame.
+const elongatedUpright = 1.4
+
 func (s *resolution) aspectRatios() []float64 {
 	if s.facts.AspectRatios == nil {
 		return nil
@@ -114,7 +117,8 @@ func (s *resolution) squeezes(key string) bool {
 // areElongated reports whether most images are, and says so.
 func (s *resolution) areElongated(key string) bool {
 	var ratios []float64
-	for _, aspect := range s.aspectRatios() {
+	aspects := s.aspectRatios()
+	for _, aspect := range aspects {
 		ratios = append(ratios, max(aspect, 1/aspect))
 	}
 	if len(ratios) == 0 {
@@ -125,8 +129,12 @@ func (s *resolution) areElongated(key string) bool {
 	}
 	slices.Sort(ratios)
 	median := ratios[len(ratios)/2]
-	if median < elongated {
-		s.remarks[key] = fmt.Sprintf("centre-cropped, as the median aspect ratio of %.2f is below %g", median, elongated)
+	limit := elongated
+	if aspects[len(aspects)/2] < 1 && !s.hasOneAspectLimit() {
+		limit = elongatedUpright
+	}
+	if median < limit {
+		s.remarks[key] = fmt.Sprintf("centre-cropped, as the median aspect ratio of %.2f is below %g", median, limit)
 		return false
 	}
 	s.remarks[key] = fmt.Sprintf("squeezed to a square, as the median aspect ratio is %.2f; --set data.fit=crop crops the centre", median)

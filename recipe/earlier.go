@@ -123,6 +123,9 @@ func (s *resolution) applyPin(key string) bool {
 	return false
 }
 
+// hasOneAspectLimit reports whether upright images are squeezed from the same aspect ratio as others.
+func (r *Recipe) hasOneAspectLimit() bool { return r.Version < 6 }
+
 // pinsOfVersion5 keep the defaults that version 6 has changed. A pin of an earlier version comes before them.
 func (s *resolution) pinsOfVersion5() []pin {
 	return []pin{

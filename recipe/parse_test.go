@@ -73,7 +73,7 @@ engine: {name: onednn, precision: bf16, layout: channels_last, isa: avx512_core,
 			Augment: Augment{[]float64{0.3, 1}, []float64{0.5, 2}, 0.25, 0.2, 0, 9, 0},
 			Mean:    []float64{0.5, 0.4, 0.3}, Std: []float64{0.2, 0.3, 0.4},
 		},
-		Model: Model{"resnet18", 64, "batch", 64, "class", "linear", "train", "none", 0, "antialiased", 0, 0, "", "frozen", "layer3", "w.safetensors", "0abc"},
+		Model: Model{"resnet18", 64, "batch", 64, "class", "no", "linear", "train", "none", 0, "antialiased", 0, 0, "", "frozen", "layer3", "w.safetensors", "0abc"},
 		Loss:  Loss{"proxy_anchor", map[string]float64{"alpha": 30, "delta": 0.2}, "paper", 0.5, 2},
 		Mix: Mix{
 			Level: "random", MixLevel: MixLevel{0.5, 1.5, "positive_negative", "pair", 3}, Partners: "shard", Wire: "bfloat16", Images: "fetch", Memory: "yes",

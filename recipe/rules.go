@@ -95,7 +95,7 @@ func rules() []rule {
 		{key: inheritedKeys("model"), value: "the initial model's", when: "`model.arch` is that model's", applies: R.trunkHas, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.positions", value: "`antialiased`", when: "`data.size` is below that of the initial model", applies: R.shrinksGrid, set: to("antialiased")},
 		{key: "data.width", value: "the initial model's", when: "`data.size` is that model's", applies: R.inputHas, set: R.takeFromModel, from: R.modelOrigin},
-		{key: "data.fit", value: "`squeeze`", when: "it is `auto`, the median aspect ratio of the images is at least 1.6, `data.width` is 0, and metrix has not trained the initial model",
+		{key: "data.fit", value: "`squeeze`", when: "it is `auto`, the median aspect ratio of the images is at least 1.6 (1.4 for upright ones), `data.width` is 0, and metrix has not trained the initial model",
 			applies: R.squeezes, set: to(dataset.FitSqueeze), from: R.dataOrigin},
 		{key: "data.resize", value: "8/7 of `data.size`", when: always, set: R.setUsualResize},
 		{key: "data.resize", value: "the initial model's, in proportion to `data.size`", when: "it is known", applies: R.modelHas, set: R.resizeAsModel, from: R.modelOrigin},

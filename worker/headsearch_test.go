@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -83,9 +84,20 @@ func TestTheSearchHasTheSameBitsWhateverTheWorkers(t *testing.T) {
 // A worker dies at a frame of the features, of the search or of its evaluations, and the other one finishes.
 func TestTheSearchSurvivesAWorker(t *testing.T) {
 	t.Parallel()
-	r, set := searchingRecipe(t), lit(t)
+	require.False(t, survivesAWorker(t, searchingRecipe(t), 5).InnerBlocks)
+}
+
+func TestTheSearchWithInnerBlocksSurvivesAWorker(t *testing.T) {
+	t.Parallel()
+	r := searchingRecipe(t, "model={arch: vit4, width: 8, head: residual, features: keep, search: whitening, inner_blocks: auto}")
+	require.True(t, survivesAWorker(t, r, 9).InnerBlocks)
+}
+
+// survivesAWorker lets a worker die after every so many frames, and returns the chosen head.
+func survivesAWorker(t *testing.T, r *recipe.Recipe, every int32) *rundir.Candidate {
+	set := lit(t)
 	_, want := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
-	for frames, died := int32(8), true; died; frames += 5 {
+	for frames, died := int32(8), true; died; frames += every {
 		c, out := newCluster(t, 1, patient), t.TempDir()
 		c.create("run", r, 2)
 		ctx, die := context.WithCancel(context.Background())
@@ -100,6 +112,7 @@ func TestTheSearchSurvivesAWorker(t *testing.T) {
 		_, got := written(t, out)
 		requireSameSearch(t, want, got)
 	}
+	return want.Final.Chosen()
 }
 
 // With a given test split, the reported scores are those of the checkpoint.

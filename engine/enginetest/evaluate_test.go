@@ -119,6 +119,8 @@ func (e *evaluation) layer(l model.Layer, x rows) (y rows, b back, err error) {
 		y, b = attention(l, x)
 	case *model.PoolTokens:
 		y, b = poolTokens(l, x)
+	case *model.Pad:
+		y, b = pad(l, x)
 	default:
 		err = fmt.Errorf("a layer of kind %T is unknown to this engine", l)
 	}

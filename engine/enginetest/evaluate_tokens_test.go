@@ -250,3 +250,17 @@ func poolTokens(l *model.PoolTokens, x rows) (rows, back) {
 		return dx
 	}
 }
+
+func pad(l *model.Pad, x rows) (rows, back) {
+	y := newRows(x.n, l.Output(x.shape))
+	for n := range x.n {
+		copy(y.v[y.at(n, l.Before, 0, 0):], x.v[x.at(n, 0, 0, 0):][:x.shape.C])
+	}
+	return y, func(dy rows) rows {
+		dx := newRows(x.n, x.shape)
+		for n := range x.n {
+			copy(dx.v[x.at(n, 0, 0, 0):][:x.shape.C], dy.v[y.at(n, l.Before, 0, 0):])
+		}
+		return dx
+	}
+}

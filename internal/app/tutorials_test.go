@@ -72,10 +72,11 @@ func TestTutorialFromImagesToASearchPage(t *testing.T) {
 	output := followTutorial(t, "search.md", func() {
 		tiled(t, "photos/train/c%02d/%d.png", 0, 12, 0, 8)
 		tiled(t, "photos/test/c%02d/%d.png", 0, 12, 8, 11)
+		tiled(t, "val/c%02d/%d.png", 0, 12, 11, 12)
 		tiles(t, "query.jpg", 3, 99)
 		tiles(t, "banana.jpg", 50, 0)
 	}, tinyTrunk...)
-	require.Regexp(t, `(?s)Test, on held-out images.*query.jpg.*c03/.*banana.jpg.*accuracy of the predicted class.*is stored in.*http://127.0.0.1`, output)
+	require.Regexp(t, `(?s)Test, on held-out images.*query.jpg.*c03/.*accuracy of the predicted class.*is stored in.*banana.jpg.*http://127.0.0.1`, output)
 }
 
 func TestTutorialFromOneMachineToSeveral(t *testing.T) {

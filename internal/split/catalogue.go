@@ -12,6 +12,9 @@ import (
 // A catalogue is a set with one training image of each class, and with images that have no label. A head search guesses their labels.
 // Nothing of it can be held out, so it is validated and tested only on splits that the set has.
 
+// fewUnlabelled is about the number of images from which their guessed labels did better than the pretrained model.
+const fewUnlabelled = 30
+
 // isCatalogue reports whether a recipe takes a set as a catalogue.
 func isCatalogue(set *dataset.Set, r *recipe.Recipe) bool {
 	keepsSplits := slices.Contains([]string{recipe.ProtocolAuto, recipe.ProtocolKnown, recipe.ProtocolTrain}, r.Data.Protocol)

@@ -177,6 +177,9 @@ func (p *Plan) scorable() error {
 // Notes are those of the set, and a warning if its splits are not kept.
 func (p *Plan) Notes() []string {
 	notes := p.Described().Notes()
+	if p.Guessed > 0 && p.Guessed < fewUnlabelled {
+		notes = append(notes, fmt.Sprintf("with fewer than %d unlabelled images, the head can be worse than the pretrained model; add a few hundred", fewUnlabelled))
+	}
 	if !p.Given && !p.set.Halved && p.recipe.Data.Protocol != recipe.ProtocolAll {
 		notes = append(notes, fmt.Sprintf("the given splits do not fit --protocol %s, so they are pooled and split anew, and classes of the same name are merged; "+
 			"if each split numbers its own identities, give them different names", p.recipe.Data.Protocol))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -71,7 +72,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 		{"embeddings of an evaluation", (4*dim + queryBytes) * int64(d.Data.Test.Images)},
 	}
 	if r.KeepsFeatures() {
-		heap = append(heap, Bytes{"the trunk", 4 * int64(d.Parameters-n.NumParams())}, Bytes{"features of all images", all * pixels})
+		heap = append(heap, Bytes{"the trunk", 4 * int64(d.Parameters-n.NumParams())}, Bytes{"features of all images", all * (pixels + innerFeatureBytes(r))})
 	} else if d.Data.decoded > 0 {
 		seen := min(int64(d.Data.Train.Images), d.Steps*int64(d.Batch.Rows)/int64(r.Workers))
 		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
@@ -165,4 +166,14 @@ func outputs(layers []model.Layer, in model.Shape) (sum int64) {
 		sum += int64(in.Size())
 	}
 	return sum
+}
+
+// innerFeatureBytes is what a head search holds for an image only because it tries inner blocks: all its features, and a fit's copy of them.
+func innerFeatureBytes(r *recipe.Recipe) int64 {
+	if r.Model.InnerBlocks != "auto" {
+		return 0
+	}
+	with := *r
+	with.Model.InnerBlocks = "yes"
+	return 2 * 4 * int64(headsearch.FullSize(&with).Model.Dim)
 }

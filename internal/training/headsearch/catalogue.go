@@ -19,7 +19,8 @@ import (
 
 const (
 	guessRounds      = 3
-	guessTemperature = 0.05
+	guessTemperature = 0.07
+	balancingSteps   = 2   // more would hurt where the images show only some classes
 	guessBlock       = 256 // unlabelled images whose similarities to all classes are in memory at a time
 )
 
@@ -154,34 +155,33 @@ func (s *Search) centroids(x []float32, members []guess, classes int) []float32 
 	return unitRows(sums, s.Dim)
 }
 
-// assign guesses the class of each row of x. Its softmax probabilities are divided by each class's total over all rows, as in one step of
-// Sinkhorn's algorithm, so that no class attracts most images.
+// assign guesses the class of each row of x. A few steps of Sinkhorn's algorithm divide each class's probabilities by their total over all
+// rows, so that no class attracts most images.
 func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []guess, err error) {
-	totals := make([]float64, len(centroids)/s.Dim)
-	err = s.softmax(ctx, x, centroids, func(p []float64) {
-		for class, v := range p {
-			totals[class] += v
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = s.softmax(ctx, x, centroids, func(p []float64) {
-		best, sum := 0, 0.0
-		for class := range p {
-			p[class] /= totals[class]
-			sum += p[class]
-			if p[class] > p[best] {
-				best = class
+	weights := slices.Repeat([]float64{1}, len(centroids)/s.Dim)
+	for range balancingSteps {
+		totals := make([]float64, len(weights))
+		err := s.softmax(ctx, x, centroids, weights, func(p []float64) {
+			for class, v := range p {
+				totals[class] += v
 			}
+		})
+		if err != nil || len(x) == 0 {
+			return nil, err
 		}
-		guesses = append(guesses, guess{image: len(guesses), class: best, confidence: p[best] / sum})
+		for class, total := range totals {
+			weights[class] /= total
+		}
+	}
+	err = s.softmax(ctx, x, centroids, weights, func(p []float64) {
+		confidence := slices.Max(p)
+		guesses = append(guesses, guess{image: len(guesses), class: max(0, slices.Index(p, confidence)), confidence: confidence})
 	})
 	return guesses, err
 }
 
-// softmax calls visit with the class probabilities of each row of x, in turn.
-func (s *Search) softmax(ctx context.Context, x, centroids []float32, visit func(p []float64)) error {
+// softmax calls visit with the class probabilities of each row of x, in turn. weights are the classes' priors.
+func (s *Search) softmax(ctx context.Context, x, centroids []float32, weights []float64, visit func(p []float64)) error {
 	a := &algebra{ctx: ctx}
 	p := make([]float64, len(centroids)/s.Dim)
 	for block := range slices.Chunk(x, guessBlock*s.Dim) {
@@ -192,7 +192,7 @@ func (s *Search) softmax(ctx context.Context, x, centroids []float32, visit func
 		for similarities := range slices.Chunk(all, len(p)) {
 			sum := 0.0
 			for class, v := range similarities {
-				p[class] = math.Exp(float64(v) / guessTemperature)
+				p[class] = float64(weights[class] * math.Exp(float64(v)/guessTemperature))
 				sum += p[class]
 			}
 			for class := range p {

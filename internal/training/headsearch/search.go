@@ -2,7 +2,7 @@
 //
 // The candidates are the pretrained model, within-class whitening, a trained head, a head trained on whitened features, and that
 // with Metrix. Each is an affine map of the features, so the one that is chosen becomes the residual head of the network, which
-// every engine and export format has. If whitening does better with the features of inner blocks, heads are trained on that.
+// every engine and export format has. If whitening does better with the features of inner blocks, heads are trained on that too.
 //
 // The work is a fixed list of fits. Each is a function of the features and the seed, and runs on one thread of one worker, so the
 // result has the same bits for any number of them.
@@ -88,17 +88,19 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	}
 	base := closed[0]
 	r := &Result{Candidates: []rundir.Candidate{base, closed[1+s.best(closed[1:], base)]}}
-	white := r.Candidates[1]
+	whitenings := []rundir.Candidate{r.Candidates[1]} // on which heads are trained
 	if s.Inner > 0 {
 		inner, err := s.validateInnerBlocks(ctx, folds, base)
 		if err != nil {
 			return nil, err
 		}
 		r.Candidates = append(r.Candidates, inner)
-		white = r.Candidates[1+s.choose(r.Candidates[1:], base)]
+		if s.choose(r.Candidates[1:], base) > 0 {
+			whitenings = append(whitenings, inner)
+		}
 	}
 	if len(s.Stops) > 0 {
-		trained, err := s.validateTraining(ctx, folds, white, base)
+		trained, err := s.validateTraining(ctx, folds, whitenings, base)
 		if err != nil {
 			return nil, err
 		}
@@ -178,10 +180,12 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]r
 }
 
 // validateTraining returns the best step of each way to train a head. Metrix is tried on whitened features.
-func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white, base rundir.Candidate) (found []rundir.Candidate, err error) {
+func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, whitenings []rundir.Candidate, base rundir.Candidate) (found []rundir.Candidate, err error) {
 	kinds := []rundir.Candidate{{Mixed: s.Mixing[0]}}
-	for _, mixed := range s.Mixing {
-		kinds = append(kinds, rundir.Candidate{InnerBlocks: white.InnerBlocks, Shrinkage: white.Shrinkage, Mixed: mixed})
+	for _, white := range whitenings {
+		for _, mixed := range s.Mixing {
+			kinds = append(kinds, rundir.Candidate{InnerBlocks: white.InnerBlocks, Shrinkage: white.Shrinkage, Mixed: mixed})
+		}
 	}
 	width := len(s.Stops) * sumWidth
 	sums, err := s.Share(ctx, "heads", len(kinds)*len(folds), width, func(ctx context.Context, i int, dst []float32) error {

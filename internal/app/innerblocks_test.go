@@ -1,0 +1,56 @@
+package app
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/networks/trained"
+)
+
+// searchOnViT is the command of a head search on a small vision transformer.
+func searchOnViT(backbone, data, out string, more ...string) []string {
+	return slices.Concat([]string{"train", "features", "--data", data, "--out", out, "--set=model.pretrained=" + backbone, "--set=train.steps=4"}, more)
+}
+
+func TestInnerBlocksFromTheSearchToFineTuning(t *testing.T) {
+	inFolder(t)
+	tiled(t, "photos/train/c%02d/%d.png", 0, 12, 0, 6)
+	tiled(t, "photos/test/c%02d/%d.png", 0, 12, 6, 9)
+	backbone := disturbed(t, "arch: vit4, width: 16, head: none, pretrained: elsewhere", "size: 16, resize: 16")
+	train := func(out string, more ...string) trainReport {
+		return answers[trainReport](t, searchOnViT(backbone, "photos", out, more...)...)
+	}
+	one := train("one", "--workers=1")
+	require.True(t, one.Final.Chosen().InnerBlocks, one.Final.Candidates)
+	require.Equal(t, one.ParameterHash, train("two", "--workers=2").ParameterHash)
+	require.NoError(t, os.Remove("two/result.json"))
+	require.Equal(t, one.ParameterHash, train("two", "--resume").ParameterHash)
+
+	embedded := func(model, out string) []byte {
+		says(t, "embed", model, "photos/test", "--out", out)
+		vectors, err := os.ReadFile(out)
+		require.NoError(t, err)
+		return vectors[:128+4*36*16] // the header and the rows
+	}
+	says(t, "export", "one", "--out", "one.safetensors")
+	require.Equal(t, embedded("one", "run.npy"), embedded("one.safetensors", "export.npy"))
+	require.Contains(t, refusal(t, "export", "one", "--format", "huggingface", "--out", "folder"), "model.inner_blocks=no")
+
+	// A model without inner blocks reads the features that were cached with them.
+	plain := train("plain", "--set=model.inner_blocks=no")
+	require.Equal(t, plain.Untrained.Metrics, one.Untrained.Metrics)
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	require.Equal(t, plain.ParameterHash, train("earlier", "--set=version=5").ParameterHash)
+
+	tuned := answers[trainReport](t, "train", "photos", "--from", "one", "--out", "tuned", "--set=train.steps=2", "--set=data.refit=no")
+	require.Positive(t, tuned.Untrained.Margin, "it begins as the earlier model")
+	for _, run := range []string{"one", "tuned"} {
+		n, err := trained.Open(t.Context(), run, nil)
+		require.NoError(t, err)
+		require.Equal(t, "yes", n.Recipe.Model.InnerBlocks)
+		require.Equal(t, 16, n.Recipe.Model.Dim)
+	}
+}
