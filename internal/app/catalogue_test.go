@@ -31,6 +31,9 @@ func TestTrainingOnACatalogue(t *testing.T) {
 	require.Empty(t, one.Summary.Scores)
 	require.Contains(t, one.Summary.Verdict, "no score and no threshold")
 	require.Contains(t, fmt.Sprint(one.Summary.Warnings), "--index")
+	page, err := os.ReadFile(one.Report)
+	require.NoError(t, err)
+	require.NotRegexp(t, "All scores|Where does it fail", string(page))
 	require.Equal(t, one.ParameterHash, train("shop", "folders", "--workers=2").ParameterHash)
 	require.Contains(t, refusal(t, searchOnViT(backbone, "shop", "earlier", "--set=version=5")...), "too few images to learn from")
 

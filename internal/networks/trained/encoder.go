@@ -35,7 +35,9 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 		return nil, err
 	}
 	n.checkOrigin(blocks.Weights, blocks.Buffers)
-	if cpu, ok := engines[0].(interface{ Sharing(threads int) engine.Engine }); ok { // so that a single image takes all cores
+	if cpu, ok := engines[0].(interface {
+		Sharing(threads int) engine.Engine
+	}); ok { // so that a single image takes all cores
 		engines = slices.Repeat([]engine.Engine{cpu.Sharing(threads)}, len(engines))
 	}
 	threads = max(1, threads/len(engines))

@@ -53,6 +53,11 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 		d.Sample = &samples[0]
 	}
 	d.readAnalysis(runs[len(runs)-1])
+	if (summary.Source{Result: runs[len(runs)-1].result}).Unscored() {
+		d.AllScores = nil
+		d.Analysis = nil
+		d.Sample = nil
+	}
 	t, err := watch.Templates()
 	if err != nil {
 		return nil, err
