@@ -72,7 +72,7 @@ func FitGPUs(path string, set []string, known facts.All[Recipe], count func(work
 		fit.Remedy = fmt.Sprintf("the dataset is too small to be worth %d GPUs: its %d training images of %d classes are enough for %d",
 			gpus, s.knownImages(), s.knownClasses(), most)
 	default:
-		fit.Remedy = in.sizeFor(gpus)
+		fit.Remedy = in.sizeFor(gpus, s.Version)
 	}
 	return fit, nil
 }
@@ -97,9 +97,12 @@ func (s *resolution) mostGPUs() int {
 const openShards = "batch.shards=0"
 
 // sizeFor names overrides with which no GPU is idle. It resolves the recipe with them, so the advice is known to work.
-func (in input) sizeFor(gpus int) string {
+func (in input) sizeFor(gpus, version int) string {
 	own := in.set
 	added := []string{fmt.Sprint("batch.gpus=", gpus)}
+	if version < 5 {
+		added = append(added, fmt.Sprint("version=", latestVersion))
+	}
 	const obstacles = 5 // the keys that nextObstacle knows
 	for range obstacles + 1 {
 		in.set = slices.Concat(own, added)

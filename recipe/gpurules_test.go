@@ -112,6 +112,7 @@ func TestFollowingTheAdviceUsesAllGPUs(t *testing.T) {
 		{"finetune", nil}, {"features", nil}, {"icons", nil}, {"sop/multi_similarity_baseline", nil}, {"sop/metrix_8gpu", nil},
 		{"finetune", []string{"batch.classes=64"}}, {"finetune", []string{"batch.classes=10", "batch.images=3"}}, {"finetune", []string{"batch.shards=2"}},
 		{"finetune", []string{"batch.micro=32"}}, {"finetune", []string{"batch.gpus=4"}}, {"finetune", []string{"semi.unlabelled=16"}},
+		{"finetune", []string{"version=4"}},
 	}
 	advised, tooSmall := 0, 0
 	for seed := range uint64(330) {

@@ -77,6 +77,8 @@ func checkFields(s section, path string) *problem {
 func sizesFit(r *Recipe) *problem {
 	b, rows, examples := r.Batch, r.rows(), r.Batch.Classes*r.Batch.Images
 	switch micro := b.Micro; {
+	case b.GPUs > 0 && r.Version < 5:
+		return refuse("batch.gpus version", "batch.gpus needs the rules of recipe version 5 or later, and this recipe has version %d; add --set version=%d", r.Version, latestVersion)
 	case micro > 0 && (rows%micro != 0 || b.Classes%(rows/micro) != 0):
 		return refuse("batch.micro batch.images batch.classes",
 			"batch.micro is %d; it must cut the batch's %d rows into equal parts of whole classes, of which there are %d", micro, rows, b.Classes)
