@@ -25,7 +25,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 		if err != nil {
 			return nil, err
 		}
-		e.Images, e.Prediction = t.evaluatedImages(), t.cfg.Recipe.Eval.Prediction
+		e.Images, e.Prediction = t.training.Evaluated, t.cfg.Recipe.Eval.Prediction
 		if g.Rank == 0 {
 			sample = t.sample(ctx, test.Split, test.Rows, results)
 			t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.Split, test.Rows, results))

@@ -148,12 +148,10 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 			if err := t.instruments.span(ctx, "evaluation", g, t.cfg.Run, t.step, evaluate); err != nil {
 				return err
 			}
+			t.rate.skip(time.Now())
 		}
 		if t.times.over(&t.state) {
 			return t.finish(ctx, g)
-		}
-		if t.activity.stage != phase.Training && !t.training.ValidatesWithinStep { // the one step of a head search takes no time
-			t.enter(phase.Training)
 		}
 		out, err := stepper.Advance(ctx, t.group(g))
 		if err != nil {

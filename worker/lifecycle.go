@@ -117,7 +117,7 @@ func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
 		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.seconds(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
 		Doing: doing, Warning: cmp.Or(t.collapse.warning, t.slowNetwork.warning),
-		Stage: t.activity.describe(t.step, t.times.total), Unwritable: t.out.fault != "",
+		Stage: t.activity.describe(t.step, t.times.total, t.times.refits), Unwritable: t.out.fault != "",
 	})
 }
 
@@ -221,6 +221,17 @@ func (r *rate) add(at time.Time, images int) {
 	r.times, r.images = append(r.times, at), append(r.images, images)
 	if n := len(r.times); n > rateWindow {
 		r.times, r.images = r.times[n-rateWindow:], r.images[n-rateWindow:]
+	}
+}
+
+// skip leaves the time since the last step out, such as that of an evaluation.
+func (r *rate) skip(now time.Time) {
+	if len(r.times) == 0 {
+		return
+	}
+	pause := now.Sub(r.times[len(r.times)-1])
+	for i := range r.times {
+		r.times[i] = r.times[i].Add(pause)
 	}
 }
 

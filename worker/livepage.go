@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 )
@@ -123,21 +122,7 @@ func scoreEvents(step int64, images string, m retrieval.Metrics) []byte {
 
 // showTest adds the scores of the test stage to TensorBoard, unless the evaluations were of the test images already.
 func (t *trainer) showTest(scores *Evaluation) {
-	if scores != nil && t.evaluatedImages() == rundir.OnValidation {
+	if scores != nil && t.training.Evaluated == rundir.OnValidation {
 		t.out.events = append(t.out.events, scoreEvents(int64(scores.Step), rundir.OnTest, scores.Metrics)...)
 	}
-}
-
-// evaluatedImages says which kind of images the evaluations of the run are of.
-func (t *trainer) evaluatedImages() string {
-	r := t.cfg.Recipe
-	switch {
-	case t.training.ValidatesWithinStep && r.Data.Protocol != recipe.ProtocolAll:
-		return rundir.OnTest
-	case r.Data.Protocol == recipe.ProtocolAll, r.Data.Protocol == recipe.ProtocolTrain && t.training.Plan != nil && !t.training.Plan.Given:
-		return rundir.OnTraining
-	case t.cfg.Data.HeldOut:
-		return rundir.OnValidation
-	}
-	return rundir.OnTest
 }

@@ -81,14 +81,14 @@ func TestTensorBoardNamesScoresAfterTheirImages(t *testing.T) {
 	tr := &trainer{}
 	tr.training = &method.Training{}
 	tr.cfg = &Config{Recipe: parse(t), Data: &dataset.Set{HeldOut: true}}
-	written := string(events(&StepRecord{Evaluation: &Evaluation{Images: tr.evaluatedImages()}}, nil))
+	written := string(events(&StepRecord{Evaluation: &Evaluation{Images: tr.training.Evaluated}}, nil))
 	require.Contains(t, written, "validation/map_at_r")
 	require.NotContains(t, written, "test/")
 	tr.showTest(&Evaluation{})
 	require.Contains(t, string(tr.out.events), "test/map_at_r")
 
 	tr.cfg.Recipe = parse(t, "data.protocol=all")
-	require.Equal(t, "training", tr.evaluatedImages())
+	require.Equal(t, "training", tr.training.Evaluated)
 }
 
 // readWithTensorBoard has TensorBoard's own package read the events.

@@ -45,6 +45,9 @@ func (m monitor) WithLiveness(ctx context.Context) context.Context {
 
 func (m monitor) TimeStep(ctx context.Context, load func() error, compute func(context.Context) error) error {
 	t := m.t
+	if t.activity.stage != phase.Training {
+		t.enter(phase.Training)
+	}
 	t.phases.start()
 	if err := load(); err != nil {
 		return err

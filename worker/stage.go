@@ -33,16 +33,30 @@ func (a *activity) stepped(step run.Step) {
 	}
 }
 
-// describe returns the stage after so many steps. The time left of training includes evaluations at their rate so far.
-func (a *activity) describe(step, total run.Step) api.Stage {
+// describe returns the stage after so many steps. refits says that a second run of at most as many steps follows.
+func (a *activity) describe(step, total run.Step, refits bool) api.Stage {
 	s := a.phase
 	if a.stage == phase.Training && s.Finished() {
-		s = phase.Status{What: phase.Steps, Done: int(step), Total: int(total)}
-		if !a.firstAt.IsZero() && step > a.firstStep {
-			s.Estimate = time.Since(a.firstAt) / time.Duration(step-a.firstStep) * time.Duration(total-step)
-		}
+		s = phase.Status{What: phase.Steps, Done: int(step), Total: int(total), Estimate: a.timeFor(step, total-step)}
+	}
+	ahead := total - step
+	if refits {
+		ahead += total
+	}
+	whole := a.timeFor(step, ahead)
+	if whole > 0 {
+		whole = max(whole, s.Left())
 	}
 	return api.Stage{
 		Name: cmp.Or(s.Stage, a.stage, phase.ReadingData), Unit: s.What, Done: s.Done, Total: s.Total, SecondsLeft: s.Left().Seconds(), Shared: s.Shared,
+		RunSecondsLeft: whole.Seconds(),
 	}
+}
+
+// timeFor estimates how long so many steps take, with evaluations at their rate so far. It is 0 before the second step.
+func (a *activity) timeFor(done, steps run.Step) time.Duration {
+	if a.firstAt.IsZero() || done <= a.firstStep {
+		return 0
+	}
+	return time.Since(a.firstAt) / time.Duration(done-a.firstStep) * time.Duration(steps)
 }

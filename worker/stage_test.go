@@ -34,6 +34,12 @@ func TestHeartbeatsHaveTheStageAndTheTimeLeft(t *testing.T) {
 		add(1)
 		require.Equal(t, phase.Writing, told.Name)
 		add(1)
-		require.Equal(t, api.Stage{Name: phase.Training, Unit: phase.Steps, Done: 92, Total: 100, SecondsLeft: 16}, told)
+		require.Equal(t, api.Stage{Name: phase.Training, Unit: phase.Steps, Done: 92, Total: 100, SecondsLeft: 16, RunSecondsLeft: 16}, told)
+
+		tr.enter(phase.Evaluation)
+		require.Equal(t, api.Stage{Name: phase.Evaluation, RunSecondsLeft: 16}, told)
+		tr.times.refits = true
+		tr.report()
+		require.Equal(t, 216., told.RunSecondsLeft)
 	})
 }

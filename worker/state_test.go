@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -148,8 +149,8 @@ func TestABrokenImageIsNamed(t *testing.T) {
 		cfg := c.config("run", "w0", r, out)
 		cfg.Data = &data
 		_, err := Run(context.Background(), cfg)
-		require.ErrorContains(t, err, copied.Images[3].Path)
-		require.ErrorContains(t, err, "loading batch")
+		require.Error(t, err)
+		require.Regexp(t, `^\S*`+regexp.QuoteMeta(copied.Images[3].Path)+" cannot be decoded", err.Error())
 	}
 }
 

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"github.com/metrixml/metrix/internal/method"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -11,10 +12,14 @@ type timetable struct {
 	train        recipe.Train
 	epoch, total run.Step // steps of an epoch, and of the whole run
 	twoHeads     bool     // the last step replaces the head, and model selection compares the two
+	refits       bool     // a second run follows
 }
 
 func newTimetable(t *method.Training) timetable {
-	return timetable{train: t.Recipe.Train, epoch: run.Step(t.Sampler.StepsPerEpoch()), total: t.Total, twoHeads: t.EvaluatesBeforeLast}
+	return timetable{
+		train: t.Recipe.Train, epoch: run.Step(t.Sampler.StepsPerEpoch()), total: t.Total, twoHeads: t.EvaluatesBeforeLast,
+		refits: split.HasStage(split.RefitStage, t.Recipe, t.Plan),
+	}
 }
 
 // evaluates reports whether the state after so many steps is evaluated.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
@@ -25,6 +26,29 @@ func imageError(err error) *dataset.FileError {
 	var image *dataset.FileError
 	errors.As(err, &image)
 	return image
+}
+
+// imageFailure is the error of an image in the words with which a run fails.
+type imageFailure struct {
+	error
+	text string
+}
+
+func (f imageFailure) Error() string { return f.text }
+func (f imageFailure) Unwrap() error { return f.error }
+
+// nameImageFirst words the error of an image so that it begins with the file, on which the user can act.
+func (c *Config) nameImageFirst(err error) error {
+	image := imageError(err)
+	cause, doing := image.Err, "read"
+	var path *fs.PathError
+	if errors.As(cause, &path) {
+		cause = path.Err // without the file's name again
+	}
+	if image.Broken {
+		doing = "decoded"
+	}
+	return imageFailure{err, fmt.Sprintf("%s cannot be %s on host %s: %v", image.File, doing, c.Host, cause)}
 }
 
 // hasTrained reports whether this worker's images have been accepted as the run's. From then on they must not change.

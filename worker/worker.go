@@ -307,7 +307,7 @@ func (c *Config) failRun(ctx context.Context, err error) error {
 	missing := errors.As(err, new(*fs.PathError)) || errors.Is(err, fs.ErrNotExist)
 	noImage := imageError(err) != nil
 	if noImage {
-		err = fmt.Errorf("worker %s on host %s: %w", c.Name, c.Host, err)
+		err = c.nameImageFirst(err)
 	}
 	if dataset.Unusable(err) {
 		err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files", err)

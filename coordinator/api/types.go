@@ -150,6 +150,8 @@ type Stage struct {
 	Total       int     `json:"total"`                  // 0 if nothing is counted
 	SecondsLeft float64 `json:"seconds_left,omitempty"` // an estimate; 0 if there is none
 	Shared      bool    `json:"shared,omitempty"`       // the counts are of this worker's share
+
+	RunSecondsLeft float64 `json:"run_seconds_left,omitempty"` // an estimate for the whole run, with its refit; 0 if there is none
 }
 
 // Status is what the leader knows about the group and its runs.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/metrix"
@@ -57,8 +58,8 @@ type Training struct {
 
 	// EvaluatesBeforeLast is set by a method whose last step replaces the head, so that model selection compares the two.
 	EvaluatesBeforeLast bool
-	// ValidatesWithinStep is set by a method whose step does its own validation, so that the evaluations are of the test images.
-	ValidatesWithinStep bool
+	// Evaluated says which kind of images the evaluations of the run are of, such as rundir.OnValidation.
+	Evaluated string
 	// FromEarlierHead is set by whoever loads the initial model, if its head lacks the refit of its run.
 	FromEarlierHead bool
 
@@ -70,7 +71,7 @@ type Training struct {
 // Initialize, and in the end closes Steps.
 func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error) {
 	r := cfg.Recipe
-	t = &Training{Config: cfg, Train: split.Trained(cfg.Data, cfg.Plan, r)}
+	t = &Training{Config: cfg, Train: split.Trained(cfg.Data, cfg.Plan, r), Evaluated: evaluatedImages(cfg)}
 	if t.Sampler, err = r.NewSampler(t.Train); err != nil {
 		return nil, err
 	}
@@ -148,4 +149,14 @@ func (t *Training) Blocks(now step.State) [][]float32 {
 func IsEvaluated(train recipe.Train, at, epoch, total run.Step) bool {
 	every := func(n run.Step) bool { return n > 0 && at%n == 0 }
 	return at == 0 || at == total || every(run.Step(train.EvalEverySteps)) || every(run.Step(train.EvalEveryEpochs)*epoch)
+}
+
+func evaluatedImages(cfg Config) string {
+	switch protocol := cfg.Recipe.Data.Protocol; {
+	case protocol == recipe.ProtocolAll, protocol == recipe.ProtocolTrain && cfg.Plan != nil && !cfg.Plan.Given:
+		return rundir.OnTraining
+	case cfg.Data.HeldOut:
+		return rundir.OnValidation
+	}
+	return rundir.OnTest
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 )
@@ -17,6 +18,9 @@ type Status struct {
 	Elapsed     time.Duration
 	Estimate    time.Duration // of the time left, where that does not follow from Elapsed
 	Shared      bool          // it counts only this worker's share
+
+	OfRun   bool          // the phase is one stage of a run
+	RunLeft time.Duration // the time left of that run; 0 if that is not known
 }
 
 // Finished reports whether this is the last status of its phase.
@@ -32,14 +36,24 @@ func (s Status) Left() time.Duration {
 
 // String writes it for people, without the stage.
 func (s Status) String() string {
-	if s.Total == 0 {
-		return s.What
+	text := s.What
+	if s.Total > 0 {
+		text = fmt.Sprintf("%d of %d %s", s.Done, s.Total, s.What)
 	}
-	text := fmt.Sprintf("%d of %d %s", s.Done, s.Total, s.What)
-	if s.Left() == 0 {
-		return text
+	return strings.Trim(text+", "+s.LeftText(), ", ")
+}
+
+// LeftText says how much time is left, or is empty. In a run that is the time of the whole run, unless the text names the stage.
+func (s Status) LeftText() string {
+	switch {
+	case s.RunLeft > 0:
+		return fmt.Sprintf("%v left", max(s.RunLeft, time.Second).Round(time.Second))
+	case s.Left() == 0:
+		return ""
+	case s.OfRun:
+		return fmt.Sprintf("%v left in this stage", max(s.Left(), time.Second).Round(time.Second))
 	}
-	return fmt.Sprintf("%s, %v left", text, s.Left().Round(time.Second))
+	return fmt.Sprintf("%v left", s.Left().Round(time.Second))
 }
 
 type key struct{}

@@ -65,7 +65,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 		case s.Phase == api.Running: // workers that hang are replaced after Timeout, and the new ones need time too
 			running, patience = time.Now(), t.Timeout+max(t.Timeout, leastPatience)
 		case s.Phase == api.Failed:
-			return fmt.Errorf("run %s %w: %s; the logs of the workers are in %s", s.Run, ErrFailed, s.Reason, t.Stored.Address(rundir.Logs(t.Out)))
+			return fmt.Errorf("%s; run %s has %w, and the logs of the workers are in %s", s.Reason, s.Run, ErrFailed, t.Stored.Address(rundir.Logs(t.Out)))
 		case c.job.complete(t): // also while it waits: the workers of an earlier leader may have finished it
 			return nil
 		case time.Since(counted) >= time.Second:

@@ -139,7 +139,7 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	}
 	switch s := w.cluster.status(ctx, w.run.ID); {
 	case s != nil && s.Phase == api.Failed:
-		w.err = fmt.Errorf("run %s %w: %s; the log of %s is %s", s.Run, ErrFailed, s.Reason, p.name, log)
+		w.err = fmt.Errorf("%s; run %s has %w, and the log of %s is %s", s.Reason, s.Run, ErrFailed, p.name, log)
 	case code == cli.ExitUsage, p.tail.failure.Code == event.TimedOut:
 		w.err = fmt.Errorf("%s; its log is %s", how, log)
 	case s != nil && s.Phase == api.Finished:

@@ -44,7 +44,9 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	t.ValidatesWithinStep = true
+	if r.Data.Protocol != recipe.ProtocolAll { // the search does its own validation
+		t.Evaluated = rundir.OnTest
+	}
 	plain := *r
 	plain.Model.InnerBlocks = "no"
 	dim := headsearch.FullSize(&plain).Model.Dim

@@ -40,6 +40,7 @@ func Of(s *api.RunStatus) progress.Status {
 	return progress.Status{
 		Stage: usertext.Line(all.Name), What: usertext.Line(all.Unit), Done: all.Done, Total: all.Total,
 		Estimate: time.Duration(all.SecondsLeft * float64(time.Second)),
+		OfRun:    true, RunLeft: time.Duration(all.RunSecondsLeft * float64(time.Second)),
 	}
 }
 

@@ -20,7 +20,7 @@ func running(stages ...api.Stage) *api.RunStatus {
 func TestOnlySharedWorkIsSummed(t *testing.T) {
 	fast := api.Stage{Name: progress.Evaluation, Unit: "images", Done: 8, Total: 10, SecondsLeft: 1, Shared: true}
 	slow := api.Stage{Name: progress.Evaluation, Unit: "images", Done: 2, Total: 10, SecondsLeft: 16, Shared: true}
-	require.Equal(t, "10 of 20 images, 16s left", Of(running(fast, slow)).String())
+	require.Equal(t, "10 of 20 images, 16s left in this stage", Of(running(fast, slow)).String())
 
 	steps := api.Stage{Name: progress.Training, Unit: progress.Steps, Done: 3, Total: 9}
 	s := running(steps, steps)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/progress/stage"
@@ -57,8 +56,8 @@ func (p *Page) stageOf(r *Run) Stage {
 	if now.Total > 0 {
 		s.Count = fmt.Sprintf("%d of %d %s", now.Done, now.Total, now.What)
 	}
-	if left := now.Left(); left > 0 {
-		s.Left = fmt.Sprintf("about %v left", max(left, time.Second).Round(time.Second))
+	if left := now.LeftText(); left != "" {
+		s.Left = "about " + left
 	}
 	if r.Status.Phase == api.Failed {
 		s.Faults = append(s.Faults, r.Status.Reason)
