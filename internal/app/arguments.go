@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,7 +27,7 @@ func suggestFlags(cmd *cobra.Command) {
 		hint := ""
 		var unknown *pflag.NotExistError
 		if errors.As(err, &unknown) {
-			hint = meantFlag(c, unknown.GetSpecifiedName())
+			hint = meantFlag(c, unknown.GetSpecifiedName(), typedValue(os.Args, unknown.GetSpecifiedName()))
 		}
 		var invalid *pflag.InvalidValueError
 		if errors.As(err, &invalid) && invalid.GetFlag().Name == "resume" {
@@ -38,10 +40,46 @@ func suggestFlags(cmd *cobra.Command) {
 	}
 }
 
-func meantFlag(c *cobra.Command, name string) string {
+// typedValue returns what the user has written behind a flag that the command lacks, or "".
+func typedValue(args []string, name string) string {
+	for i, arg := range args {
+		value, joined := strings.CutPrefix(arg, "--"+name+"=")
+		if joined {
+			return value
+		}
+		if arg == "--"+name && i+1 < len(args) && !strings.HasPrefix(args[i+1], "--") {
+			return args[i+1]
+		}
+	}
+	return ""
+}
+
+// withValue puts the user's value into the settings that stand for a flag of other tools. A switch, such as --amp, has none.
+func withValue(settings []string, value string) []string {
+	key, example, _ := strings.Cut(settings[0], "=")
+	number, notWhole := strconv.Atoi(value)
+	_, notNumber := strconv.ParseFloat(value, 64)
+	_, exampleIsText := strconv.ParseFloat(example, 64)
+	switch {
+	case value == "" || exampleIsText == nil && notNumber != nil:
+	case key == "batch.classes": // a batch size
+		images := 4
+		for images > 1 && (number%images != 0 || number < 2*images) {
+			images--
+		}
+		if notWhole == nil {
+			return []string{fmt.Sprint(key, "=", number/images), fmt.Sprint("batch.images=", images)}
+		}
+	case !strings.HasPrefix(key, "engine."): // whose values have other names elsewhere
+		return []string{quote(key + "=" + value)}
+	}
+	return settings
+}
+
+func meantFlag(c *cobra.Command, name, value string) string {
 	settings := recipe.Elsewhere(name)
 	if c.Flags().Lookup("set") != nil && len(settings) > 0 {
-		return " (did you mean --set " + strings.Join(settings, " --set ") + "?)"
+		return " (did you mean --set " + strings.Join(withValue(settings, value), " --set ") + "?)"
 	}
 	var known []string
 	c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, "--"+f.Name) })

@@ -1,7 +1,9 @@
 package app
 
 import (
+	"encoding/json"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,9 +19,8 @@ func TestCommandsSayWhatIsMeant(t *testing.T) {
 		want string
 		args []string
 	}{
-		{"did you mean --set train.epochs=40?", []string{"train", "demo", "--epochs", "5"}},
-		{"did you mean --set optimizer.lr=1e-4?", []string{"train", "demo", "--lr=1e-3"}},
-		{"did you mean --set batch.classes=16 --set batch.images=4?", []string{"sweep", "demo", "--batch-size", "64"}},
+		{"did you mean --set optimizer.lr=", []string{"train", "demo", "--lr=1e-3"}},
+		{"there is no folder of images, recipe file or built-in recipe photoz", []string{"train", "photoz"}},
 		{"the images are a flag: metrix train demo --data " + photos, []string{"train", "demo", photos}},
 		{"did you mean --index?", []string{"search", network, "--indx", index}},
 		{"see 'metrix data info --help'", []string{"data", "info", "--nothing"}},
@@ -33,4 +34,35 @@ func TestCommandsSayWhatIsMeant(t *testing.T) {
 		require.ErrorContains(t, err, c.want)
 		require.Equal(t, cli.ExitUsage, code)
 	}
+}
+
+func TestHintsRepeatTheUsersValue(t *testing.T) {
+	trains(t)
+	for flags, want := range map[string]string{
+		"--lr=3e-5":             "--set optimizer.lr=3e-5?",
+		"--max-epochs 5":        "--set train.epochs=5?",
+		"--batch-size 96":       "--set batch.classes=24 --set batch.images=4?",
+		"--batch-size 50":       "--set batch.classes=25 --set batch.images=2?",
+		"--backbone a/b":        "--set model.pretrained=a/b?",
+		"--gpus 8":              "--set batch.gpus=8?",
+		"--amp demo":            "--set engine.precision=bf16?",
+		"--early-stopping demo": "--set train.patience=5?",
+	} {
+		said, err := program(t, "metrix", append([]string{"train"}, strings.Fields(flags)...)...).CombinedOutput()
+		require.Error(t, err)
+		require.Contains(t, string(said), want)
+	}
+}
+
+func TestModelAndEpochsAreOverrides(t *testing.T) {
+	plan := func(flags ...string) string {
+		text, _, _, err := execute(NewMetrix(), append([]string{"train", "demo", "--dry-run", "--json"}, flags...)...)
+		require.NoError(t, err)
+		var p struct{ Settings string }
+		require.NoError(t, json.Unmarshal([]byte(text), &p))
+		return p.Settings
+	}
+	require.Equal(t, plan("--set", "train.epochs=5", "--set", `model.pretrained=""`), plan("--epochs", "5", "--model", ""))
+	require.Contains(t, plan("--epochs", "5", "--set", "train.epochs=7"), "epochs: 7")
+	require.Contains(t, plan("--model", "./a: b"), `pretrained: "./a: b"`)
 }

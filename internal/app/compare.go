@@ -19,12 +19,15 @@ const errorsNote = "± is the standard error over the queries of a run, or the s
 
 func newCompare() *cobra.Command {
 	var page string
-	var asJSON bool
+	var asJSON, verbose bool
 	cmd := &cobra.Command{
 		Use:   "compare RUN...",
 		Short: "Compare runs: recipe differences, scores with standard errors, curves, neighbours",
-		Long: `compare prints the recipe keys in which runs differ and their latest scores, and writes a page that adds their
-curves and sample neighbours. RUN is the output folder of a finished or unfinished run.
+		Long: `compare prints the recipe keys in which runs differ and their scores, and writes a page that adds their curves and
+sample neighbours. RUN is the output folder of a finished or unfinished run.
+
+A terminal shows the scores of the model that each run delivers, on the test images if it has such scores. --verbose,
+piped output and --json have more metrics, of the last step.
 
 Finished runs on the same data that differ only in their seed share a row, with the mean and standard deviation over the
 seeds. A single run shows the standard error over its queries, which does not include the variance between seeds.
@@ -48,33 +51,45 @@ that is clustered by class.`,
 			if asJSON {
 				return printJSON(cmd.OutOrStdout(), t)
 			}
-			say := newPrinter(cmd, false)
-			if keys := report.Differences("recipe", runs); keys != nil {
-				if err := report.Print(say.out, keys); err != nil {
-					return err
-				}
-				say.line("")
-			}
-			table := t.Cells()
-			table[0][1] = "steps"
-			for i, row := range t.Rows {
-				table[i+1][1] = fmt.Sprint(row.Steps)
-			}
-			if err := report.Print(say.out, table); err != nil {
-				return err
-			}
-			notes := append([]string{errorsNote}, t.Notes()...)
-			if err := report.WritePage(page, "Comparison of runs", strings.Join(notes, " "), table, report.NameKinds(runs)); err != nil {
-				return fmt.Errorf("the page could not be written: %w; choose another file with --page", err)
-			}
-			say.line("\n%s", strings.Join(notes, "\n"))
-			say.line("page        %s", page)
-			return nil
+			return newPrinter(cmd, false).briefly(verbose).comparison(runs, t, page)
 		},
 	}
 	cmd.Flags().StringVar(&page, "page", "compare.html", "file of the page")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the scores as one JSON object and write no page")
+	verboseFlag(cmd.Flags(), &verbose)
 	return cmd
+}
+
+// comparison writes the page of a table, and prints the table.
+func (p *printer) comparison(runs []report.Ran, t *report.Table, page string) error {
+	keys, table := report.Differences("recipe", runs), t.Cells()
+	table[0][1] = "steps"
+	for i, row := range t.Rows {
+		table[i+1][1] = fmt.Sprint(row.Steps)
+	}
+	if !p.brief && keys != nil {
+		if err := report.Print(p.out, keys); err != nil {
+			return err
+		}
+		p.line("")
+	}
+	if !p.brief {
+		if err := report.Print(p.out, table); err != nil {
+			return err
+		}
+	}
+	notes := append([]string{errorsNote}, t.Notes()...)
+	lead := "Of the models that the runs deliver: " + t.Ranking().Verdict + " The table is of their last steps. " + strings.Join(notes, " ")
+	if err := report.WritePage(page, "Comparison of runs", lead, table, report.NameKinds(runs)); err != nil {
+		return fmt.Errorf("the page could not be written: %w; choose another file with --page", err)
+	}
+	if p.brief {
+		p.differences(keys)
+		p.ranking(t, "page", page)
+	}
+	p.line("\n%s", strings.Join(notes, "\n"))
+	p.line("page        %s", page)
+	return nil
 }
 
 // identifyData numbers the datasets of runs, and notes how each differs from the first.

@@ -28,7 +28,7 @@ import (
 func newDoctor() *cobra.Command {
 	e := recipe.Engine{Name: "auto", Precision: "f32"}
 	var device int
-	var asJSON, trial, train bool
+	var asJSON, trial, train, verbose bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Show this machine's hardware and libraries, and which engine a recipe would use",
@@ -57,6 +57,11 @@ of --train fails; 64 for wrong usage.`,
 			}
 			r, err := engines.Examine(e, device, tryXLA)
 			r.Program.Revision = cli.Revision()
+			say := newPrinter(cmd, false).briefly(verbose || asJSON)
+			if say.brief {
+				say.diagnosis(r)
+				return err
+			}
 			print := printDoctor
 			if asJSON {
 				print = func(w io.Writer, r *engines.Report) error { return printJSON(w, r) }
@@ -71,6 +76,7 @@ of --train fails; 64 for wrong usage.`,
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
 	f.BoolVar(&trial, "trial", false, "only run the convolution")
 	f.BoolVar(&train, "train", false, "test training on this machine, and write "+doctorFile)
+	verboseFlag(f, &verbose)
 	f.Lookup("trial").Hidden = true
 	return cmd
 }
@@ -149,6 +155,8 @@ func checkEngineFlags(e recipe.Engine) error {
 	return nil
 }
 
+const turboMissing = "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (Debian: apt-get install libturbojpeg0; Ubuntu: libturbojpeg)"
+
 func printDoctor(out io.Writer, r *engines.Report) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
@@ -166,7 +174,7 @@ func printDoctor(out io.Writer, r *engines.Report) error {
 	if r.JPEGTurbo {
 		line("libjpeg-turbo", "found")
 	} else {
-		line("libjpeg-turbo", "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (Debian: apt-get install libturbojpeg0; Ubuntu: libturbojpeg)")
+		line("libjpeg-turbo", "%s", turboMissing)
 	}
 	fmt.Fprintln(w)
 	for _, e := range r.Engines {

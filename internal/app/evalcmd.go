@@ -42,6 +42,7 @@ type evalOptions struct {
 	far                      []float64
 	mAP, nmi, geometry, json bool
 	rerank, calibrate        bool
+	verbose                  bool
 }
 
 func newEval() *cobra.Command {
@@ -103,6 +104,7 @@ in, which must not contain the queries.`,
 	f.BoolVar(&o.nmi, "nmi", false, "also cluster the embeddings and measure the normalised mutual information")
 	f.BoolVar(&o.geometry, "geometry", false, "also embed the training split and measure alignment, uniformity and utilisation")
 	f.BoolVar(&o.json, "json", false, "print one JSON object")
+	verboseFlag(f, &o.verbose)
 	return cmd
 }
 
@@ -194,14 +196,21 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), report)
 	}
+	say := newPrinter(cmd, false).briefly(o.verbose)
+	next := []string{"embed", o.checkpoint, o.data, "--out", job.RunName(o.data) + ".npy"}
+	if report.Step == 0 {
+		next = []string{"train", o.data}
+	}
+	if say.brief {
+		say.evaluated(report)
+		say.next(next...)
+		say.evalResult(report.scores)
+		return nil
+	}
 	if err := printEval(cmd, report); err != nil {
 		return err
 	}
-	if say := newPrinter(cmd, false); report.Step == 0 {
-		say.next("train", o.data)
-	} else {
-		say.next("embed", o.checkpoint, o.data, "--out", job.RunName(o.data)+".npy")
-	}
+	say.next(next...)
 	return nil
 }
 
@@ -277,6 +286,11 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	report.scores.Gallery = notes.Gallery
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), report)
+	}
+	say := newPrinter(cmd, false).briefly(o.verbose)
+	if say.brief {
+		say.evaluatedEmbeddings(report)
+		return nil
 	}
 	return printEmbeddings(cmd.OutOrStdout(), report)
 }

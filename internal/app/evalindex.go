@@ -118,6 +118,11 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if o.json {
 		return cmp.Or(printJSON(cmd.OutOrStdout(), r), cli.Usage(refused))
 	}
+	say := newPrinter(cmd, false).briefly(o.verbose)
+	if say.brief {
+		say.searchedIndex(&r)
+		return cli.Usage(refused)
+	}
 	return cmp.Or(r.print(cmd.OutOrStdout()), cli.Usage(refused))
 }
 

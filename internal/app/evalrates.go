@@ -92,11 +92,8 @@ func impostorPairs(queries, gallery retrieval.Rows) (n int64) {
 	return n
 }
 
-// printRates prints the table of true and false accept rates, without those that the queries cannot show.
-func (s scores) printRates(out io.Writer) error {
-	if len(s.TARAtFAR) == 0 {
-		return nil
-	}
+// rateTable has the true and false accept rates.
+func (s scores) rateTable() [][]string {
 	cells := func(p retrieval.OperatingPoint, tooFew bool) []string {
 		if tooFew {
 			return []string{"-", "-"}
@@ -107,7 +104,15 @@ func (s scores) printRates(out io.Writer) error {
 	for _, p := range s.TARAtFAR {
 		table = append(table, slices.Concat([]string{fmt.Sprintf("%g", p.FAR)}, cells(p.Pairs, p.TooFewPairs), cells(p.Searches, p.TooFewQueries)))
 	}
-	if err := report.Print(out, table); err != nil {
+	return table
+}
+
+// printRates prints the table of true and false accept rates, without those that the queries cannot show.
+func (s scores) printRates(out io.Writer) error {
+	if len(s.TARAtFAR) == 0 {
+		return nil
+	}
+	if err := report.Print(out, s.rateTable()); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(s.TARAtFAR, func(p tarAtFAR) bool { return p.TooFewPairs || p.TooFewQueries }) {

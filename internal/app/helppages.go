@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/docs"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/console"
 )
 
 var namedPage = regexp.MustCompile(`docs/[a-z/-]+\.md`)
@@ -66,10 +67,14 @@ func printManual(out io.Writer, name string) error {
 	if len(pages) == 0 {
 		return cli.Usage(fmt.Errorf("the manual has no page %q; 'metrix help docs' lists its pages", name))
 	}
+	screen := console.Open(out)
 	for _, page := range pages {
 		text, err := fs.ReadFile(docs.Pages(), page)
 		if err != nil {
 			return err
+		}
+		if len(pages) == 1 && screen != nil {
+			return screen.Page(string(text))
 		}
 		if len(pages) > 1 {
 			title, _, _ := strings.Cut(string(text), "\n")

@@ -15,7 +15,7 @@ import (
 // jobOptions are the flags of metrix job.
 type jobOptions struct {
 	kube.Submission
-	gpu, inPod bool
+	gpu, inPod, verbose bool
 }
 
 // The defaults of job --timeout.
@@ -69,7 +69,7 @@ All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
 			if o.Queue != "" && !cmd.Flags().Changed("timeout") {
 				o.Timeout = queueTimeout
 			}
-			o.Order.Paths, o.Order.GPUs, o.Say = args, o.GPUs, newPrinter(cmd, true).once()
+			o.Order.Paths, o.Order.GPUs, o.Say = args, o.GPUs, newPrinter(cmd, true).briefly(o.verbose).once()
 			return o.submit(cmd)
 		}),
 	}
@@ -77,6 +77,8 @@ All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
 	f.Func("set", "override a key of all recipes, `key=value`; may be repeated", cli.Setting(&o.Order.Set))
 	f.Func("workers", "`number` of workers of a run, which may change while it trains (default: the recipe's workers)", cli.Positive(&o.Order.Workers))
 	dataFlags(f, &o.Order.Set)
+	shortcutFlags(f, &o.Order.Set)
+	verboseFlag(f, &o.verbose)
 	f.StringVar(&o.Order.Data, "data", "", "the dataset: a URL, a path on a volume, or with --wait one on this machine (default: the recipe's data.path, or generated images)")
 	f.StringVar(&o.Order.Out, "out", "", "folder in which each run has a folder with its name: a URL, a path on a volume, or with --wait one on this machine (default with --wait: runs, or runs/sweep)")
 	f.Func("seeds", "make a run for each of the seeds 1 to `N`", cli.Positive(&o.Order.Seeds))
@@ -130,15 +132,15 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 		return err
 	}
 	err = o.Execute(ctx, cmd.OutOrStdout())
-	say := newPrinter(cmd, false)
+	say := newPrinter(cmd, false).briefly(o.verbose)
 	if err == nil {
 		err = o.conclude(cmd, say)
 		err = errors.Join(err, o.Release(ctx))
 	}
 	if left := o.Left(ctx); left != "" {
-		say.line("%s", left)
+		say.note("%s", left)
 	} else if err == nil && len(o.Jobs) > 0 {
-		say.line("Nothing is left in the cluster.")
+		say.note("Nothing is left in the cluster.")
 	}
 	return err
 }
@@ -152,5 +154,10 @@ func (o *jobOptions) planHere(cmd *cobra.Command) ([]kube.Planned, error) {
 		}
 		defer stop()
 	}
-	return o.Order.Plan(watching(cmd), job.Request{Fetching: fetching(), Say: o.Say})
+	q := job.Request{Fetching: fetching(), Say: o.Say}
+	say := newPrinter(cmd, true).briefly(o.verbose)
+	if say.brief {
+		q.Tell = say.Tell
+	}
+	return o.Order.Plan(watching(cmd), q)
 }

@@ -35,7 +35,7 @@ func (o *jobOptions) conclude(cmd *cobra.Command, say *printer) error {
 	case o.Fetches() && err != nil:
 		return errors.Join(failure, err)
 	case err != nil:
-		say.line("\nThe scores are in each run's result.json, which cannot be read from here: %v", err)
+		say.note("\nThe scores are in each run's result.json, which cannot be read from here: %v", err)
 	}
 	o.advise(say)
 	return failure
@@ -46,7 +46,7 @@ func (o *jobOptions) advise(say *printer) {
 	if o.Fetches() {
 		for _, r := range o.Runs {
 			if r.Row == nil && !r.Twin {
-				say.line("report      %s", rundir.ReportFile(r.Out))
+				say.field("report", rundir.ReportFile(r.Out))
 			}
 		}
 		return
@@ -113,12 +113,16 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 			return err
 		}
 		own.Result = amended(own.Result, ran)
-		p.line("\n%s: %s", r.ID, r.Title)
-		if err := p.summary(own, r.Outline, ran); err != nil {
+		p.note("\n%s: %s", r.ID, r.Title)
+		if p.brief {
+			s := report.Summarize(ran)
+			p.attention(s)
+			p.result(own, s)
+		} else if err := p.summary(own, r.Outline, ran); err != nil {
 			return err
 		}
 		if r.Finished {
-			p.line("%s", job.Earlier{}.NothingTrained(r.Out))
+			p.note("%s", job.Earlier{}.NothingTrained(r.Out))
 		}
 	}
 	return nil

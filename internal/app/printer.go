@@ -31,6 +31,9 @@ type printer struct {
 	tagged bool         // lines end with their codes, for metrix job
 	notes  *event.Notes // for the report; may be nil
 	told   sync.Map     // the texts that a brief printer has shown
+
+	inSweep bool // a brief printer gives each run one line
+	noLive  bool // there is no live line, because several runs share the terminal
 }
 
 func newPrinter(cmd *cobra.Command, jsonOnly bool) *printer {
@@ -48,6 +51,32 @@ func printerTo(out io.Writer) *printer {
 		return &printer{out: screen, console: screen}
 	}
 	return &printer{out: out}
+}
+
+// briefly makes the printer brief on a terminal, unless the user has asked for all details.
+func (p *printer) briefly(verbose bool) *printer {
+	p.brief = p.console != nil && !verbose
+	return p
+}
+
+// note is line for what a brief printer shows too, wrapped.
+func (p *printer) note(format string, args ...any) {
+	if !p.brief {
+		p.line(format, args...)
+		return
+	}
+	labelled(p.console, fmt.Sprintf(format, args...))
+}
+
+// labelled shows a line of piped output on a terminal: wrapped, and with its prefix as the label.
+func labelled(screen *console.Console, line string) {
+	style, label, text := console.Plain, "", strings.Join(strings.Fields(line), " ")
+	if rest, found := strings.CutPrefix(text, "Warning: "); found {
+		style, label, text = console.Warning, "warning", usertext.Capital(rest)
+	} else if rest, found := strings.CutPrefix(text, "Note: "); found {
+		label, text = "note", usertext.Capital(rest)
+	}
+	screen.Paragraph(style, label, text)
 }
 
 // line writes a detail.
@@ -96,7 +125,7 @@ func (p *printer) tellBriefly(e event.Event) {
 
 // live sets the live line of a terminal, and clear removes it.
 func (p *printer) live(s progress.Status, figures ...string) {
-	if p.console != nil {
+	if p.console != nil && !p.noLive {
 		p.console.Live(s, figures...)
 	}
 }
@@ -108,7 +137,13 @@ func (p *printer) clear() {
 }
 
 // next names the command that most people want after this one.
-func (p *printer) next(args ...string) { p.field("next", p.command(args...)) }
+func (p *printer) next(args ...string) {
+	if p.brief { // a command stays in one piece
+		p.console.Lines(console.Plain, "next", p.command(args...))
+		return
+	}
+	p.field("next", p.command(args...))
+}
 
 // command writes a call of this program as a shell takes it.
 func (p *printer) command(args ...string) string {
@@ -124,7 +159,15 @@ func quote(word string) string { return usertext.Quote(word) }
 
 // warn writes what one should know, if there is anything, and keeps it from what a command prints for other programs.
 func warn(cmd *cobra.Command, text string) {
-	if text != "" {
+	screen := console.Open(cmd.ErrOrStderr())
+	switch {
+	case text == "":
+	case screen != nil:
+		screen.Blank()
+		for line := range strings.Lines(text) {
+			labelled(screen, line)
+		}
+	default:
 		fmt.Fprintln(cmd.ErrOrStderr(), text)
 	}
 }
@@ -163,13 +206,13 @@ func modelWarning(r *api.RunStatus) (text string) {
 	return text
 }
 
-// once returns line without repetitions, for the many recipes of a sweep.
+// once returns note without repetitions, for the many recipes of a sweep.
 func (p *printer) once() func(format string, args ...any) {
 	said := map[string]bool{}
 	return func(format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); !said[text] {
 			said[text] = true
-			p.line("%s", text)
+			p.note("%s", text)
 		}
 	}
 }

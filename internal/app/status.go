@@ -22,7 +22,7 @@ import (
 
 func newStatus() *cobra.Command {
 	var g group
-	var asJSON bool
+	var asJSON, verbose bool
 	cmd := &cobra.Command{
 		Use:   "status [OUT]",
 		Short: "Show the stage, progress and workers of active runs",
@@ -33,6 +33,7 @@ folder OUT.`,
 	}
 	g.flags(cmd.Flags())
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
+	verboseFlag(cmd.Flags(), &verbose)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var writer *claim.Holder
 		if len(args) == 1 {
@@ -58,6 +59,11 @@ folder OUT.`,
 		}
 		if asJSON {
 			return printJSON(cmd.OutOrStdout(), s)
+		}
+		say := newPrinter(cmd, false).briefly(verbose)
+		if say.brief {
+			say.status(s)
+			return nil
 		}
 		return printStatus(cmd.OutOrStdout(), s)
 	}

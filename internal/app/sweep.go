@@ -27,7 +27,7 @@ import (
 type sweepOptions struct {
 	sweep.Grid
 	local.Runner
-	json, dryRun bool
+	json, dryRun, verbose bool
 }
 
 func newSweep() *cobra.Command {
@@ -62,6 +62,8 @@ Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. I
 	f.Func("workers", "`number` of worker processes of a run (default: the recipe's workers)", cli.Positive(&o.Workers))
 	f.StringVar(&o.Out, "out", "runs/sweep", "folder of the runs and the table")
 	dataFlags(f, &o.Set)
+	shortcutFlags(f, &o.Set)
+	verboseFlag(f, &o.verbose)
 	f.StringVar(&o.Data, "data", "", "folder of the dataset (default: each recipe's data.path, or generated images)")
 	f.StringVar(&o.NATS, "nats", "", "use the NATS server at this URL instead of embedded ones")
 	f.BoolVar(&o.dryRun, "dry-run", false, "estimate the hours, memory and disk space of the runs that are left, without training")
@@ -88,7 +90,12 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if slices.ContainsFunc(paths, sweep.IsPaper) && !cmd.Flags().Changed("seeds") {
 		o.Seeds = 1
 	}
-	say := newPrinter(cmd, o.json)
+	say := newPrinter(cmd, o.json).briefly(o.verbose)
+	say.inSweep = true
+	if say.brief {
+		o.Tell = say.Tell
+		say.noLive = o.Parallel > 1
+	}
 	o.Datasets, o.Fetching, o.Say, o.Board = new(split.Opener), fetching(), say.once(), new(watch.Board)
 	defer o.Datasets.Close()
 	if o.dryRun {
@@ -97,6 +104,9 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	rows, err := o.Rows(watching(cmd), paths, stored)
 	if err != nil {
 		return cli.Usage(err)
+	}
+	if say.brief { // the details of each row
+		o.Say = say.line
 	}
 	var jobs []*job.Job
 	for _, row := range rows {
@@ -111,12 +121,19 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		estimate, err := o.Estimate(rows, jobs)
 		if err == nil {
 			estimate.Advice = append(estimate.Advice, o.Told...)
+		}
+		if err == nil && say.brief && !o.json {
+			say.estimate(estimate)
+		} else if err == nil {
 			err = show(cmd, o.json, estimate)
 		}
 		for _, j := range jobs {
 			err = cmp.Or(err, cli.Usage(j.Fault))
 		}
 		return err
+	}
+	if say.brief {
+		say.warnings(o.Told)
 	}
 	for _, note := range o.Told {
 		say.line("Note: %s", note)
@@ -134,18 +151,22 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	defer openPage(o.Board, say)()
 	var screen sync.Mutex
 	o.Say = say.beside(&screen, "").line
+	if say.brief {
+		o.Say = say.note
+	}
 	left := o.Left(rows)
 	switch all := len(rows) * o.Seeds; {
 	case left == 0:
-		say.line("\nNothing was trained: every run in %s had already finished, and these are the results.", stored.Address(o.Out))
+		say.note("\nNothing was trained: every run in %s had already finished, and these are the results.", stored.Address(o.Out))
 	case left < all:
-		say.line("\n%d of the %d runs had already finished, and are not trained again.", all-left, all)
+		say.note("\n%d of the %d runs had already finished, and are not trained again.", all-left, all)
 	}
 	var trained atomic.Int64
 	err = o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
 		trained.Add(1)
 		runner, say := o.Runner, say
-		if runner.Settings = share; share.Beside {
+		runner.Settings = share
+		if share.Beside && !say.brief {
 			say = say.beside(&screen, "["+name+"] ")
 		}
 		runs, err := runner.Execute(ctx, stop, j, say)
@@ -161,7 +182,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	page := stored.Address(report.TableFile(o.Out, "md"))
 	switch {
 	case o.Tasks.Rank > 0 && int(trained.Load()) < left: // task 0 prints the table of a shared sweep
-		say.line("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, trained.Load(), page)
+		say.note("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, trained.Load(), page)
 	case o.json:
 		err = printJSON(cmd.OutOrStdout(), table)
 	default:
@@ -175,6 +196,10 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 
 // sweepTable prints a table for people.
 func (p *printer) sweepTable(t *report.Table, file string) error {
+	if p.brief {
+		p.ranking(t, "table", file)
+		return nil
+	}
 	p.line("")
 	if err := report.Print(p.out, t.Cells()); err != nil {
 		return err

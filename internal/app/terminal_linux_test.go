@@ -4,10 +4,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
@@ -72,4 +76,47 @@ func TestARunFitsOneScreenWithItsResultLast(t *testing.T) {
 
 	_, lines = onTerminal(t, w.dir, "train", w.recipe, "--data", "missing", "--out", "none")
 	require.Regexp(t, `^ +error `, lines[0])
+}
+
+func TestOtherCommandsFitOneScreenWithTheirResultLast(t *testing.T) {
+	trains(t)
+	w := newWorkspace(t)
+	const long = "a-run-with-a-long-name-that-takes-much-of-a-row-of-the-table"
+	for out, seed := range map[string]string{"a": "1", long: "2"} {
+		w.train(t, "--out", filepath.Join(w.dir, out), "--workers", "1", "--set", "train.steps="+seed, "--set", "seed="+seed)
+	}
+	_, _, _, err := execute(NewMetrix(), "embed", filepath.Join(w.dir, "a"), w.data, "--out", filepath.Join(w.dir, "a.npy"))
+	require.NoError(t, err)
+	sweep := []string{"sweep", w.recipe, "--data", w.data, "--seeds", "1", "--workers", "1", "--grid", "train.steps=1,2"}
+	for want, args := range map[string][]string{
+		`(?s)train.steps .*Recall@1.* result .*(leads|are level)`: {"compare", "a", long},
+		`(?s)R@1.* result Recall@1 is`:                            {"eval", "a", w.data},
+		`(?s)embedded.*R@1.* result Recall@1 is`:                  {"eval", "--embeddings", "a.npy"},
+		`(?s)R@1.* result .* get their class`:                     {"eval", "a", w.data, "--index", "a.npy"},
+		`(?s)CPU .* result engine.name: auto`:                     {"doctor"},
+		`(?s)batch .* result This was a dry run`:                  {"train", w.recipe, "--data", w.data, "--dry-run"},
+		`(?s)estimate .* result This was a dry run`:               append(slices.Clone(sweep), "--dry-run"),
+		`(?s)done .*done .*Recall@1.* result .*(leads|are level)`: sweep,
+	} {
+		_, lines := onTerminal(t, w.dir, args...)
+		screen := strings.Join(lines, "\n")
+		assert.Regexp(t, want, screen)
+		assert.LessOrEqual(t, len(lines)+2, screenRows, screen)
+		for _, line := range lines {
+			if !strings.Contains(line, w.dir) && !strings.Contains(line, w.data) { // a path stays in one piece
+				assert.LessOrEqual(t, utf8.RuneCountInString(line), screenColumns, screen)
+			}
+		}
+	}
+}
+
+func TestHelpUsesThePagerOnATerminal(t *testing.T) {
+	trains(t)
+	t.Setenv("TERM", "xterm")
+	t.Setenv("PAGER", "sed s/^/paged:/")
+	_, lines := onTerminal(t, t.TempDir(), "help", "docs/reference/glossary.md")
+	require.Equal(t, "paged:# Glossary", lines[0])
+	for _, line := range lines {
+		require.LessOrEqual(t, utf8.RuneCountInString(strings.TrimPrefix(line, "paged:")), screenColumns)
+	}
 }

@@ -64,6 +64,7 @@ Without a launcher, start the command on each machine with --tasks N (docs/guide
 A terminal shows the progress, the warnings, the result and the URL of a dashboard. --verbose adds all details.
 'metrix help recipe' explains the keys of recipes.`,
 		Example: `  metrix train photos
+  metrix train photos --model timm/resnet50.a1_in1k
   metrix train photos --protocol known
   metrix train photos --pattern '^(.+)_\d+\.jpg$'
   metrix train photos --from runs/photos
@@ -83,13 +84,14 @@ A terminal shows the progress, the warnings, the result and the URL of a dashboa
 	f.StringVar(&o.Out, "out", "", "output folder (default runs/NAME, or runs/NAME-2 and so on)")
 	f.StringVar(&o.Data, "data", "", "folder of the dataset (default: the recipe's data.path, or generated images)")
 	dataFlags(f, &o.Set)
+	shortcutFlags(f, &o.Set)
 	f.StringVar(&o.NATS, "nats", "", "use the NATS server at this URL instead of an embedded one")
 	f.StringVar(&o.From, "from", "", "start a new run from the weights of a checkpoint: "+checkpointUsage)
 	f.BoolVar(&o.Resume, "resume", false, "resume the run in the output folder")
 	f.BoolVar(&o.dryRun, "dry-run", false, "print what the run would train and need, without training")
 	f.BoolVar(&o.Explain, "explain", false, "with --dry-run, also print every key of the recipe and where its value came from")
 	f.BoolVar(&o.json, "json", false, "print one JSON object at the end, and progress on standard error only")
-	f.BoolVarP(&o.verbose, "verbose", "v", false, "print all details on a terminal, as when the output is piped")
+	verboseFlag(f, &o.verbose)
 	f.IntVar(&o.Restarts, "max-restarts", 3, "maximum number of worker restarts")
 	f.Func("tasks", "`number` of metrix train commands, one on each machine, that make one run (default: the tasks of srun, mpirun or torchrun, or 1)", cli.Positive(&o.tasks))
 	f.StringVar(&o.address, "address", "", rendezvous.AddressUsage)
@@ -133,6 +135,10 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 		plan.Time = expected
 		if plan.Advice = slices.Concat(plan.Advice, advice); o.json {
 			return errors.Join(printJSON(out, plan), cli.Usage(j.Fault))
+		}
+		if say.brief {
+			say.plan(&plan)
+			return cli.Usage(j.Fault)
 		}
 		return errors.Join(plan.Print(out), cli.Usage(j.Fault))
 	}
@@ -179,6 +185,8 @@ func (o trainOptions) prepare(ctx context.Context, say *printer) (*job.Job, erro
 	end()
 	if err == nil {
 		j.Tell = say.Tell
+	}
+	if err == nil && !o.dryRun {
 		say.introduce(j)
 	}
 	for _, e := range held {

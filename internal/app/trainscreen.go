@@ -52,18 +52,32 @@ func (p *printer) introduce(j *job.Job) {
 
 // outcome shows what needs attention, the files, the next commands, and last the result. page is the report, if there is one.
 func (p *printer) outcome(ctx context.Context, j *job.Job, own job.Run, s *summary.Run, page string) {
+	if p.inSweep {
+		p.console.Paragraph(console.Plain, "done", j.Stored.Address(own.Out)+": "+s.Verdict)
+		return
+	}
 	next := p.nextCommands(ctx, j, own)
+	p.attention(s)
+	fmt.Fprintln(p.out)
+	if page != "" {
+		p.field("report", page)
+	}
+	p.console.Lines(console.Plain, "next", next...)
+	p.result(own, s)
+}
+
+// attention shows the warnings of a run.
+func (p *printer) attention(s *summary.Run) {
 	if len(s.Warnings) > 0 {
 		fmt.Fprintln(p.out)
 	}
 	for _, w := range s.Warnings {
 		p.tellBriefly(event.Event{Kind: event.Warning, Text: w.Text, Remedy: w.Remedy})
 	}
-	fmt.Fprintln(p.out)
-	if page != "" {
-		p.field("report", page)
-	}
-	p.console.Lines(console.Plain, "next", next...)
+}
+
+// result shows the scores of a run, and its verdict.
+func (p *printer) result(own job.Run, s *summary.Run) {
 	fmt.Fprintln(p.out)
 	if text := selection(own, s); text != "" {
 		p.Tell(event.About("selected", text))
@@ -77,7 +91,7 @@ func (p *printer) outcome(ctx context.Context, j *job.Job, own job.Run, s *summa
 }
 
 func lacksGain(c summary.Comparison) bool {
-	return c.Before == nil || c.After.RecallAt1 <= c.Before.RecallAt1
+	return !c.Differs() || c.After.RecallAt1 <= c.Before.RecallAt1
 }
 
 // nextCommands are those of advise, as lines for a shell.

@@ -59,7 +59,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 func (o *trainOptions) printers(cmd *cobra.Command) (say, aside *printer) {
 	say = newPrinter(cmd, o.json)
 	say.tagged = o.inPod
-	say.brief = say.console != nil && !o.verbose && !o.dryRun && !o.inPod
+	say.briefly(o.verbose || o.Explain || o.inPod || o.dryRun && o.json)
 	say.notes = new(event.Notes)
 	if say.console != nil {
 		return say, say

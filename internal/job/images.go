@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -60,6 +61,8 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	case err != nil && builtIn && (!strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")): // it could be meant as a folder or a file
 		p.Say("Using the built-in recipe %s.", file)
 		return nil
+	case errors.Is(err, fs.ErrNotExist) && p.Data == "" && !builtIn && filepath.Ext(path) == "" && !IsImages(path):
+		return fmt.Errorf("there is no folder of images, recipe file or built-in recipe %s%s; 'metrix help recipe' explains recipes", path, recipe.Suggestion(path, namesBeside(path)))
 	case !IsImages(path):
 		return nil
 	case p.Data != "":
@@ -85,6 +88,16 @@ func (p *preparation) takeImages(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// namesBeside lists what a mistyped path may mean: the entries of its folder, and the built-in recipes.
+func namesBeside(path string) []string {
+	names := recipes.Names()
+	entries, _ := os.ReadDir(filepath.Dir(path)) // then there are none
+	for _, e := range entries {
+		names = append(names, filepath.Join(filepath.Dir(path), e.Name()))
+	}
+	return names
 }
 
 // ExampleNetwork is what messages offer to those who have not trained a network.

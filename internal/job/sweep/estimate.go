@@ -59,6 +59,13 @@ func (e *Estimate) String() string {
 	for _, note := range slices.Concat(e.Data.Notes, e.Advice) {
 		fmt.Fprintln(&b, "Note:", note)
 	}
+	b.WriteString("\n")
+	_ = report.Print(&b, e.Cells()) // to memory
+	return b.String() + "\nHours are estimated for one GPU per run, without a refit (see 'metrix help docs/guides/scaling.md'). Memory is that of training on CPUs.\n"
+}
+
+// Cells is the table of the estimate, its header first.
+func (e *Estimate) Cells() [][]string {
 	cells := [][]string{{"estimate for one run", "runs left", "H100, hours", "T4, hours", "memory", "disk"}}
 	hours := func(h float64) string {
 		if h == 0 {
@@ -69,7 +76,5 @@ func (e *Estimate) String() string {
 	for _, n := range append(slices.Clone(e.Rows), e.Total) {
 		cells = append(cells, []string{n.Name, fmt.Sprint(n.Runs), hours(n.H100), hours(n.T4), dryrun.BytesText(n.Memory), dryrun.BytesText(n.Disk)})
 	}
-	b.WriteString("\n")
-	_ = report.Print(&b, cells) // to memory
-	return b.String() + "\nHours are estimated for one GPU per run, without a refit (see 'metrix help docs/guides/scaling.md'). Memory is that of training on CPUs.\n"
+	return cells
 }

@@ -23,6 +23,8 @@ type Table struct {
 	// ScoresOf says which images the figures of all rows are of: test, validation or training. It is empty until a run has finished.
 	ScoresOf string     `json:"scores_of,omitempty"`
 	Rows     []tableRow `json:"rows"`
+
+	from []*Row
 }
 
 // tableRow is a recipe at a point of the grid. Figures are over its finished runs, absent if there
@@ -77,7 +79,7 @@ type tableRun struct {
 
 // Tabulate computes the figures of rows, and their differences from the first.
 func Tabulate(rows []*Row) *Table {
-	t, scores := &Table{}, evaluations
+	t, scores := &Table{from: rows}, evaluations
 	evaluated := kinds(rows)
 	mixed := len(evaluated) > 1
 	if mixed {

@@ -3,6 +3,7 @@ package summary
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -110,6 +111,16 @@ func (s Source) evaluations() (images string, before, after *rundir.Evaluation) 
 	return rundir.OnTest, s.Result.Tested.Initial, test
 }
 
+// Delivered returns the scores of the model that a run delivers, and which images they are of. They are nil if there are none yet.
+// validates is as in EvaluatedImages.
+func Delivered(r *recipe.Recipe, result *rundir.Result, validates bool) (images string, e *rundir.Evaluation) {
+	images, _, e = Source{Recipe: r, Result: result}.evaluations()
+	if result.TestScores() == nil {
+		images = EvaluatedImages(r, result, validates)
+	}
+	return images, e
+}
+
 func (s Source) scores() (images string, all []Comparison) {
 	images, before, after := s.evaluations()
 	if after == nil || s.Unscored() {
@@ -176,7 +187,12 @@ func (s Source) verdict(run *Run) string {
 		}
 		clauses = append(clauses, clause)
 	}
-	return "Recall@1 " + strings.Join(clauses, " and ") + "."
+	return "Recall@1 " + strings.TrimSuffix(strings.Join(clauses, " and "), ",") + "."
+}
+
+// Differs reports whether training has changed Recall@1 by more than its standard error.
+func (c Comparison) Differs() bool {
+	return c.Before != nil && math.Abs(c.After.RecallAt1-c.Before.RecallAt1) > c.After.RecallError
 }
 
 // change says what training did to Recall@1.
@@ -185,6 +201,8 @@ func (c Comparison) change() string {
 		return fmt.Sprintf("is %.1f %%", 100*c.After.RecallAt1)
 	}
 	switch gain := Gain(c.Before.RecallAt1, c.After.RecallAt1); {
+	case gain != 0 && !c.Differs():
+		return fmt.Sprintf("changed by %+.1f points, within its standard error of %.1f,", gain, 100*c.After.RecallError)
 	case gain > 0:
 		return fmt.Sprintf("rose by %.1f points", gain)
 	case gain < 0:

@@ -1,0 +1,70 @@
+package console
+
+import (
+	"cmp"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"regexp"
+	"strings"
+
+	"github.com/rivo/uniseg"
+)
+
+// readableWidth is the most columns that a page takes, however wide the terminal is.
+const readableWidth = 100
+
+// Page shows Markdown, wrapped to the terminal, in the pager that PAGER names or else in less. Without a pager, it writes the text.
+func (c *Console) Page(markdown string) error {
+	text := strings.Join(wrapMarkdown(markdown, max(leastText, min(readableWidth, c.width())-1)), "\n") + "\n"
+	if command := strings.Fields(cmp.Or(os.Getenv("PAGER"), "less")); len(command) > 0 && os.Getenv("TERM") != "dumb" {
+		pager := exec.Command(command[0], command[1:]...)
+		pager.Stdin, pager.Stdout, pager.Stderr = strings.NewReader(text), c.out, os.Stderr
+		pager.Env = append([]string{"LESS=FX"}, os.Environ()...) // unless the user has options: less ends at once if the text fits
+		if pager.Start() == nil {
+			signal.Ignore(os.Interrupt) // which is the pager's to handle
+			defer signal.Reset(os.Interrupt)
+			return pager.Wait()
+		}
+	}
+	_, err := io.WriteString(c, text)
+	return err
+}
+
+// blockStart matches what begins a line that does not continue a paragraph: a list item, a row of a table, or a heading.
+var blockStart = regexp.MustCompile(`^ *(- |\d+\. |\| |#+ |\|-)`)
+
+// wrapMarkdown fills the paragraphs of a page to a width. Further lines of a list item or a row are indented, and code stays as it is.
+func wrapMarkdown(markdown string, width int) (lines []string) {
+	var block string
+	flush := func() {
+		if block == "" {
+			return
+		}
+		marker := blockStart.FindString(block)
+		indent := strings.Repeat(" ", uniseg.StringWidth(marker))
+		for _, line := range wrap(block[len(marker):], width-len(indent)) {
+			lines = append(lines, marker+line)
+			marker = indent
+		}
+		block = ""
+	}
+	fenced := false
+	for line := range strings.SplitSeq(strings.TrimSuffix(markdown, "\n"), "\n") {
+		fence := strings.HasPrefix(strings.TrimSpace(line), "```")
+		switch {
+		case fenced || fence || line == "" || block == "" && strings.HasPrefix(line, "    "):
+			flush()
+			lines = append(lines, line)
+			fenced = fenced != fence
+		case block == "" || blockStart.MatchString(line):
+			flush()
+			block = line
+		default:
+			block += " " + strings.TrimSpace(line)
+		}
+	}
+	flush()
+	return lines
+}
