@@ -61,8 +61,10 @@ python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and my
 	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON) examples/quickstart.ipynb
 	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports --exclude deploy/wheel/tests $(CHECKED_PYTHON)
 
-site: bin/zensical/requirements.txt ## build the manual into bin/site; a broken link or anchor is an error
-	PYTHONPATH=bin/zensical python3 -m zensical build --clean --strict
+site: bin/zensical/requirements.txt ## build the manual into bin/site; a broken link or anchor is an error; SITE_URL is where it is published
+	@awk -v site='$(SITE_URL)' -v repository='$(REPOSITORY_URL)' '{ print } $$0 == "[project]" { \
+		if (site) print "site_url = \"" site "\""; if (repository) print "repo_url = \"" repository "\"" }' zensical.toml >.site.toml
+	PYTHONPATH=bin/zensical python3 -m zensical build --clean --strict --config-file .site.toml
 	@rm bin/site/docs.go
 
 bin/zensical/requirements.txt: scripts/site-packages.txt

@@ -9,6 +9,7 @@ permissions:
 
 env:
   REGISTRY: ${{ vars.REGISTRY_HOST }}/${{ github.repository }}
+  REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
   # In a container, the checkout belongs to another user.
   GIT_CONFIG_COUNT: 1
   GIT_CONFIG_KEY_0: safe.directory
@@ -77,9 +78,13 @@ jobs:
       url: ${{ steps.deploy.outputs.page_url }}
     steps:
       - uses: actions/checkout@v5
+      - id: pages
+        uses: actions/configure-pages@v6
       - run: make site
-      - uses: actions/upload-pages-artifact@v4
+        env:
+          SITE_URL: ${{ steps.pages.outputs.base_url }}/
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: bin/site
       - id: deploy
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

@@ -5,6 +5,7 @@ usage: build.py VERSION GLIBC FOLDER, where GLIBC is the oldest version with whi
 
 import base64
 import hashlib
+import os
 import platform
 import re
 import sys
@@ -26,7 +27,18 @@ def python_version(version: str) -> str:
     return (release[0] if release else "0.0.0") + (f"+{local}" if local else "")
 
 
+def description(readme: str, repository: str, version: str) -> str:
+    """Makes the README's relative links and images work on PyPI. Without the repository's URL, they are left out."""
+    tree = f"v{version}" if "+" not in version else "HEAD"
+    if repository:
+        readme = re.sub(r'src="(?!https?:)', f'src="{repository}/raw/{tree}/', readme)
+        return re.sub(r"\]\((?!https?:)", f"]({repository}/blob/{tree}/", readme)
+    readme = re.sub(r"<img [^>]*>|<sub>.*</sub>", "", readme)
+    return re.sub(r"\[([^\]]*)\]\((?!https?:)[^)]*\)", r"\1", readme)
+
+
 def metadata(version: str, readme: str) -> str:
+    repository = os.environ.get("REPOSITORY_URL", "").rstrip("/")
     lines = [
         "Metadata-Version: 2.1",
         f"Name: {NAME}",
@@ -37,10 +49,12 @@ def metadata(version: str, readme: str) -> str:
         "Requires-Dist: numpy>=1.21",
         "Description-Content-Type: text/markdown",
     ]
+    if repository:
+        lines.append(f"Project-URL: Repository, {repository}")
     pins = re.findall(r"^(cuda\d+) (\S+)", GPU_PACKAGES.read_text("utf-8"), re.MULTILINE)
     lines += [f"Provides-Extra: {extra}" for extra in dict(pins)]
     lines += [f'Requires-Dist: {package}; extra == "{extra}"' for extra, package in pins]
-    return "\n".join([*lines, "", readme])
+    return "\n".join([*lines, "", description(readme, repository, version)])
 
 
 def build(version: str, glibc: str, folder: Path) -> Path:
