@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -15,6 +16,8 @@ import (
 )
 
 var update = flag.Bool("update", false, "write docs/reference/recipe.md and docs/recipe.schema.json anew")
+
+var namedPage = regexp.MustCompile(`docs/([a-z/-]+\.md)`)
 
 const head = `# The keys of a recipe
 
@@ -45,10 +48,27 @@ func requireWritten(t *testing.T, name string, want []byte) {
 	require.True(t, bytes.Equal(want, got), "docs/%s is not what the code says; go test ./recipe -run TestReference -update writes it anew", name)
 }
 
+// writeBuiltInDefaults lists the keys in which the recipes of metrix train FOLDER differ from the defaults.
+func writeBuiltInDefaults(t *testing.T, b *bytes.Buffer) {
+	features, err := Load("features")
+	require.NoError(t, err)
+	finetune, err := Load("finetune")
+	require.NoError(t, err)
+	b.WriteString("\n## The usual recipes\n\nThe defaults are for training from scratch. These recipes differ, and take the architecture and the preprocessing from their model:\n")
+	b.WriteString("\n| key | default | `features` | `finetune` |\n|---|---|---|---|\n")
+	for _, row := range Differences(Default(), features, finetune) {
+		if !regexp.MustCompile(`^(name|batch\.shards|model\.dim|mix\..*)$`).MatchString(row[0]) {
+			fmt.Fprintf(b, "| `%s` |\n", strings.Join(row, "` | `"))
+		}
+	}
+	b.WriteString("\n## The top level\n")
+}
+
 // Every key is explained, and docs/reference/recipe.md says the same.
 func TestReference(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString(head)
+	writeBuiltInDefaults(t, &b)
 	for _, s := range Reference() {
 		if level, ok := strings.CutPrefix(s.Path, "mix."); ok {
 			var keys []string
@@ -64,7 +84,8 @@ func TestReference(t *testing.T) {
 		b.WriteString("\n| key | default | meaning | values |\n|---|---|---|---|\n")
 		for _, k := range s.Keys {
 			require.NotEmpty(t, k.Meaning, "%s has no comment", k.Path)
-			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", k.Path, k.Default, k.Meaning, k.Values)
+			meaning := namedPage.ReplaceAllString(k.Meaning, "[$1](../$1)")
+			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", k.Path, k.Default, meaning, k.Values)
 		}
 	}
 	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](../guides/recipes.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
