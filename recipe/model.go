@@ -9,15 +9,15 @@ import (
 
 // Model describes the trunk and the head.
 type Model struct {
-	Arch        string  // architecture of the trunk
-	Dim         int     // embedding dimension. With the head "residual", fewer than the trunk has features are a PCA projection (docs/guides/finetune.md)
-	Norm        string  // normalisation layers of the trunk: "group" for conv4, "batch" for ResNets, "layer" for vision transformers and ConvNeXt
+	Arch        string  // architecture of the backbone
+	Dim         int     // embedding dimension. With the head "residual", fewer than the backbone has features are a PCA projection (docs/guides/finetune.md)
+	Norm        string  // normalisation layers of the backbone: "group" for conv4, "batch" for ResNets, "layer" for vision transformers and ConvNeXt
 	Width       int     // channels of the first block, or the hidden size of a transformer: 32 for conv4, 64 for ResNets, 384 for vit_s16, 768 for vit_b16
 	Pool        string  // global pooling. Vision transformers: the "class" token, the "mean" of the patch tokens, or "both". Convolutional networks: "mean" is average pooling, "class" adds max pooling to it, "gem" is GeM with a learned exponent. For CLIP, SigLIP and ConvNeXt, "class" is their original pooling (docs/guides/models.md)
 	InnerBlocks string  // for vision transformers, appends the mean patch tokens of three blocks to the pooled features; the embedding keeps its size. With "auto", the head search validates both (docs/guides/finetune.md)
 	Head        string  // embedding head after the pooling: a "linear" layer; "norm_linear", with a layer norm before it; "none", so that the pooled features are the embedding; or "residual", a zero-initialised linear layer that is added to them
-	Features    string  // "train" fine-tunes the trunk, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/guides/finetune.md)
-	Search      string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening (also of model.inner_blocks), a trained head, both, and Metrix ("auto"), or among the first two ("whitening"), and the choice is refitted on all training images. If the trunk is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/guides/finetune.md). The resolved recipe has only what the run can do
+	Features    string  // "train" fine-tunes the backbone, too; "cached" freezes it, computes the features of each image once with the evaluation preprocessing, and trains the head on them in seconds, like a linear probe (docs/guides/finetune.md)
+	Search      string  // model selection on cached features with the head "residual": cross-validation chooses among the pretrained model, within-class whitening (also of model.inner_blocks), a trained head, both, and Metrix ("auto"), or among the first two ("whitening"), and the choice is refitted on all training images. If the backbone is trained, "whitening" initialises an untrained head with within-class whitening, and "auto" also tries whitening as the final head (docs/guides/finetune.md). The resolved recipe has only what the run can do
 	Registers   int     // for vision transformers, number of register tokens; 4 for DINOv2 "with registers" and DINOv3
 	Positions   string  // how the position embeddings of a pretrained vision transformer are interpolated to data.size: "antialiased" as in timm, or "plain" as in transformers' Dinov2Model
 	LoRA        int     // LoRA rank of the attention layers of a vision transformer, whose other weights are then frozen; 0 for none
@@ -136,11 +136,11 @@ func featuresCanBeKept(r *Recipe) *problem {
 	case m.Head == "none":
 		return because("model.head", m.Head, "nothing would be left to train")
 	case m.LoRA > 0:
-		return because("model.lora", fmt.Sprint(m.LoRA), "it trains the trunk")
+		return because("model.lora", fmt.Sprint(m.LoRA), "it trains the backbone")
 	case m.Cut != "":
 		return because("model.cut", quote(m.Cut), "cached features are mixed after the pooling")
 	case level == metrix.LevelInput || level == metrix.LevelRandom:
-		return because("mix.level", level, "input mixup needs the trunk in every step; use none, feature or embed")
+		return because("mix.level", level, "input mixup needs the backbone in every step; use none, feature or embed")
 	}
 	return nil
 }

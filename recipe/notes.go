@@ -107,10 +107,10 @@ func (s *resolution) disabledKeys() (found []disabled) {
 	add(t.Steps > 0, "train.epochs", "train.steps", "train.steps is %d; set that to 0 to count in epochs", t.Steps)
 	add(t.EvalEveryEpochs == 0 && t.EvalEverySteps == 0, "train.patience", "train.eval_every_epochs", "the run is evaluated only at its end; set train.eval_every_epochs")
 	add(s.Memory.Size == 0, "memory.start_step", "memory.size", "memory.size is 0")
-	add(s.Model.Norm != "batch" && s.statedBy(fromOverride, "model.batchnorm"), "model.batchnorm", "model.norm", "the trunk has %s norm", s.Model.Norm)
+	add(s.Model.Norm != "batch" && s.statedBy(fromOverride, "model.batchnorm"), "model.batchnorm", "model.norm", "the backbone has %s norm", s.Model.Norm)
 	add(s.Data.Augment.RandAugment == 0, "data.augment.magnitude", "data.augment.randaugment", "data.augment.randaugment is 0")
 	add(s.KeepsFeatures(), "data.augment. model.drop_path model.frozen optimizer.trunk_lr_scale optimizer.layer_decay schedule.head_only_epochs",
-		"model.features", "model.features is cached, so the trunk sees each image once and is not trained")
+		"model.features", "model.features is cached, so the backbone sees each image once and is not trained")
 	add(s.Engine.Name != "auto" && s.Engine.Name != "onednn", "engine.layout", "engine.name", "engine.name is %s, not onednn", s.Engine.Name)
 	add(s.Semi.Unlabelled == 0, "semi.weight semi.neighbors semi.damping semi.form semi.margin semi.angle semi.signed", "semi.unlabelled", "semi.unlabelled is 0")
 	add(s.Semi.Labelled == 1, "semi.least", "semi.labelled", "semi.labelled is 1")

@@ -23,7 +23,7 @@ const head = `# The keys of a recipe
 
 A recipe is a YAML configuration file, such as recipes/demo.yaml. A key that it does not set has the default below, or a
 [dependent default](#dependent-defaults). [How a recipe is resolved](../guides/recipes.md) explains extends, --set and --explain.
-The trunk (backbone) is the network before the head.
+The backbone is the network before the head, and keys call it the trunk.
 ` + "`metrix help recipe KEY`" + ` explains a key or a section, also those of a program that [extends](../guides/extending.md) metrix.
 
 **Editors** with a YAML language server (VS Code, Neovim, JetBrains and others) complete and check recipes with the

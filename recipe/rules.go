@@ -48,9 +48,9 @@ func (r rule) keys() []string { return strings.Fields(r.key) }
 const (
 	always           = "always"
 	whenPretrained   = "the run starts from a pretrained model"
-	whenFineTuned    = "a pretrained trunk is trained"
+	whenFineTuned    = "a pretrained backbone is trained"
 	whenLargeSearch  = "the head is searched, and the data has at least 512 training classes"
-	whenSmallClasses = "a pretrained trunk is trained on at least 512 classes, most of which have fewer than 4 images"
+	whenSmallClasses = "a pretrained backbone is trained on at least 512 classes, most of which have fewer than 4 images"
 	whenResized      = "the batch size differs from `optimizer.lr_batch_size`"
 	whenLarger       = "the batch size is above `optimizer.lr_batch_size`"
 	whenFewClasses   = "the data has fewer training classes than a batch"
@@ -103,12 +103,12 @@ func rules() []rule {
 			set: func(s R, _ string) { s.Data.Resize = s.Data.Size }},
 		{key: "data.augment.ratio", value: "0.75 to 1.333 times the input's aspect ratio", when: "`data.width` is above 0",
 			applies: func(s R, _ string) bool { return s.Data.Width > 0 }, set: R.cropLikeInput},
-		{key: "data.augment.ratio", value: "0.75 to 1.333 times the quartiles of the images' aspect ratios", when: "`data.fit` is `squeeze`, `data.width` is 0, and the trunk is trained",
+		{key: "data.augment.ratio", value: "0.75 to 1.333 times the quartiles of the images' aspect ratios", when: "`data.fit` is `squeeze`, `data.width` is 0, and the backbone is trained",
 			applies: R.cropsSqueezed, set: R.cropLikeImages, from: R.dataOrigin},
-		{key: "data.augment.ratio", value: "the initial model's", when: "metrix has trained its trunk on an input of the same shape", applies: R.cropsAsModel, set: R.takeFromModel, from: R.modelOrigin},
+		{key: "data.augment.ratio", value: "the initial model's", when: "metrix has trained its backbone on an input of the same shape", applies: R.cropsAsModel, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.batchnorm", value: "`frozen`", when: whenPretrained + " with batch norm",
 			applies: func(s R, _ string) bool { return s.pretrained() && s.Model.Norm == "batch" }, set: to("frozen")},
-		{key: "model.batchnorm model.lora model.drop_path", value: "the initial model's", when: "`model.arch` is that model's, and the trunk is trained",
+		{key: "model.batchnorm model.lora model.drop_path", value: "the initial model's", when: "`model.arch` is that model's, and the backbone is trained",
 			applies: func(s R, key string) bool { return s.trunkHas(key) && !s.KeepsFeatures() }, set: R.takeFromModel, from: R.modelOrigin},
 
 		// The head. The pooled features of a pretrained model are a good embedding already, so fine-tuning begins with them.
@@ -184,9 +184,9 @@ func rules() []rule {
 		{key: "optimizer.lr_scaling", value: "`auto`", when: always, set: to("auto")},
 		{key: "optimizer.proxy_lr_scale", value: "the published one, but at most 10", when: always,
 			set: func(s R, _ string) { s.Optimizer.ProxyLRScale = min(s.publishedProxyScale(), 10) }},
-		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a trunk with batch norm and [large weights](../guides/finetune.md#the-backbones-learning-rate)",
+		{key: "optimizer.trunk_lr_scale", value: "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a backbone with batch norm and [large weights](../guides/finetune.md#the-backbones-learning-rate)",
 			when: whenPretrained, applies: pretrained, set: func(s R, _ string) { s.Optimizer.TrunkLRScale = s.defaultTrunkScale() }},
-		{key: "optimizer.trunk_lr_scale", value: "such that a pretrained trunk's learning rate does not grow beyond 4 times its default",
+		{key: "optimizer.trunk_lr_scale", value: "such that a pretrained backbone's learning rate does not grow beyond 4 times its default",
 			when: whenLarger + ", `optimizer.lr_scaling` is `auto`, and the optimizer is Adam", reach: ofBase, applies: R.limitsTrunkRate, set: R.limitTrunkRate, change: scaled},
 		{key: "optimizer.betas", value: "raised to the power of the batch size's growth, but at least 0.8 and 0.95", when: whenLarger, reach: ofBase,
 			applies: func(s R, key string) bool { return s.grows(key) && s.usesBetas() }, set: R.scaleBetas, change: scaled},

@@ -47,7 +47,7 @@ func semiIsPossible(r *Recipe) *problem {
 	switch {
 	case n == 0:
 	case s.Labelled == 1 && r.KeepsFeatures():
-		return refuse("semi.unlabelled model.features", "semi.unlabelled is %d; rows without a label have no cached features, so train the trunk, as the recipe finetune does", n)
+		return refuse("semi.unlabelled model.features", "semi.unlabelled is %d; rows without a label have no cached features, so train the backbone, as the recipe finetune does", n)
 	case n%r.Batch.Shards != 0:
 		return refuse("semi.unlabelled batch.shards", "semi.unlabelled is %d; batch.shards, which is %d, must divide it", n, r.Batch.Shards)
 	case r.Mix.Level != "none" && r.Mix.Level != "embed":

@@ -7,13 +7,13 @@ type Optimizer struct {
 	Name         string    // optimizer
 	LR           float64   // peak learning rate
 	LRBatchSize  int       // base batch size in images, for which optimizer.lr and the other hyperparameters were chosen; another batch size scales them (docs/guides/scaling.md). 0 scales nothing
-	LRScaling    string    // learning rate scaling rule: with the square root of the batch size ("sqrt"), the same up to a factor of 4, and less for a pretrained trunk ("auto"), in proportion to it ("linear"), or "none"
+	LRScaling    string    // learning rate scaling rule: with the square root of the batch size ("sqrt"), the same up to a factor of 4, and less for a pretrained backbone ("auto"), in proportion to it ("linear"), or "none"
 	WeightDecay  float64   // weight decay; not applied to biases and norms
 	Momentum     float64   // momentum of sgd
 	Betas        []float64 // betas of adam and adamw
 	Eps          float64   // epsilon of adam and adamw
-	TrunkLRScale float64   // learning rate of the trunk, as a multiple of that of the head
-	LayerDecay   float64   // layer-wise learning rate decay from one block of the trunk to the one before it, such as 0.75
+	TrunkLRScale float64   // learning rate of the backbone, as a multiple of that of the head
+	LayerDecay   float64   // layer-wise learning rate decay from one block of the backbone to the one before it, such as 0.75
 	ProxyLRScale float64   // learning rate of the proxies, as a multiple of that of the head
 	ClipValue    float64   // gradient clipping by value, to [-clip_value, clip_value]; 0 for none
 	ClipNorm     float64   // gradient clipping by the global L2 norm; 0 for none

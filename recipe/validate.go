@@ -128,7 +128,7 @@ func networkExists(r *Recipe) *problem {
 		}
 	}
 	if m.LoRA > 0 && m.Pretrained == "" {
-		return refuse("model.lora model.pretrained", "model.lora is %d; it needs model.pretrained, since the trunk itself is not trained", m.LoRA)
+		return refuse("model.lora model.pretrained", "model.lora is %d; it needs model.pretrained, since the backbone itself is not trained", m.LoRA)
 	}
 	if spec.Cut = m.Cut; m.Cut == "" {
 		return nil

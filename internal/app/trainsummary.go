@@ -145,6 +145,10 @@ func (p *printer) summary(own job.Run, plan job.Outline, runs []report.Ran) (err
 	return nil
 }
 
+func sourceOf(own job.Run) summary.Source {
+	return summary.Source{Recipe: own.Recipe, Result: own.Result}
+}
+
 // tested prints what the test scores are of, and what limits them.
 func (p *printer) tested(r *rundir.Result) {
 	t := r.Tested
@@ -191,7 +195,7 @@ func (p *printer) searched(own job.Run, plan job.Outline, table [][]string) erro
 	}
 	p.tested(own.Result)
 	switch {
-	case chosen.Shrinkage == 0 && chosen.Steps == 0:
+	case sourceOf(own).KeepsInitial():
 		p.line("\nTraining did not help: no head was better in validation than the pretrained model, which is kept.")
 	case plan.Given:
 		p.line("\nThis is the final model, fitted on %s training images.", plan.All)
@@ -232,7 +236,7 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f. The last step tried within-class whitening, which did not help.", best.Step, 100*best.RecallAt1())
 	case best.Step != final.Step:
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f and a MAP@R of %.1f.", best.Step, 100*best.RecallAt1(), 100*best.Metrics.MAPAtR)
-		if (summary.Source{Recipe: own.Recipe, Result: own.Result}).MixupMayHelp() {
+		if sourceOf(own).MixupMayHelp() {
 			p.line("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
 	}

@@ -28,7 +28,7 @@ func (p *preparation) highTrunkRate() []string {
 	if parent, _ := p.parentRun(r); rate < 9.99*want || parent != nil && parent.Recipe.Model.Pretrained == "" {
 		return nil
 	}
-	return []string{fmt.Sprintf("the learning rate of the pretrained trunk is %.3g, %.0f times the default, which can destroy its features; "+
+	return []string{fmt.Sprintf("the learning rate of the pretrained backbone is %.3g, %.0f times the default, which can destroy its features; "+
 		"--set optimizer.trunk_lr_scale=%.3g gives it the default of %.3g", rate, rate/want, want/o.LR, want)}
 }
 

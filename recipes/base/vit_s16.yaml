@@ -1,5 +1,5 @@
 # What the recipes that fine-tune a ViT-S/16 have in common. The weights are those of DINO's authors
-# (dino_deitsmall16_pretrain.pth, Apache-2.0). Batch, crops and the rate of the trunk are those with
+# (dino_deitsmall16_pretrain.pth, Apache-2.0). Batch, crops and the rate of the backbone are those with
 # which OML fine-tunes the same model; the loss is the one that did best in arXiv 2503.13045.
 seed: 1
 data:

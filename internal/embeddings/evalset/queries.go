@@ -112,7 +112,7 @@ func (q *Queries) noteFlaws(ctx context.Context, n *trained.Network, index *vect
 		return err
 	}
 	if q.Known == 0 {
-		q.note(fmt.Sprintf("Warning: the index has none of the queries' classes, such as %q, so all are strangers. If that is wrong, read their labels with --layout, --pattern or --label.", q.Classes[0]))
+		q.note(fmt.Sprintf("Warning: the index has none of the queries' classes, such as %q, so all are impostors. If that is wrong, read their labels with --layout, --pattern or --label.", q.Classes[0]))
 	}
 	if !n.Published {
 		record, err := split.ReadRecord(n.Path)

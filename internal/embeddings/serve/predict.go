@@ -15,7 +15,7 @@ type Prediction struct {
 	Note       string   `json:"note,omitempty"` // says that for people
 }
 
-const onlyNearest = `this is only the nearest class, and a stranger gets one too: the model has no threshold for "unknown", which --threshold sets`
+const onlyNearest = `this is only the nearest class, and an impostor gets one too: the model has no threshold for "unknown", which --threshold sets`
 
 // Decide gives the prediction its class, unless its similarity is below a threshold. Both may be nil.
 func (p *Prediction) Decide(threshold *float64) {

@@ -1,6 +1,9 @@
 package dryrun
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // Outline returns the main lines of Print for one screen, each as a label and a text.
 func (d *Plan) Outline() (fields [][2]string) {
@@ -14,7 +17,7 @@ func (d *Plan) Outline() (fields [][2]string) {
 	} else {
 		add("batch", "%d classes x %d images, in %d shard(s)", b.Classes, b.Images, b.Shards)
 		add("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
-		add("schedule", "%s", d.Schedule())
+		add("schedule", "%s", strings.Replace(d.Schedule(), "trunk", "backbone", 1))
 	}
 	if d.gpu == nil {
 		add("memory", "about %s for a worker", BytesText(d.MemoryBytes))

@@ -78,7 +78,7 @@ func rateCells(r rundir.Rate) []string {
 
 // ThresholdTable has a row for each threshold, with its rates in percent.
 func ThresholdTable(points []rundir.Effect) [][]string {
-	rows := [][]string{{"threshold", "correct matches rejected", "SE", "strangers accepted", "SE"}}
+	rows := [][]string{{"threshold", "correct matches rejected", "SE", "impostors accepted", "SE"}}
 	for _, p := range points {
 		rows = append(rows, slices.Concat([]string{fmt.Sprintf("%.4f", p.Threshold)}, rateCells(p.Lost), rateCells(p.Accepted)))
 	}

@@ -55,9 +55,9 @@ type Effect struct {
 func (e *Effect) String() string {
 	text := fmt.Sprintf("it rejects %v known images, and %v of those that would be recognised correctly.", e.Rejected, e.Lost)
 	if e.Accepted.Of == 0 {
-		return text + " No classes were held out, so it is not known how many strangers it accepts."
+		return text + " No classes were held out, so it is not known how many impostors it accepts."
 	}
-	return text + fmt.Sprintf(" It accepts %v strangers, from %d held-out classes. A larger gallery rejects fewer and accepts more.", e.Accepted, e.Accepted.Classes)
+	return text + fmt.Sprintf(" It accepts %v impostors, from %d held-out classes. A larger gallery rejects fewer and accepts more.", e.Accepted, e.Accepted.Classes)
 }
 
 // Sentences says all of it, after the description.
@@ -75,7 +75,7 @@ func (t *Tested) Sentences() (all []string) {
 	if t.Threshold != nil {
 		all = append(all, `Search and serve answer "unknown" `+t.Threshold.Describe(t.source))
 	} else if t.NoThreshold != "" {
-		all = append(all, "No threshold for \"unknown\" is stored: "+t.NoThreshold+". Search and serve give the nearest class, even to a stranger, unless --threshold sets one.")
+		all = append(all, "No threshold for \"unknown\" is stored: "+t.NoThreshold+". Search and serve give the nearest class, even to an impostor, unless --threshold sets one.")
 	}
 	for _, text := range t.Warnings {
 		all = append(all, "Warning: "+text+".")

@@ -119,7 +119,7 @@ func (t *Tested) dropThresholdWarnings() {
 		return w.Code == ThresholdRejects || w.Code == ThresholdAccepts || w.Code == FewImpostorClasses
 	})
 	t.Warnings = slices.DeleteFunc(slices.Clone(t.Warnings), func(clause string) bool {
-		return strings.HasPrefix(clause, "the threshold ") || strings.HasPrefix(clause, "the strangers are ")
+		return strings.HasPrefix(clause, "the threshold ") || strings.HasPrefix(clause, "the impostors are ") || strings.HasPrefix(clause, "the strangers are ")
 	})
 }
 

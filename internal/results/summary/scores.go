@@ -76,8 +76,8 @@ func (s Source) Unscored() bool {
 	return e != nil && e.Chosen() != nil && e.Metrics.Queries == 0
 }
 
-// keepsInitial reports whether no trained model was preferred to the initial one.
-func (s Source) keepsInitial() bool {
+// KeepsInitial reports whether no trained model was preferred to the initial one.
+func (s Source) KeepsInitial() bool {
 	e := s.delivered()
 	if e == nil {
 		return false
@@ -105,7 +105,7 @@ func (s Source) evaluations() (images string, before, after *rundir.Evaluation) 
 	switch {
 	case test == nil || !s.Result.Tested.Validated:
 		return EvaluatedImages(s.Recipe, s.Result, s.Recipe.Data.Validation > 0), s.Result.Untrained, s.delivered()
-	case s.keepsInitial():
+	case s.KeepsInitial():
 		return rundir.OnTest, test, test
 	}
 	return rundir.OnTest, s.Result.Tested.Initial, test
@@ -174,7 +174,7 @@ func (s Source) verdict(run *Run) string {
 		return `The run has no score and no threshold for "unknown", as it has no labelled test images.`
 	case len(run.Scores) == 0:
 		return "The run has no scores."
-	case s.keepsInitial():
+	case s.KeepsInitial():
 		return "Training did not help, so the initial model is kept."
 	}
 	var clauses []string

@@ -38,7 +38,7 @@ func (s Source) trainingWarnings() (all []Warning) {
 	case s.state() == Failed:
 	case s.state() == Unfinished:
 		all = append(all, warn("unfinished", "The run is not finished.", "Repeat its command with --resume."))
-	case s.keepsInitial():
+	case s.KeepsInitial():
 		all = append(all, s.noGain())
 	case s.MixupMayHelp():
 		all = append(all, warn("overfitting", fmt.Sprintf("Recall@1 fell after step %d (overfitting).", s.Result.Best.Step),
@@ -135,7 +135,7 @@ func (s Source) remarks() (all []string) {
 	if t.Threshold == nil && t.NoThreshold != "" {
 		all = append(all, `No threshold for "unknown" is stored: `+t.NoThreshold+".")
 	}
-	if s.Result.Refit != nil || t.Refitted && !s.keepsInitial() {
+	if s.Result.Refit != nil || t.Refitted && !s.KeepsInitial() {
 		all = append(all, "The delivered model was then refitted, with the held-out images. The scores are those before the refit.")
 	}
 	return all

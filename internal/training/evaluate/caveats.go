@@ -102,7 +102,7 @@ func imbalance(plan *split.Plan, e *rundir.Evaluation) (all []caveat) {
 		if m != nil && kind == recipe.ProtocolNew && m.Classes < fewUnits {
 			all = append(all, caveat{
 				code:   "few_unseen_classes",
-				clause: fmt.Sprintf("only %d new classes were held out, so with other classes the scores can differ by more than two standard errors", m.Classes),
+				clause: fmt.Sprintf("only %d unseen classes were held out, so with other classes the scores can differ by more than two standard errors", m.Classes),
 				remedy: "Add classes, or compare several seeds.",
 			})
 		}
@@ -132,14 +132,14 @@ func doubts(e *rundir.Effect) (all []caveat) {
 		}
 		all = append(all, caveat{
 			code:   rundir.ThresholdAccepts,
-			clause: fmt.Sprintf(`the threshold accepts most strangers among the test images (%.0f %%), so do not rely on the answer "unknown"`, 100*e.Accepted.Share()),
+			clause: fmt.Sprintf(`the threshold accepts most impostors among the test images (%.0f %%), so do not rely on the answer "unknown"`, 100*e.Accepted.Share()),
 			remedy: remedy,
 		})
 	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
 		all = append(all, caveat{
 			code:   rundir.FewImpostorClasses,
-			clause: fmt.Sprintf("the strangers are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),
-			detail: "; strangers that resemble a known class are accepted far more often",
+			clause: fmt.Sprintf("the impostors are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),
+			detail: "; impostors that resemble a known class are accepted far more often",
 			remedy: "Test it on images of other classes.",
 		})
 	}

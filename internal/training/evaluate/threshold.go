@@ -126,7 +126,7 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 	threshold, enough := s.Threshold()
 	switch {
 	case !s.HasStrangers() && classes < 3:
-		return nil, "there are too few classes to hold any out as strangers"
+		return nil, "there are too few classes to hold any out as impostors"
 	case !enough:
 		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", s.Accuracy().Count)
 	}
@@ -135,7 +135,7 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 		accepted = accepts(s.standIns, threshold)
 	}
 	if accepted.Share() > MostAccepted {
-		return nil, fmt.Sprintf("the calibrated one rejects %.0f %% of the correct matches, but accepts %.0f %% of the strangers in validation",
+		return nil, fmt.Sprintf("the calibrated one rejects %.0f %% of the correct matches, but accepts %.0f %% of the impostors in validation",
 			100*e.Lost.Share(), 100*accepted.Share())
 	}
 	return &retrieval.OperatingPoint{Threshold: threshold, TAR: float64(e.Lost.Of-e.Lost.Count) / float64(len(s.known)), FAR: accepted.Share()}, ""

@@ -39,7 +39,7 @@ func TestTheThresholdRejectsAtMostATenthOfNewCorrectImages(t *testing.T) {
 func TestNoThresholdIsStoredWhereItCannotHelp(t *testing.T) {
 	two := drawn(1, 100, 0.1)
 	two.standIns, two.strangers = two.strangers, nil
-	for why, s := range map[string]*Searches{"too few classes": two, "too few to calibrate": drawn(1, 8, 0.4), "of the strangers": drawn(1, 100, 0.7)} {
+	for why, s := range map[string]*Searches{"too few classes": two, "too few to calibrate": drawn(1, 8, 0.4), "of the impostors": drawn(1, 100, 0.7)} {
 		point, whyNot := s.Calibrate(2)
 		require.Nil(t, point)
 		require.Contains(t, whyNot, why)

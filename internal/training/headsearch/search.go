@@ -324,7 +324,7 @@ func (s *Search) dropUseless(ctx context.Context, r *Result) error {
 		return nil
 	}
 	if accepted := strangers.Effect(r.Threshold.Threshold).Accepted; accepted.Share() > evaluate.MostAccepted {
-		r.Threshold, r.NoThreshold = nil, fmt.Sprintf("the one that validation calibrated accepts %v strangers among the test images", accepted)
+		r.Threshold, r.NoThreshold = nil, fmt.Sprintf("the one that validation calibrated accepts %v impostors among the test images", accepted)
 	}
 	return nil
 }
