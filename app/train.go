@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/metrixml/metrix/internal/app"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // TrainOptions say what Train does. They are the argument and the flags of `metrix train`.
@@ -28,7 +28,7 @@ type TrainOptions struct {
 }
 
 // Result is what result.json has: the scores, what was tested, and the parameter hash.
-type Result = rundir.Result
+type Result = scoring.Result
 
 // Train does what `metrix train` does, with one worker in this process, and delivers the same model bit for bit. It handles no
 // signals. When ctx ends, it writes a checkpoint and returns the error of ctx.

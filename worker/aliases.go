@@ -4,18 +4,19 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
 
-// Package rundir knows the output folder of a run, and package trained what a run can begin from. These are the names for programs
+// Package scoring knows the results of a run, package rundir its output folder, and package trained what a run can begin from. These are the names for programs
 // that use this package alone.
 type (
-	Evaluation = rundir.Evaluation
-	Loss       = rundir.Loss
-	Result     = rundir.Result
-	StepRecord = rundir.StepRecord
+	Evaluation = scoring.Evaluation
+	Loss       = scoring.Loss
+	Result     = scoring.Result
+	StepRecord = scoring.StepRecord
 )
 
 // ErrPretrained says that the weights that a recipe names cannot be taken, by no worker.

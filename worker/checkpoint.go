@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -49,7 +50,7 @@ func (s *state) manifest(e *Evaluation) (checkpoint.Manifest, error) {
 		classes = s.classes.Classes
 	}
 	s.inherited.Write(&m, classes)
-	if floor, err := json.Marshal(s.best.Floor); err == nil && s.best.Floor != (rundir.Jobs{}) {
+	if floor, err := json.Marshal(s.best.Floor); err == nil && s.best.Floor != (scoring.Jobs{}) {
 		m.Extra[floorKey] = string(floor)
 	}
 	var err error

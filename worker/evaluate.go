@@ -10,6 +10,7 @@ import (
 	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -30,7 +31,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 			sample = t.sample(ctx, test.Split, test.Rows, results)
 			t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.Split, test.Rows, results))
 		}
-		if g.Rank == 0 && e.Images != rundir.OnTraining && t.isAnalysed(e) {
+		if g.Rank == 0 && e.Images != scoring.OnTraining && t.isAnalysed(e) {
 			t.keepScored(t.step, e.Images, test, results)
 		}
 		return e, nil
@@ -49,11 +50,11 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 	if err != nil {
 		return err
 	}
-	if f.Scores = rundir.NewEvaluation(t.best.BestAt, results, queries, test.Known, t.cfg.Recipe.Eval.Recall); g.Rank != 0 {
+	if f.Scores = scoring.NewEvaluation(t.best.BestAt, results, queries, test.Known, t.cfg.Recipe.Eval.Recall); g.Rank != 0 {
 		return nil
 	}
 	t.out.keepQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results))
-	t.keepScored(t.best.BestAt, rundir.OnTest, test, results)
+	t.keepScored(t.best.BestAt, scoring.OnTest, test, results)
 	f.Searches.Rule = t.cfg.Recipe.Eval.Prediction
 	return f.Look(ctx, t.training.Plan, test.Rows, t.cfg.Threads)
 }
@@ -72,7 +73,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 			return nil, nil, err
 		}
 		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
-		sampled = rundir.NewEvaluation(t.step, some, sample, knownChosen, r.Eval.Recall)
+		sampled = scoring.NewEvaluation(t.step, some, sample, knownChosen, r.Eval.Recall)
 		if sampled.Metrics.SampledFrom = all; !t.endsWith(sampled) {
 			results := make([]retrieval.Result, all)
 			for i, query := range chosen {
@@ -82,7 +83,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 		}
 	}
 	results, err := t.training.Score(ctx, t.group(g), queries, gallery, split.HasCameras())
-	e := rundir.NewEvaluation(t.step, results, queries, known, r.Eval.Recall)
+	e := scoring.NewEvaluation(t.step, results, queries, known, r.Eval.Recall)
 	e.Sample = sampled
 	return e, results, err
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -94,7 +94,7 @@ func TestTheSearchWithInnerBlocksSurvivesAWorker(t *testing.T) {
 }
 
 // survivesAWorker lets a worker die after every so many frames, and returns the chosen head.
-func survivesAWorker(t *testing.T, r *recipe.Recipe, every int32) *rundir.Candidate {
+func survivesAWorker(t *testing.T, r *recipe.Recipe, every int32) *scoring.Candidate {
 	set := lit(t)
 	_, want := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
 	for frames, died := int32(8), true; died; frames += every {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/run"
@@ -33,7 +34,7 @@ func TestKeysThatEndDuringARun(t *testing.T) {
 	}
 	store := open()
 	holdsBefore := func(step run.Step) func() bool {
-		before := func(records []rundir.StepRecord) (steps []run.Step) {
+		before := func(records []scoring.StepRecord) (steps []run.Step) {
 			for _, s := range stepsOf(records) {
 				if s < step {
 					steps = append(steps, s)

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/step"
 )
@@ -54,7 +55,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 		t.evaluated = false
 		return err
 	}
-	metrics, err := json.Marshal(rundir.Reported{Metrics: e.Metrics, Images: e.Images})
+	metrics, err := json.Marshal(scoring.Reported{Metrics: e.Metrics, Images: e.Images})
 	if err != nil {
 		return err
 	}
@@ -178,7 +179,7 @@ func (t *trainer) result() *Result {
 	}
 	best := t.cfg.folder.Address(rundir.Best(t.cfg.Out))
 	if records, err := rundir.ReadJournal(t.cfg.Out); err == nil { // otherwise rank 0 wrote it elsewhere
-		rundir.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
+		scoring.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
 		for _, rec := range records { // a run that resumed after its last step has computed no loss
 			if rec.Step == t.step && rec.Loss != nil {
 				r.FinalLoss = *rec.Loss

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
@@ -122,7 +123,7 @@ func scoreEvents(step int64, images string, m retrieval.Metrics) []byte {
 
 // showTest adds the scores of the test stage to TensorBoard, unless the evaluations were of the test images already.
 func (t *trainer) showTest(scores *Evaluation) {
-	if scores != nil && t.training.Evaluated == rundir.OnValidation {
-		t.out.events = append(t.out.events, scoreEvents(int64(scores.Step), rundir.OnTest, scores.Metrics)...)
+	if scores != nil && t.training.Evaluated == scoring.OnValidation {
+		t.out.events = append(t.out.events, scoreEvents(int64(scores.Step), scoring.OnTest, scores.Metrics)...)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 )
 
@@ -30,8 +31,8 @@ type output struct {
 	result      func() *Result // of the run, once it is over
 	neighbours  *history.Neighbours
 	analysis    *history.Analysis
-	queries     map[string]*rundir.Queries // by the name of their file
-	events      []byte                     // for TensorBoard
+	queries     map[string]*scoring.Queries // by the name of their file
+	events      []byte                      // for TensorBoard
 	eventFile   *tfevents.File
 	saved       *api.Checkpoint // the coordinators are to hear of it
 	notes       *notes
@@ -56,9 +57,9 @@ const (
 )
 
 // keepQueries makes a file of per-query scores due.
-func (o *output) keepQueries(name string, q *rundir.Queries) {
+func (o *output) keepQueries(name string, q *scoring.Queries) {
 	if o.queries == nil {
-		o.queries = map[string]*rundir.Queries{}
+		o.queries = map[string]*scoring.Queries{}
 	}
 	o.queries[name] = q
 }

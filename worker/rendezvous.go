@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/numeric/dtype"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -30,7 +30,7 @@ type greeting struct {
 // own rank are in the record.
 type handover struct {
 	Last StepRecord // of the last step
-	rundir.Selection
+	scoring.Selection
 }
 
 // The room for a greeting and for a handover, which travel as JSON, in floats.

@@ -9,7 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -34,18 +34,18 @@ type state struct {
 	restored       bool     // the state comes from the output folder, or is the first; no step was done since
 	evaluated      bool     // the state at hand is, and as far as this worker knows that is written down, or will be
 	lastLoss       Loss
-	last           StepRecord       // of the last step, so that any rank can write it down
-	best           rundir.Selection // every rank knows it, as any may have to save the next one
-	standIn        *snapshot        // is saved as the best model of step 0, in place of the state at hand; nil for most runs
-	faults         int              // how often it was not what others had, and may have been wrong
-	doubt          string           // why this worker may be faulty, for people
-	lastCheckpoint string           // path of the checkpoint this process wrote last
+	last           StepRecord        // of the last step, so that any rank can write it down
+	best           scoring.Selection // every rank knows it, as any may have to save the next one
+	standIn        *snapshot         // is saved as the best model of step 0, in place of the state at hand; nil for most runs
+	faults         int               // how often it was not what others had, and may have been wrong
+	doubt          string            // why this worker may be faulty, for people
+	lastCheckpoint string            // path of the checkpoint this process wrote last
 }
 
 // initialize sets the state of a run that has not begun.
 func (s *state) initialize() error {
 	s.step, s.evaluated, s.restored = 0, false, true
-	s.best = rundir.Selection{Best: -1}
+	s.best = scoring.Selection{Best: -1}
 	return s.training.Initialize()
 }
 

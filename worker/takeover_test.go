@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -145,7 +146,7 @@ func TestARankBehindTakesTheRecordOver(t *testing.T) {
 
 func TestTheBestIsTheFirstOfEquals(t *testing.T) {
 	t.Parallel()
-	tr := &state{cfg: &Config{Recipe: recipe.Default()}, best: rundir.Selection{Best: -1}}
+	tr := &state{cfg: &Config{Recipe: recipe.Default()}, best: scoring.Selection{Best: -1}}
 	for _, c := range []struct {
 		step   run.Step
 		recall float64

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/training/analysis"
 	"github.com/metrixml/metrix/internal/training/evaluate"
@@ -49,7 +49,7 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 	t.sampler = training.Sampler
 	t.times = newTimetable(training)
 	t.state = state{
-		cfg: cfg, log: cfg.Logger, method: m, training: training, best: rundir.Selection{Best: -1},
+		cfg: cfg, log: cfg.Logger, method: m, training: training, best: scoring.Selection{Best: -1},
 		network: training.Network, form: training.Loss, classes: training.Train, steps: training.Steps,
 	}
 	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged, begin: t.beginWriting}

@@ -10,15 +10,16 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 // calibration measures the threshold that --calibrate would store: that of --threshold, or else the one that some searches give. The
 // error says why it must not be stored.
-func (o *evalOptions) calibration(r *indexReport, rows scored) (rundir.Calibration, error) {
+func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibration, error) {
 	searches := *rows.searches
 	searches.UseStandIns()
-	c := rundir.Calibration{
+	c := scoring.Calibration{
 		Queries: rundir.Absolute(o.data), Split: r.Split, Index: rundir.Absolute(o.index), Rows: rows.gallery.Len(), Simulated: r.Strangers == 0,
 	}
 	if o.threshold != nil {
@@ -39,7 +40,7 @@ func (o *evalOptions) calibration(r *indexReport, rows scored) (rundir.Calibrati
 }
 
 // store gives a model the threshold of a calibration, and writes the report of its run again.
-func (r *indexReport) store(ctx context.Context, cmd *cobra.Command, n *trained.Network, c rundir.Calibration) error {
+func (r *indexReport) store(ctx context.Context, cmd *cobra.Command, n *trained.Network, c scoring.Calibration) error {
 	if err := n.StoreThreshold(ctx, c); err != nil {
 		return fmt.Errorf("the calibrated threshold, %.4f, cannot be stored: %w; pass it to search or serve as --threshold", c.Errors.Threshold, err)
 	}
@@ -58,12 +59,12 @@ func (r *indexReport) store(ctx context.Context, cmd *cobra.Command, n *trained.
 }
 
 // thresholdOf returns the threshold that a command uses with a model, which may be nil, and where it is from.
-func (o *encoding) thresholdOf(n *trained.Network) (*float64, *rundir.ThresholdSource) {
+func (o *encoding) thresholdOf(n *trained.Network) (*float64, *scoring.ThresholdSource) {
 	switch {
 	case o.threshold != nil && n == nil:
-		return o.threshold, &rundir.ThresholdSource{From: rundir.FromFlag, Prediction: evaluate.Nearest}
+		return o.threshold, &scoring.ThresholdSource{From: scoring.FromFlag, Prediction: evaluate.Nearest}
 	case o.threshold != nil:
-		return o.threshold, &rundir.ThresholdSource{From: rundir.FromFlag, Prediction: n.Recipe.Eval.Prediction}
+		return o.threshold, &scoring.ThresholdSource{From: scoring.FromFlag, Prediction: n.Recipe.Eval.Prediction}
 	case n == nil:
 		return nil, nil
 	}

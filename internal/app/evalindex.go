@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // indexReport is what metrix eval --index prints.
@@ -26,8 +26,8 @@ type indexReport struct {
 	// Strangers is the number of queries whose class the index lacks. Without any, each query without its own class stands in for one.
 	Strangers int `json:"strangers"`
 	// Errors are those at the threshold; nil if the model has none.
-	Errors   *rundir.Effect  `json:"errors,omitempty"`
-	TradeOff []rundir.Effect `json:"trade_off,omitempty"`
+	Errors   *scoring.Effect  `json:"errors,omitempty"`
+	TradeOff []scoring.Effect `json:"trade_off,omitempty"`
 	// Calibrated is the checkpoint in which --calibrate has stored the threshold of Errors.
 	Calibrated string `json:"calibrated,omitempty"`
 	// Report is that of the run, which was written again with that threshold.
@@ -85,7 +85,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	rows.threshold, rows.source = o.thresholdOf(n)
 	var refused error // by --calibrate, after the scores that show why
 	if o.calibrate {
-		var c rundir.Calibration
+		var c scoring.Calibration
 		c, refused = o.calibration(&r, rows)
 		if refused == nil {
 			if err := r.store(ctx, cmd, n, c); err != nil {

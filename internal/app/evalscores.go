@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -30,11 +30,11 @@ type scores struct {
 	Reranked *scores `json:"reranked,omitempty"` // the scores above after k-reciprocal re-ranking
 
 	// Accuracy is how often the rule Prediction gives a query its class, without a threshold.
-	Accuracy   *rundir.Rate `json:"accuracy,omitempty"`
-	Prediction string       `json:"prediction,omitempty"`
+	Accuracy   *scoring.Rate `json:"accuracy,omitempty"`
+	Prediction string        `json:"prediction,omitempty"`
 	// Threshold is that of the model, with its rates in searches here.
 	Threshold       *retrieval.OperatingPoint `json:"threshold,omitempty"`
-	ThresholdSource *rundir.ThresholdSource   `json:"threshold_source,omitempty"`
+	ThresholdSource *scoring.ThresholdSource  `json:"threshold_source,omitempty"`
 	TARAtFAR        []tarAtFAR                `json:"tar_at_far,omitempty"`
 	// The false accept rates of searches and of pairs are shares of these numbers.
 	Impostors     int   `json:"impostor_searches,omitempty"`
@@ -44,11 +44,11 @@ type scores struct {
 // scored are rows to be scored.
 type scored struct {
 	queries, gallery, all retrieval.Rows
-	known                 int                     // of the queries, the first, are of the classes of the set's training split
-	threshold             *float64                // of the model
-	source                *rundir.ThresholdSource // of threshold
-	seed                  uint64                  // draws the first centroids of NMI, which clusters all rows
-	rule                  string                  // of the model's predictions; empty for the nearest image
+	known                 int                      // of the queries, the first, are of the classes of the set's training split
+	threshold             *float64                 // of the model
+	source                *scoring.ThresholdSource // of threshold
+	seed                  uint64                   // draws the first centroids of NMI, which clusters all rows
+	rule                  string                   // of the model's predictions; empty for the nearest image
 
 	// These are of searches in an index.
 	inIndex  bool
@@ -68,7 +68,7 @@ func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s sco
 	if err != nil {
 		return s, err
 	}
-	e := rundir.NewEvaluation(0, results, rows.queries, rows.known, o.recall)
+	e := scoring.NewEvaluation(0, results, rows.queries, rows.known, o.recall)
 	if e.Metrics.Queries == 0 {
 		return s, cli.Usage(errors.New("there is nothing to score: no query has another image of its class to find; label at least two images of each class"))
 	}
@@ -102,7 +102,7 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 }
 
 func (s scores) rows(title string) [][]string {
-	return report.Rows(title, &rundir.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New})
+	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New})
 }
 
 // printRanking prints the retrieval metrics and the accuracy.

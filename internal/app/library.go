@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // Library is metrix train for a Go program, with one worker in its own process. Its fields are those of app.TrainOptions.
@@ -22,7 +23,7 @@ type Library struct {
 }
 
 // Train runs all stages. When ctx ends, it writes a checkpoint and returns the error of ctx.
-func (l Library) Train(ctx context.Context) (*rundir.Result, error) {
+func (l Library) Train(ctx context.Context) (*scoring.Result, error) {
 	switch {
 	case l.Out == "":
 		return nil, errors.New("the output folder Out is not set")

@@ -18,7 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -142,7 +142,7 @@ func (d *download) Note(text string) {
 
 // onImages says which images a score is of, after a space. It is empty for the score of an earlier release.
 func onImages(s *api.Score) string {
-	var m rundir.Reported
+	var m scoring.Reported
 	if json.Unmarshal(s.Metrics, &m) != nil || m.Images == "" {
 		return ""
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/progress/stage"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -51,7 +51,7 @@ func (b *bar) Update(s *api.RunStatus, total int64) {
 // noteScore tells a new score.
 func (b *bar) noteScore(last *api.Score) {
 	score := fmt.Sprintf("R@1 %.1f%%", 100*last.RecallAt1)
-	var m rundir.Reported
+	var m scoring.Reported
 	if json.Unmarshal(last.Metrics, &m) == nil && m.SampledFrom > 0 {
 		score += fmt.Sprintf(", standard error %.1f (%d of %d queries)", 100*m.StandardError(), m.Queries+m.Skipped, m.SampledFrom)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 func TestAThresholdHasOneSource(t *testing.T) {
@@ -36,7 +37,7 @@ func TestAThresholdHasOneSource(t *testing.T) {
 				require.Equal(t, want, copied.Threshold(), "Python opens the local copy")
 				trainedRun, scored := answers[trainReport](t, resume()...), answers[indexReport](t, eval...)
 				if want == nil {
-					require.Equal(t, []*rundir.Effect{nil, nil, nil}, []*rundir.Effect{trainedRun.Summary.Threshold, trainedRun.Tested.Threshold, scored.Errors})
+					require.Equal(t, []*scoring.Effect{nil, nil, nil}, []*scoring.Effect{trainedRun.Summary.Threshold, trainedRun.Tested.Threshold, scored.Errors})
 					require.Contains(t, string(page), "No threshold is stored")
 					return
 				}
@@ -55,16 +56,16 @@ func TestAThresholdHasOneSource(t *testing.T) {
 			calibrated := answers[indexReport](t, append(eval, "--calibrate")...)
 			require.Equal(t, rundir.Absolute("new"), calibrated.ThresholdSource.Calibration.Queries)
 			says(t, resume("--set=eval.threshold=0.25")...) // the first command once more
-			everywhere(&calibrated.Errors.Threshold, rundir.FromCalibration)
+			everywhere(&calibrated.Errors.Threshold, scoring.FromCalibration)
 
 			require.Contains(t, says(t, resume("--set=eval.threshold=0.5")...), "no longer applies")
-			everywhere(new(0.5), rundir.FromTraining)
+			everywhere(new(0.5), scoring.FromTraining)
 
 			require.Regexp(t, "rule nearest, instead of blend, and has no threshold", says(t, resume("--set=eval.threshold=0", "--set=eval.prediction=nearest")...))
 			everywhere(nil, "")
 
 			require.Equal(t, "nearest", answers[indexReport](t, append(eval, "--calibrate", "--threshold=0.75")...).Prediction)
-			everywhere(new(0.75), rundir.FromCalibration)
+			everywhere(new(0.75), scoring.FromCalibration)
 
 			after, err := os.ReadFile(rundir.ResultFile(folder))
 			require.NoError(t, err)

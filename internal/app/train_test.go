@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // The whole path of a user: train with worker processes, look at the result, evaluate it.
@@ -88,7 +89,7 @@ func TestInterruptAndResume(t *testing.T) {
 // requireSameLosses compares the step logs of two runs.
 func requireSameLosses(t *testing.T, a, b string) {
 	t.Helper()
-	read := func(out string) (losses []rundir.Loss) {
+	read := func(out string) (losses []scoring.Loss) {
 		records, err := rundir.ReadJournal(out)
 		require.NoError(t, err)
 		for _, r := range records {

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -17,7 +18,7 @@ func TestTrainOnAFolder(t *testing.T) {
 	t.Chdir(w.dir)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	small := []string{"--set", "engine.name=gorgonia", "--set", "train.steps=8"}
-	run := func(args ...string) (string, *recipe.Recipe, *rundir.Result) {
+	run := func(args ...string) (string, *recipe.Recipe, *scoring.Result) {
 		text, errs, _, err := execute(NewMetrix(), append(append([]string{"train", "data"}, args...), small...)...)
 		require.NoError(t, err, errs)
 		out := filepath.Join("runs", "data")

@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
@@ -23,12 +23,12 @@ import (
 
 // trainReport is the object that train --json prints.
 type trainReport struct {
-	*rundir.Result
+	*scoring.Result
 	Recipe string `json:"recipe_hash"`
 	// WithoutMixing is the result of the twin run that a recipe with compare asks for.
-	WithoutMixing *rundir.Result `json:"without_mixing,omitempty"`
-	Report        string         `json:"report"`
-	Summary       *summary.Run   `json:"summary"`
+	WithoutMixing *scoring.Result `json:"without_mixing,omitempty"`
+	Report        string          `json:"report"`
+	Summary       *summary.Run    `json:"summary"`
 }
 
 // conclude writes the report of the runs that Execute has returned with the error ended, and prints their tables, or JSON to object if
@@ -99,7 +99,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 }
 
 // amended returns a result with the threshold that the model of the last of some runs has now.
-func amended(result *rundir.Result, runs []report.Ran) *rundir.Result {
+func amended(result *scoring.Result, runs []report.Ran) *scoring.Result {
 	now, read := *result, runs[len(runs)-1].Result()
 	now.Tested = cmp.Or(read.Tested, result.Tested)
 	now.Threshold = read.Threshold
@@ -150,7 +150,7 @@ func sourceOf(own job.Run) summary.Source {
 }
 
 // tested prints what the test scores are of, and what limits them.
-func (p *printer) tested(r *rundir.Result) {
+func (p *printer) tested(r *scoring.Result) {
 	t := r.Tested
 	if t == nil || p.brief {
 		return
@@ -258,9 +258,9 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 }
 
 // improves reports whether an evaluation has a higher sum of Recall@1 and MAP@R than another.
-func improves(e, other *rundir.Evaluation) bool {
-	merit := func(e *rundir.Evaluation) float64 {
-		return rundir.ScoresOf(e.Compared()).Merit(false, rundir.Jobs{}, false)
+func improves(e, other *scoring.Evaluation) bool {
+	merit := func(e *scoring.Evaluation) float64 {
+		return scoring.ScoresOf(e.Compared()).Merit(false, scoring.Jobs{}, false)
 	}
 	return merit(e) > merit(other)
 }

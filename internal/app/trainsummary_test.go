@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -19,11 +19,11 @@ func TestMixingMayHelp(t *testing.T) {
 		return r
 	}
 	const kept = "model: {pretrained: facebook/dinov2-small, features: keep}\n"
-	at := func(recall float64) *rundir.Evaluation {
-		return &rundir.Evaluation{Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}}}
+	at := func(recall float64) *scoring.Evaluation {
+		return &scoring.Evaluation{Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}}}
 	}
 	mixingMayHelp := func(r *recipe.Recipe, fell float64) bool {
-		return summary.Source{Recipe: r, Result: &rundir.Result{Best: at(0.9), Final: at(0.9 - fell)}}.MixupMayHelp()
+		return summary.Source{Recipe: r, Result: &scoring.Result{Best: at(0.9), Final: at(0.9 - fell)}}.MixupMayHelp()
 	}
 	require.True(t, mixingMayHelp(parse(kept), 0.016))
 	require.False(t, mixingMayHelp(parse(kept), 0.002))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 )
 
@@ -15,7 +16,7 @@ import (
 // result in place of training, looks at it first.
 type Earlier struct {
 	// Result is that of the run, or nil if there is none or it has not finished.
-	Result *rundir.Result
+	Result *scoring.Result
 	// Changes say how the job's data differs from the run's. Of an unfinished run, the workers compare the contents of the files, because
 	// only they know which images may still be repaired.
 	Changes split.Changes

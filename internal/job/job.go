@@ -4,7 +4,7 @@
 // The stages are:
 //
 //	baseline     the workers score the initial model
-//	training     they train, and keep the best checkpoint (rundir.Selection); or, in its place,
+//	training     they train, and keep the best checkpoint (scoring.Selection); or, in its place,
 //	head search  they choose a head on cached features, which first show them the near-duplicates that the split must keep together
 //	test         they score the best model (evaluate.Conclude)
 //	refit        the model is fitted again with the held-out images: a head within its search, all layers in a second run
@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 )
 
@@ -57,7 +58,7 @@ func (j *Job) Close(ctx context.Context) error { return j.Stored.Close(ctx) }
 
 // Trainer takes a run from its last checkpoint to its end: with worker processes, in this process, or as one of its workers.
 // The result is nil if others go on from there.
-type Trainer func(ctx context.Context, r Run) (*rundir.Result, error)
+type Trainer func(ctx context.Context, r Run) (*scoring.Result, error)
 
 // Execute stores the split, and runs every unfinished stage. It returns the runs also with an error.
 func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
@@ -79,7 +80,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 }
 
 // run stores the split for a run that has not begun, and trains it. Of standalone workers, only rank 0 may write, and does so later.
-func (j *Job) run(ctx context.Context, r Run, train Trainer) (*rundir.Result, error) {
+func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, error) {
 	if j.Purpose != Work && !HasBegun(r.Out) {
 		if err := split.Store(r.Out, j.Split); err != nil {
 			return nil, err
@@ -104,7 +105,7 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	if err := j.discardOtherRefit(ctx, next); err != nil {
 		return err
 	}
-	var refit *rundir.Result
+	var refit *scoring.Result
 	if next != nil {
 		if refit, err = j.run(ctx, *next, train); err != nil || refit == nil {
 			return err

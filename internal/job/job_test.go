@@ -13,6 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
@@ -52,7 +53,7 @@ func prepared(t *testing.T, q Request) *Job {
 func TestATwinAndItsRunKeepOneSplitWhenImagesAreAdded(t *testing.T) {
 	q := request(t, "compare=without_mixing")
 	first := prepared(t, q)
-	_, err := Execute(t.Context(), first, func(_ context.Context, r Run) (*rundir.Result, error) {
+	_, err := Execute(t.Context(), first, func(_ context.Context, r Run) (*scoring.Result, error) {
 		return nil, errors.Join(cli.ErrInterrupted, rundir.WriteRecipe("run", first.Recipe), os.WriteFile(rundir.JournalFile(r.Out), nil, 0o644))
 	})
 	require.ErrorIs(t, err, cli.ErrInterrupted)
@@ -60,10 +61,10 @@ func TestATwinAndItsRunKeepOneSplitWhenImagesAreAdded(t *testing.T) {
 	photos(t, "a")
 	q.Resume = true
 	var splits []string
-	_, err = Execute(t.Context(), prepared(t, q), func(_ context.Context, r Run) (*rundir.Result, error) {
+	_, err = Execute(t.Context(), prepared(t, q), func(_ context.Context, r Run) (*scoring.Result, error) {
 		text, err := os.ReadFile(filepath.Join(r.Out, "split.json"))
 		splits = append(splits, string(text))
-		return new(rundir.Result), err
+		return new(scoring.Result), err
 	})
 	require.NoError(t, err)
 	require.Len(t, splits, 2)

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -32,18 +33,18 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 }
 
 // ruleOf is the prediction rule for which a run has calibrated its threshold.
-func ruleOf(result *rundir.Result) string { return cmp.Or(result.Best.Prediction, evaluate.Nearest) }
+func ruleOf(result *scoring.Result) string { return cmp.Or(result.Best.Prediction, evaluate.Nearest) }
 
 // DeliverOverrides gives the model of the finished run at an address the threshold and eval.recall that the request has now. A resumed run
 // does not write its best checkpoint again, so that can be from before they were changed. The model keeps its prediction rule, of which
 // a standalone worker may have another default.
-func (q Request) DeliverOverrides(ctx context.Context, out string, result *rundir.Result) error {
+func (q Request) DeliverOverrides(ctx context.Context, out string, result *scoring.Result) error {
 	_, err := q.deliver(ctx, out, result, "")
 	return err
 }
 
 // deliver is DeliverOverrides with a prediction rule, unless that is empty. It returns the model, or nil if the run has none.
-func (q Request) deliver(ctx context.Context, out string, result *rundir.Result, rule string) (*trained.Network, error) {
+func (q Request) deliver(ctx context.Context, out string, result *scoring.Result, rule string) (*trained.Network, error) {
 	if result == nil || result.Best == nil || !result.Finished {
 		return nil, nil
 	}
@@ -76,8 +77,8 @@ func (q Request) deliver(ctx context.Context, out string, result *rundir.Result,
 	return n, nil
 }
 
-func isCalibrated(s *rundir.ThresholdSource) bool {
-	return s != nil && s.From == rundir.FromCalibration
+func isCalibrated(s *scoring.ThresholdSource) bool {
+	return s != nil && s.From == scoring.FromCalibration
 }
 
 func describeThreshold(n *trained.Network) string {

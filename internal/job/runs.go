@@ -8,6 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -19,9 +20,9 @@ type Run struct {
 	Recipe *recipe.Recipe
 	Out    string
 	Title  string
-	Begins event.Code     // tells the run itself from its twin and its refit
-	Steps  int64          // that are planned; 0 if unknown
-	Result *rundir.Result // nil until the run has ended
+	Begins event.Code      // tells the run itself from its twin and its refit
+	Steps  int64           // that are planned; 0 if unknown
+	Result *scoring.Result // nil until the run has ended
 }
 
 // Runs returns the runs of the job without the refit. With compare, the first is the twin without mixing, which delivers no model.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -17,7 +17,7 @@ func TestTheRefitEndsWithTheHeadThatValidationChose(t *testing.T) {
 	plan := &split.Plan{Final: make([]int, 20)}
 	plan.Test.Train = make([]int, 10)
 	for best, want := range map[run.Step]bool{30: true, 29: false, 10: false} {
-		own := Run{ID: "run", Recipe: r, Result: &rundir.Result{Steps: 30, Best: &rundir.Evaluation{Step: best}}}
+		own := Run{ID: "run", Recipe: r, Result: &scoring.Result{Steps: 30, Best: &scoring.Evaluation{Step: best}}}
 		refit, err := own.refit(plan)
 		require.NoError(t, err)
 		first, last := refit.Recipe.Whitening()

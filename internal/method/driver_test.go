@@ -23,6 +23,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"
@@ -35,7 +36,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-type evaluation = rundir.Evaluation
+type evaluation = scoring.Evaluation
 
 const tinyRecipe = `
 name: tiny
@@ -97,7 +98,7 @@ type rank struct {
 
 	step        run.Step
 	evaluations map[run.Step]*evaluation
-	selection   rundir.Selection
+	selection   scoring.Selection
 	best        string              // the checkpoint of the best model
 	initial     []checkpoint.Tensor // to be saved as the model of step 0, or nil
 	findings    *evaluate.Findings
@@ -110,7 +111,7 @@ func (s setup) newRank(t *testing.T, failing bool) *rank {
 	require.NoError(t, err)
 	k := &rank{
 		faults: &faults{enabled: failing, failed: map[string]bool{}}, folder: t.TempDir(),
-		evaluations: map[run.Step]*evaluation{}, selection: rundir.Selection{Best: -1},
+		evaluations: map[run.Step]*evaluation{}, selection: scoring.Selection{Best: -1},
 	}
 	k.Method, k.training, err = s.build(method.Config{
 		Run: "tiny", Recipe: r, Data: data, Plan: plan, Engine: gorgonia.New(), Threads: 1,
@@ -215,7 +216,7 @@ func (k *rank) evaluate(ctx context.Context, g *method.Group) error {
 		tensors = k.initial
 	}
 	r := k.training.Recipe
-	k.selection = rundir.Selection{Best: e.RecallAt1(), BestAt: k.step}
+	k.selection = scoring.Selection{Best: e.RecallAt1(), BestAt: k.step}
 	m := checkpoint.Manifest{Run: "tiny", Step: int64(k.step), Recipe: string(r.Canonical()), RecipeHash: r.Hash()}
 	k.best, err = checkpoint.Save(k.folder, m, map[string][]checkpoint.Tensor{rundir.ModelFile: tensors}, 1)
 	return err
@@ -230,7 +231,7 @@ func (k *rank) score(ctx context.Context, g *method.Group, point string, test me
 	if err != nil {
 		return nil, err
 	}
-	return rundir.NewEvaluation(k.step, results, queries, test.Known, []int{1}), nil
+	return scoring.NewEvaluation(k.step, results, queries, test.Known, []int{1}), nil
 }
 
 // tensors returns a copy of the model.

@@ -8,14 +8,14 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/retrieval"
 )
 
 // AddGeometry adds the geometry of the embeddings to their evaluation, if the recipe asks for it.
-func (t *Training) AddGeometry(ctx context.Context, g *Group, e *rundir.Evaluation, test Embedded) error {
+func (t *Training) AddGeometry(ctx context.Context, g *Group, e *scoring.Evaluation, test Embedded) error {
 	if t.Recipe.Eval.Geometry != "yes" {
 		return nil
 	}
@@ -27,7 +27,7 @@ func (t *Training) AddGeometry(ctx context.Context, g *Group, e *rundir.Evaluati
 }
 
 // AddGeometryWith is AddGeometry, given the embeddings of the labelled training images.
-func (t *Training) AddGeometryWith(ctx context.Context, e *rundir.Evaluation, test Embedded, train retrieval.Rows) (err error) {
+func (t *Training) AddGeometryWith(ctx context.Context, e *scoring.Evaluation, test Embedded, train retrieval.Rows) (err error) {
 	e.Geometry, err = evaluate.Geometry(ctx, test.Rows, train, t.Recipe, t.Threads)
 	if err != nil {
 		return fmt.Errorf("evaluation: %w", err)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
@@ -18,9 +18,9 @@ type Method interface {
 	// Start readies the method for a group. The caller closes the Stepper before it starts again.
 	Start(ctx context.Context, g *Group) (Stepper, error)
 	// Evaluate embeds the evaluation images with the current model, and calls score. It adds the threshold for "unknown", and what else it knows.
-	Evaluate(ctx context.Context, g *Group, score func(Embedded) (*rundir.Evaluation, error)) (*rundir.Evaluation, error)
+	Evaluate(ctx context.Context, g *Group, score func(Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error)
 	// Test embeds the test images with the best model, and calls score to complete its findings. It need not, if it has nothing to add.
-	Test(ctx context.Context, g *Group, best rundir.Selection, score func(*evaluate.Findings, Embedded) error) (*evaluate.Findings, error)
+	Test(ctx context.Context, g *Group, best scoring.Selection, score func(*evaluate.Findings, Embedded) error) (*evaluate.Findings, error)
 
 	// Heads are the tensors that the checkpoint of a step has beside the network.
 	Heads(at run.Step) []checkpoint.Tensor

@@ -6,7 +6,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/metrix"
@@ -58,7 +58,7 @@ type Training struct {
 
 	// EvaluatesBeforeLast is set by a method whose last step replaces the head, so that model selection compares the two.
 	EvaluatesBeforeLast bool
-	// Evaluated says which kind of images the evaluations of the run are of, such as rundir.OnValidation.
+	// Evaluated says which kind of images the evaluations of the run are of, such as scoring.OnValidation.
 	Evaluated string
 	// FromEarlierHead is set by whoever loads the initial model, if its head lacks the refit of its run.
 	FromEarlierHead bool
@@ -154,9 +154,9 @@ func IsEvaluated(train recipe.Train, at, epoch, total run.Step) bool {
 func evaluatedImages(cfg Config) string {
 	switch protocol := cfg.Recipe.Data.Protocol; {
 	case protocol == recipe.ProtocolAll, protocol == recipe.ProtocolTrain && cfg.Plan != nil && !cfg.Plan.Given:
-		return rundir.OnTraining
+		return scoring.OnTraining
 	case cfg.Data.HeldOut:
-		return rundir.OnValidation
+		return scoring.OnValidation
 	}
-	return rundir.OnTest
+	return scoring.OnTest
 }

@@ -50,3 +50,20 @@ func TestOneFunctionOfWorkerSelectsTheMethod(t *testing.T) {
 func TestAModelIsOpenedInOnePlace(t *testing.T) {
 	assert.Equal(t, []string{"find", "findRun"}, callers(t, "internal/networks/trained", "Find", "FindCheckpoint"))
 }
+
+func TestTrainingKnowsScoresButNotTheOutputFolder(t *testing.T) {
+	all := packages(t)
+	for name, p := range all {
+		if below(name, "internal/method", "internal/training") {
+			assert.NotContains(t, p.imports, "internal/results/rundir", name)
+		}
+	}
+	assert.ElementsMatch(t, []string{"internal/compat", "recipe", "retrieval", "run", "gonum.org/v1/gonum/stat"}, all["internal/results/scoring"].imports)
+	for _, s := range sources(t) {
+		for _, imported := range s.tree.Imports {
+			if path.Dir(s.path) == "internal/results/scoring" {
+				assert.NotRegexp(t, `^"(os|io|net|log)\b`, imported.Path.Value, s.path)
+			}
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // runRecipe is contrastive feature mixup with all negatives, which xla fuses. The evaluation in the middle interrupts its steps.
@@ -26,12 +27,12 @@ train: {eval_every_epochs: 0, eval_every_steps: 10, checkpoint_every_steps: 5}
 const runSteps = 20
 
 // steps trains with overrides of the recipe, separated by spaces. It returns the step log, without the evaluations.
-func (c *checker) steps(ctx context.Context, name string, n int64, overrides string) ([]rundir.StepRecord, error) {
+func (c *checker) steps(ctx context.Context, name string, n int64, overrides string) ([]scoring.StepRecord, error) {
 	if _, err := c.train(ctx, name, n, nil, strings.Fields(strings.ReplaceAll(" "+overrides, " ", " --set="))...); err != nil {
 		return nil, err
 	}
 	log, err := rundir.ReadJournal(filepath.Join(c.dir, name))
-	if log = slices.DeleteFunc(log, func(r rundir.StepRecord) bool { return r.Loss == nil }); err == nil && int64(len(log)) != n {
+	if log = slices.DeleteFunc(log, func(r scoring.StepRecord) bool { return r.Loss == nil }); err == nil && int64(len(log)) != n {
 		err = fmt.Errorf("the step log has %d of %d steps", len(log), n)
 	}
 	return log, err

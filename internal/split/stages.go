@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/compat"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -43,6 +43,6 @@ func HasStage(stage Stage, r *recipe.Recipe, plan *Plan) bool {
 }
 
 // NeedsRefit reports whether a second run follows the one that had a result.
-func NeedsRefit(r *recipe.Recipe, plan *Plan, result *rundir.Result) bool {
+func NeedsRefit(r *recipe.Recipe, plan *Plan, result *scoring.Result) bool {
 	return HasStage(RefitStage, r, plan) && HasStage(TrainingStage, r, plan) && result.Best != nil && result.Best.Step > 0
 }

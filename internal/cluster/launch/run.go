@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -90,7 +91,7 @@ func (s *shared) Note(e event.Event) {
 var ErrStopped = errors.New("the run was stopped")
 
 // Train runs it to its end and returns what rank 0 reported. Once stop is closed, the workers write a checkpoint and stop.
-func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*rundir.Result, error) {
+func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*scoring.Result, error) {
 	spec := api.Spec{Run: t.ID, Resume: t.Resume}
 	if t.Resume {
 		if err := t.replace(ctx, c.Client, &spec); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -166,7 +167,7 @@ func (p *Process) execute(ctx, waiting context.Context, client *api.Client, take
 	} else if own == nil {
 		return errors.Join(takePart(p, nil), p.deliverThreshold(ctx))
 	}
-	_, err = job.Execute(ctx, own, func(ctx context.Context, r job.Run) (_ *rundir.Result, err error) {
+	_, err = job.Execute(ctx, own, func(ctx context.Context, r job.Run) (_ *scoring.Result, err error) {
 		stage, j := *p, own
 		if r.ID != own.ID {
 			stage.Run, stage.Recipe, stage.Out, stage.MinWorkers, stage.File, stage.Set = string(r.ID), r.Recipe, r.Out, 1, "", nil

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/run"
 )
@@ -66,7 +67,7 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 
 // delivered makes sure that the result of a finished run is in this worker's output folder, and not only in that of another job whose run has
 // the same name. own is what this worker has computed, if it took part.
-func (p *Process) delivered(ctx context.Context, client *api.Client, own *rundir.Result, log *slog.Logger) error {
+func (p *Process) delivered(ctx context.Context, client *api.Client, own *scoring.Result, log *slog.Logger) error {
 	if p.supervised() {
 		return nil
 	}

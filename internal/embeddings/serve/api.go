@@ -9,7 +9,7 @@ import (
 	"regexp"
 
 	"github.com/metrixml/metrix/internal/numeric/dtype"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // embedding is one vector in the shape of OpenAI's answers.
@@ -128,12 +128,12 @@ type modelCard struct {
 	Created int64  `json:"created"` // when it was loaded
 	OwnedBy string `json:"owned_by"`
 
-	Dimensions      int                     `json:"dimensions"`
-	Threshold       *float64                `json:"threshold"`
-	ThresholdSource *rundir.ThresholdSource `json:"threshold_source"`
-	Index           *indexCard              `json:"index,omitempty"`
-	Stale           bool                    `json:"stale"`
-	StaleReason     *string                 `json:"stale_reason,omitempty"`
+	Dimensions      int                      `json:"dimensions"`
+	Threshold       *float64                 `json:"threshold"`
+	ThresholdSource *scoring.ThresholdSource `json:"threshold_source"`
+	Index           *indexCard               `json:"index,omitempty"`
+	Stale           bool                     `json:"stale"`
+	StaleReason     *string                  `json:"stale_reason,omitempty"`
 }
 
 type indexCard struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -26,7 +26,7 @@ type Encoder struct {
 	// Threshold is the similarity below which a Prediction is "unknown"; nil for none.
 	Threshold *float64
 	// ThresholdSource says where that is from, for a server to show; it may be nil.
-	ThresholdSource *rundir.ThresholdSource
+	ThresholdSource *scoring.ThresholdSource
 	*trained.Encoder
 
 	engines []engine.Engine // which Close leaves open

@@ -23,6 +23,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
@@ -179,7 +180,7 @@ func TestANewModelGoesLiveWithItsIndex(t *testing.T) {
 			s.index(third, "third")
 			require.Equal(t, third.Name, s.refreshed().ID)
 
-			var calibration rundir.Calibration
+			var calibration scoring.Calibration
 			calibration.Errors.Threshold = 0.25
 			require.NoError(t, third.Network.StoreThreshold(t.Context(), calibration))
 			require.Equal(t, new(0.25), s.refreshed().Threshold)

@@ -25,6 +25,7 @@ import (
 	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -103,7 +104,7 @@ type outcome struct {
 	Best      int64
 	Models    [2]string // the hashes of the best model, and of the one that other commands take
 	Hash      string
-	FinalLoss rundir.Loss
+	FinalLoss scoring.Loss
 	Recall    float64 // of the test
 	Log       []string
 	Files     []string
@@ -118,7 +119,7 @@ func outcomeIn(t *testing.T, scheme, dir string) outcome {
 	for i, folder := range []string{rundir.Best(dir), dir} {
 		_, m, _, err := rundir.Checkpoint(scheme + folder)
 		require.NoError(t, err)
-		require.EqualValues(t, []*rundir.Result{result, result.Refit}[i].Best.Step, m.Step, "the step of the model in %s", folder)
+		require.EqualValues(t, []*scoring.Result{result, result.Refit}[i].Best.Step, m.Step, "the step of the model in %s", folder)
 		o.Models[i] = m.Files["model.safetensors"].SHA256
 	}
 	for _, run := range []string{dir, rundir.Refit(dir)} {

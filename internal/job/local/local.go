@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/featurecache"
@@ -89,7 +90,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	}
 	defer func() { err = errors.Join(err, unfollow()) }()
 	onlyAmends := j.OnlyAmends(ctx)
-	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *rundir.Result, err error) {
+	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *scoring.Result, err error) {
 		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
 		if noEngine != nil || onlyAmends {
 			result, err := withoutWorkers(ctx, t)
@@ -140,7 +141,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 }
 
 // withoutWorkers returns the result of a run that has nothing left to train, and stores its recipe. It is nil for any other run.
-func withoutWorkers(ctx context.Context, t *launch.Run) (*rundir.Result, error) {
+func withoutWorkers(ctx context.Context, t *launch.Run) (*scoring.Result, error) {
 	begun, _ := rundir.Begun(t.Out)
 	if begun == nil || begun.Hash() != t.Recipe.Hash() || !rundir.Finished(t.Out) {
 		return nil, nil
@@ -155,7 +156,7 @@ func withoutWorkers(ctx context.Context, t *launch.Run) (*rundir.Result, error) 
 }
 
 // recordEngine corrects engine.used in the recipe of a run whose workers have not taken the expected engine.
-func recordEngine(ctx context.Context, t *launch.Run, result *rundir.Result) error {
+func recordEngine(ctx context.Context, t *launch.Run, result *scoring.Result) error {
 	if result.Engine == t.Recipe.Engine.Used {
 		return nil
 	}
@@ -188,7 +189,7 @@ func heading(ctx context.Context, t *launch.Run, size string, workers int, show 
 }
 
 // trainHere is launch.Run.Train with one worker in this process, for the cluster of the folder out.
-func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out string) (*rundir.Result, error) {
+func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out string) (*scoring.Result, error) {
 	cluster, err := rundir.ReadCluster(out)
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // queue hands out the runs that are left, and keeps the table.
@@ -151,7 +152,7 @@ func readResult(r *report.Run) {
 }
 
 // result reads that of a run which this process has trained.
-func (q *queue) result(ctx context.Context, t *turn) (*rundir.Result, error) {
+func (q *queue) result(ctx context.Context, t *turn) (*scoring.Result, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err := q.stored.Pull(ctx); err != nil {
@@ -161,7 +162,7 @@ func (q *queue) result(ctx context.Context, t *turn) (*rundir.Result, error) {
 }
 
 // end records how a run has ended, by its result or else a failure, and saves the table.
-func (q *queue) end(ctx context.Context, t *turn, result *rundir.Result, failure string) error {
+func (q *queue) end(ctx context.Context, t *turn, result *scoring.Result, failure string) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.observe(ctx) // other tasks may leave once this lease is gone

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -51,7 +52,7 @@ func TestTasksShareTheRuns(t *testing.T) {
 	for _, r := range []*turn{first, third} {
 		require.NoError(t, os.Mkdir(r.Out, 0o777))
 		require.NoError(t, os.WriteFile(rundir.ResultFile(r.Out), []byte(`{"finished": true}`), 0o666))
-		require.NoError(t, a.end(t.Context(), r, &rundir.Result{Finished: true}, ""))
+		require.NoError(t, a.end(t.Context(), r, &scoring.Result{Finished: true}, ""))
 	}
 	for _, q := range []*queue{a, b} {
 		r, err := q.next(t.Context())
@@ -86,7 +87,7 @@ func TestATaskGivesItsRunBack(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, os.Mkdir(r.Out, 0o777))
 		require.NoError(t, os.WriteFile(rundir.ResultFile(r.Out), []byte(`{"finished": true}`), 0o666))
-		require.NoError(t, b.end(t.Context(), r, &rundir.Result{Finished: true}, ""))
+		require.NoError(t, b.end(t.Context(), r, &scoring.Result{Finished: true}, ""))
 	}
 	require.Zero(t, a.awaitOthers(t.Context()))
 }

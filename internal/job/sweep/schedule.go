@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/usererror"
 )
 
@@ -22,7 +22,7 @@ type schedule struct {
 	Grid
 	queue *queue
 	gpus  gpus
-	train func(*turn, launch.Settings) (*rundir.Result, error)
+	train func(*turn, launch.Settings) (*scoring.Result, error)
 
 	working atomic.Int64 // slots that are not retired
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // pending is a run that is not finished.
@@ -41,7 +42,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	defer q.close(waiting)
 	quiet.Say = nil // Check has said it
 	s := &schedule{Grid: o, queue: q, gpus: gpusFor(q.waiting)}
-	s.train = func(r *turn, share launch.Settings) (*rundir.Result, error) {
+	s.train = func(r *turn, share launch.Settings) (*scoring.Result, error) {
 		o.Say("\nRun %d of %d: %s, seed %d, in %s", r.number, len(rows)*o.Seeds, r.row.Name, r.Seed, r.Place)
 		j, err := quiet.Prepare(waiting, r.row, r.Run)
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -101,11 +101,11 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := scheduleOf(t, machineWith(2, c.busy...), c.trial)
 			s.working.Store(2)
-			s.train = func(_ *turn, share launch.Settings) (*rundir.Result, error) {
+			s.train = func(_ *turn, share launch.Settings) (*scoring.Result, error) {
 				if share.Cards[0] == 0 {
 					return nil, c.onFirst
 				}
-				return &rundir.Result{Finished: true}, nil
+				return &scoring.Result{Finished: true}, nil
 			}
 			retired, err := s.one(t.Context(), t.Context(), launch.Settings{Cards: []int{0}})
 			require.NoError(t, err)
@@ -119,7 +119,7 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 
 func TestRunsKeepWaitingIfAllGPUsFail(t *testing.T) {
 	s := scheduleOf(t, machineWith(2), errors.New("no device"))
-	s.train = func(*turn, launch.Settings) (*rundir.Result, error) { return nil, errors.New("no device") }
+	s.train = func(*turn, launch.Settings) (*scoring.Result, error) { return nil, errors.New("no device") }
 	err := s.all(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}})
 	require.ErrorContains(t, err, "3 run(s) are left")
 	require.Zero(t, report.Tabulate(s.queue.rows).Failed())

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/method"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/training/loader"
@@ -85,7 +85,7 @@ func (s *stepper) update(ctx context.Context, g *method.Group) (out step.Outcome
 	return out, nil
 }
 
-func (f *fineTuning) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*rundir.Evaluation, error)) (*rundir.Evaluation, error) {
+func (f *fineTuning) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error) {
 	test := method.Embedded{Split: f.Data.Test, Known: evaluate.Known(f.Data.Train, f.Data.Test)}
 	err := f.around(ctx, g, func(h Hook) Wrapper { return h.Embed }, func() (err error) {
 		test.Rows, err = f.Embed(ctx, g, test.Split, "test embeddings")
@@ -108,7 +108,7 @@ func (f *fineTuning) Evaluate(ctx context.Context, g *method.Group, score func(m
 }
 
 // calibrate lets the hooks add to an evaluation, and then fits the threshold for "unknown" on the validation images.
-func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *rundir.Evaluation, of method.Embedded) error {
+func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) error {
 	for _, h := range f.hooks {
 		if h.Evaluated == nil {
 			continue

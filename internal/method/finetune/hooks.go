@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/method"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // Hook adds to the stages of training. Any of its functions may be nil. All ranks call them, and again if a stage is repeated.
@@ -16,7 +16,7 @@ type Hook struct {
 	// Embed wraps the embedding of the evaluation images. It must leave the model as it was.
 	Embed Wrapper
 	// Evaluated adds to a scored evaluation. If it reports that the evaluation is final, no later hook runs, and no threshold is fitted.
-	Evaluated func(ctx context.Context, g *method.Group, e *rundir.Evaluation, of method.Embedded) (final bool, err error)
+	Evaluated func(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) (final bool, err error)
 }
 
 // Wrapper calls next, which is a stage with the later hooks around it.

@@ -7,13 +7,13 @@ import (
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/networks/trained"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/weights"
 )
 
 // keepParent lets step 0 stand for the run that this one continues, if it does.
-func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *rundir.Evaluation, _ method.Embedded) (final bool, err error) {
+func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring.Evaluation, _ method.Embedded) (final bool, err error) {
 	sameImages := f.inherits() || f.FromEarlierHead && !compat.Of(f.Recipe).StrictSelection
 	if g.Step > 0 || !sameImages || !f.continuesParent() {
 		return false, nil
@@ -36,7 +36,7 @@ func (f *fineTuning) continuesParent() bool {
 
 // defendParent makes the model that the earlier run has delivered the one that step 0 stands for. A later step replaces it only if it
 // leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
-func (f *fineTuning) defendParent(ctx context.Context, e *rundir.Evaluation) (keepsThreshold bool, err error) {
+func (f *fineTuning) defendParent(ctx context.Context, e *scoring.Evaluation) (keepsThreshold bool, err error) {
 	now, err := f.Steps.State()
 	if err != nil {
 		return false, err
@@ -47,7 +47,7 @@ func (f *fineTuning) defendParent(ctx context.Context, e *rundir.Evaluation) (ke
 	if err != nil {
 		return false, err
 	}
-	e.Margin = rundir.ScoresOf(e.Compared()).Margin()
+	e.Margin = scoring.ScoresOf(e.Compared()).Margin()
 	if compat.Of(f.Recipe).SelectsByRecall {
 		e.Margin = e.Compared().Metrics.StandardError()
 	}

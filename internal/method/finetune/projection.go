@@ -8,7 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/method"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
@@ -93,7 +93,7 @@ func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group,
 }
 
 // scoreSizes adds to the evaluation of the last model of a fine-tuning what that would score with fewer dimensions.
-func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *rundir.Evaluation, of method.Embedded) (final bool, err error) {
+func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) (final bool, err error) {
 	r := f.Recipe
 	if g.Step != f.Total || r.Model.Head != "residual" || r.Model.Pretrained == "" || r.DeliversLast() {
 		return false, nil

@@ -7,7 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/networks/trained"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
@@ -17,7 +17,7 @@ import (
 )
 
 // Test takes the scores of the best evaluation where that was of the test split, and has nothing to add for new classes.
-func (f *fineTuning) Test(ctx context.Context, g *method.Group, best rundir.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
+func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
 	found := &evaluate.Findings{Validated: f.Data.HeldOut}
 	if !found.Validated && f.Plan.Test.Known == 0 {
 		return found, nil
@@ -46,7 +46,7 @@ func (f *fineTuning) Test(ctx context.Context, g *method.Group, best rundir.Sele
 
 // withBest calls do while all ranks have the weights of the best model, and then gives them back their own. If none of them can
 // load it, it says why in missing.
-func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best rundir.Selection, missing *error, do func() error) error {
+func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring.Selection, missing *error, do func() error) error {
 	if best.Best < 0 || best.BestAt == g.Step {
 		return f.Steps.Averaged(g.Step, do)
 	}
@@ -106,7 +106,7 @@ func (f *fineTuning) loadBest(at run.Step, n *model.Network, params, buffers []f
 
 // testInitial scores the pretrained model on the test images, or the model of the earlier run as that was tested. There are no scores if
 // a worker cannot load it any more.
-func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded) (*rundir.Evaluation, error) {
+func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded) (*scoring.Evaluation, error) {
 	r := f.Recipe
 	if !f.continuesParent() {
 		r = headsearch.FullSize(r)
@@ -133,5 +133,5 @@ func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test meth
 	if err != nil {
 		return nil, err
 	}
-	return rundir.NewEvaluation(0, results, queries, test.Known, r.Eval.Recall), nil
+	return scoring.NewEvaluation(0, results, queries, test.Known, r.Eval.Recall), nil
 }

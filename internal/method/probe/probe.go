@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
@@ -45,7 +45,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 		return nil, nil, err
 	}
 	if r.Data.Protocol != recipe.ProtocolAll { // the search does its own validation
-		t.Evaluated = rundir.OnTest
+		t.Evaluated = scoring.OnTest
 	}
 	plain := *r
 	plain.Model.InnerBlocks = "no"
@@ -147,7 +147,7 @@ func (p *linearProbe) embedTest(ctx context.Context, at run.Step) (method.Embedd
 	return method.Embedded{Split: p.Plan.Split(p.Plan.Test), Rows: rows, Known: p.Plan.Test.Known}, err
 }
 
-func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*rundir.Evaluation, error)) (*rundir.Evaluation, error) {
+func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error) {
 	test, err := p.embedTest(ctx, g.Step)
 	if err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 }
 
 // addGeometry is AddGeometry, also for a head that the steps' network cannot hold, and for a catalogue.
-func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *rundir.Evaluation, test method.Embedded) error {
+func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scoring.Evaluation, test method.Embedded) error {
 	if p.Plan.Guessed > 0 { // its classes have no spread
 		return nil
 	}
@@ -184,7 +184,7 @@ func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *rundi
 	return p.AddGeometryWith(ctx, e, test, headsearch.Truncated(train, p.search.Size))
 }
 
-func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ rundir.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
+func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
 	f := &evaluate.Findings{Searches: p.found.Strangers}
 	test, err := p.embedTest(ctx, g.Step)
 	if err == nil {

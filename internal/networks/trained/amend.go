@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // readAmendment gives the network of a checkpoint, which has been opened by a name, the settings that were stored after training.
@@ -24,7 +25,7 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 		rundir.CopyAmendment(ctx, n.Path, stored)
 	}
 	if stored == nil {
-		n.amendment = rundir.Amendment{Threshold: n.Threshold(), OfRun: n.Threshold()}
+		n.amendment = scoring.Amendment{Threshold: n.Threshold(), OfRun: n.Threshold()}
 		return nil
 	}
 	own, _ := n.Identity()
@@ -37,7 +38,7 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 }
 
 // apply makes the recipe and the manifest in memory say what an amendment says.
-func (n *Network) apply(a rundir.Amendment) {
+func (n *Network) apply(a scoring.Amendment) {
 	n.amendment = a
 	delete(n.Manifest.Extra, thresholdKey)
 	n.Recipe.Eval.Threshold = 0
@@ -51,7 +52,7 @@ func (n *Network) apply(a rundir.Amendment) {
 	n.Manifest.Recipe = string(n.Recipe.Canonical())
 }
 
-func (n *Network) amend(ctx context.Context, a rundir.Amendment) error {
+func (n *Network) amend(ctx context.Context, a scoring.Amendment) error {
 	if n.Published {
 		return errors.New("only the checkpoint of a run can store a threshold")
 	}
@@ -69,18 +70,18 @@ func (n *Network) amend(ctx context.Context, a rundir.Amendment) error {
 func (n *Network) Address() string { return n.address }
 
 // ThresholdSource says where Threshold is from; nil if the model has none.
-func (n *Network) ThresholdSource() *rundir.ThresholdSource {
+func (n *Network) ThresholdSource() *scoring.ThresholdSource {
 	switch {
 	case n.Threshold() == nil:
 		return nil
 	case n.Published:
-		return &rundir.ThresholdSource{From: rundir.FromExport, Prediction: n.Recipe.Eval.Prediction}
+		return &scoring.ThresholdSource{From: scoring.FromExport, Prediction: n.Recipe.Eval.Prediction}
 	}
 	return n.amendment.Source(n.Recipe.Eval.Prediction)
 }
 
 // StoreThreshold gives the checkpoint the threshold for "unknown" whose errors a calibration has measured.
-func (n *Network) StoreThreshold(ctx context.Context, c rundir.Calibration) error {
+func (n *Network) StoreThreshold(ctx context.Context, c scoring.Calibration) error {
 	c.Model, _ = n.Identity()
 	a := n.amendment
 	a.Threshold = new(c.Errors.Threshold)

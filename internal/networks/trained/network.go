@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
@@ -39,8 +39,8 @@ type Network struct {
 	chosenFit  string              // see SetFit
 	ownFraming framing             // from before another fit was tried; zero until then
 
-	address   string           // of a checkpoint; that of Path unless it is in an object store
-	amendment rundir.Amendment // of a checkpoint; without a file, what the checkpoint itself says
+	address   string            // of a checkpoint; that of Path unless it is in an object store
+	amendment scoring.Amendment // of a checkpoint; without a file, what the checkpoint itself says
 }
 
 // Open opens what a user has named: a published network, as pretrained.Find takes it, or a folder of metrix, as

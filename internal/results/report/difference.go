@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // differenceNote explains the columns of the differences.
@@ -23,20 +24,20 @@ func pairs(base, row *Row) (all [][2]*Run) {
 }
 
 // difference returns by how much a row leads a base row, by their per-query scores. It is nil if a run lacks them.
-func difference(base, row *Row, scores view) *rundir.Difference {
-	var queries [][2]*rundir.Queries
+func difference(base, row *Row, scores view) *scoring.Difference {
+	var queries [][2]*scoring.Queries
 	for _, pair := range pairs(base, row) {
 		a, b := pair[0].queries(scores), pair[1].queries(scores)
 		if a == nil || b == nil {
 			return nil
 		}
-		queries = append(queries, [2]*rundir.Queries{a, b})
+		queries = append(queries, [2]*scoring.Queries{a, b})
 	}
-	return rundir.Paired(queries)
+	return scoring.Paired(queries)
 }
 
 // queries returns the per-query scores of a run. They are nil if it lacks the file, as the runs of earlier releases do.
-func (r *Run) queries(scores view) *rundir.Queries {
+func (r *Run) queries(scores view) *scoring.Queries {
 	s := scores(r)
 	if s.last == nil {
 		return nil
@@ -46,7 +47,7 @@ func (r *Run) queries(scores view) *rundir.Queries {
 }
 
 // differenceCells are the last columns of a row.
-func differenceCells(d *rundir.Difference) []string {
+func differenceCells(d *scoring.Difference) []string {
 	if d == nil {
 		return []string{"–", "–", "–", "–"}
 	}

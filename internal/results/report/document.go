@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -110,7 +111,7 @@ func (d *document) Heads() *watch.Table {
 	if len(t.Header) == 1 {
 		return nil
 	}
-	t.Marked = slices.IndexFunc(d.Candidates, func(c rundir.Candidate) bool { return c.Chosen })
+	t.Marked = slices.IndexFunc(d.Candidates, func(c scoring.Candidate) bool { return c.Chosen })
 	for i, c := range d.Candidates {
 		t.Rows[i][0] = c.String()
 		if c.Chosen {

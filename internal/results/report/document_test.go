@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/browsertest"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -41,11 +42,11 @@ func analysed(t testing.TB, out string) {
 	for k := range 6 {
 		m.Recall = append(m.Recall, retrieval.RecallAt{K: 1 << k, Value: 0.6})
 	}
-	tally := rundir.Tally{Queries: 9}
-	last := &rundir.Evaluation{Step: 1, Metrics: m, Known: &m, New: &m, Candidates: []rundir.Candidate{{Shrinkage: 0.1, Chosen: true, Jobs: rundir.Jobs{Known: tally, New: tally}}}}
-	store(t, out, "result.json", rundir.Result{
-		Finished: true, Steps: 1, Untrained: &rundir.Evaluation{Metrics: m, Known: &m, New: &m}, Final: last, Best: last, Checkpoint: awkward,
-		Tested: &rundir.Tested{Warnings: []string{awkward}, Drawn: true, TradeOff: make([]rundir.Effect, 2)},
+	tally := scoring.Tally{Queries: 9}
+	last := &scoring.Evaluation{Step: 1, Metrics: m, Known: &m, New: &m, Candidates: []scoring.Candidate{{Shrinkage: 0.1, Chosen: true, Jobs: scoring.Jobs{Known: tally, New: tally}}}}
+	store(t, out, "result.json", scoring.Result{
+		Finished: true, Steps: 1, Untrained: &scoring.Evaluation{Metrics: m, Known: &m, New: &m}, Final: last, Best: last, Checkpoint: awkward,
+		Tested: &scoring.Tested{Warnings: []string{awkward}, Drawn: true, TradeOff: make([]scoring.Effect, 2)},
 	})
 	var pixels bytes.Buffer
 	require.NoError(t, jpeg.Encode(&pixels, image.NewGray(image.Rect(0, 0, 96, 8)), nil))
@@ -78,7 +79,7 @@ func TestTheReportAnswersFourQuestionsInOneFile(t *testing.T) {
 	require.NotContains(t, page, "ZgotmplZ", "the template refused something")
 	require.NotRegexp(t, `(src="|href="|url\()[^d]`, page, "only data URLs")
 
-	store(t, out, "result.json", rundir.Result{Finished: true, Steps: 9})
+	store(t, out, "result.json", scoring.Result{Finished: true, Steps: 9})
 	require.NotContains(t, written(t, out), "Worst classes", "training has gone on since the analysis")
 }
 

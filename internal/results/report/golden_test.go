@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -21,14 +22,14 @@ var update = flag.Bool("update", false, "write the golden files anew")
 type scores struct{ best, last, test int }
 
 // evaluation has a Recall@1 of hits in 10, and half of that as MAP@R.
-func evaluation(step run.Step, hits int) *rundir.Evaluation {
+func evaluation(step run.Step, hits int) *scoring.Evaluation {
 	x := float64(hits) / 10
-	return &rundir.Evaluation{Step: step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: x}}, MAPAtR: x / 2, Queries: 10}}
+	return &scoring.Evaluation{Step: step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: x}}, MAPAtR: x / 2, Queries: 10}}
 }
 
 // writeQueries stores per-query scores in which the first queries are hits.
 func writeQueries(t *testing.T, path, images string, step run.Step, hits int) {
-	q := rundir.Queries{Step: step, Digest: images, Hit: make([]float32, 10), AP: make([]float32, 10)}
+	q := scoring.Queries{Step: step, Digest: images, Hit: make([]float32, 10), AP: make([]float32, 10)}
 	for i := range 10 {
 		q.Class = append(q.Class, int32(i/2))
 		q.Group = append(q.Group, int64(i))
@@ -45,9 +46,9 @@ func writeQueries(t *testing.T, path, images string, step run.Step, hits int) {
 func scoredRow(t *testing.T, name, kind string, seeds ...scores) *Row {
 	row := &Row{Name: name}
 	for i, s := range seeds {
-		result := &rundir.Result{
+		result := &scoring.Result{
 			Finished: true, Best: evaluation(5, s.best), Final: evaluation(9, s.last), ImagesPerSecond: 100,
-			Test: &evaluation(5, s.test).Metrics, Tested: &rundir.Tested{Step: 5, Validated: kind == onValidation},
+			Test: &evaluation(5, s.test).Metrics, Tested: &scoring.Tested{Step: 5, Validated: kind == onValidation},
 		}
 		out := t.TempDir()
 		writeQueries(t, filepath.Join(out, rundir.EvaluatedQueries), kind, 9, s.last)
@@ -99,7 +100,7 @@ func TestOnlyOtherSeedsOnTheSameDataShareARow(t *testing.T) {
 	ran := func(name, data string, seed uint64) Ran {
 		r := recipe.Default()
 		r.Seed = seed
-		return Ran{Name: name, Data: data, Recipe: r, result: &rundir.Result{Finished: true}}
+		return Ran{Name: name, Data: data, Recipe: r, result: &scoring.Result{Finished: true}}
 	}
 	var names []string
 	for _, row := range GroupSeeds([]Ran{ran("a", "#1", 1), ran("again", "#1", 1), ran("other", "#2", 3), ran("b", "#1", 2)}) {

@@ -4,14 +4,15 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 )
 
 // The kinds of images that a run evaluates while it trains. Scores of different kinds never share a column.
 const (
-	onTest       = rundir.OnTest
-	onValidation = rundir.OnValidation
-	onTraining   = rundir.OnTraining
+	onTest       = scoring.OnTest
+	onValidation = scoring.OnValidation
+	onTraining   = scoring.OnTraining
 )
 
 func (r *Run) kind() string { return summary.EvaluatedImages(r.Recipe, r.Result, r.Validates) }
@@ -31,7 +32,7 @@ func kinds(rows []*Row) (all []string) {
 
 // shown are the scores of a run that the columns of a table have. They are nil where the run has none of the table's kind.
 type shown struct {
-	last, best *rundir.Evaluation
+	last, best *scoring.Evaluation
 	file       string // with the per-query scores of last
 }
 

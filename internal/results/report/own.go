@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 )
 
@@ -87,7 +88,7 @@ func WriteFailed(ctx context.Context, out string, folders []string, failure erro
 			return "", err
 		}
 		r.Name = Title(r.Recipe)
-		r.result = cmp.Or(r.result, new(rundir.Result))
+		r.result = cmp.Or(r.result, new(scoring.Result))
 		runs = append(runs, r)
 	}
 	from := source(runs)

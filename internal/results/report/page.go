@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -21,7 +22,7 @@ type Ran struct {
 	Name   string
 	out    string
 	Recipe *recipe.Recipe
-	result *rundir.Result // so far, with the threshold that its model has now
+	result *scoring.Result // so far, with the threshold that its model has now
 
 	// Whoever compares runs sets the following from their splits.
 	Data      string   // names the dataset, if the runs have different ones
@@ -33,7 +34,7 @@ type Ran struct {
 func (r Ran) Folder() string { return r.out }
 
 // Result is that of the run so far, with the threshold that its model has now.
-func (r Ran) Result() *rundir.Result { return r.result }
+func (r Ran) Result() *scoring.Result { return r.result }
 
 // HideCalibrationPaths keeps only the names of the queries and the index of a calibration, for a text that is published.
 func (r Ran) HideCalibrationPaths() {
@@ -79,7 +80,7 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 	if err == nil {
 		amendment := rundir.DeliveredAmendment(ctx, stored.Address(out))
 		if stated := r.Recipe.Eval.Threshold; amendment == nil && stated != 0 { // also of a run without a test
-			amendment = &rundir.Amendment{Threshold: &stated, OfRun: &stated}
+			amendment = &scoring.Amendment{Threshold: &stated, OfRun: &stated}
 		}
 		r.result = r.result.Amended(amendment)
 	}

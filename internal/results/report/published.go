@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -38,7 +38,7 @@ type gain struct {
 	// Test is the gain of the best models on the test images, over the seeds that have finished in both rows.
 	Test *figure `json:"test,omitempty"`
 	// Last is the paired difference of the last evaluations, if these are of the test images.
-	Last *rundir.Difference `json:"last,omitempty"`
+	Last *scoring.Difference `json:"last,omitempty"`
 }
 
 // gainOf returns the gain of a row of the paper, or nil if the row has no baseline.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -13,11 +13,11 @@ import (
 
 // rowWith is a finished run whose best and last models have these scores on 400 test queries.
 func rowWith(name string, best, last float64) *Row {
-	scored := func(step run.Step, recall float64) *rundir.Evaluation {
+	scored := func(step run.Step, recall float64) *scoring.Evaluation {
 		m := retrieval.Metrics{Queries: 400, Recall: []retrieval.RecallAt{{K: 1, Value: recall}}}
-		return &rundir.Evaluation{Step: step, Images: onTest, Metrics: m}
+		return &scoring.Evaluation{Step: step, Images: onTest, Metrics: m}
 	}
-	result := &rundir.Result{Finished: true, Best: scored(5, best), Final: scored(10, last)}
+	result := &scoring.Result{Finished: true, Best: scored(5, best), Final: scored(10, last)}
 	return &Row{Name: name, Runs: []*Run{{State: Finished, Recipe: recipe.Default(), Result: result}}}
 }
 

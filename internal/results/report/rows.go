@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -48,7 +48,7 @@ type Run struct {
 	Place   string // out, for others, if that is a copy
 	State   string
 	Failure string // a sentence, of a failed run
-	Result  *rundir.Result
+	Result  *scoring.Result
 	// Validates says that the run evaluates validation images. It counts only where Result does not say so, as in an unfinished run.
 	Validates bool
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
@@ -19,7 +19,7 @@ import (
 // of an earlier step, of the last.
 func ResultTable(runs []Ran) [][]string {
 	var rows [][]string
-	add := func(title string, e *rundir.Evaluation) {
+	add := func(title string, e *scoring.Evaluation) {
 		if e == nil {
 			return
 		}
@@ -99,7 +99,7 @@ func AllScores(runs []Ran) (rows [][]string, of []string) {
 }
 
 // Rows are the scores of an evaluation: one row, or one for known classes and one for new ones.
-func Rows(title string, e *rundir.Evaluation) [][]string {
+func Rows(title string, e *scoring.Evaluation) [][]string {
 	if e.Known == nil || e.New == nil {
 		return [][]string{Scores(title, e.Metrics)}
 	}
@@ -141,9 +141,9 @@ func Scores(title string, m retrieval.Metrics) []string {
 }
 
 // CandidateTable is the scores of heads in validation, for known and new classes, as far as they have queries.
-func CandidateTable(all []rundir.Candidate) [][]string { return candidateTable(all, "known", "new") }
+func CandidateTable(all []scoring.Candidate) [][]string { return candidateTable(all, "known", "new") }
 
-func candidateTable(all []rundir.Candidate, seen, unseen string) [][]string {
+func candidateTable(all []scoring.Candidate, seen, unseen string) [][]string {
 	rows := [][]string{{""}}
 	for _, c := range all {
 		title := "  "
@@ -151,7 +151,7 @@ func candidateTable(all []rundir.Candidate, seen, unseen string) [][]string {
 			title = "* "
 		}
 		row := []string{title + c.String()}
-		for i, t := range []rundir.Tally{c.Known, c.New} {
+		for i, t := range []scoring.Tally{c.Known, c.New} {
 			if t.Queries == 0 {
 				continue
 			}
@@ -166,7 +166,7 @@ func candidateTable(all []rundir.Candidate, seen, unseen string) [][]string {
 }
 
 // SizeTable is the scores of a run's last model with fewer dimensions, and what they are of; nil if it has none.
-func SizeTable(r *rundir.Result) (caption string, rows [][]string) {
+func SizeTable(r *scoring.Result) (caption string, rows [][]string) {
 	if r.Final == nil || len(r.Final.Sizes) == 0 {
 		return "", nil
 	}
@@ -174,7 +174,7 @@ func SizeTable(r *rundir.Result) (caption string, rows [][]string) {
 	for _, size := range r.Final.Sizes {
 		row := []string{strconv.Itoa(size.Dim)}
 		both := size.Known.Queries > 0 && size.New.Queries > 0
-		for i, t := range []rundir.Tally{size.Known, size.New} {
+		for i, t := range []scoring.Tally{size.Known, size.New} {
 			if t.Queries == 0 {
 				continue
 			}

@@ -5,14 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
 
 func TestScoresAreNamedAfterTheModelThatIsKept(t *testing.T) {
-	first, last := &rundir.Evaluation{Margin: 0.05}, &rundir.Evaluation{Step: 6}
-	result := &rundir.Result{Untrained: first, Best: first, Final: last, Test: &retrieval.Metrics{}, Tested: &rundir.Tested{Validated: true}}
+	first, last := &scoring.Evaluation{Margin: 0.05}, &scoring.Evaluation{Step: 6}
+	result := &scoring.Result{Untrained: first, Best: first, Final: last, Test: &retrieval.Metrics{}, Tested: &scoring.Tested{Validated: true}}
 	runs := []Ran{{Name: "contrastive", Recipe: &recipe.Recipe{Model: recipe.Model{Pretrained: "runs/a"}}, result: result}}
 	require.Equal(t, "earlier run (best)", ResultTable(runs)[1][0])
 	require.Equal(t, "earlier run", TestTable(runs)[1][0])

@@ -12,7 +12,7 @@ import (
 
 	"gonum.org/v1/gonum/stat"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -43,12 +43,12 @@ type tableRow struct {
 	TestRecallAt1   *figure           `json:"test_recall_at_1,omitempty"` // of the best models, if the other figures are of validation
 	ImagesPerSecond *figure           `json:"images_per_second,omitempty"`
 	// Difference is that of the last evaluations from those of the first row, and TestDifference that of TestRecallAt1.
-	Difference     *rundir.Difference `json:"difference,omitempty"`
-	TestDifference *rundir.Difference `json:"test_difference,omitempty"`
-	Published      []publishedRecall  `json:"published,omitempty"`
-	Gain           *gain              `json:"gain,omitempty"`
-	Warnings       []string           `json:"warnings,omitempty"`
-	Runs           []tableRun         `json:"runs"`
+	Difference     *scoring.Difference `json:"difference,omitempty"`
+	TestDifference *scoring.Difference `json:"test_difference,omitempty"`
+	Published      []publishedRecall   `json:"published,omitempty"`
+	Gain           *gain               `json:"gain,omitempty"`
+	Warnings       []string            `json:"warnings,omitempty"`
+	Runs           []tableRun          `json:"runs"`
 }
 
 // figure is a mean over seeds. Deviation is the standard deviation with divisor n-1, absent for

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -20,8 +20,8 @@ func madeUp(name string, recalls ...float64) *Row {
 		run := &Run{Seed: uint64(i + 1), Recipe: r, Out: name, State: Failed, Failure: "out of a|b"}
 		if x >= 0 {
 			m := retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: x}, {K: 10, Value: 1}}, MAPAtR: x / 2}
-			e := &rundir.Evaluation{Metrics: m}
-			run.State, run.Result = Finished, &rundir.Result{Finished: true, Final: e, Best: e, ImagesPerSecond: 100}
+			e := &scoring.Evaluation{Metrics: m}
+			run.State, run.Result = Finished, &scoring.Result{Finished: true, Final: e, Best: e, ImagesPerSecond: 100}
 		}
 		row.Runs = append(row.Runs, run)
 	}

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // TradeOff is the table from which a threshold for "unknown" is picked, with its caption: of the validation images and the test images,
 // as far as the run has them. It is nil if there is neither.
-func TradeOff(r *rundir.Result) (caption string, rows [][]string) {
+func TradeOff(r *scoring.Result) (caption string, rows [][]string) {
 	const use = " To use one, pass it as --threshold to search or serve."
-	t := cmp.Or(r.Tested, new(rundir.Tested))
+	t := cmp.Or(r.Tested, new(scoring.Tested))
 	points, images := validationPoints(r), "validation"
 	if len(points) > 0 && len(t.AtValidation) == len(points) {
 		return `Thresholds for "unknown" on the validation images and on the test images, with the percentages of correct matches that they reject and of impostors that they accept.` + use + rateGap(r), bothTable(points, t)
@@ -27,15 +27,15 @@ func TradeOff(r *rundir.Result) (caption string, rows [][]string) {
 }
 
 // validationPoints are the thresholds that validation has measured, unless the model now has another prediction rule.
-func validationPoints(r *rundir.Result) []rundir.Effect {
+func validationPoints(r *scoring.Result) []scoring.Effect {
 	if r.Tested != nil && r.Tested.Rule != "" {
 		return nil
 	}
-	return cmp.Or(r.Best, r.Final, &rundir.Evaluation{}).TradeOff
+	return cmp.Or(r.Best, r.Final, &scoring.Evaluation{}).TradeOff
 }
 
 // rateGap is a sentence if a threshold rejects far more correct matches in the test than in validation, with a space before it.
-func rateGap(r *rundir.Result) string {
+func rateGap(r *scoring.Result) string {
 	const large = 0.1
 	points := validationPoints(r)
 	if len(points) == 0 || r.Tested == nil || len(r.Tested.AtValidation) != len(points) {
@@ -51,16 +51,16 @@ func rateGap(r *rundir.Result) string {
 }
 
 // bothTable has the rates of the test beside those of validation. It begins with the test's own thresholds that lie below all of validation.
-func bothTable(validation []rundir.Effect, t *rundir.Tested) [][]string {
+func bothTable(validation []scoring.Effect, t *scoring.Tested) [][]string {
 	rows := [][]string{{
 		"threshold", "rejected in validation", "SE", "in the test", "SE", "accepted in validation", "SE", "in the test", "SE",
 	}}
-	add := func(v, test rundir.Effect) {
+	add := func(v, test scoring.Effect) {
 		rows = append(rows, slices.Concat([]string{fmt.Sprintf("%.4f", test.Threshold)}, rateCells(v.Lost), rateCells(test.Lost), rateCells(v.Accepted), rateCells(test.Accepted)))
 	}
 	for _, test := range t.TradeOff {
 		if test.Threshold < validation[0].Threshold {
-			add(rundir.Effect{}, test)
+			add(scoring.Effect{}, test)
 		}
 	}
 	for i, v := range validation {
@@ -69,7 +69,7 @@ func bothTable(validation []rundir.Effect, t *rundir.Tested) [][]string {
 	return rows
 }
 
-func rateCells(r rundir.Rate) []string {
+func rateCells(r scoring.Rate) []string {
 	if r.Of == 0 {
 		return []string{"-", "-"}
 	}
@@ -77,7 +77,7 @@ func rateCells(r rundir.Rate) []string {
 }
 
 // ThresholdTable has a row for each threshold, with its rates in percent.
-func ThresholdTable(points []rundir.Effect) [][]string {
+func ThresholdTable(points []scoring.Effect) [][]string {
 	rows := [][]string{{"threshold", "correct matches rejected", "SE", "impostors accepted", "SE"}}
 	for _, p := range points {
 		rows = append(rows, slices.Concat([]string{fmt.Sprintf("%.4f", p.Threshold)}, rateCells(p.Lost), rateCells(p.Accepted)))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -50,7 +51,7 @@ func inStore(ctx context.Context, address string, do func(f *bucket.Folder, temp
 }
 
 // FetchResult is ReadResult of a folder that may be in an object store.
-func FetchResult(ctx context.Context, address string) (r *Result, err error) {
+func FetchResult(ctx context.Context, address string) (r *scoring.Result, err error) {
 	err = readAt(ctx, address, resultName, func(out string) (err error) {
 		r, err = ReadResult(out)
 		return err
@@ -102,4 +103,18 @@ func Discard(ctx context.Context, address string) error {
 		}
 		return f.Delete(ctx, manifestsFirst(files)...)
 	})
+}
+
+// Complete ends the pending stage of the run at an address, with the result of its refit, or nil if there was none.
+func Complete(ctx context.Context, address string, refit *scoring.Result) (*scoring.Result, error) {
+	r, err := FetchResult(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	r.Pending, r.Refit = "", refit
+	text, err := encodeResult(r)
+	if err != nil {
+		return nil, err
+	}
+	return r, writeAt(ctx, address, resultName, text)
 }

@@ -1,7 +1,6 @@
 package rundir
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -23,39 +23,9 @@ const (
 	amendmentFormat = 1
 )
 
-// Amendment has the settings that a model was given after its checkpoint was written. It lies beside the manifest, which never changes:
-// runs that began from the checkpoint know it by the manifest's hash.
-type Amendment struct {
-	Format int `json:"format"`
-	// Threshold is that for "unknown"; nil for none.
-	Threshold *float64 `json:"threshold"`
-	// OfRun is the threshold that the run has last asked for. Threshold differs from it after a calibration on other queries.
-	OfRun *float64 `json:"threshold_of_run"`
-	// Recall takes the place of the recipe's eval.recall, unless it is empty.
-	Recall []int `json:"recall,omitempty"`
-	// Prediction takes the place of the recipe's eval.prediction, unless it is empty. Both thresholds are for that rule.
-	Prediction string `json:"prediction,omitempty"`
-	// Calibration is what Threshold was calibrated on after training. Earlier releases did not record it.
-	Calibration *Calibration `json:"calibration,omitempty"`
-}
-
-// IsCalibrated reports whether the threshold was stored after training.
-func (a Amendment) IsCalibrated() bool {
-	return a.Calibration != nil || !reflect.DeepEqual(a.Threshold, a.OfRun)
-}
-
-// Source says where Threshold is from, given the prediction rule of the checkpoint itself.
-func (a Amendment) Source(rule string) *ThresholdSource {
-	s := &ThresholdSource{From: FromTraining, Prediction: cmp.Or(a.Prediction, rule), Calibration: a.Calibration}
-	if a.IsCalibrated() {
-		s.From = FromCalibration
-	}
-	return s
-}
-
 // DeliveredAmendment returns that of the model which other commands take from the run at an address. It is nil if there is none, or if it
 // cannot be read, which those commands report.
-func DeliveredAmendment(ctx context.Context, out string) *Amendment {
+func DeliveredAmendment(ctx context.Context, out string) *scoring.Amendment {
 	if !hasAmendment(ctx, out) { // FindCheckpoint fetches and hashes the tensors
 		return nil
 	}
@@ -104,7 +74,7 @@ var inRun = regexp.MustCompile("(/" + refitName + ")?/(" + bestName + "|" + chec
 
 // CopyAmendment gives this machine's copy of a checkpoint in a bucket the amendment that the checkpoint has, which may be nil. Indexes and
 // the Python package know the model by that copy.
-func CopyAmendment(ctx context.Context, local string, a *Amendment) {
+func CopyAmendment(ctx context.Context, local string, a *scoring.Amendment) {
 	old, err := ReadAmendment(ctx, local)
 	switch {
 	case err == nil && reflect.DeepEqual(old, a):
@@ -132,8 +102,8 @@ func CheckpointAddress(ctx context.Context, name, local string) (string, error) 
 }
 
 // ReadAmendment returns that of the checkpoint at an address, or nil if it has none.
-func ReadAmendment(ctx context.Context, address string) (*Amendment, error) {
-	a := new(Amendment)
+func ReadAmendment(ctx context.Context, address string) (*scoring.Amendment, error) {
+	a := new(scoring.Amendment)
 	err := readAt(ctx, address, amendmentName, func(folder string) error {
 		return readObject(filepath.Join(folder, amendmentName), "stored threshold (delete the file to use that of training)", amendmentFormat, a)
 	})
@@ -147,7 +117,7 @@ func ReadAmendment(ctx context.Context, address string) (*Amendment, error) {
 }
 
 // WriteAmendment stores that of the checkpoint at an address.
-func WriteAmendment(ctx context.Context, address string, a Amendment) error {
+func WriteAmendment(ctx context.Context, address string, a scoring.Amendment) error {
 	a.Format = amendmentFormat
 	text, err := json.MarshalIndent(a, "", "  ")
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -83,7 +84,7 @@ func (w *Writer) LacksBest(step int64) bool {
 }
 
 // settleBest leaves only the best model that a result reports. No copy to the store may be going on.
-func (w *Writer) settleBest(r *Result) error {
+func (w *Writer) settleBest(r *scoring.Result) error {
 	if r.Best == nil {
 		return nil
 	}
@@ -112,7 +113,7 @@ func (w *Writer) settleBest(r *Result) error {
 }
 
 // CheckDelivery returns ErrBestLost unless other commands would take the model that a result reports from the run at an address.
-func CheckDelivery(ctx context.Context, address string, r *Result) error {
+func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error {
 	if r.Best == nil {
 		return nil
 	}

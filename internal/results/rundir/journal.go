@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -36,7 +37,7 @@ const maxLines = 1 << 16
 type Lines []line
 
 // Add appends a record. Those of its position and behind, of a state that was lost, are forgotten.
-func (l *Lines) Add(rec StepRecord) error {
+func (l *Lines) Add(rec scoring.StepRecord) error {
 	rec.Format = logFormat
 	text, err := json.Marshal(rec)
 	if err != nil {
@@ -128,7 +129,7 @@ func (j *Journal) look(done int64) error {
 	}
 	read, damaged := int64(0), 0
 	j.size, j.last, j.Damaged = 0, 0, 0
-	err := eachLine(j.file, j.path, func(text []byte, rec *StepRecord) {
+	err := eachLine(j.file, j.path, func(text []byte, rec *scoring.StepRecord) {
 		read += int64(len(text))
 		if rec == nil {
 			damaged++

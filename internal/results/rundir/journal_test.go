@@ -3,6 +3,7 @@ package rundir
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,10 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
 
-func stepsOf(records []StepRecord) (steps []run.Step) {
+func stepsOf(records []scoring.StepRecord) (steps []run.Step) {
 	for _, r := range records {
 		steps = append(steps, r.Step)
 	}
@@ -32,7 +35,7 @@ func stepsIn(t *testing.T, out string) []run.Step {
 func logged(t *testing.T, generation uint64, steps ...run.Step) (l Lines) {
 	t.Helper()
 	for _, s := range steps {
-		require.NoError(t, l.Add(StepRecord{Step: s, Generation: generation, Loss: &Loss{Total: float64(s)}}))
+		require.NoError(t, l.Add(scoring.StepRecord{Step: s, Generation: generation, Loss: &scoring.Loss{Total: float64(s)}}))
 	}
 	return l
 }
@@ -50,9 +53,9 @@ func writeLog(t *testing.T, out string, done run.Step, evaluated bool, l Lines) 
 func TestJournalHoldsWhatIsDone(t *testing.T) {
 	out := t.TempDir()
 	var all Lines
-	require.NoError(t, all.Add(StepRecord{Step: 0, Evaluation: &Evaluation{}}))
+	require.NoError(t, all.Add(scoring.StepRecord{Step: 0, Evaluation: &scoring.Evaluation{}}))
 	all = append(all, logged(t, 1, 1, 2, 3, 4)...)
-	require.NoError(t, all.Add(StepRecord{Step: 4, Evaluation: &Evaluation{Step: 4}}))
+	require.NoError(t, all.Add(scoring.StepRecord{Step: 4, Evaluation: &scoring.Evaluation{Step: 4}}))
 	require.Len(t, all, 6)
 	for _, c := range []struct {
 		step      run.Step
@@ -143,7 +146,7 @@ func TestLinesOfALostStateAreForgotten(t *testing.T) {
 	for s := run.Step(3); s < maxLines+10; s++ {
 		l = append(l, line{position: position(s, false)})
 	}
-	require.NoError(t, l.Add(StepRecord{Step: maxLines + 10}))
+	require.NoError(t, l.Add(scoring.StepRecord{Step: maxLines + 10}))
 	require.EqualValues(t, position(2, false), l[0].position, "the oldest goes")
 }
 
@@ -197,4 +200,15 @@ func TestAReplacedWriterLosesNoLine(t *testing.T) {
 		require.NoError(t, errors.Join(successor.Close(), j.Close()))
 		done++
 	}
+}
+
+func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {
+	out, r := t.TempDir(), recipe.Default()
+	r.Model.Pretrained = "published"
+	require.NoError(t, WriteRecipe(out, r))
+	const line = `{"step":%d,"evaluation":{"step":%[1]d,"metrics":{"recall":[{"k":1,"value":%g}]}}}` + "\n"
+	require.NoError(t, os.WriteFile(JournalFile(out), []byte(fmt.Sprintf(line, 0, 0.5)+fmt.Sprintf(line, 10, 0.4)), 0o644))
+	result, err := ResultSoFar(out)
+	require.NoError(t, err)
+	require.Zero(t, result.Best.Step)
 }

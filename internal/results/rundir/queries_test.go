@@ -9,18 +9,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // twoRuns simulates two models on 60 classes of 20 queries. Both find the same classes and queries hard. The second gains 0.03 on
 // average, and from -0.17 to 0.23 in a class.
-func twoRuns(trial uint64) [2]*Queries {
-	draw, pair := random.Of(1, random.HoldOut, trial), [2]*Queries{{}, {}}
+func twoRuns(trial uint64) [2]*scoring.Queries {
+	draw, pair := random.Of(1, random.HoldOut, trial), [2]*scoring.Queries{{}, {}}
 	for class := range 60 {
 		recall, gain := 0.25+0.5*draw.Float64(), 0.03+0.4*(draw.Float64()-0.5)
 		for range 20 {
 			hard := draw.Float64()
 			for k, q := range pair {
-				hit := float32(Observation{}.Is(hard < recall+float64(k)*gain).Value)
+				hit := float32(scoring.Observation{}.Is(hard < recall+float64(k)*gain).Value)
 				q.Class, q.Group, q.Hit, q.AP = append(q.Class, int32(class)), append(q.Group, int64(len(q.Group))), append(q.Hit, hit), append(q.AP, hit)
 			}
 		}
@@ -33,13 +34,13 @@ func TestTwoPairedStandardErrorsCoverTheTrueDifference(t *testing.T) {
 	var covered, coveredUnclustered float64
 	for trial := range uint64(trials) {
 		pair := twoRuns(trial)
-		d := Paired([][2]*Queries{pair})
-		covered += Observation{}.Is(math.Abs(d.RecallAt1-0.03) <= 2*d.RecallError).Value / trials
+		d := scoring.Paired([][2]*scoring.Queries{pair})
+		covered += scoring.Observation{}.Is(math.Abs(d.RecallAt1-0.03) <= 2*d.RecallError).Value / trials
 		for i := range pair[0].Class {
 			pair[0].Class[i], pair[1].Class[i] = int32(i), int32(i)
 		}
-		d = Paired([][2]*Queries{pair})
-		coveredUnclustered += Observation{}.Is(math.Abs(d.RecallAt1-0.03) <= 2*d.RecallError).Value / trials
+		d = scoring.Paired([][2]*scoring.Queries{pair})
+		coveredUnclustered += scoring.Observation{}.Is(math.Abs(d.RecallAt1-0.03) <= 2*d.RecallError).Value / trials
 	}
 	t.Logf("coverage: %.3f, without clustering %.3f", covered, coveredUnclustered)
 	require.InDelta(t, 0.95, covered, 0.025)
@@ -48,15 +49,15 @@ func TestTwoPairedStandardErrorsCoverTheTrueDifference(t *testing.T) {
 
 func TestOnlyScoresOfTheSameQueriesArePaired(t *testing.T) {
 	pair := twoRuns(0)
-	require.Equal(t, &Difference{Pairs: 1}, Paired([][2]*Queries{{pair[0], pair[0]}}))
+	require.Equal(t, &scoring.Difference{Pairs: 1}, scoring.Paired([][2]*scoring.Queries{{pair[0], pair[0]}}))
 	pair[1].Digest = "other"
-	require.Nil(t, Paired([][2]*Queries{pair}))
-	require.Nil(t, Paired(nil))
+	require.Nil(t, scoring.Paired([][2]*scoring.Queries{pair}))
+	require.Nil(t, scoring.Paired(nil))
 }
 
 func TestSeedsThatDisagreeRaiseTheStandardError(t *testing.T) {
 	pair := twoRuns(0)
-	one, both := Paired([][2]*Queries{pair}), Paired([][2]*Queries{pair, {pair[1], pair[0]}})
+	one, both := scoring.Paired([][2]*scoring.Queries{pair}), scoring.Paired([][2]*scoring.Queries{pair, {pair[1], pair[0]}})
 	require.InDelta(t, 0, both.RecallAt1, 1e-12)
 	require.InEpsilon(t, math.Abs(one.RecallAt1), both.RecallError, 1e-9)
 }
@@ -68,7 +69,7 @@ func FuzzReadQueries(f *testing.F) {
 		out := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(out, EvaluatedQueries), []byte(text), 0o666))
 		if q, err := ReadQueries(out, EvaluatedQueries, 1); err == nil {
-			require.Zero(t, Paired([][2]*Queries{{q, q}}).RecallAt1)
+			require.Zero(t, scoring.Paired([][2]*scoring.Queries{{q, q}}).RecallAt1)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -36,14 +37,14 @@ func readable(path string, format, newest int) error {
 }
 
 // eachLine reads a step log to its end. A line that is damaged has no record; one that a crash has cut off is no line.
-func eachLine(log io.Reader, path string, do func(text []byte, rec *StepRecord)) error {
+func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.StepRecord)) error {
 	r := bufio.NewReader(log)
 	for {
 		text, end := r.ReadBytes('\n')
 		if end != nil && !errors.Is(end, io.EOF) {
 			return end
 		}
-		rec := new(StepRecord)
+		rec := new(scoring.StepRecord)
 		invalid := json.Unmarshal(text, rec)
 		if err := readable(path, rec.Format, logFormat); err != nil { // first, as a newer one may have keys of other types
 			return err
@@ -61,15 +62,15 @@ func eachLine(log io.Reader, path string, do func(text []byte, rec *StepRecord))
 }
 
 // ReadJournal reads the step log of an output folder, without lines that are damaged.
-func ReadJournal(out string) ([]StepRecord, error) {
+func ReadJournal(out string) ([]scoring.StepRecord, error) {
 	f, err := os.Open(currentLog(JournalFile(out)))
 	if err != nil {
 		return nil, fmt.Errorf("worker: step log: %w", err)
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
-	var records []StepRecord
+	var records []scoring.StepRecord
 	damaged := 0
-	err = eachLine(f, f.Name(), func(_ []byte, rec *StepRecord) {
+	err = eachLine(f, f.Name(), func(_ []byte, rec *scoring.StepRecord) {
 		if rec == nil {
 			damaged++
 		} else {
@@ -101,7 +102,7 @@ func checkLog(out string) error {
 	}
 	const tail = 1 << 20
 	from := max(0, info.Size()-tail)
-	return eachLine(io.NewSectionReader(f, from, tail), f.Name(), func([]byte, *StepRecord) {})
+	return eachLine(io.NewSectionReader(f, from, tail), f.Name(), func([]byte, *scoring.StepRecord) {})
 }
 
 // ReadHistory is the history of the run in an output folder, by its step log.
@@ -143,8 +144,8 @@ func writeObject(path, what string, text []byte) error {
 }
 
 // ReadResult reads the result of the run in an output folder.
-func ReadResult(out string) (*Result, error) {
-	r := new(Result)
+func ReadResult(out string) (*scoring.Result, error) {
+	r := new(scoring.Result)
 	if err := readObject(ResultFile(out), "result of the run", resultFormat, r); err != nil {
 		return nil, err
 	}
@@ -158,7 +159,7 @@ func Finished(out string) bool {
 }
 
 // ResultSoFar reads the result of the run in an output folder, or, if it is not finished, what its step log tells.
-func ResultSoFar(out string) (*Result, error) {
+func ResultSoFar(out string) (*scoring.Result, error) {
 	if r, err := ReadResult(out); !errors.Is(err, fs.ErrNotExist) {
 		return r, err
 	}
@@ -170,8 +171,8 @@ func ResultSoFar(out string) (*Result, error) {
 	if begun == nil { // on a cluster only the checkpoints have it
 		begun, _ = StoredRecipe(out)
 	}
-	r, best, begun := new(Result), Selection{Best: -1}, cmp.Or(begun, recipe.Default())
-	TakeEvaluations(r, Best(out), records, func(e *Evaluation) bool { return best.Offer(begun, e) })
+	r, best, begun := new(scoring.Result), scoring.Selection{Best: -1}, cmp.Or(begun, recipe.Default())
+	scoring.TakeEvaluations(r, Best(out), records, func(e *scoring.Evaluation) bool { return best.Offer(begun, e) })
 	if n := len(records); n > 0 {
 		last := records[n-1]
 		r.Steps, r.Epochs, r.World = last.Step, last.Epoch+1, last.Workers
@@ -195,4 +196,18 @@ func ReadNeighbours(out string) (*history.Neighbours, error) {
 		return nil, err
 	}
 	return n.Neighbours, nil
+}
+
+// AddTo adds a record to a history.
+func AddTo(c *history.Run, rec *scoring.StepRecord) {
+	if rec.Reason != "" {
+		c.Change(history.Change{Step: int64(rec.Step), Generation: rec.Generation, Workers: rec.Workers, Reason: rec.Reason})
+	}
+	if l := rec.Loss; l != nil {
+		c.Step(history.Point{Step: int64(rec.Step), Loss: l.Total, LearningRate: rec.LearningRate, ImagesPerSecond: rec.ImagesPerSecond})
+	}
+	if e := rec.Evaluation; e != nil {
+		c.Images = e.Images
+		c.Score(history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR})
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -141,7 +142,7 @@ func (w *Writer) After(step int64) (path string, err error) {
 }
 
 // WriteResult writes the result of the run. The error is ErrBestLost if the output lacks the best model that it reports.
-func (w *Writer) WriteResult(r *Result) error {
+func (w *Writer) WriteResult(r *scoring.Result) error {
 	if err := w.settleBest(r); err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (w *Writer) WriteResult(r *Result) error {
 	return writeObject(ResultFile(w.out), "result", text)
 }
 
-func encodeResult(r *Result) ([]byte, error) {
+func encodeResult(r *scoring.Result) ([]byte, error) {
 	r.Finished, r.Format = r.Pending == "", resultFormat
 	text, err := json.MarshalIndent(r, "", "  ")
 	return append(text, '\n'), err

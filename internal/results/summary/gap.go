@@ -3,7 +3,7 @@ package summary
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -15,21 +15,21 @@ func (s Source) validationGap() []Warning {
 	if test == nil && t.Protocol == recipe.ProtocolKnown {
 		test = s.Result.Test
 	}
-	var validation rundir.Tally
+	var validation scoring.Tally
 	switch {
 	case test == nil || e == nil:
 	case e.Chosen() != nil:
 		validation = e.Chosen().Known
 	case t.Validated && e.Known != nil:
-		validation = rundir.ScoresOf(e).Known
+		validation = scoring.ScoresOf(e).Known
 	case t.Validated && t.Protocol == recipe.ProtocolKnown:
-		validation = rundir.Tally{Queries: e.Metrics.Queries, RecallAt1: e.RecallAt1()}
+		validation = scoring.Tally{Queries: e.Metrics.Queries, RecallAt1: e.RecallAt1()}
 	}
 	if validation.Queries == 0 {
 		return nil
 	}
 	recall, _ := test.RecallAt(1)
-	noise := rundir.Jobs{Known: validation}.Margin() + test.StandardError()
+	noise := scoring.Jobs{Known: validation}.Margin() + test.StandardError()
 	if validation.RecallAt1-recall <= max(large, 2*noise) {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -46,7 +46,7 @@ func Gain(before, after float64) float64 {
 }
 
 // EvaluatedImages says which images the evaluations of a run are of. validates counts only if the result does not say.
-func EvaluatedImages(r *recipe.Recipe, result *rundir.Result, validates bool) string {
+func EvaluatedImages(r *recipe.Recipe, result *scoring.Result, validates bool) string {
 	if e := result.Final; e != nil && e.Images != "" {
 		return e.Images
 	}
@@ -55,15 +55,15 @@ func EvaluatedImages(r *recipe.Recipe, result *rundir.Result, validates bool) st
 	}
 	switch {
 	case r.Data.Protocol == recipe.ProtocolAll:
-		return rundir.OnTraining
+		return scoring.OnTraining
 	case validates && !r.Searches(): // the evaluations of a head search are of the test images
-		return rundir.OnValidation
+		return scoring.OnValidation
 	}
-	return rundir.OnTest
+	return scoring.OnTest
 }
 
 // delivered returns the evaluation of the model that other commands take; nil if there is none yet.
-func (s Source) delivered() *rundir.Evaluation {
+func (s Source) delivered() *scoring.Evaluation {
 	if s.Recipe.Searches() || s.Recipe.DeliversLast() {
 		return s.Result.Final
 	}
@@ -100,20 +100,20 @@ func (s Source) model() string {
 }
 
 // evaluations returns those of the initial and of the delivered model, on the same images: the test images if there are such scores.
-func (s Source) evaluations() (images string, before, after *rundir.Evaluation) {
+func (s Source) evaluations() (images string, before, after *scoring.Evaluation) {
 	test := s.Result.TestScores()
 	switch {
 	case test == nil || !s.Result.Tested.Validated:
 		return EvaluatedImages(s.Recipe, s.Result, s.Recipe.Data.Validation > 0), s.Result.Untrained, s.delivered()
 	case s.KeepsInitial():
-		return rundir.OnTest, test, test
+		return scoring.OnTest, test, test
 	}
-	return rundir.OnTest, s.Result.Tested.Initial, test
+	return scoring.OnTest, s.Result.Tested.Initial, test
 }
 
 // Delivered returns the scores of the model that a run delivers, and which images they are of. They are nil if there are none yet.
 // validates is as in EvaluatedImages.
-func Delivered(r *recipe.Recipe, result *rundir.Result, validates bool) (images string, e *rundir.Evaluation) {
+func Delivered(r *recipe.Recipe, result *scoring.Result, validates bool) (images string, e *scoring.Evaluation) {
 	images, _, e = Source{Recipe: r, Result: result}.evaluations()
 	if result.TestScores() == nil {
 		images = EvaluatedImages(r, result, validates)
@@ -126,15 +126,15 @@ func (s Source) scores() (images string, all []Comparison) {
 	if after == nil || s.Unscored() {
 		return images, nil
 	}
-	var plain *rundir.Evaluation
+	var plain *scoring.Evaluation
 	if s.Twin != nil {
 		twinImages, _, e := Source{Recipe: s.Recipe, Result: s.Twin}.evaluations()
 		if twinImages == images {
 			plain = e
 		}
 	}
-	compare := func(classes string, part func(*rundir.Evaluation) *retrieval.Metrics) Comparison {
-		score := func(e *rundir.Evaluation) *Score {
+	compare := func(classes string, part func(*scoring.Evaluation) *retrieval.Metrics) Comparison {
+		score := func(e *scoring.Evaluation) *Score {
 			if e == nil || part(e) == nil {
 				return nil
 			}
@@ -146,15 +146,15 @@ func (s Source) scores() (images string, all []Comparison) {
 	}
 	if after.Known != nil && after.New != nil {
 		return images, []Comparison{
-			compare(Seen, func(e *rundir.Evaluation) *retrieval.Metrics { return e.Known }),
-			compare(Unseen, func(e *rundir.Evaluation) *retrieval.Metrics { return e.New }),
+			compare(Seen, func(e *scoring.Evaluation) *retrieval.Metrics { return e.Known }),
+			compare(Unseen, func(e *scoring.Evaluation) *retrieval.Metrics { return e.New }),
 		}
 	}
 	classes := ""
-	if t := s.Result.Tested; t != nil && images == rundir.OnTest {
+	if t := s.Result.Tested; t != nil && images == scoring.OnTest {
 		classes = map[string]string{recipe.ProtocolKnown: Seen, recipe.ProtocolNew: Unseen}[t.Protocol]
 	}
-	return images, []Comparison{compare(classes, func(e *rundir.Evaluation) *retrieval.Metrics { return &e.Metrics })}
+	return images, []Comparison{compare(classes, func(e *scoring.Evaluation) *retrieval.Metrics { return &e.Metrics })}
 }
 
 func (s Source) verdict(run *Run) string {
@@ -180,7 +180,7 @@ func (s Source) verdict(run *Run) string {
 	var clauses []string
 	for _, c := range run.Scores {
 		clause := c.change()
-		if run.ScoresOf != rundir.OnTest {
+		if run.ScoresOf != scoring.OnTest {
 			clause += " on the " + run.ScoresOf + " images"
 		} else if c.Classes != "" {
 			clause += " on " + c.Classes + " classes"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -20,7 +20,7 @@ const (
 )
 
 // Warning is something that needs attention, with what to do about it.
-type Warning = rundir.Warning
+type Warning = scoring.Warning
 
 // Run is the summary of a run. Its texts can contain the user's names, unescaped.
 type Run struct {
@@ -31,26 +31,26 @@ type Run struct {
 	Backbone string `json:"backbone"` // the pretrained model, or else the architecture
 	Data     Data   `json:"data"`
 
-	ScoresOf string       `json:"scores_of"`       // rundir.OnTest, OnValidation or OnTraining
+	ScoresOf string       `json:"scores_of"`       // scoring.OnTest, OnValidation or OnTraining
 	Baseline string       `json:"baseline"`        // names the model before training: pretrained, untrained or earlier run
 	Model    string       `json:"model,omitempty"` // names the model after training: the chosen head, or its step
 	Scores   []Comparison `json:"scores,omitempty"`
 	Verdict  string       `json:"verdict"` // the result in one sentence
 
-	Threshold       *rundir.Effect          `json:"threshold,omitempty"` // for "unknown", with its rates on the test images or in its calibration, if known
-	ThresholdSource *rundir.ThresholdSource `json:"threshold_source,omitempty"`
-	Warnings        []Warning               `json:"warnings,omitempty"` // the most important first
-	Remarks         []string                `json:"remarks,omitempty"`  // sentences that ask for nothing
-	Candidates      []rundir.Candidate      `json:"candidates,omitempty"`
+	Threshold       *scoring.Effect          `json:"threshold,omitempty"` // for "unknown", with its rates on the test images or in its calibration, if known
+	ThresholdSource *scoring.ThresholdSource `json:"threshold_source,omitempty"`
+	Warnings        []Warning                `json:"warnings,omitempty"` // the most important first
+	Remarks         []string                 `json:"remarks,omitempty"`  // sentences that ask for nothing
+	Candidates      []scoring.Candidate      `json:"candidates,omitempty"`
 }
 
 // Source is what a summary is derived from.
 type Source struct {
 	Folder  string // on this machine
 	Recipe  *recipe.Recipe
-	Result  *rundir.Result // so far, and amended (rundir.Result.Amended)
-	Twin    *rundir.Result // of the run without mixup; nil if there is none
-	Failure string         // the error that ended the run, if one did
+	Result  *scoring.Result // so far, and amended (scoring.Result.Amended)
+	Twin    *scoring.Result // of the run without mixup; nil if there is none
+	Failure string          // the error that ended the run, if one did
 }
 
 // New summarises a run.
@@ -71,8 +71,8 @@ func New(from Source) *Run {
 }
 
 // threshold is the one for "unknown" that the model has; nil for none.
-func (s Source) threshold() *rundir.Effect {
-	return cmp.Or(s.Result.Threshold, cmp.Or(s.Result.Tested, new(rundir.Tested)).Threshold)
+func (s Source) threshold() *scoring.Effect {
+	return cmp.Or(s.Result.Threshold, cmp.Or(s.Result.Tested, new(scoring.Tested)).Threshold)
 }
 
 func (s Source) state() string {
@@ -110,7 +110,7 @@ func backbone(r *recipe.Recipe) string {
 }
 
 // Baseline names the model of step 0.
-func Baseline(r *recipe.Recipe, result *rundir.Result) string {
+func Baseline(r *recipe.Recipe, result *scoring.Result) string {
 	switch first := result.Untrained; {
 	case first != nil && first.Margin > 0:
 		return "earlier run"

@@ -7,20 +7,21 @@ import (
 
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 )
 
-func scored(step run.Step, recall float64) *rundir.Evaluation {
-	return &rundir.Evaluation{Step: step, Images: rundir.OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}}
+func scored(step run.Step, recall float64) *scoring.Evaluation {
+	return &scoring.Evaluation{Step: step, Images: scoring.OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}}
 }
 
 // fineTuned has other scores in validation than in the test.
 func fineTuned(t *testing.T) Source {
-	return Source{Folder: t.TempDir(), Recipe: recipe.Default(), Result: &rundir.Result{
+	return Source{Folder: t.TempDir(), Recipe: recipe.Default(), Result: &scoring.Result{
 		Finished: true, Steps: 20, Untrained: scored(0, 0.7), Best: scored(10, 0.9), Final: scored(20, 0.8), Test: &scored(10, 0.55).Metrics,
-		Tested: &rundir.Tested{Protocol: recipe.ProtocolKnown, Validated: true, Step: 10, Initial: scored(0, 0.5)},
+		Tested: &scoring.Tested{Protocol: recipe.ProtocolKnown, Validated: true, Step: 10, Initial: scored(0, 0.5)},
 	}}
 }
 
@@ -32,7 +33,7 @@ func TestTheVerdictComparesScoresOfTheSameImages(t *testing.T) {
 		"Recall@1 rose by 20.0 points on the validation images.": func(s *Source) { s.Result.Test = nil },
 		"Training did not help, so the initial model is kept.":   func(s *Source) { s.Result.Best = s.Result.Untrained },
 		"The run stopped after step 20.":                         func(s *Source) { s.Result.Finished = false },
-		"The run failed before training began.":                  func(s *Source) { s.Result, s.Failure = new(rundir.Result), "no memory" },
+		"The run failed before training began.":                  func(s *Source) { s.Result, s.Failure = new(scoring.Result), "no memory" },
 	} {
 		from := fineTuned(t)
 		change(&from)

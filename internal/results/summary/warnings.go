@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -16,7 +16,7 @@ func (s Source) warnings() []Warning {
 // addNotes adds what the command has told before and during the run.
 func (r *Run) addNotes(notes []event.Event) {
 	var warnings []Warning
-	calibrated := r.ThresholdSource != nil && r.ThresholdSource.From == rundir.FromCalibration
+	calibrated := r.ThresholdSource != nil && r.ThresholdSource.From == scoring.FromCalibration
 	for _, e := range notes {
 		text := usertext.Sentence(e.Text)
 		switch {
@@ -89,7 +89,7 @@ func (s Source) testWarnings() (all []Warning) {
 	case s.Unscored():
 		all = append(all, warn("unscored", "Nothing has validated the guessed labels.",
 			"Label some photographs, and score them with `metrix eval RUN PHOTOS --index INDEX`; --calibrate then stores a threshold."))
-	case images == rundir.OnTraining:
+	case images == scoring.OnTraining:
 		all = append(all, warn("training_scores", "These are scores of images that were trained on.", scoreOthers))
 	case t == nil && !s.Recipe.Searches() && after.Step > 0:
 		all = append(all, warn("selected_on_scored", "These images also selected the best checkpoint, so the scores are optimistic.", scoreOthers))
@@ -105,7 +105,7 @@ func (s Source) testWarnings() (all []Warning) {
 		}
 	}
 	if t.NoThreshold != "" && t.Rule != "" {
-		all = append(all, warn("no_threshold", `No threshold is stored for the rule `+t.Rule+`, so search never answers "unknown".`, "Calibrate one: `"+rundir.CalibrateCommand+"`"))
+		all = append(all, warn("no_threshold", `No threshold is stored for the rule `+t.Rule+`, so search never answers "unknown".`, "Calibrate one: `"+scoring.CalibrateCommand+"`"))
 	} else if t.NoThreshold != "" && len(t.TradeOff) > 0 {
 		all = append(all, warn("no_threshold", `No threshold is stored, so search never answers "unknown".`,
 			"Pick one from the report's table, and pass it as --threshold."))

@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -137,7 +138,7 @@ func BenchmarkReport(b *testing.B) {
 	}
 	require.NoError(b, rundir.WriteRecipe(out, recipe.Default()))
 	store("split.json", map[string]any{"images": listed})
-	store("result.json", rundir.Result{Finished: true, Final: rundir.NewEvaluation(0, scored.Results, rows, 0, []int{1})})
+	store("result.json", scoring.Result{Finished: true, Final: scoring.NewEvaluation(0, scored.Results, rows, 0, []int{1})})
 	for b.Loop() {
 		a, err := scored.Analyse(b.Context(), 1)
 		require.NoError(b, err)

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
@@ -23,15 +23,15 @@ func caveats(code, remedy string, clauses []string) (all []caveat) {
 }
 
 // warn records caveats with the test.
-func warn(t *rundir.Tested, all ...caveat) {
+func warn(t *scoring.Tested, all ...caveat) {
 	for _, c := range all {
 		t.Warnings = append(t.Warnings, c.clause+c.detail)
-		t.Advice = append(t.Advice, rundir.Warning{Code: c.code, Text: usertext.Sentence(c.clause), Remedy: c.remedy})
+		t.Advice = append(t.Advice, scoring.Warning{Code: c.code, Text: usertext.Sentence(c.clause), Remedy: c.remedy})
 	}
 }
 
 // leaks are the reasons for which the scores may not hold on new images.
-func (f *Findings) leaks(plan *split.Plan, t *rundir.Tested) (all []caveat) {
+func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 	if t.Related > 0 {
 		all = append(all, caveat{
 			code:   "related_images",
@@ -85,7 +85,7 @@ func fewGroups(plan *split.Plan) []caveat {
 }
 
 // imbalance says so if the scores stand for few classes.
-func imbalance(plan *split.Plan, e *rundir.Evaluation) (all []caveat) {
+func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
 	if e.Known == nil {
 		kinds[plan.Protocol] = &e.Metrics
@@ -111,16 +111,16 @@ func imbalance(plan *split.Plan, e *rundir.Evaluation) (all []caveat) {
 }
 
 // doubts says so if a threshold does not do on the test images what it was calibrated for.
-func doubts(e *rundir.Effect) (all []caveat) {
+func doubts(e *scoring.Effect) (all []caveat) {
 	if e == nil {
 		return nil
 	}
 	if e.Lost.Share()-2*e.Lost.StandardError > MostLost {
 		all = append(all, caveat{
-			code:   rundir.ThresholdRejects,
+			code:   scoring.ThresholdRejects,
 			clause: fmt.Sprintf(`the threshold rejects %.0f %% of the correct matches in the test, and calls %.0f %% of the test images of known classes "unknown"`, 100*e.Lost.Share(), 100*e.Rejected.Share()),
-			detail: "; calibrate it on such images with: " + rundir.CalibrateCommand,
-			remedy: "Calibrate it on such images: `" + rundir.CalibrateCommand + "`",
+			detail: "; calibrate it on such images with: " + scoring.CalibrateCommand,
+			remedy: "Calibrate it on such images: `" + scoring.CalibrateCommand + "`",
 		})
 	}
 	if e.Accepted.Share() > MostAccepted {
@@ -131,13 +131,13 @@ func doubts(e *rundir.Effect) (all []caveat) {
 			all[0].detail = ""
 		}
 		all = append(all, caveat{
-			code:   rundir.ThresholdAccepts,
+			code:   scoring.ThresholdAccepts,
 			clause: fmt.Sprintf(`the threshold accepts most impostors among the test images (%.0f %%), so do not rely on the answer "unknown"`, 100*e.Accepted.Share()),
 			remedy: remedy,
 		})
 	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
 		all = append(all, caveat{
-			code:   rundir.FewImpostorClasses,
+			code:   scoring.FewImpostorClasses,
 			clause: fmt.Sprintf("the impostors are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),
 			detail: "; impostors that resemble a known class are accepted far more often",
 			remedy: "Test it on images of other classes.",

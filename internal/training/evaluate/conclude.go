@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -14,9 +14,9 @@ import (
 
 // Findings are what the test stage has found.
 type Findings struct {
-	Scores    *rundir.Evaluation // nil if they are those of the best evaluation
-	Initial   *rundir.Evaluation // see rundir.Tested
-	Validated bool               // see rundir.Tested
+	Scores    *scoring.Evaluation // nil if they are those of the best evaluation
+	Initial   *scoring.Evaluation // see scoring.Tested
+	Validated bool                // see scoring.Tested
 	Searches  Searches
 	Related   Related    // among the images that were embedded
 	Twins     []int      // test queries with a near-identical training image, by their place in the pool
@@ -48,7 +48,7 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 }
 
 // Conclude completes the result of a run with its test, and with the stage that is pending after it. f is nil if there was no test.
-func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Findings) {
+func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Findings) {
 	if plan != nil && split.TrainsOnUnlabelledRows(r) {
 		result.Unlabelled = countUnlabelled(plan.Described().Train)
 	}
@@ -58,8 +58,8 @@ func Conclude(result *rundir.Result, r *recipe.Recipe, plan *split.Plan, f *Find
 	if split.NeedsRefit(r, plan, result) {
 		result.Pending = split.RefitStage
 	}
-	best := cmp.Or(result.Best, result.Final, &rundir.Evaluation{})
-	t := &rundir.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Initial: f.Initial, Grouped: plan.Grouped}
+	best := cmp.Or(result.Best, result.Final, &scoring.Evaluation{})
+	t := &scoring.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Initial: f.Initial, Grouped: plan.Grouped}
 	result.Tested = t
 	if f.Untested != nil {
 		warn(t, caveat{code: "untested", clause: "the best model could not be tested: " + f.Untested.Error(), remedy: "Score it with `metrix eval RUN`."})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -27,7 +27,7 @@ func Known(train, test *dataset.Split) (n int) {
 
 // search is the prediction for a query.
 type search struct {
-	rundir.Observation
+	scoring.Observation
 	similarity float32
 	correct    bool
 	alone      bool // the gallery has no image of its class for it
@@ -82,7 +82,7 @@ func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows,
 	var chosen []int32
 	for k, n := 0, min(most, queries.Len()); k < n; k++ {
 		if q := k * queries.Len() / n; queries.Labels[q] >= 0 {
-			chosen, all = append(chosen, int32(q)), append(all, search{Observation: rundir.Observe(queries, q), similarity: -1})
+			chosen, all = append(chosen, int32(q)), append(all, search{Observation: scoring.Observe(queries, q), similarity: -1})
 		}
 	}
 	if len(chosen) == 0 {
@@ -142,14 +142,14 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 }
 
 // Accuracy is how often the class is predicted correctly without a threshold, among the queries whose class the gallery has.
-func (s *Searches) Accuracy() rundir.Rate {
-	var all []rundir.Observation
+func (s *Searches) Accuracy() scoring.Rate {
+	var all []scoring.Observation
 	for _, k := range s.known {
 		if !k.alone {
 			all = append(all, k.Is(k.correct))
 		}
 	}
-	return rundir.NewRate(all)
+	return scoring.NewRate(all)
 }
 
 // UseStandIns takes the known images without their class for strangers, unless there are real ones.
@@ -196,7 +196,7 @@ func quantile(sorted []float32, share float64) float64 {
 
 // TradeOff measures ascending thresholds that reject up to half of the correctly recognised images. They are rounded down to four
 // decimals, so that one that is copied from a table has exactly these rates.
-func (s *Searches) TradeOff() (all []rundir.Effect) {
+func (s *Searches) TradeOff() (all []scoring.Effect) {
 	correct, _ := s.correct()
 	if float64(len(correct)) < 1/MostLost {
 		return nil
@@ -208,21 +208,21 @@ func (s *Searches) TradeOff() (all []rundir.Effect) {
 }
 
 // Effect measures what a threshold does.
-func (s *Searches) Effect(threshold float64) *rundir.Effect {
-	var rejected, lost []rundir.Observation
+func (s *Searches) Effect(threshold float64) *scoring.Effect {
+	var rejected, lost []scoring.Observation
 	for _, k := range s.known {
 		o := k.Is(float64(k.similarity) < threshold)
 		if rejected = append(rejected, o); k.correct {
 			lost = append(lost, o)
 		}
 	}
-	return &rundir.Effect{Threshold: threshold, Rejected: rundir.NewRate(rejected), Lost: rundir.NewRate(lost), Accepted: accepts(s.strangers, threshold)}
+	return &scoring.Effect{Threshold: threshold, Rejected: scoring.NewRate(rejected), Lost: scoring.NewRate(lost), Accepted: accepts(s.strangers, threshold)}
 }
 
-func accepts(searches []search, threshold float64) rundir.Rate {
-	var all []rundir.Observation
+func accepts(searches []search, threshold float64) scoring.Rate {
+	var all []scoring.Observation
 	for _, k := range searches {
 		all = append(all, k.Is(float64(k.similarity) >= threshold))
 	}
-	return rundir.NewRate(all)
+	return scoring.NewRate(all)
 }

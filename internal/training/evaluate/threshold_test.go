@@ -8,7 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/metrix"
 )
 
@@ -16,7 +16,7 @@ import (
 func drawn(seed uint64, n int, strangers float64) *Searches {
 	s, d := new(Searches), random.Of(seed, random.Test)
 	for i := range n {
-		o := rundir.Observation{Class: int32(i % 20), Group: int64(i)}
+		o := scoring.Observation{Class: int32(i % 20), Group: int64(i)}
 		s.known = append(s.known, search{Observation: o, similarity: float32(0.7 + 0.1*d.Norm()), correct: i%4 > 0, alone: false})
 		s.strangers = append(s.strangers, search{Observation: o, similarity: float32(strangers + 0.1*d.Norm()), correct: false, alone: true})
 	}

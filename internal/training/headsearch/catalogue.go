@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/metrix"
@@ -33,8 +33,8 @@ type guess struct {
 // searchCatalogue is Run for a catalogue. Without validation images, nothing could reject the whitening, so it is chosen.
 func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Result, error) {
 	s.Unlabelled = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(s.Unlabelled, s.Dim+s.Inner)), evaluate.IsZero)...) // broken images
-	white := rundir.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / (s.Dim + s.Inner)}
-	r := &Result{Candidates: []rundir.Candidate{{}, white}}
+	white := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / (s.Dim + s.Inner)}
+	r := &Result{Candidates: []scoring.Candidate{{}, white}}
 	chosen := &r.Candidates[1]
 	if len(folds) > 0 {
 		if s.Inner > 0 && !s.OnlyInner {
@@ -60,7 +60,7 @@ func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Resu
 }
 
 // guessedWhitening returns the whitening of a candidate for some labelled images and the unlabelled ones.
-func (s *Search) guessedWhitening(ctx context.Context, c rundir.Candidate, images []int) (h Head, err error) {
+func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, images []int) (h Head, err error) {
 	width := s.Dim + s.Inner
 	labelled := s.Plan.Pool.Select(images)
 	features := s.rows(images, width)
@@ -79,7 +79,7 @@ func (s *Search) guessedWhitening(ctx context.Context, c rundir.Candidate, image
 		for i := range all {
 			all[i] = i
 		}
-		h, err = both.whitening(ctx, rundir.Candidate{InnerBlocks: c.InnerBlocks && round == guessRounds-1, Shrinkage: c.Shrinkage}, all)
+		h, err = both.whitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && round == guessRounds-1, Shrinkage: c.Shrinkage}, all)
 		if err != nil {
 			return nil, err
 		}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 )
 
@@ -136,10 +136,10 @@ func (s *Search) innerWhitening(ctx context.Context, images []int, shrinkage flo
 }
 
 // validateInnerBlocks scores the whitening with inner blocks. Its shrinkage is chosen without the projection, which takes most of the time.
-func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, base rundir.Candidate) (rundir.Candidate, error) {
-	var all []rundir.Candidate
+func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, base scoring.Candidate) (scoring.Candidate, error) {
+	var all []scoring.Candidate
 	for _, shrinkage := range innerShrinkages {
-		all = append(all, rundir.Candidate{InnerBlocks: true, Shrinkage: shrinkage})
+		all = append(all, scoring.Candidate{InnerBlocks: true, Shrinkage: shrinkage})
 	}
 	sums, err := s.Share(ctx, "inner blocks", len(folds), len(all)*sumWidth, func(ctx context.Context, f int, dst []float32) error {
 		spread, err := s.innerScatter(ctx, folds[f].Train)
@@ -150,10 +150,10 @@ func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, ba
 		return errors.Join(err, a.err)
 	})
 	if err != nil {
-		return rundir.Candidate{}, err
+		return scoring.Candidate{}, err
 	}
 	tally(all, sums)
-	best := []rundir.Candidate{{InnerBlocks: true, Shrinkage: all[s.best(all, base)].Shrinkage}}
+	best := []scoring.Candidate{{InnerBlocks: true, Shrinkage: all[s.best(all, base)].Shrinkage}}
 	sums, err = s.Share(ctx, "projected inner blocks", len(folds), sumWidth, func(ctx context.Context, f int, dst []float32) error {
 		return s.fit(ctx, best[0], folds[f].Train, func(h Head) error { return s.score(ctx, dst, h, s.Dim, folds[f]) })
 	})

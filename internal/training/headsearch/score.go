@@ -4,7 +4,7 @@ import (
 	"context"
 	"math"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/metrix"
@@ -64,9 +64,9 @@ func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Ro
 }
 
 // tally gives candidates their means over all folds, from the sums of one fold after the other.
-func tally(all []rundir.Candidate, sums []float32) {
+func tally(all []scoring.Candidate, sums []float32) {
 	for k := range all {
-		for kind, t := range []*rundir.Tally{&all[k].Known, &all[k].New} {
+		for kind, t := range []*scoring.Tally{&all[k].Known, &all[k].New} {
 			for at := k*sumWidth + kind*sumWidth/2; at < len(sums); at += len(all) * sumWidth {
 				t.Queries, t.RecallAt1, t.MAPAtR = t.Queries+int(sums[at]), t.RecallAt1+float64(sums[at+1]), t.MAPAtR+float64(sums[at+2])
 			}
@@ -76,8 +76,8 @@ func tally(all []rundir.Candidate, sums []float32) {
 }
 
 // best returns the candidate with the highest merit. Of equals it is the first, which is the simplest.
-func (s *Search) best(all []rundir.Candidate, base rundir.Candidate) (at int) {
-	merit := func(c rundir.Candidate) float64 {
+func (s *Search) best(all []scoring.Candidate, base scoring.Candidate) (at int) {
+	merit := func(c scoring.Candidate) float64 {
 		if c.InnerBlocks && c.Steps > 0 {
 			return c.Merit(false, base.Jobs, s.Strict) - recallError(c.Jobs)
 		}
@@ -93,16 +93,16 @@ func (s *Search) best(all []rundir.Candidate, base rundir.Candidate) (at int) {
 
 // recallError is the standard error of a Recall@1, plus one query. It takes the place of Jobs.Margin with inner blocks, whose whitening
 // often validates so close to 100 % that no trained head could lead by that margin.
-func recallError(j rundir.Jobs) float64 {
+func recallError(j scoring.Jobs) float64 {
 	queries := float64(max(j.Known.Queries+j.New.Queries, 1))
 	recall := (float64(j.Known.RecallAt1*float64(j.Known.Queries)) + float64(j.New.RecallAt1*float64(j.New.Queries))) / queries
 	return math.Sqrt(max(0, recall*(1-recall))/queries) + 1/queries
 }
 
 // choose is best among the candidates that the run can deliver.
-func (s *Search) choose(all []rundir.Candidate, base rundir.Candidate) int {
+func (s *Search) choose(all []scoring.Candidate, base scoring.Candidate) int {
 	var places []int
-	var allowed []rundir.Candidate
+	var allowed []scoring.Candidate
 	for i, c := range all {
 		if c.InnerBlocks || !s.OnlyInner {
 			places = append(places, i)

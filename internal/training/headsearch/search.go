@@ -16,7 +16,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
@@ -40,7 +40,7 @@ type Search struct {
 	OnlyInner bool // only candidates with inner blocks can be chosen
 	Size      int  // of the embeddings, at most Dim; 0 for Dim
 	Refits    bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
-	Strict    bool // see rundir.Jobs.Worse
+	Strict    bool // see scoring.Jobs.Worse
 	// Unlabelled are the features of the images without a label, if the plan is that of a catalogue.
 	Unlabelled []float32
 	// Prediction is the rule of eval.prediction for which the threshold is calibrated.
@@ -61,15 +61,15 @@ type Search struct {
 
 // Result is what a search has found.
 type Result struct {
-	Candidates []rundir.Candidate // the best of each kind, the pretrained model first
-	Sizes      []rundir.Size      // of the chosen one, in validation
-	Validated  Head               // the chosen one, fitted on the first fold of validation; nil without one
-	Tested     Head               // fitted on Plan.Test.Train
-	Final      Head               // the one that is delivered
+	Candidates []scoring.Candidate // the best of each kind, the pretrained model first
+	Sizes      []scoring.Size      // of the chosen one, in validation
+	Validated  Head                // the chosen one, fitted on the first fold of validation; nil without one
+	Tested     Head                // fitted on Plan.Test.Train
+	Final      Head                // the one that is delivered
 	// Threshold is that for "unknown", and NoThreshold says why it is nil.
 	Threshold   *retrieval.OperatingPoint
 	NoThreshold string
-	TradeOff    []rundir.Effect // of other thresholds, in validation
+	TradeOff    []scoring.Effect // of other thresholds, in validation
 	// Strangers are the searches of test images without their class, if the test has no new classes.
 	Strangers evaluate.Searches
 }
@@ -87,8 +87,8 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	base := closed[0]
-	r := &Result{Candidates: []rundir.Candidate{base, closed[1+s.best(closed[1:], base)]}}
-	whitenings := []rundir.Candidate{r.Candidates[1]} // on which heads are trained
+	r := &Result{Candidates: []scoring.Candidate{base, closed[1+s.best(closed[1:], base)]}}
+	whitenings := []scoring.Candidate{r.Candidates[1]} // on which heads are trained
 	if s.Inner > 0 {
 		inner, err := s.validateInnerBlocks(ctx, folds, base)
 		if err != nil {
@@ -159,10 +159,10 @@ func (s *Search) scatter(ctx context.Context, images []int) (*scatter, error) {
 }
 
 // validateWhitening scores the pretrained model, and then whitening with each shrinkage.
-func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]rundir.Candidate, error) {
-	all := []rundir.Candidate{{}}
+func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]scoring.Candidate, error) {
+	all := []scoring.Candidate{{}}
 	for _, shrinkage := range shrinkages {
-		all = append(all, rundir.Candidate{Shrinkage: shrinkage})
+		all = append(all, scoring.Candidate{Shrinkage: shrinkage})
 	}
 	sums, err := s.Share(ctx, "whitening", len(folds), len(all)*sumWidth, func(ctx context.Context, f int, dst []float32) error {
 		spread, err := s.scatter(ctx, folds[f].Train)
@@ -180,11 +180,11 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]r
 }
 
 // validateTraining returns the best step of each way to train a head. Metrix is tried on whitened features.
-func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, whitenings []rundir.Candidate, base rundir.Candidate) (found []rundir.Candidate, err error) {
-	kinds := []rundir.Candidate{{Mixed: s.Mixing[0]}}
+func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, whitenings []scoring.Candidate, base scoring.Candidate) (found []scoring.Candidate, err error) {
+	kinds := []scoring.Candidate{{Mixed: s.Mixing[0]}}
 	for _, white := range whitenings {
 		for _, mixed := range s.Mixing {
-			kinds = append(kinds, rundir.Candidate{InnerBlocks: white.InnerBlocks, Shrinkage: white.Shrinkage, Mixed: mixed})
+			kinds = append(kinds, scoring.Candidate{InnerBlocks: white.InnerBlocks, Shrinkage: white.Shrinkage, Mixed: mixed})
 		}
 	}
 	width := len(s.Stops) * sumWidth
@@ -197,7 +197,7 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 			return err
 		})
 	})
-	var all []rundir.Candidate
+	var all []scoring.Candidate
 	for _, c := range kinds {
 		for _, c.Steps = range s.Stops {
 			all = append(all, c)
@@ -211,7 +211,7 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 }
 
 // whitening returns the head that a candidate begins with, for some images.
-func (s *Search) whitening(ctx context.Context, c rundir.Candidate, images []int) (Head, error) {
+func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []int) (Head, error) {
 	if c.Guessed > 0 {
 		return s.guessedWhitening(ctx, c, images)
 	}
@@ -229,7 +229,7 @@ func (s *Search) whitening(ctx context.Context, c rundir.Candidate, images []int
 }
 
 // fit makes the head of a candidate from some images. It calls use with the head after each stop of its training, or once without any.
-func (s *Search) fit(ctx context.Context, c rundir.Candidate, images []int, use func(Head) error) error {
+func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use func(Head) error) error {
 	white, err := s.whitening(ctx, c, images)
 	if err != nil {
 		return err
@@ -252,7 +252,7 @@ func (s *Search) fit(ctx context.Context, c rundir.Candidate, images []int, use 
 
 // refit fits the chosen candidate for the test, for the delivered model, and for the folds that calibrate the threshold: those of
 // validation and, if they have no new classes to stand for strangers, others that do.
-func (s *Search) refit(ctx context.Context, c rundir.Candidate, validation []split.Fold, r *Result) error {
+func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []split.Fold, r *Result) error {
 	folds := []split.Fold{s.whole(s.Plan.Test)}
 	if s.Refits {
 		folds = append(folds, s.whole(split.Fold{Train: s.Plan.Final}))

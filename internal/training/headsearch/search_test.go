@@ -11,7 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -120,34 +120,34 @@ func TestWhiteningIsChosenWhereItHelpsAndRefitted(t *testing.T) {
 }
 
 func TestACandidateMustNotBeWorseInEitherJob(t *testing.T) {
-	scoring := func(known, fresh, freshMAP float64) rundir.Candidate {
-		return rundir.Candidate{Jobs: rundir.Jobs{Known: rundir.Tally{RecallAt1: known, MAPAtR: known}, New: rundir.Tally{RecallAt1: fresh, MAPAtR: freshMAP}}}
+	scoring := func(known, fresh, freshMAP float64) scoring.Candidate {
+		return scoring.Candidate{Jobs: scoring.Jobs{Known: scoring.Tally{RecallAt1: known, MAPAtR: known}, New: scoring.Tally{RecallAt1: fresh, MAPAtR: freshMAP}}}
 	}
 	base := scoring(0.5, 0.5, 0.5)
-	all := []rundir.Candidate{base, scoring(0.9, 0.49, 0.6), scoring(0.9, 0.6, 0.49), base}
+	all := []scoring.Candidate{base, scoring(0.9, 0.49, 0.6), scoring(0.9, 0.6, 0.49), base}
 	require.Equal(t, 0, new(Search).best(all, base))
 	require.Equal(t, 5, new(Search).best(append(all, scoring(0.55, 0.5, 0.5), scoring(0.6, 0.5, 0.5)), base))
 }
 
 func TestATrainedHeadMustWinByAStandardError(t *testing.T) {
-	scoring := func(steps int64, queries int, mapAtR float64) rundir.Candidate {
-		return rundir.Candidate{Steps: steps, Jobs: rundir.Jobs{New: rundir.Tally{Queries: queries, MAPAtR: mapAtR}}}
+	scoring := func(steps int64, queries int, mapAtR float64) scoring.Candidate {
+		return scoring.Candidate{Steps: steps, Jobs: scoring.Jobs{New: scoring.Tally{Queries: queries, MAPAtR: mapAtR}}}
 	}
 	for queries, want := range map[int]int{100: 0, 2500: 1} {
-		require.Equal(t, want, new(Search).best([]rundir.Candidate{scoring(0, queries, 0.6), scoring(50, queries, 0.62)}, rundir.Candidate{}))
+		require.Equal(t, want, new(Search).best([]scoring.Candidate{scoring(0, queries, 0.6), scoring(50, queries, 0.62)}, scoring.Candidate{}))
 	}
 }
 
 func TestOneLostQueryDoesNotVetoAHead(t *testing.T) {
-	scoring := func(hits int, mapAtR float64) rundir.Candidate {
-		return rundir.Candidate{Jobs: rundir.Jobs{Known: rundir.Tally{Queries: 210, RecallAt1: float64(hits) / 210, MAPAtR: mapAtR}}}
+	scoring := func(hits int, mapAtR float64) scoring.Candidate {
+		return scoring.Candidate{Jobs: scoring.Jobs{Known: scoring.Tally{Queries: 210, RecallAt1: float64(hits) / 210, MAPAtR: mapAtR}}}
 	}
 	for _, c := range []struct {
 		before, after, want int
 		strict              bool
 	}{{206, 205, 1, false}, {210, 209, 1, false}, {206, 198, 0, false}, {206, 205, 0, true}} {
 		base := scoring(c.before, 0.69)
-		require.Equal(t, c.want, (&Search{Strict: c.strict}).best([]rundir.Candidate{base, scoring(c.after, 0.96)}, base), "%+v", c)
+		require.Equal(t, c.want, (&Search{Strict: c.strict}).best([]scoring.Candidate{base, scoring(c.after, 0.96)}, base), "%+v", c)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"gonum.org/v1/gonum/mat"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/metrix"
@@ -133,18 +133,18 @@ func Truncated(rows retrieval.Rows, size int) retrieval.Rows {
 }
 
 // tallySizes gives sizes their scores, from the sums of one fold after the other.
-func tallySizes(sizes []int, sums []float32) (all []rundir.Size) {
-	scores := make([]rundir.Candidate, len(sizes))
+func tallySizes(sizes []int, sums []float32) (all []scoring.Size) {
+	scores := make([]scoring.Candidate, len(sizes))
 	tally(scores, sums)
 	for i, size := range sizes {
-		all = append(all, rundir.Size{Dim: size, Jobs: scores[i].Jobs})
+		all = append(all, scoring.Size{Dim: size, Jobs: scores[i].Jobs})
 	}
 	return all
 }
 
 // ScoreSizes returns the scores that the embeddings of a split would have with fewer dimensions. The first known of its queries are of
 // known classes. The projection is fitted on the embeddings of some training images.
-func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.Split, known int, seed uint64) ([]rundir.Size, error) {
+func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.Split, known int, seed uint64) ([]scoring.Size, error) {
 	sizes := sizesOf(rows.Dim, rows.Dim)
 	if sizes == nil {
 		return nil, nil
@@ -170,7 +170,7 @@ func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.
 
 // project scores the sizes on the folds of validation, which are count of folds from first on. If the search is for short embeddings, it
 // also cuts the head of each fold to that size, in place.
-func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fold, first, count int) ([]rundir.Size, error) {
+func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fold, first, count int) ([]scoring.Size, error) {
 	own := cmp.Or(s.Size, s.Dim)
 	sizes := sizesOf(own, s.Dim)
 	lo, hi := first, first+count

@@ -1,9 +1,8 @@
-package rundir
+package scoring
 
 import (
 	"cmp"
 
-	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 )
@@ -97,20 +96,6 @@ type StepRecord struct {
 	Reason          string      `json:"reason,omitempty"`      // why its generation began, in the first record of one
 	Evaluation      *Evaluation `json:"evaluation,omitempty"`
 	Format          int         `json:"format,omitempty"` // of the line, 0 in those of the first release. Scripts expect the step first
-}
-
-// AddTo adds a record to a history.
-func AddTo(c *history.Run, rec *StepRecord) {
-	if rec.Reason != "" {
-		c.Change(history.Change{Step: int64(rec.Step), Generation: rec.Generation, Workers: rec.Workers, Reason: rec.Reason})
-	}
-	if l := rec.Loss; l != nil {
-		c.Step(history.Point{Step: int64(rec.Step), Loss: l.Total, LearningRate: rec.LearningRate, ImagesPerSecond: rec.ImagesPerSecond})
-	}
-	if e := rec.Evaluation; e != nil {
-		c.Images = e.Images
-		c.Score(history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR})
-	}
 }
 
 // Result is what a finished worker reports. Figures that only rank 0 knows (log, checkpoint) are

@@ -1,8 +1,6 @@
-package rundir
+package scoring
 
 import (
-	"fmt"
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -45,17 +43,6 @@ func TestAModelOfAnEarlierRunIsReplacedOnlyByABetterOne(t *testing.T) {
 	require.False(t, s.Offer(r, scoring(2, 0.7, 0.4)), "MAP@R fell")
 	require.True(t, s.Offer(r, scoring(3, 0.64, 0.5)))
 	require.True(t, s.Offer(r, scoring(4, 0.65, 0.5)))
-}
-
-func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {
-	out, r := t.TempDir(), recipe.Default()
-	r.Model.Pretrained = "published"
-	require.NoError(t, WriteRecipe(out, r))
-	const line = `{"step":%d,"evaluation":{"step":%[1]d,"metrics":{"recall":[{"k":1,"value":%g}]}}}` + "\n"
-	require.NoError(t, os.WriteFile(JournalFile(out), []byte(fmt.Sprintf(line, 0, 0.5)+fmt.Sprintf(line, 10, 0.4)), 0o644))
-	result, err := ResultSoFar(out)
-	require.NoError(t, err)
-	require.Zero(t, result.Best.Step)
 }
 
 func TestRandomWeightsVetoNoModel(t *testing.T) {

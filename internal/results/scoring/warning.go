@@ -1,4 +1,4 @@
-package rundir
+package scoring
 
 // Warning is something about a run that needs the user's attention.
 type Warning struct {

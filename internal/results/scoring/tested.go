@@ -1,7 +1,6 @@
-package rundir
+package scoring
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/metrixml/metrix/run"
@@ -89,18 +88,4 @@ func (r *Result) TestScores() *Evaluation {
 		return nil
 	}
 	return &Evaluation{Step: r.Tested.Step, Metrics: *r.Test, Known: r.TestKnown, New: r.TestNew}
-}
-
-// Complete ends the pending stage of the run at an address, with the result of its refit, or nil if there was none.
-func Complete(ctx context.Context, address string, refit *Result) (*Result, error) {
-	r, err := FetchResult(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	r.Pending, r.Refit = "", refit
-	text, err := encodeResult(r)
-	if err != nil {
-		return nil, err
-	}
-	return r, writeAt(ctx, address, resultName, text)
 }

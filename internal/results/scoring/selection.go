@@ -1,4 +1,4 @@
-package rundir
+package scoring
 
 import (
 	"github.com/metrixml/metrix/internal/compat"

@@ -1,0 +1,59 @@
+package scoring
+
+import (
+	"math"
+	"slices"
+
+	"gonum.org/v1/gonum/stat"
+
+	"github.com/metrixml/metrix/run"
+)
+
+// Queries are the scores of each query of an evaluation. Two runs are compared on them pairwise.
+type Queries struct {
+	Format int       `json:"format"`
+	Step   run.Step  `json:"step"`
+	Digest string    `json:"digest"` // of the queries and the gallery
+	Class  []int32   `json:"class"`  // a checksum of its name, which is the same in every split
+	Group  []int64   `json:"group"`
+	Hit    []float32 `json:"recall_at_1"`
+	AP     []float32 `json:"map_at_r"`
+}
+
+// Difference is by how much some runs lead others, with standard errors.
+type Difference struct {
+	RecallAt1   float64 `json:"recall_at_1"`
+	RecallError float64 `json:"recall_at_1_standard_error"`
+	MAPAtR      float64 `json:"map_at_r"`
+	MAPAtRError float64 `json:"map_at_r_standard_error"`
+	Pairs       int     `json:"pairs_of_runs"`
+}
+
+// Paired subtracts, query by query, the first run of each pair from the second. It returns nil unless there are pairs, and the two runs of
+// each were scored on the same queries. The standard error is clustered as that of a score; with several pairs it is at least the one
+// between them.
+func Paired(pairs [][2]*Queries) *Difference {
+	if len(pairs) == 0 || slices.ContainsFunc(pairs, func(p [2]*Queries) bool {
+		return p[0].Digest != p[1].Digest || !slices.Equal(p[0].Class, p[1].Class) || !slices.Equal(p[0].Group, p[1].Group)
+	}) {
+		return nil
+	}
+	of := func(score func(*Queries) []float32) (mean, se float64) {
+		var all []Observation
+		means := make([]float64, len(pairs))
+		for k, p := range pairs {
+			for i, class := range p[0].Class {
+				d := float64(score(p[1])[i]) - float64(score(p[0])[i])
+				all, means[k] = append(all, Observation{class, p[0].Group[i], d}), means[k]+d/float64(len(p[0].Class))
+			}
+		}
+		if se = standardError(all); len(pairs) > 1 {
+			se = max(se, stat.StdDev(means, nil)/math.Sqrt(float64(len(pairs))))
+		}
+		return stat.Mean(means, nil), se
+	}
+	d := &Difference{Pairs: len(pairs)}
+	d.RecallAt1, d.RecallError = of(func(q *Queries) []float32 { return q.Hit })
+	d.MAPAtR, d.MAPAtRError = of(func(q *Queries) []float32 { return q.AP })
+	return d
+}
