@@ -82,7 +82,7 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 		if stated := r.Recipe.Eval.Threshold; amendment == nil && stated != 0 { // also of a run without a test
 			amendment = &scoring.Amendment{Threshold: &stated, OfRun: &stated}
 		}
-		r.result = r.result.Amended(amendment)
+		r.result = scoring.Amended(r.result, amendment)
 	}
 	return r, err
 }

@@ -33,20 +33,20 @@ func TestTheStandardErrorCountsClassesAndGroups(t *testing.T) {
 func TestAModelOfAnEarlierRunIsReplacedOnlyByABetterOne(t *testing.T) {
 	r := recipe.Default()
 	r.Model.Pretrained = "earlier"
-	scoring := func(step run.Step, recall, mapAtR float64) *Evaluation {
+	scored := func(step run.Step, recall, mapAtR float64) *Evaluation {
 		return &Evaluation{Step: step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, MAPAtR: mapAtR, Queries: 400}}
 	}
-	s, first := Selection{Best: -1}, scoring(0, 0.6, 0.5)
+	s, first := Selection{Best: -1}, scored(0, 0.6, 0.5)
 	first.Margin = 0.03
 	require.True(t, s.Offer(r, first))
-	require.False(t, s.Offer(r, scoring(1, 0.62, 0.5)), "within the margin")
-	require.False(t, s.Offer(r, scoring(2, 0.7, 0.4)), "MAP@R fell")
-	require.True(t, s.Offer(r, scoring(3, 0.64, 0.5)))
-	require.True(t, s.Offer(r, scoring(4, 0.65, 0.5)))
+	require.False(t, s.Offer(r, scored(1, 0.62, 0.5)), "within the margin")
+	require.False(t, s.Offer(r, scored(2, 0.7, 0.4)), "MAP@R fell")
+	require.True(t, s.Offer(r, scored(3, 0.64, 0.5)))
+	require.True(t, s.Offer(r, scored(4, 0.65, 0.5)))
 }
 
 func TestRandomWeightsVetoNoModel(t *testing.T) {
-	scoring := func(step run.Step, known, fresh float64) *Evaluation {
+	scored := func(step run.Step, known, fresh float64) *Evaluation {
 		of := func(recall float64) *retrieval.Metrics {
 			return &retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}
 		}
@@ -55,7 +55,7 @@ func TestRandomWeightsVetoNoModel(t *testing.T) {
 	for version, want := range map[int]bool{1: false, 2: true} {
 		s, r := Selection{Best: -1}, recipe.Default()
 		r.Version = version
-		require.False(t, s.Offer(r, scoring(0, 0.13, 0.28)))
-		require.Equal(t, want, s.Offer(r, scoring(50, 0.69, 0.17)))
+		require.False(t, s.Offer(r, scored(0, 0.13, 0.28)))
+		require.Equal(t, want, s.Offer(r, scored(50, 0.69, 0.17)))
 	}
 }

@@ -60,9 +60,9 @@ const (
 	FewImpostorClasses = "few_impostor_classes"
 )
 
-// Amended returns the result with the threshold that its model has now, given the model's amendment, which may be nil. What the test has
+// Amended returns a result with the threshold that its model has now, given the model's amendment, which may be nil. What the test has
 // measured of another threshold or rule is left out.
-func (r *Result) Amended(a *Amendment) *Result {
+func Amended(r *Result, a *Amendment) *Result {
 	amended := *r
 	t := *cmp.Or(r.Tested, &Tested{Prediction: cmp.Or(r.Best, r.Final, new(Evaluation)).Prediction})
 	t.amend(a)

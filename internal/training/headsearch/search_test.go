@@ -120,34 +120,34 @@ func TestWhiteningIsChosenWhereItHelpsAndRefitted(t *testing.T) {
 }
 
 func TestACandidateMustNotBeWorseInEitherJob(t *testing.T) {
-	scoring := func(known, fresh, freshMAP float64) scoring.Candidate {
+	scored := func(known, fresh, freshMAP float64) scoring.Candidate {
 		return scoring.Candidate{Jobs: scoring.Jobs{Known: scoring.Tally{RecallAt1: known, MAPAtR: known}, New: scoring.Tally{RecallAt1: fresh, MAPAtR: freshMAP}}}
 	}
-	base := scoring(0.5, 0.5, 0.5)
-	all := []scoring.Candidate{base, scoring(0.9, 0.49, 0.6), scoring(0.9, 0.6, 0.49), base}
+	base := scored(0.5, 0.5, 0.5)
+	all := []scoring.Candidate{base, scored(0.9, 0.49, 0.6), scored(0.9, 0.6, 0.49), base}
 	require.Equal(t, 0, new(Search).best(all, base))
-	require.Equal(t, 5, new(Search).best(append(all, scoring(0.55, 0.5, 0.5), scoring(0.6, 0.5, 0.5)), base))
+	require.Equal(t, 5, new(Search).best(append(all, scored(0.55, 0.5, 0.5), scored(0.6, 0.5, 0.5)), base))
 }
 
 func TestATrainedHeadMustWinByAStandardError(t *testing.T) {
-	scoring := func(steps int64, queries int, mapAtR float64) scoring.Candidate {
+	scored := func(steps int64, queries int, mapAtR float64) scoring.Candidate {
 		return scoring.Candidate{Steps: steps, Jobs: scoring.Jobs{New: scoring.Tally{Queries: queries, MAPAtR: mapAtR}}}
 	}
 	for queries, want := range map[int]int{100: 0, 2500: 1} {
-		require.Equal(t, want, new(Search).best([]scoring.Candidate{scoring(0, queries, 0.6), scoring(50, queries, 0.62)}, scoring.Candidate{}))
+		require.Equal(t, want, new(Search).best([]scoring.Candidate{scored(0, queries, 0.6), scored(50, queries, 0.62)}, scoring.Candidate{}))
 	}
 }
 
 func TestOneLostQueryDoesNotVetoAHead(t *testing.T) {
-	scoring := func(hits int, mapAtR float64) scoring.Candidate {
+	scored := func(hits int, mapAtR float64) scoring.Candidate {
 		return scoring.Candidate{Jobs: scoring.Jobs{Known: scoring.Tally{Queries: 210, RecallAt1: float64(hits) / 210, MAPAtR: mapAtR}}}
 	}
 	for _, c := range []struct {
 		before, after, want int
 		strict              bool
 	}{{206, 205, 1, false}, {210, 209, 1, false}, {206, 198, 0, false}, {206, 205, 0, true}} {
-		base := scoring(c.before, 0.69)
-		require.Equal(t, c.want, (&Search{Strict: c.strict}).best([]scoring.Candidate{base, scoring(c.after, 0.96)}, base), "%+v", c)
+		base := scored(c.before, 0.69)
+		require.Equal(t, c.want, (&Search{Strict: c.strict}).best([]scoring.Candidate{base, scored(c.after, 0.96)}, base), "%+v", c)
 	}
 }
 
