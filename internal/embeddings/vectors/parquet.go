@@ -67,7 +67,7 @@ func schemaOf(t *Table) *parquet.Schema {
 }
 
 type parquetSink struct {
-	out   *parquet.Writer
+	out   *parquet.GenericWriter[any]
 	table *Table
 	names []string // of table.Columns
 	dim   int
@@ -79,7 +79,7 @@ func createParquet(f *os.File, t *Table, dim int) (sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := parquet.NewWriter(f, schemaOf(t), parquet.KeyValueMetadata(parquetKey, string(about)), parquet.MaxRowsPerRowGroup(parquetRows))
+	out := parquet.NewGenericWriter[any](f, schemaOf(t), parquet.KeyValueMetadata(parquetKey, string(about)), parquet.MaxRowsPerRowGroup(parquetRows))
 	return &parquetSink{out: out, table: t, names: t.ColumnNames(), dim: dim, rows: make([]parquet.Row, finishRows)}, nil
 }
 
