@@ -112,7 +112,8 @@ func (in input) sizeFor(gpus, version int) string {
 			continue
 		}
 		if s.idleGPUs(gpus) == "" {
-			return fmt.Sprintf("--set %s gives them a batch of %d classes x %d images", strings.Join(added, " --set "), s.Batch.Classes, s.Batch.Images)
+			return fmt.Sprintf("--set %s gives them a batch of %d classes x %d images in %d shards",
+				strings.Join(added, " --set "), s.Batch.Classes, s.Batch.Images, s.Batch.Shards)
 		}
 		added = append(added, s.nextObstacle(gpus))
 	}
