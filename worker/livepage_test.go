@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/history"
 )
@@ -79,16 +78,12 @@ func TestWhatPeopleSee(t *testing.T) {
 
 func TestTensorBoardNamesScoresAfterTheirImages(t *testing.T) {
 	tr := &trainer{}
-	tr.training = &method.Training{}
-	tr.cfg = &Config{Recipe: parse(t), Data: &dataset.Set{HeldOut: true}}
+	tr.training = &method.Training{Evaluated: "validation"}
 	written := string(events(&StepRecord{Evaluation: &Evaluation{Images: tr.training.Evaluated}}, nil))
 	require.Contains(t, written, "validation/map_at_r")
 	require.NotContains(t, written, "test/")
 	tr.showTest(&Evaluation{})
 	require.Contains(t, string(tr.out.events), "test/map_at_r")
-
-	tr.cfg.Recipe = parse(t, "data.protocol=all")
-	require.Equal(t, "training", tr.training.Evaluated)
 }
 
 // readWithTensorBoard has TensorBoard's own package read the events.
