@@ -49,6 +49,7 @@ func TestOneFunctionOfWorkerSelectsTheMethod(t *testing.T) {
 
 func TestAModelIsOpenedInOnePlace(t *testing.T) {
 	assert.Equal(t, []string{"find", "findRun"}, callers(t, "internal/networks/trained", "Find", "FindCheckpoint"))
+	assert.Empty(t, callers(t, "internal/method/finetune", "Describe", "FindParent"), "openParent opens the earlier run")
 }
 
 func TestTrainingKnowsScoresButNotTheOutputFolder(t *testing.T) {

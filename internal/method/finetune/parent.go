@@ -15,35 +15,46 @@ import (
 // keepParent lets step 0 stand for the run that this one continues, if it does.
 func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring.Evaluation, _ method.Embedded) (final bool, err error) {
 	sameImages := f.inherits() || f.FromEarlierHead && !compat.Of(f.Recipe).StrictSelection
-	if g.Step > 0 || !sameImages || !f.continuesParent() {
+	if g.Step > 0 || !sameImages {
 		return false, nil
 	}
-	return f.defendParent(ctx, e)
+	parent, err := f.openParent(ctx)
+	if parent == nil {
+		return false, err
+	}
+	return f.defendParent(parent, e)
 }
 
 // inherits reports whether the run goes on from another one's model, with that run's split.
 func (f *fineTuning) inherits() bool { return f.Plan != nil && f.Plan.Inherited }
 
-// continuesParent reports whether the run begins with the embeddings of an earlier run. Only then may step 0 stand for that run.
-func (f *fineTuning) continuesParent() bool {
+// openParent returns the earlier run with whose embeddings this one begins; nil if there is none. Only for that run may step 0 stand.
+func (f *fineTuning) openParent(ctx context.Context) (*trained.Network, error) {
 	r := f.Recipe
-	parent, _ := trained.FindParent(r.Model.Pretrained) // loading it says what is wrong
-	if compat.Of(r).AnyParentIsKept && !headsearch.IsShort(r) {
-		return parent != nil || f.inherits()
+	if r.Model.Pretrained == "" {
+		return nil, nil
 	}
-	return parent != nil && len(trained.Compare(r, parent.Recipe).Embedding) == 0
+	parent, err := trained.Open(ctx, r.Model.Pretrained, nil)
+	if err != nil || parent.Published {
+		return nil, err
+	}
+	anyIsKept := compat.Of(r).AnyParentIsKept && !headsearch.IsShort(r)
+	if !anyIsKept && len(trained.Compare(r, parent.Recipe).Embedding) > 0 {
+		return nil, nil
+	}
+	return parent, nil
 }
 
 // defendParent makes the model that the earlier run has delivered the one that step 0 stands for. A later step replaces it only if it
 // leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
-func (f *fineTuning) defendParent(ctx context.Context, e *scoring.Evaluation) (keepsThreshold bool, err error) {
+func (f *fineTuning) defendParent(parent *trained.Network, e *scoring.Evaluation) (keepsThreshold bool, err error) {
 	now, err := f.Steps.State()
 	if err != nil {
 		return false, err
 	}
 	whole := f.Whole(now)
 	params, buffers := slices.Clone(whole.Params), slices.Clone(whole.Buffers)
-	parent, err := trained.BeginRun(f.Recipe, f.Recipe.Model, whole.Network, params, buffers, "")
+	loaded, err := trained.BeginRun(f.Recipe, f.Recipe.Model, whole.Network, params, buffers, "")
 	if err != nil {
 		return false, err
 	}
@@ -51,12 +62,11 @@ func (f *fineTuning) defendParent(ctx context.Context, e *scoring.Evaluation) (k
 	if compat.Of(f.Recipe).SelectsByRecall {
 		e.Margin = e.Compared().Metrics.StandardError()
 	}
-	f.Checkpoints.ReplaceInitial(parent.From.Manifest, append(weights.Tensors(whole.Network, params, buffers), parent.Heads...), parent.From.Record)
-	delivered, err := trained.Open(ctx, f.Recipe.Model.Pretrained, nil) // with a threshold that was stored after training
-	if err != nil || delivered.Recipe.Eval.Prediction != f.Recipe.Eval.Prediction {
-		return false, err
+	f.Checkpoints.ReplaceInitial(loaded.From.Manifest, append(weights.Tensors(whole.Network, params, buffers), loaded.Heads...), loaded.From.Record)
+	if parent.Recipe.Eval.Prediction != f.Recipe.Eval.Prediction {
+		return false, nil
 	}
-	e.Threshold = trained.ThresholdOf(delivered.Manifest)
+	e.Threshold = trained.ThresholdOf(parent.Manifest)
 	if e.Threshold == nil {
 		e.NoThreshold = "the model of the earlier run, which is kept, has none"
 	}

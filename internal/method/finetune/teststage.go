@@ -58,7 +58,7 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 	params, buffers := slices.Clone(whole.Params), slices.Clone(whole.Buffers)
 	why := errors.New("rank 0 could not load it")
 	if f.Checkpoints.Readable(g.Rank) {
-		why = f.loadBest(best.BestAt, whole.Network, params, buffers)
+		why = f.loadBest(ctx, best.BestAt, whole.Network, params, buffers)
 	}
 	has, err := g.WhoHas(ctx, why == nil)
 	if err == nil && !slices.Contains(has, true) {
@@ -86,9 +86,15 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 	return do()
 }
 
+// hasParent reports whether the run continues an earlier one that can still be opened.
+func (f *fineTuning) hasParent(ctx context.Context) bool {
+	parent, _ := f.openParent(ctx)
+	return parent != nil
+}
+
 // loadBest loads the best model as it is tested: that of the earlier run, if it is kept, from before its refit.
-func (f *fineTuning) loadBest(at run.Step, n *model.Network, params, buffers []float32) error {
-	if f.inherits() && at == 0 && f.continuesParent() {
+func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network, params, buffers []float32) error {
+	if f.inherits() && at == 0 && f.hasParent(ctx) {
 		m, _ := split.Start(f.Recipe, f.Plan, true)
 		_, err := trained.BeginRun(f.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
 		return err
@@ -108,7 +114,7 @@ func (f *fineTuning) loadBest(at run.Step, n *model.Network, params, buffers []f
 // a worker cannot load it any more.
 func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded) (*scoring.Evaluation, error) {
 	r := f.Recipe
-	if !f.continuesParent() {
+	if !f.hasParent(ctx) {
 		r = headsearch.FullSize(r)
 	}
 	m, why := newOtherModel(r)
