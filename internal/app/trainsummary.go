@@ -183,7 +183,7 @@ func (p *printer) searched(own job.Run, plan job.Outline, table [][]string) erro
 			return err
 		}
 	}
-	if (summary.Source{Result: own.Result}).Unscored() {
+	if sourceOf(own).Unscored() {
 		p.line("The run has no score and no threshold for \"unknown\", as it has no labelled test images.")
 		p.line("Label some photographs, and score them with `metrix eval RUN PHOTOS --index INDEX`; --calibrate then stores a threshold.")
 		p.line("\nparameters  %.16s", own.Result.ParameterHash)
@@ -214,16 +214,16 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 	if err := report.Print(p.out, report.Telling(table)); err != nil {
 		return err
 	}
-	first, best, final := own.Result.Untrained, own.Result.Best, own.Result.Final
+	source, best, final := sourceOf(own), own.Result.Best, own.Result.Final
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
 		p.line("\nThese scores are on training images.")
-	case best != nil && best.Step == 0 && best.Margin > 0:
+	case source.KeepsInitial() && best != nil && best.Margin > 0:
 		p.line("\nTraining did not help: no evaluation led the initial model by a standard error (%.1f), so the model of the earlier run is kept as it was delivered.", 100*best.Margin)
 		p.line("That model is not trained on any images or classes that you have added since. Search still finds them once they are in its index.")
-	case best != nil && best.Step == 0:
+	case source.KeepsInitial():
 		p.line("\nTraining did not help: no evaluation was clearly better than that of the initial model, which is kept as the best.")
-	case first != nil && best != nil && !improves(best, first):
+	case !source.Helped():
 		p.line("\nTraining did not help: no evaluation was better than that of the initial model.")
 	}
 	_, whitensLast := own.Recipe.Whitening()
@@ -236,7 +236,7 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f. The last step tried within-class whitening, which did not help.", best.Step, 100*best.RecallAt1())
 	case best.Step != final.Step:
 		p.line("\nThe best model is that of step %d, with a Recall@1 of %.1f and a MAP@R of %.1f.", best.Step, 100*best.RecallAt1(), 100*best.Metrics.MAPAtR)
-		if sourceOf(own).MixupMayHelp() {
+		if source.MixupMayHelp() {
 			p.line("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
 	}
@@ -255,14 +255,6 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		p.line("%d images in the batches replaced corrupt ones; the logs name the files", n)
 	}
 	return nil
-}
-
-// improves reports whether an evaluation has a higher sum of Recall@1 and MAP@R than another.
-func improves(e, other *scoring.Evaluation) bool {
-	merit := func(e *scoring.Evaluation) float64 {
-		return scoring.ScoresOf(e.Compared()).Merit(false, scoring.Jobs{}, false)
-	}
-	return merit(e) > merit(other)
 }
 
 // advise names what one would do with the network now.

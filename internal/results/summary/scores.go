@@ -88,6 +88,18 @@ func (s Source) KeepsInitial() bool {
 	return e.Step == 0
 }
 
+// Helped reports whether training has given a better model than the initial one, as far as the evaluations tell.
+func (s Source) Helped() bool {
+	first, best := s.Result.Untrained, s.Result.Best
+	if s.Recipe.Searches() || first == nil || best == nil || s.KeepsInitial() {
+		return !s.KeepsInitial()
+	}
+	merit := func(e *scoring.Evaluation) float64 {
+		return scoring.ScoresOf(e.Compared()).Merit(false, scoring.Jobs{}, false)
+	}
+	return merit(best) > merit(first)
+}
+
 func (s Source) model() string {
 	switch e := s.delivered(); {
 	case e == nil:

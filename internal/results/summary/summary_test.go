@@ -47,6 +47,7 @@ func TestTheVerdictComparesScoresOfTheSameImages(t *testing.T) {
 
 func TestWarningsOfAllSourcesAreListedOnce(t *testing.T) {
 	from := fineTuned(t)
+	from.Result.Untrained = scored(0, 0.5)
 	from.Result.Best = scored(10, 0.6)
 	from.Result.Tested.Warnings = []string{"few classes"}
 	require.Equal(t, []Warning{{Text: "Few classes."}}, New(from).Warnings, "as an earlier release stored them")
@@ -60,6 +61,15 @@ func TestWarningsOfAllSourcesAreListedOnce(t *testing.T) {
 	s := New(from)
 	require.Equal(t, []Warning{{Text: "train.steps is low; set train.steps=100"}, from.Result.Tested.Advice[0]}, s.Warnings)
 	require.Contains(t, s.Remarks, "One class is small.")
+}
+
+func TestTrainingFromScratchThatGainsNothingIsPointedOut(t *testing.T) {
+	from := fineTuned(t)
+	require.True(t, from.Helped())
+	from.Result.Best = scored(10, 0.6)
+	require.False(t, from.Helped())
+	require.False(t, from.KeepsInitial())
+	require.Equal(t, "no_gain", New(from).Warnings[0].Code)
 }
 
 func TestDataIsCountedInTheStoredSplit(t *testing.T) {

@@ -1,6 +1,7 @@
 package summary
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -38,7 +39,7 @@ func (s Source) trainingWarnings() (all []Warning) {
 	case s.state() == Failed:
 	case s.state() == Unfinished:
 		all = append(all, warn("unfinished", "The run is not finished.", "Repeat its command with --resume."))
-	case s.KeepsInitial():
+	case !s.Helped():
 		all = append(all, s.noGain())
 	case s.MixupMayHelp():
 		all = append(all, warn("overfitting", fmt.Sprintf("Recall@1 fell after step %d (overfitting).", s.Result.Best.Step),
@@ -51,9 +52,9 @@ func (s Source) trainingWarnings() (all []Warning) {
 	return all
 }
 
-// noGain is the warning of a run that keeps its initial model.
+// noGain is the warning of a run whose training has not helped.
 func (s Source) noGain() Warning {
-	e := s.delivered()
+	e := cmp.Or(s.delivered(), s.Result.Best)
 	switch c := e.Chosen(); {
 	case c != nil && c.Known.Queries+c.New.Queries == 0:
 		return warn("no_validation", "There are too few images to validate a head.", "Add images to each class.")
