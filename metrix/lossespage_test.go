@@ -124,7 +124,7 @@ var abouts = map[string]about{
 
 const lossesHead = `# Losses
 
-A recipe chooses a loss with ~loss.form~ and sets its hyperparameters in ~loss.params~. Each formula is the loss of one anchor: s_p and s_n
+A recipe chooses a loss and its hyperparameters as in ~loss: {form: supcon, params: {temperature: 0.05}}~. Each formula is the loss of one anchor: s_p and s_n
 are its cosine similarities with positives and negatives, s_x with all candidates, d = sqrt(2 - 2s) is the Euclidean distance of normalised
 embeddings, and [x]+ is max(x, 0). A switch is 0 or 1. Names under "PML" are those of pytorch-metric-learning 2.8.1.
 
@@ -153,20 +153,17 @@ func TestLossesPage(t *testing.T) {
 		}
 		fmt.Fprintf(&index, "| [`%s`](#%[1]s) | %s | %s | %s |\n", name, candidates, mixup, cmp.Or(a.pml, "none"))
 
-		var example, reductions []string
+		var reductions []string
 		var table strings.Builder
 		for _, c := range row.Constants {
 			require.Contains(t, a.parameters, c.Name, name)
-			value := fmt.Sprintf("%.4g", f.Constants[c.Name])
-			if fmt.Fprintf(&table, "| `%s` | %s | %s |\n", c.Name, value, a.parameters[c.Name]); f.Constants[c.Name] != 0 {
-				example = append(example, c.Name+": "+value)
-			}
+			fmt.Fprintf(&table, "| `%s` | %.4g | %s |\n", c.Name, f.Constants[c.Name], a.parameters[c.Name])
 		}
 		for _, r := range row.Reductions {
 			reductions = append(reductions, "`"+r.String()+"`")
 		}
-		fmt.Fprintf(&page, "\n## %s\n\n%s.\n\n    %s\n\n```yaml\nloss: {form: %[1]s, params: {%[4]s}}\n```\n\n| parameter | default | meaning | PML |\n|---|---|---|---|\n%[5]s",
-			name, a.paper, a.formula, strings.Join(example, ", "), table.String())
+		fmt.Fprintf(&page, "\n## %s\n\n%s.\n\n    %s\n\n| parameter | default | meaning | PML |\n|---|---|---|---|\n%s",
+			name, a.paper, a.formula, table.String())
 		if len(reductions) > 0 {
 			a.note = strings.TrimSpace("`loss.reduction` can be " + strings.Join(reductions, ", ") + "; the first is the default. " + a.note)
 		}

@@ -19,6 +19,9 @@ var update = flag.Bool("update", false, "write docs/reference/recipe.md and docs
 
 var namedPage = regexp.MustCompile(`docs/([a-z/-]+\.md)`)
 
+// valuesColumn drops the words that the heading of the column says already.
+var valuesColumn = strings.NewReplacer("one of ", "", "a whole number from ", "integer, ", "a number from ", "", "a number ", "")
+
 const head = `# The keys of a recipe
 
 A recipe is a YAML configuration file, such as recipes/demo.yaml. A key that it does not set has the default below, or a
@@ -75,7 +78,7 @@ func TestReference(t *testing.T) {
 			for _, k := range s.Keys {
 				keys = append(keys, "`"+k.Path+"`")
 			}
-			fmt.Fprintf(&b, "\nThese keys override them at the level `%s`: %s.\n", level, strings.Join(keys, ", "))
+			fmt.Fprintf(&b, "\nAt the level `%s`: %s.\n", level, strings.Join(keys, ", "))
 			continue
 		}
 		if s.Path != "" {
@@ -85,13 +88,20 @@ func TestReference(t *testing.T) {
 		for _, k := range s.Keys {
 			require.NotEmpty(t, k.Meaning, "%s has no comment", k.Path)
 			meaning := namedPage.ReplaceAllString(k.Meaning, "[$1](../$1)")
-			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", k.Path, k.Default, meaning, k.Values)
+			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", k.Path, k.Default, meaning, valuesColumn.Replace(k.Values))
 		}
 	}
 	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](../guides/recipes.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
 	b.WriteString("\n| key | default | if |\n|---|---|---|\n")
-	for _, d := range Dependents() {
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", d.Key, d.Default, d.When)
+	var keys []string // of consecutive rules that share a row
+	rules := Dependents()
+	for i, d := range rules {
+		keys = append(keys, "`"+d.Key+"`")
+		if i+1 < len(rules) && rules[i+1].Default == d.Default && rules[i+1].When == d.When {
+			continue
+		}
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(keys, ", "), d.Default, d.When)
+		keys = nil
 	}
 	requireWritten(t, "reference/recipe.md", b.Bytes())
 }

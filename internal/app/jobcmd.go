@@ -49,11 +49,8 @@ All flags can also be set by environment variables: --image is METRIX_IMAGE.`,
   metrix job finetune --data photos --image IMAGE --workers 8 --gpu --set batch.gpus=8 --storage-class nfs --wait
   metrix job paper/sop --data DOWNLOAD --image IMAGE --gpu --wait
   metrix job demo --out s3://BUCKET/runs | kubectl apply -f -
-  metrix job s3://BUCKET/photos --out s3://BUCKET/runs --wait
   metrix job /data/photos --volume datasets:/data --volume runs:/runs --out /runs --wait
   metrix job sop/metrix_8gpu --data s3://BUCKET/sop --out s3://BUCKET/runs --devices 8 --patch pod.yaml
-  metrix job finetune --data s3://BUCKET/photos --out s3://BUCKET/runs --set name=photos-2 --workers 8 --cpu 4 --memory 8Gi
-  metrix job finetune --data s3://BUCKET/photos --out s3://BUCKET/runs --set name=photos-2 --workers 4 --more night
   metrix job finetune --data s3://BUCKET/photos --out s3://BUCKET/sweep --seeds 3 --grid mix.level=none,embed`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {

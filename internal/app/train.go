@@ -68,7 +68,6 @@ A terminal shows the progress, the warnings, the result and the URL of a dashboa
   metrix train photos --protocol known
   metrix train photos --pattern '^(.+)_\d+\.jpg$'
   metrix train photos --from runs/photos
-  metrix train photos --from runs/photos --set optimizer.lr=1e-4 --out runs/tuned
   metrix train photos --out runs/photos --resume
   metrix train photos --workers 4 --dry-run
   metrix train demo

@@ -5,8 +5,8 @@
 #
 # The settings are those of the authors' sample configuration (github.com/msight-tech/research-xbm),
 # which names no dataset, but whose memory fits SOP. They lower the learning rate when the test
-# score stalls; the epoch at which this recipe does so is untested. docs/reference/datasets.md
-# lists the other differences.
+# score stalls; the epoch at which this recipe does so is untested. They also pool by the maximum
+# alone, crop from the image resized to 256 pixels, and count pairs within the batch twice.
 extends: ../base/sop.yaml
 name: sop_contrastive_xbm
 data: {augment: {scale: [0.2, 1]}}
