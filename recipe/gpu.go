@@ -63,16 +63,31 @@ func FitGPUs(path string, set []string, known facts.All[Recipe], count func(work
 	}
 	gpus := count(max(s.Workers, s.askedWorkers))
 	fit := facts.GPUFit{GPUs: gpus, Idle: s.idleGPUs(gpus)}
-	switch most := s.mostGPUs(); {
-	case fit.Idle == "":
-	case known.Begun != nil:
+	if fit.Idle == "" {
+		return fit, nil
+	}
+	if known.Begun != nil {
 		fit.Remedy = s.sizeNewRun(gpus)
-	case gpus > most:
-		fit.TooSmall = true
+		return fit, nil
+	}
+	var upgrade []string
+	if s.Version < 5 { // whose rules neither take batch.gpus nor count the data
+		upgrade = []string{fmt.Sprint("version=", latestVersion)}
+		latest := in
+		latest.set = slices.Concat(set, upgrade)
+		s, err = latest.resolve()
+		if err != nil {
+			fit.Remedy = fmt.Sprintf("batch.gpus would size the batch, but needs version %d, for which the recipe is invalid: %v", latestVersion, err)
+			return fit, nil
+		}
+	}
+	most := s.mostGPUs()
+	fit.TooSmall = gpus > most
+	if fit.TooSmall {
 		fit.Remedy = fmt.Sprintf("the dataset is too small to be worth %d GPUs: its %d training images of %d classes are enough for %d",
 			gpus, s.knownImages(), s.knownClasses(), most)
-	default:
-		fit.Remedy = in.sizeFor(gpus, s.Version)
+	} else {
+		fit.Remedy = in.sizeFor(gpus, upgrade)
 	}
 	return fit, nil
 }
@@ -97,12 +112,9 @@ func (s *resolution) mostGPUs() int {
 const openShards = "batch.shards=0"
 
 // sizeFor names overrides with which no GPU is idle. It resolves the recipe with them, so the advice is known to work.
-func (in input) sizeFor(gpus, version int) string {
+func (in input) sizeFor(gpus int, upgrade []string) string {
 	own := in.set
-	added := []string{fmt.Sprint("batch.gpus=", gpus)}
-	if version < 5 {
-		added = append(added, fmt.Sprint("version=", latestVersion))
-	}
+	added := append([]string{fmt.Sprint("batch.gpus=", gpus)}, upgrade...)
 	const obstacles = 5 // the keys that nextObstacle knows
 	for range obstacles + 1 {
 		in.set = slices.Concat(own, added)

@@ -134,7 +134,8 @@ func rules() []rule {
 			set: func(s R, _ string) { s.Model.Search = s.possibleSearch() }, change: "cut to what the run can do", because: R.whyLessSearch},
 		{key: "model.inner_blocks", value: "`auto`", when: "the head of a vision transformer is searched", applies: R.canSearchInnerBlocks, set: to("auto")},
 		{key: "model.inner_blocks", value: "`no` in place of `auto`", when: "no head of a vision transformer is searched", reach: everyValue,
-			applies: func(s R, key string) bool { return s.Model.InnerBlocks == "auto" && !s.canSearchInnerBlocks(key) }, set: to("no"), change: "cut to what the run can do"},
+			applies: func(s R, key string) bool { return s.Model.InnerBlocks == "auto" && !s.canSearchInnerBlocks(key) }, set: to("no"), change: "cut to what the run can do",
+			because: func(R) string { return "only the head search of a vision transformer chooses inner blocks" }},
 
 		// The size of the batch.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: R.takePairs},
