@@ -1,6 +1,7 @@
 package app
 
 import (
+	"regexp"
 	"context"
 	"os"
 	"path/filepath"
@@ -24,8 +25,8 @@ func TestTrainWithABrokenImage(t *testing.T) {
 	file := set.Train.File(7)
 	require.NoError(t, os.WriteFile(file, []byte("no image"), 0o644))
 	_, stderr, code, err := execute(NewMetrix(), "train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"), "--json")
-	require.ErrorContains(t, err, "run tiny failed: ")
-	require.ErrorContains(t, err, file)
+	require.ErrorContains(t, err, "run tiny has failed")
+	require.Regexp(t, "^"+regexp.QuoteMeta(file), err.Error())
 	require.Equal(t, cli.ExitFailure, code)
 	require.NotContains(t, stderr, "starting a new worker")
 }
