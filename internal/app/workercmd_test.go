@@ -1,10 +1,10 @@
 package app
 
 import (
-	"regexp"
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
