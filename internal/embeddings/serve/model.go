@@ -17,13 +17,13 @@ import (
 	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
-// model is an encoder that embeds the pictures of many requests in batches.
+// model is an encoder that embeds the images of many requests in batches.
 type model struct {
 	*Encoder
 	loaded time.Time
 
-	batches  int                          // how many pictures keep all devices and threads busy
-	decoding *semaphore.Weighted          // pictures that are being decoded
+	batches  int                          // how many images keep all devices and threads busy
+	decoding *semaphore.Weighted          // images that are being decoded
 	decoded  *semaphore.Weighted          // and those that wait for the network, too
 	embeds   *queue[[]float32, []float32] // pixels to vectors
 
@@ -84,10 +84,10 @@ func (m *model) checkUnchanged() error {
 	return nil
 }
 
-// embed calls use with the vector of each picture. It may be called by several goroutines.
+// embed calls use with the vector of each image. It may be called by several goroutines.
 func (m *model) embed(ctx context.Context, pictures inputs, use func(ctx context.Context, i int, x []float32) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(m.batches) // so that the pictures of other requests get their turn
+	g.SetLimit(m.batches) // so that the images of other requests get their turn
 	for i, picture := range pictures {
 		g.Go(func() error {
 			x, err := m.vector(ctx, picture, pictureName(i, len(pictures)))
@@ -100,7 +100,7 @@ func (m *model) embed(ctx context.Context, pictures inputs, use func(ctx context
 	return g.Wait()
 }
 
-// pictureName says which picture of a request is meant.
+// pictureName says which image of a request is meant.
 func pictureName(i, all int) string {
 	if all == 1 {
 		return "the image"
@@ -108,7 +108,7 @@ func pictureName(i, all int) string {
 	return fmt.Sprintf("image %d of %d", i+1, all)
 }
 
-// vector embeds a picture. Decoded pictures are much larger than their files, so only some are in memory at a time.
+// vector embeds an image. Decoded images are much larger than their files, so only some are in memory at a time.
 func (m *model) vector(ctx context.Context, picture []byte, name string) ([]float32, error) {
 	if err := m.decoded.Acquire(ctx, 1); err != nil {
 		return nil, err

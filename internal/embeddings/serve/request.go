@@ -60,7 +60,7 @@ func (in *inputs) UnmarshalJSON(data []byte) error {
 }
 
 // readQuestion reads the parameters of a request, and refuses all but those that its route takes. They are in the address, and in the body
-// of a POST: a form, a JSON object or a picture, none of which begins with a brace.
+// of a POST: a form, a JSON object or an image, none of which begins with a brace.
 func readQuestion(r *http.Request, takes []string) (*question, error) {
 	q := &question{Query: Query{Top: DefaultTop}, takes: takes, given: map[string]string{}}
 	err := q.readAddress(r.URL.RawQuery)
@@ -99,7 +99,7 @@ func (q *question) readBody(r *http.Request) error {
 	return err
 }
 
-// readPlain reads a JSON object or a picture.
+// readPlain reads a JSON object or an image.
 func (q *question) readPlain(from io.Reader) error {
 	body, err := io.ReadAll(from)
 	switch {

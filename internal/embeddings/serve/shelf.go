@@ -22,7 +22,7 @@ type Origin struct {
 	Open func(ctx context.Context, index *vectors.Table) (*Encoder, error)
 }
 
-// collection is an index and the pictures that it was made of. Requests may use it after it was replaced, so it is left to the garbage
+// collection is an index and the images that it was made of. Requests may use it after it was replaced, so it is left to the garbage
 // collector, which also closes the file of its pack.
 type collection struct {
 	*Index

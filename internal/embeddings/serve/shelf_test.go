@@ -78,7 +78,7 @@ func (s *shop) train() *Encoder {
 	return e
 }
 
-// index replaces the index by one in which the picture has a label.
+// index replaces the index by one in which the image has a label.
 func (s *shop) index(e *Encoder, label string) {
 	x := make([]float32, e.Dim)
 	require.NoError(s, e.Embed(s.Context(), x, 1, func(_ context.Context, pixels []float32, _ int) error { return e.Prepare(pixels, s.picture) }))
@@ -110,7 +110,7 @@ func (s *shop) serve(address string, change func(*Origin)) {
 	})
 }
 
-// call answers a request with the picture, and reads the JSON of the response.
+// call answers a request with the image, and reads the JSON of the response.
 func (s *shop) call(method, path string, into any) (status int) {
 	w := httptest.NewRecorder()
 	s.server.Handler().ServeHTTP(w, httptest.NewRequest(method, "http://localhost"+path, bytes.NewReader(s.picture)))
@@ -118,7 +118,7 @@ func (s *shop) call(method, path string, into any) (status int) {
 	return w.Code
 }
 
-// search returns the model that answers and its hit. The picture must find itself, which it does only if that model has made the index.
+// search returns the model that answers and its hit. The image must find itself, which it does only if that model has made the index.
 func (s *shop) search() (model, label string) {
 	var answer struct {
 		Model   string

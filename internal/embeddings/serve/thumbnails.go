@@ -87,7 +87,7 @@ func (x *Index) rowOfImage(number string, q *question) (int, error) {
 	return 0, fmt.Errorf("the images have the numbers 0 to %d", x.Len()-1)
 }
 
-// keyOf knows a row's picture by its contents and its box, so that its thumbnails outlast a reload. Not every index has the contents.
+// keyOf knows a row's image by its contents and its box, so that its thumbnails outlast a reload. Not every index has the contents.
 func (p *pair) keyOf(row int) vectors.Key {
 	r := p.index.Row(row)
 	if r.Content == (vectors.Key{}) {
