@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// The report has up to shownMistakes errors, and of too many first featuredMistakes of each class and pair that it pictures.
+// The report has up to shownMistakes errors. If there are more, each class and confused pair that it shows first gets featuredMistakes.
 const (
 	shownMistakes    = 250
 	featuredMistakes = 16
