@@ -17,12 +17,21 @@ func (p *Pad) assemble(_ *builder, in Shape) error {
 	return nil
 }
 
-// innerMeans is the number of vectors that Spec.InnerBlocks appends to the pooled features.
-const innerMeans = 3
+// innerMean is a vector that Spec.InnerBlocks appends to the pooled features: the mean of what leaves the first so many layers.
+type innerMean struct{ layers, channels int }
 
-// innerEnds returns where among the layers of a vision transformer the first half of its blocks ends, and where three quarters do. It is
-// nil if there are fewer than four blocks, or no layer "norm" behind them.
-func innerEnds(layers []Layer) []int {
+// innerMeans returns the vectors of Spec.InnerBlocks in the order of their layers, or nil if the architecture has none.
+func (s Spec) innerMeans() []innerMean {
+	a, _ := Find(s.Arch)
+	layers, channels := s.layers()
+	if a.Patch > 0 {
+		return transformerMeans(layers, channels)
+	}
+	return stageMeans(layers)
+}
+
+// transformerMeans are taken after half of the blocks, three quarters, and all. That needs four blocks, and a layer "norm" behind them.
+func transformerMeans(layers []Layer, channels int) []innerMean {
 	var ends []int
 	for i, l := range layers {
 		if block, isBlock := l.(*Residual); isBlock && block.Name != "" {
@@ -35,30 +44,55 @@ func innerEnds(layers []Layer) []int {
 	if final, isNorm := layers[len(layers)-1].(*LayerNorm); !isNorm || final.Name != "norm" {
 		return nil
 	}
-	return []int{ends[len(ends)/2-1], ends[3*len(ends)/4-1]}
+	return []innerMean{{ends[len(ends)/2-1], channels}, {ends[3*len(ends)/4-1], channels}, {len(layers), channels}}
 }
 
-// hasInnerBlocks reports whether Spec.InnerBlocks is possible.
-func (s Spec) hasInnerBlocks() bool {
-	a, _ := Find(s.Arch)
-	layers, _ := s.layers()
-	return a.Patch > 0 && innerEnds(layers) != nil
+// stageMeans are those of the inputs of the last two stages of a convolutional network, which needs four. A stage begins with a strided
+// convolution, by itself or in the shortcut of a block.
+func stageMeans(layers []Layer) []innerMean {
+	var inputs []innerMean
+	for i, l := range layers {
+		if block, isBlock := l.(*Residual); isBlock && len(block.Shortcut) > 0 {
+			l = block.Shortcut[0]
+		}
+		if conv, isConv := l.(*Conv); isConv && conv.Stride > 1 {
+			inputs = append(inputs, innerMean{i, conv.In})
+		}
+	}
+	if len(inputs) < 4 {
+		return nil
+	}
+	return inputs[len(inputs)-2:]
+}
+
+// innerWidth is the number of features that Spec.InnerBlocks appends.
+func (s Spec) innerWidth() (width int) {
+	for _, mean := range s.innerMeans() {
+		width += mean.channels
+	}
+	return width
 }
 
 // innerTrunk returns the layers from the image to the features of Spec.InnerBlocks. Each mean is the shortcut of a Residual whose main
-// branch is the rest of the trunk. The parameters are those of the plain trunk and its pooling, followed by "inner_norm.1" and "inner_norm.0".
+// branch is the rest of the trunk. The parameters are those of the plain trunk and its pooling, followed in a vision transformer by
+// "inner_norm.1" and "inner_norm.0".
 func (s Spec) innerTrunk() []Layer {
-	layers, width := s.layers()
-	pooled := s.ownPooled()
-	eps := layers[len(layers)-1].(*LayerNorm).Eps
-	mean := func(place int) []Layer {
-		return []Layer{&PoolTokens{Skip: s.before(), Mean: true}, &Pad{Before: pooled + place*width, After: (innerMeans - 1 - place) * width}}
-	}
-	trunk := append(slices.Clone(layers), &Residual{Main: append(s.pool(), &Pad{After: innerMeans * width}), Shortcut: mean(innerMeans - 1)})
-	for place, end := range slices.Backward(innerEnds(layers)) {
-		norm := &LayerNorm{Name: fmt.Sprint("inner_norm.", place), Channels: width, Eps: eps}
-		rest := &Residual{Main: slices.Clone(trunk[end:]), Shortcut: append([]Layer{norm}, mean(place)...)}
-		trunk = append(trunk[:end], rest)
+	a, _ := Find(s.Arch)
+	layers, _ := s.layers()
+	trunk := slices.Concat(layers, s.pool(), []Layer{&Pad{After: s.innerWidth()}})
+	after := 0
+	for place, mean := range slices.Backward(s.innerMeans()) {
+		pool := &PoolTokens{Mean: true}
+		shortcut := []Layer{pool, &Pad{Before: s.Pooled() - after - mean.channels, After: after}}
+		if a.Patch > 0 {
+			pool.Skip = s.before()
+		}
+		if a.Patch > 0 && mean.layers < len(layers) {
+			final := layers[len(layers)-1].(*LayerNorm)
+			shortcut = slices.Insert(shortcut, 0, Layer(&LayerNorm{Name: fmt.Sprint("inner_norm.", place), Channels: mean.channels, Eps: final.Eps}))
+		}
+		trunk = append(trunk[:mean.layers], &Residual{Main: slices.Clone(trunk[mean.layers:]), Shortcut: shortcut})
+		after += mean.channels
 	}
 	return trunk
 }

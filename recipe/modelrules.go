@@ -201,9 +201,9 @@ func (s *resolution) keepsInnerBlocks(key string) bool {
 	return s.trunkHas(key) && s.sameAsModel("model.pool") && sameHead && pooledCut && !searches
 }
 
-// canSearchInnerBlocks reports whether the run is a head search, on a trunk that has inner blocks.
+// canSearchInnerBlocks reports whether the run is a head search, on a trunk that has inner blocks, and with an engine that pools them.
 func (s *resolution) canSearchInnerBlocks(string) bool {
-	return s.Searches() && model.Spec{Arch: s.Model.Arch, Side: s.Data.Size, InnerBlocks: true}.Validate() == nil
+	return s.Searches() && s.Engine.Name != "cuda" && model.Spec{Arch: s.Model.Arch, Side: s.Data.Size, InnerBlocks: true}.Validate() == nil
 }
 
 // whyLessSearch says why a run does less than model.search auto asks for.

@@ -150,8 +150,7 @@ const innerNorm = "inner_norm"
 // matchInnerBlocks makes tensors fit that differ from the network in whether inner blocks are pooled. Their embedding layer is ignored,
 // and the norms of inner blocks begin as the final one.
 func (a *applier) matchInnerBlocks(network *model.Network) {
-	_, stored := a.byName[innerNorm+".0.weight"]
-	if stored == slices.ContainsFunc(network.Params, func(p model.Param) bool { return root(p.Name) == innerNorm }) {
+	if !a.differsInInnerBlocks(network) {
 		return
 	}
 	for name := range a.byName {
@@ -166,6 +165,22 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 			a.byName[p.Name] = final
 		}
 	}
+}
+
+// differsInInnerBlocks reports whether only one of the tensors and the network has inner blocks. A transformer shows them by their norms.
+// Those of a convolutional network have no parameters, and show in the inputs of the embedding layer.
+func (a *applier) differsInInnerBlocks(network *model.Network) bool {
+	if network.Tokens {
+		_, stored := a.byName[innerNorm+".0.weight"]
+		return stored != slices.ContainsFunc(network.Params, func(p model.Param) bool { return root(p.Name) == innerNorm })
+	}
+	stored := a.byName[embedding+".weight"].Shape
+	at := slices.IndexFunc(network.Params, func(p model.Param) bool { return p.Name == embedding+".weight" })
+	if len(stored) != 2 || at < 0 {
+		return false
+	}
+	own := network.Params[at].Shape[1]
+	return 7*min(own, stored[1]) == 4*max(own, stored[1]) // the two stages have a half and a quarter of the last one's channels
 }
 
 // keepsEmbedding says whether the tensors have nothing of the embedding layer, or all of it with

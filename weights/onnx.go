@@ -128,10 +128,11 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 		return value{g.attention(l, v), out, false}, nil
 	case *model.PoolTokens:
 		if !g.network.Tokens { // a feature map, whose channels come first
-			return g.flatten(value{g.node("GlobalAveragePool", "pool", []string{v.name}), out, false}), nil
+			return g.flatten(value{g.node("GlobalAveragePool", g.poolName(), []string{v.name}), out, false}), nil
 		}
 		return value{g.poolTokens(l, v), out, true}, nil
 	case *model.Pad:
+		g.paddings++
 		amounts := g.ints(fmt.Sprintf("pads_%d_%d", l.Before, l.After), 0, l.Before, 0, l.After)
 		return value{g.node("Pad", "", []string{g.flatten(v).name, amounts}), out, true}, nil
 	case *model.L2Norm:

@@ -28,7 +28,7 @@ type graph struct {
 	tensors         []*onnx.TensorProto
 	have            map[string]bool // names of tensors
 	last            map[string]bool // names of feature maps whose channels come last
-	poolings        int             // of tokens, so far
+	paddings        int             // so far, one for each pooling of a network with inner blocks
 }
 
 // node adds an operation and returns the name of its output. An empty name numbers it.

@@ -129,12 +129,16 @@ func (g *graph) attentionPool(l *model.AttentionPool, v value) string {
 	return g.reshape(l.Name+".joint", g.attend(l.Name, q, k, values, size), 0, channels)
 }
 
-func (g *graph) poolTokens(l *model.PoolTokens, v value) string {
-	name := "pool"
-	if g.poolings > 0 { // of inner blocks
-		name = fmt.Sprint("pool_", g.poolings)
+// poolName names the next mean. The network's own pooling comes first, and may be of another kind.
+func (g *graph) poolName() string {
+	if g.paddings == 0 {
+		return "pool"
 	}
-	g.poolings++
+	return fmt.Sprint("pool_", g.paddings)
+}
+
+func (g *graph) poolTokens(l *model.PoolTokens, v value) string {
+	name := g.poolName()
 	var parts []string
 	if l.Class {
 		parts = append(parts, g.reshape(name+".class", g.slice(name+".first", v.name, 1, 0, 1), 0, v.shape.C))

@@ -42,6 +42,7 @@ func transformers(t testing.TB) []*model.Network {
 		{Arch: "conv4", Side: 24, Dim: 6, Width: 8, Pool: "gem", Head: "norm_linear"},
 		{Arch: "conv4", Side: 24, Dim: 5, Width: 8, Pool: "gem", Cut: model.AfterPooling},
 		{Arch: "vit4", Side: 16, Dim: 6, Width: 24, Registers: 1, InnerBlocks: true},
+		{Arch: "resnet18", Side: 64, Dim: 5, Width: 8, InnerBlocks: true},
 	} {
 		m, err := model.Build(s)
 		require.NoError(t, err)

@@ -10,16 +10,22 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 )
 
-// searchOnViT is the command of a head search on a small vision transformer.
+// searchOnViT is the command of a head search on a small backbone.
 func searchOnViT(backbone, data, out string, more ...string) []string {
 	return slices.Concat([]string{"train", "features", "--data", data, "--out", out, "--set=model.pretrained=" + backbone, "--set=train.steps=4"}, more)
 }
 
 func TestInnerBlocksFromTheSearchToFineTuning(t *testing.T) {
+	t.Run("transformer", func(t *testing.T) { followInnerBlocks(t, "arch: vit4, width: 16", "size: 16, resize: 16", 16) })
+	t.Run("resnet", func(t *testing.T) { followInnerBlocks(t, "arch: resnet18, width: 8", "size: 64, resize: 64", 64) })
+}
+
+// followInnerBlocks takes a backbone with dim pooled features from a search that chooses its inner blocks to exports and further runs.
+func followInnerBlocks(t *testing.T, model, data string, dim int) {
 	inFolder(t)
 	tiled(t, "photos/train/c%02d/%d.png", 0, 12, 0, 6)
 	tiled(t, "photos/test/c%02d/%d.png", 0, 12, 6, 9)
-	backbone := disturbed(t, "arch: vit4, width: 16, head: none, pretrained: elsewhere", "size: 16, resize: 16")
+	backbone := disturbed(t, model+", head: none, pretrained: elsewhere", data)
 	train := func(out string, more ...string) trainReport {
 		return answers[trainReport](t, searchOnViT(backbone, "photos", out, more...)...)
 	}
@@ -33,7 +39,7 @@ func TestInnerBlocksFromTheSearchToFineTuning(t *testing.T) {
 		says(t, "embed", model, "photos/test", "--out", out)
 		vectors, err := os.ReadFile(out)
 		require.NoError(t, err)
-		return vectors[:128+4*36*16] // the header and the rows
+		return vectors[:128+4*36*dim] // the header and the rows
 	}
 	says(t, "export", "one", "--out", "one.safetensors")
 	require.Equal(t, embedded("one", "run.npy"), embedded("one.safetensors", "export.npy"))
@@ -51,6 +57,9 @@ func TestInnerBlocksFromTheSearchToFineTuning(t *testing.T) {
 		n, err := trained.Open(t.Context(), run, nil)
 		require.NoError(t, err)
 		require.Equal(t, "yes", n.Recipe.Model.InnerBlocks)
-		require.Equal(t, 16, n.Recipe.Model.Dim)
+		require.Equal(t, dim, n.Recipe.Model.Dim)
 	}
+	again := answers[trainReport](t, "train", "features", "--data", "photos", "--from", "one", "--out", "again", "--set=train.steps=4")
+	require.True(t, again.Final.Candidates[2].InnerBlocks, "a new search tries them again")
+	says(t, "train", "photos", "--from", "one", "--out", "without", "--set=train.steps=1", "--set=data.refit=no", "--set=model.inner_blocks=no")
 }

@@ -112,7 +112,11 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	if name != "" {
 		e.Name = name
 	}
-	network, err := r.NewNetwork()
+	widest := *r
+	if r.Model.InnerBlocks == "auto" { // the network that computes the features
+		widest.Model.InnerBlocks = "yes"
+	}
+	network, err := widest.NewNetwork()
 	if err != nil {
 		return e, err
 	}
@@ -120,6 +124,8 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	switch {
 	case e.Name == "cuda" && !square:
 		return e, usererror.Mark(errors.New("engine cuda takes square images only, and data.width is set; use engine xla or auto"))
+	case e.Name == "cuda" && widest.Model.InnerBlocks == "yes":
+		return e, usererror.Mark(errors.New("engine cuda does not compute inner blocks; use engine xla or auto, or train with --set model.inner_blocks=no"))
 	case !network.External && e.Name == "cuda" && !cuda.Computes(network):
 		return e, usererror.Mark(fmt.Errorf("engine cuda does not compute %s with the pooling %s and the head %s; use another engine or auto", r.Model.Arch, r.Model.Pool, r.Model.Head))
 	case !network.External && e.Name == "auto" && cuda.Built && (!square || !cuda.Computes(network)):

@@ -67,3 +67,10 @@ func TestCudaRefusesNonSquareImages(t *testing.T) {
 	_, err = Of(r, "cuda")
 	require.NoError(t, err)
 }
+
+func TestCudaRefusesASearchForInnerBlocks(t *testing.T) {
+	r, err := recipe.Parse("search", []byte("model: {arch: resnet18, head: residual, features: keep, search: auto, inner_blocks: auto}"), nil)
+	require.NoError(t, err)
+	_, err = Of(r, "cuda")
+	require.ErrorContains(t, err, "model.inner_blocks=no")
+}

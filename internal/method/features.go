@@ -99,8 +99,8 @@ func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *datase
 	return t.trunk.prepare(ctx, g, split, false)
 }
 
-// FeatureWidth is the number of cached features of an image, with those of inner blocks if the run may use them.
-func (t *Training) FeatureWidth() int { return t.trunk.width() }
+// Extractor is the network that computes the cached features, with inner blocks if the run may use them.
+func (t *Training) Extractor() *model.Network { return t.trunk.extracting() }
 
 // PoolFeatures returns the cached features of all images, after GatherFeatures.
 func (t *Training) PoolFeatures() []float32 { return t.trunk.images[t.trunk.pool].rows }

@@ -38,7 +38,7 @@ func newInnerOption(r *recipe.Recipe) (*innerOption, error) {
 
 func (o *innerOption) isChosen() bool { return o != nil && !evaluate.IsZero(o.head) }
 
-// fill returns the weights of the network: the trunk of the plain one, whose final norm the inner blocks get too, and the head.
+// fill returns the weights of the network: the trunk of the plain one, whose final norm a transformer's inner blocks get too, and the head.
 func (o *innerOption) fill(plain *engine.Blocks) *engine.Blocks {
 	if o.blocks == nil {
 		o.blocks = engine.NewBlocks(o.network, 0)
@@ -72,13 +72,16 @@ func (t *frozenTrunk) extractor() extractor {
 	return extractor{t.inner.recipe, t.inner.network, t.inner.fill(t.blocks)}
 }
 
-// width is the number of features that are computed for an image.
-func (t *frozenTrunk) width() int {
+// extracting is the network of the extractor.
+func (t *frozenTrunk) extracting() *model.Network {
 	if t.inner == nil {
-		return t.network.Features.Size()
+		return t.network
 	}
-	return t.inner.network.Features.Size()
+	return t.inner.network
 }
+
+// width is the number of features that are computed for an image.
+func (t *frozenTrunk) width() int { return t.extracting().Features.Size() }
 
 // ChoseInnerBlocks reports whether the model has inner blocks that its recipe leaves to the search.
 func (t *Training) ChoseInnerBlocks() bool { return t.trunk != nil && t.trunk.inner.isChosen() }

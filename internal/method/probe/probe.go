@@ -51,7 +51,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	plain.Model.InnerBlocks = "no"
 	dim := headsearch.FullSize(&plain).Model.Dim
 	p := &linearProbe{Training: t, search: headsearch.Search{
-		Plan: t.Plan, Dim: dim, Inner: t.FeatureWidth() - dim, OnlyInner: r.Model.InnerBlocks == "yes", Size: t.Network.Dim, Stops: stops(r, t.Sampler.StepsPerEpoch()),
+		Plan: t.Plan, Dim: dim, Inner: headsearch.InnerWidths(t.Extractor()), OnlyInner: r.Model.InnerBlocks == "yes", Size: t.Network.Dim, Stops: stops(r, t.Sampler.StepsPerEpoch()),
 		Refits: split.HasStage(split.RefitStage, r, t.Plan), Strict: compat.Of(r).StrictSelection,
 	}}
 	configure := func(r *recipe.Recipe, train *dataset.Split, batches *sampler.Sampler) (step.Config, error) {

@@ -65,11 +65,11 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	with := *r
 	with.Model.InnerBlocks = "yes"
 	wide, err := with.NewNetwork()
-	if err != nil || len(b.Buffers) > 0 {
+	if err != nil {
 		return rows
 	}
 	final := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "norm.weight" })
-	for range 2 { // the norms of the inner blocks, which a head search copies from the final one
+	for range (len(wide.Params) - len(n.Params)) / 2 { // a transformer's inner norms, which a head search copies from the final one
 		weights.Write(dtype.Bytes(n.Params[final].Slice(b.Weights)))
 		weights.Write(dtype.Bytes(n.Params[final+1].Slice(b.Weights)))
 	}

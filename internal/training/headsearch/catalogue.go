@@ -32,12 +32,12 @@ type guess struct {
 
 // searchCatalogue is Run for a catalogue. Without validation images, nothing could reject the whitening, so it is chosen.
 func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Result, error) {
-	s.Unlabelled = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(s.Unlabelled, s.Dim+s.Inner)), evaluate.IsZero)...) // broken images
-	white := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / (s.Dim + s.Inner)}
+	s.Unlabelled = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(s.Unlabelled, s.width())), evaluate.IsZero)...) // broken images
+	white := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / s.width()}
 	r := &Result{Candidates: []scoring.Candidate{{}, white}}
 	chosen := &r.Candidates[1]
 	if len(folds) > 0 {
-		if s.Inner > 0 && !s.OnlyInner {
+		if len(s.Inner) > 0 && !s.OnlyInner {
 			white.InnerBlocks = true
 			r.Candidates = append(r.Candidates, white)
 		}
@@ -61,7 +61,7 @@ func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Resu
 
 // guessedWhitening returns the whitening of a candidate for some labelled images and the unlabelled ones.
 func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, images []int) (h Head, err error) {
-	width := s.Dim + s.Inner
+	width := s.width()
 	labelled := s.Plan.Pool.Select(images)
 	features := s.rows(images, width)
 	var kept []guess
@@ -127,7 +127,7 @@ func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, la
 
 // centred returns unit embeddings around their own mean, which removes what all studio images or all photographs have in common.
 func (s *Search) centred(ctx context.Context, h Head, features []float32) ([]float32, error) {
-	x, err := h.Apply(ctx, columns(features, s.Dim+s.Inner, 0, s.Dim), s.Dim)
+	x, err := h.Apply(ctx, columns(features, s.width(), 0, s.Dim), s.Dim)
 	mean := make([]float64, s.Dim)
 	for i, v := range x {
 		mean[i%s.Dim] += float64(v) / float64(len(x)/s.Dim)

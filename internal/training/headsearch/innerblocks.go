@@ -10,19 +10,45 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/model"
 )
 
 // The candidates with inner blocks (model.Spec.InnerBlocks) begin with a map from all features to Search.Dim values. It scales the pooled
-// features and the three means to equal variance, whitens them together, and then keeps their principal subspace. In the opposite order,
+// features and each mean to equal variance, whitens them together, and then keeps their principal subspace. In the opposite order,
 // the projection would drop the weak directions that whitening finds useful.
 
-// innerShrinkages are fewer than shrinkages, since each costs 64 times as much.
+// innerShrinkages are fewer than shrinkages, since each costs up to 64 times as much.
 var innerShrinkages = []float64{0.7, 0.3, 0.05}
 
-const (
-	innerParts     = 3
-	subspaceImages = 8192 // at most so many decide the principal subspace
-)
+// subspaceImages is the most images that decide the principal subspace.
+const subspaceImages = 8192
+
+// InnerWidths returns Search.Inner for a network. Each mean is the padded shortcut of the last layer of its trunk, or of that layer's main branch.
+func InnerWidths(n *model.Network) (widths []int) {
+	layers := n.Trunk
+	for len(layers) > 0 {
+		block, isBlock := layers[len(layers)-1].(*model.Residual)
+		if !isBlock || len(block.Shortcut) == 0 {
+			break
+		}
+		pad, isPad := block.Shortcut[len(block.Shortcut)-1].(*model.Pad)
+		if !isPad {
+			break
+		}
+		widths = append(widths, n.Features.Size()-pad.Before-pad.After)
+		layers = block.Main
+	}
+	return widths
+}
+
+// width is the number of all features of an image.
+func (s *Search) width() int {
+	width := s.Dim
+	for _, part := range s.Inner {
+		width += part
+	}
+	return width
+}
 
 // innerScatter is the scatter of all features of some images, with their parts scaled.
 type innerScatter struct {
@@ -31,7 +57,7 @@ type innerScatter struct {
 }
 
 func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter, error) {
-	width := s.Dim + s.Inner
+	width := s.width()
 	x := s.rows(images, width)
 	scales := s.equalScales(x)
 	for row := range slices.Chunk(x, width) {
@@ -45,7 +71,7 @@ func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter,
 
 // equalScales returns the factor of each feature that gives all parts of rows x the variance of the first.
 func (s *Search) equalScales(x []float32) []float32 {
-	width := s.Dim + s.Inner
+	width := s.width()
 	sums, squares := make([]float64, width), make([]float64, width)
 	for row := range slices.Chunk(x, width) {
 		for k, v := range row {
@@ -61,12 +87,14 @@ func (s *Search) equalScales(x []float32) []float32 {
 	}
 	scales := slices.Repeat([]float32{1}, width)
 	pooled := variance(0, s.Dim)
-	for lo := s.Dim; lo < width; lo += s.Inner / innerParts {
-		hi := lo + s.Inner/innerParts
+	lo := s.Dim
+	for _, part := range s.Inner {
+		hi := lo + part
 		own := variance(lo, hi)
 		for k := lo; k < hi && own > 0 && pooled > 0; k++ {
 			scales[k] = float32(math.Sqrt(pooled / own))
 		}
+		lo = hi
 	}
 	return scales
 }
@@ -95,7 +123,7 @@ func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
 
 // reduced returns a head of all features, followed by the projection on the principal subspace of its embeddings of some images.
 func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
-	width := s.Dim + s.Inner
+	width := s.width()
 	y, err := h.Apply(a.ctx, s.rows(spaced(images, subspaceImages), width), width)
 	if err != nil {
 		return nil, err
@@ -145,7 +173,7 @@ func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, ba
 		spread, err := s.innerScatter(ctx, folds[f].Train)
 		a := &algebra{ctx: ctx}
 		for k := 0; k < len(all) && err == nil; k++ {
-			err = s.score(ctx, dst[k*sumWidth:], spread.whitening(a, all[k].Shrinkage), s.Dim+s.Inner, folds[f])
+			err = s.score(ctx, dst[k*sumWidth:], spread.whitening(a, all[k].Shrinkage), s.width(), folds[f])
 		}
 		return errors.Join(err, a.err)
 	})

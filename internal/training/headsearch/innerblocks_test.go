@@ -7,16 +7,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/model"
 )
 
 // withInner appends three parts to the features of a search, which are a hundredth as large. Their noise is a multiple of their signal.
 func withInner(s *Search, noise float64) *Search {
 	var features []float32
-	s.Inner = 3 * dim
+	s.Inner = []int{dim / 2, dim, 2*dim - dim/2}
 	for i, im := range s.Plan.Pool.Images {
 		features = append(features, s.Features[i*dim:][:dim]...)
 		centre, own := random.Of(3, random.Test, uint64(im.Class)), random.Of(4, random.Test, uint64(i))
-		for range s.Inner {
+		for range 3 * dim {
 			features = append(features, float32((centre.Norm()+noise*own.Norm())/100))
 		}
 	}
@@ -52,6 +53,19 @@ func TestValidationDecidesOnInnerBlocks(t *testing.T) {
 	forced, err := s.Run(t.Context())
 	require.NoError(t, err)
 	require.True(t, forced.Candidates[2].Chosen)
+}
+
+func TestInnerWidths(t *testing.T) {
+	for arch, want := range map[string][]int{"vit4": {8, 8, 8}, "resnet18": {16, 32}, "resnet50": {64, 128}, "convnext_tiny": {16, 32}} {
+		spec := model.Spec{Arch: arch, Side: 32, Width: 8, Dim: 4, Cut: model.AfterPooling}
+		plain, err := model.Build(spec)
+		require.NoError(t, err)
+		require.Empty(t, InnerWidths(plain), arch)
+		spec.InnerBlocks = true
+		wide, err := model.Build(spec)
+		require.NoError(t, err)
+		require.Equal(t, want, InnerWidths(wide), arch)
+	}
 }
 
 func gaussian(n int) []float32 {

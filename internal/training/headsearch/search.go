@@ -34,13 +34,13 @@ const RefitFits = "refit"
 // Search is one search for a head.
 type Search struct {
 	Plan      *split.Plan
-	Features  []float32 // Dim+Inner values for each image of the pool; zeros for a broken one
+	Features  []float32 // the pooled and the inner features of each image of the pool; zeros for a broken one
 	Dim       int
-	Inner     int  // features of inner blocks, behind the pooled ones; 0 if they are not tried
-	OnlyInner bool // only candidates with inner blocks can be chosen
-	Size      int  // of the embeddings, at most Dim; 0 for Dim
-	Refits    bool // the final head is fitted on Plan.Final, and not on Plan.Test.Train
-	Strict    bool // see scoring.Jobs.Worse
+	Inner     []int // the widths of the means of inner blocks, behind the pooled features; nil if they are not tried
+	OnlyInner bool  // only candidates with inner blocks can be chosen
+	Size      int   // of the embeddings, at most Dim; 0 for Dim
+	Refits    bool  // the final head is fitted on Plan.Final, and not on Plan.Test.Train
+	Strict    bool  // see scoring.Jobs.Worse
 	// Unlabelled are the features of the images without a label, if the plan is that of a catalogue.
 	Unlabelled []float32
 	// Prediction is the rule of eval.prediction for which the threshold is calibrated.
@@ -89,7 +89,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	base := closed[0]
 	r := &Result{Candidates: []scoring.Candidate{base, closed[1+s.best(closed[1:], base)]}}
 	whitenings := []scoring.Candidate{r.Candidates[1]} // on which heads are trained
-	if s.Inner > 0 {
+	if len(s.Inner) > 0 {
 		inner, err := s.validateInnerBlocks(ctx, folds, base)
 		if err != nil {
 			return nil, err
@@ -133,7 +133,7 @@ func (s *Search) affordable(all []split.Fold) (folds []split.Fold) {
 
 // whole leaves broken images out of the training images of a fold.
 func (s *Search) whole(f split.Fold) split.Fold {
-	f.Train = slices.DeleteFunc(slices.Clone(f.Train), func(i int) bool { return evaluate.IsZero(s.Features[i*(s.Dim+s.Inner):][:s.Dim]) })
+	f.Train = slices.DeleteFunc(slices.Clone(f.Train), func(i int) bool { return evaluate.IsZero(s.Features[i*s.width():][:s.Dim]) })
 	return f
 }
 
@@ -141,7 +141,7 @@ func (s *Search) whole(f split.Fold) split.Fold {
 func (s *Search) rows(images []int, width int) []float32 {
 	x := make([]float32, 0, len(images)*width)
 	for _, i := range images {
-		x = append(x, s.Features[i*(s.Dim+s.Inner):][:width]...)
+		x = append(x, s.Features[i*s.width():][:width]...)
 	}
 	return x
 }
@@ -263,7 +263,7 @@ func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []sp
 	}
 	heads, width := slices.Concat(folds, validation, open), s.Dim*s.Dim+s.Dim
 	if c.InnerBlocks {
-		width += s.Dim * s.Inner
+		width = s.Dim*s.width() + s.Dim
 	}
 	all, err := s.Share(ctx, RefitFits, len(heads), width, func(ctx context.Context, i int, dst []float32) error {
 		return s.fit(ctx, c, heads[i].Train, func(h Head) error {

@@ -185,7 +185,7 @@ func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fol
 	all, err := s.Share(ctx, "projection", hi-lo, width+scored, func(ctx context.Context, i int, dst []float32) error {
 		fold := folds[lo+i]
 		h := Head(heads[(lo+i)*width:][:width])
-		x := append(s.rows(fold.Train, h.Inputs(s.Dim)), columns(s.Unlabelled, s.Dim+s.Inner, 0, h.Inputs(s.Dim))...)
+		x := append(s.rows(fold.Train, h.Inputs(s.Dim)), columns(s.Unlabelled, s.width(), 0, h.Inputs(s.Dim))...)
 		rotated, err := h.rotated(ctx, x, s.Dim)
 		if err != nil {
 			return err
