@@ -12,8 +12,23 @@ import (
 	"github.com/metrixml/metrix/weights"
 )
 
-// keepParent lets step 0 stand for the run that this one continues, if it does.
-func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring.Evaluation, _ method.Embedded) (final bool, err error) {
+// inherits reports whether the run goes on from another one's model, with that run's split.
+func (f *fineTuning) inherits() bool { return f.Plan != nil && f.Plan.Inherited }
+
+// openParent returns the earlier run with whose embeddings this one begins; nil if the initial model is another.
+func (f *fineTuning) openParent(ctx context.Context) (*trained.Network, error) {
+	r := f.Recipe
+	parent, err := trained.Open(ctx, r.Model.Pretrained, nil)
+	anyIsKept := compat.Of(r).AnyParentIsKept && !headsearch.IsShort(r)
+	if err != nil || parent.Published || !anyIsKept && len(trained.Compare(r, parent.Recipe).Embedding) > 0 {
+		return nil, err
+	}
+	return parent, nil
+}
+
+// keepParent lets step 0 stand for the model that the earlier run has delivered, if this one continues it. A later step replaces it only
+// if it leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
+func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring.Evaluation, _ method.Embedded) (keepsThreshold bool, err error) {
 	sameImages := f.inherits() || f.FromEarlierHead && !compat.Of(f.Recipe).StrictSelection
 	if g.Step > 0 || !sameImages {
 		return false, nil
@@ -22,32 +37,6 @@ func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring
 	if parent == nil {
 		return false, err
 	}
-	return f.defendParent(parent, e)
-}
-
-// inherits reports whether the run goes on from another one's model, with that run's split.
-func (f *fineTuning) inherits() bool { return f.Plan != nil && f.Plan.Inherited }
-
-// openParent returns the earlier run with whose embeddings this one begins; nil if there is none. Only for that run may step 0 stand.
-func (f *fineTuning) openParent(ctx context.Context) (*trained.Network, error) {
-	r := f.Recipe
-	if r.Model.Pretrained == "" {
-		return nil, nil
-	}
-	parent, err := trained.Open(ctx, r.Model.Pretrained, nil)
-	if err != nil || parent.Published {
-		return nil, err
-	}
-	anyIsKept := compat.Of(r).AnyParentIsKept && !headsearch.IsShort(r)
-	if !anyIsKept && len(trained.Compare(r, parent.Recipe).Embedding) > 0 {
-		return nil, nil
-	}
-	return parent, nil
-}
-
-// defendParent makes the model that the earlier run has delivered the one that step 0 stands for. A later step replaces it only if it
-// leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
-func (f *fineTuning) defendParent(parent *trained.Network, e *scoring.Evaluation) (keepsThreshold bool, err error) {
 	now, err := f.Steps.State()
 	if err != nil {
 		return false, err

@@ -86,18 +86,14 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 	return do()
 }
 
-// hasParent reports whether the run continues an earlier one that can still be opened.
-func (f *fineTuning) hasParent(ctx context.Context) bool {
-	parent, _ := f.openParent(ctx)
-	return parent != nil
-}
-
 // loadBest loads the best model as it is tested: that of the earlier run, if it is kept, from before its refit.
 func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network, params, buffers []float32) error {
-	if f.inherits() && at == 0 && f.hasParent(ctx) {
-		m, _ := split.Start(f.Recipe, f.Plan, true)
-		_, err := trained.BeginRun(f.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
-		return err
+	if f.inherits() && at == 0 {
+		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has it
+			m, _ := split.Start(f.Recipe, f.Plan, true)
+			_, err := trained.BeginRun(f.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
+			return err
+		}
 	}
 	path, err := f.Checkpoints.FindBest(at)
 	if err != nil {
@@ -114,7 +110,7 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 // a worker cannot load it any more.
 func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded) (*scoring.Evaluation, error) {
 	r := f.Recipe
-	if !f.hasParent(ctx) {
+	if parent, _ := f.openParent(ctx); parent == nil { // loading it says what is wrong
 		r = headsearch.FullSize(r)
 	}
 	m, why := newOtherModel(r)
