@@ -98,6 +98,9 @@ func (s *survey) images(r *recipe.Recipe) (facts.Images, error) {
 	}
 	return once(s, func() (facts.Images, error) {
 		set, err := s.Datasets.Whole(found.Path, r)
+		if err != nil && s.Purpose != Submit { // the images are not elsewhere: the split says what is wrong with them
+			return facts.Images{}, s.later(err)
+		}
 		if err != nil {
 			return found, s.later(err)
 		}
