@@ -13,6 +13,9 @@ import (
 // isAnalysed reports whether an evaluation is the one to analyse so far: that of the best model, or the last if this worker has not scored all
 // queries for the best.
 func (t *trainer) isAnalysed(e *Evaluation) bool {
+	if e.Metrics.Queries == 0 { // a catalogue without test images
+		return false
+	}
 	best := t.best
 	if best.Offer(t.cfg.Recipe, e) && e.Metrics.SampledFrom == 0 {
 		return true

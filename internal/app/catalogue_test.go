@@ -33,7 +33,8 @@ func TestTrainingOnACatalogue(t *testing.T) {
 	require.Contains(t, fmt.Sprint(one.Summary.Warnings), "--index")
 	page, err := os.ReadFile(one.Report)
 	require.NoError(t, err)
-	require.NotRegexp(t, "All scores|Where does it fail", string(page))
+	require.NotRegexp(t, "All scores|Where does it fail|Recall@1 0", string(page))
+	require.NoFileExists(t, "table/predictions.csv")
 	require.Equal(t, one.ParameterHash, train("shop", "folders", "--workers=2").ParameterHash)
 	require.Contains(t, refusal(t, searchOnViT(backbone, "shop", "earlier", "--set=version=5")...), "too few images to learn from")
 
@@ -48,6 +49,7 @@ func TestTrainingOnACatalogue(t *testing.T) {
 	tested := train("shop", "tested")
 	require.Equal(t, one.ParameterHash, tested.ParameterHash, "test images change no head")
 	require.Equal(t, 16, tested.Test.Queries)
+	require.NotContains(t, says(t, "compare", "table", "tested"), " 0.0 ± 0.0")
 	says(t, "embed", "tested", "shop", "--out", "all.npy")
 	require.Contains(t, says(t, "eval", "tested", "shop/test", "--index", "all.npy"), "of 8 classes")
 }

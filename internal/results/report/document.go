@@ -56,8 +56,6 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 	d.readAnalysis(runs[len(runs)-1])
 	if (summary.Source{Result: runs[len(runs)-1].result}).Unscored() {
 		d.AllScores = nil
-		d.Analysis = nil
-		d.Sample = nil
 	}
 	t, err := watch.Templates()
 	if err != nil {

@@ -41,6 +41,9 @@ type view func(*Run) shown
 
 // evaluations is the view of a table whose runs all evaluate the same kind of images.
 func evaluations(r *Run) shown {
+	if (summary.Source{Result: r.Result}).Unscored() {
+		return shown{}
+	}
 	return shown{r.Result.Final, r.Result.Best, rundir.EvaluatedQueries}
 }
 

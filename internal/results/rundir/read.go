@@ -208,6 +208,8 @@ func AddTo(c *history.Run, rec *scoring.StepRecord) {
 	}
 	if e := rec.Evaluation; e != nil {
 		c.Images = e.Images
-		c.Score(history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR})
+		if e.Metrics.Queries > 0 { // a catalogue without test images has none
+			c.Score(history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR})
+		}
 	}
 }

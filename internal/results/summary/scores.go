@@ -115,6 +115,8 @@ func (s Source) model() string {
 func (s Source) evaluations() (images string, before, after *scoring.Evaluation) {
 	test := s.Result.TestScores()
 	switch {
+	case s.Unscored():
+		return scoring.OnTest, nil, nil
 	case test == nil || !s.Result.Tested.Validated:
 		return EvaluatedImages(s.Recipe, s.Result, s.Recipe.Data.Validation > 0), s.Result.Untrained, s.delivered()
 	case s.KeepsInitial():
@@ -135,7 +137,7 @@ func Delivered(r *recipe.Recipe, result *scoring.Result, validates bool) (images
 
 func (s Source) scores() (images string, all []Comparison) {
 	images, before, after := s.evaluations()
-	if after == nil || s.Unscored() {
+	if after == nil {
 		return images, nil
 	}
 	var plain *scoring.Evaluation

@@ -86,10 +86,10 @@ func (s Source) testWarnings() (all []Warning) {
 	const scoreOthers = "Score other images with `metrix eval RUN IMAGES`."
 	t := s.Result.Tested
 	switch images, _, after := s.evaluations(); {
-	case after == nil:
 	case s.Unscored():
 		all = append(all, warn("unscored", "Nothing has validated the guessed labels.",
 			"Label some photographs, and score them with `metrix eval RUN PHOTOS --index INDEX`; --calibrate then stores a threshold."))
+	case after == nil:
 	case images == scoring.OnTraining:
 		all = append(all, warn("training_scores", "These are scores of images that were trained on.", scoreOthers))
 	case t == nil && !s.Recipe.Searches() && after.Step > 0:
