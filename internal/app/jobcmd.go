@@ -128,8 +128,11 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 		}
 		return err
 	}
-	err = o.Execute(ctx, cmd.OutOrStdout())
-	say := newPrinter(cmd, false).briefly(o.verbose)
+	say, out := newPrinter(cmd, false).briefly(o.verbose), cmd.OutOrStdout()
+	if say.brief {
+		out, o.Live = noteWriter{say}, say.jobState
+	}
+	err = o.Execute(ctx, out)
 	if err == nil {
 		err = o.conclude(cmd, say)
 		err = errors.Join(err, o.Release(ctx))

@@ -11,9 +11,29 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
+
+// noteWriter takes whole lines, and shows them as notes.
+type noteWriter struct{ *printer }
+
+func (w noteWriter) Write(lines []byte) (int, error) {
+	for line := range strings.Lines(string(lines)) {
+		w.note("%s", line)
+	}
+	return len(lines), nil
+}
+
+// jobState implements kube.Follower.Live.
+func (p *printer) jobState(text string) {
+	if text == "" {
+		p.clear()
+		return
+	}
+	p.live(progress.Status{Stage: "job", What: text})
+}
 
 // conclude prints the summaries or the table of Jobs that have ended, and how to go on. Its error names the Jobs that have failed.
 func (o *jobOptions) conclude(cmd *cobra.Command, say *printer) error {

@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/metrixml/metrix/coordinator/api"
@@ -23,6 +24,9 @@ func (p *printer) status(s api.Status) {
 		p.runStatus(&r)
 	}
 }
+
+// startTime matches the end of a worker's default name, which its host and process id make redundant for people.
+var startTime = regexp.MustCompile(`-\d{19}\b`)
 
 func (p *printer) runStatus(r *api.RunStatus) {
 	field := func(label, text string) { p.console.Paragraph(console.Plain, label, text) }
@@ -51,7 +55,7 @@ func (p *printer) runStatus(r *api.RunStatus) {
 	}
 	for _, text := range warnings {
 		if text != "" {
-			p.console.Paragraph(console.Warning, "warning", usertext.Sentence(text))
+			p.console.Paragraph(console.Warning, "warning", usertext.Sentence(startTime.ReplaceAllString(text, "")))
 		}
 	}
 }

@@ -21,6 +21,8 @@ type Follower struct {
 	Every     time.Duration // between two looks
 	Timeout   time.Duration // how long to wait while no Job has a running worker; 0 for no limit
 	Out       io.Writer
+	// Live, if not nil, takes the states that need no attention in place of Out. Each text replaces the one before; the last is empty.
+	Live func(text string)
 
 	last    map[string]string // what was said of a Job
 	saidAt  map[string]time.Time
@@ -38,6 +40,7 @@ type Follower struct {
 // Follow returns when all Jobs are over. Those that have failed then have a Failure.
 func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 	f.reset()
+	defer f.showLive(nil)
 	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
 	for active := time.Now(); ; {
@@ -83,6 +86,7 @@ func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running 
 	f.unreachable = err
 	f.runs = sync.OnceValues(func() ([]api.RunStatus, error) { return f.ask(ctx) })
 	f.obstacles = sync.OnceValue(func() []object { return obstacles(ctx, f.Namespace) })
+	var live []string
 	for _, job := range jobs {
 		s := jobState{text: fmt.Sprint("not known: ", err)}
 		if err == nil {
@@ -98,8 +102,25 @@ func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running 
 		f.tell(job.Name, s)
 		job.Failure = s.failure
 		running = running || s.running
+		if s.figures != "" {
+			live = slices.Insert(live, 0, job.Name+": "+s.text+s.figures)
+		} else if !s.over {
+			live = append(live, job.Name+": "+s.text)
+		}
 	}
+	f.showLive(live)
 	return left, running
+}
+
+// showLive shows the first of the states of all Jobs that are not over, and their number.
+func (f *Follower) showLive(states []string) {
+	switch {
+	case f.Live == nil:
+	case len(states) > 1:
+		f.Live(fmt.Sprintf("%d Jobs left; %s", len(states), states[0]))
+	default:
+		f.Live(strings.Join(states, ""))
+	}
 }
 
 // jobState is how a Job stands. Of one that trains, only the figures change.
@@ -109,8 +130,20 @@ type jobState struct {
 	failure       string
 }
 
+// isRoutine reports whether a Job is on its way, with nothing to attend to.
+func (s jobState) isRoutine() bool {
+	return s.running && !strings.HasPrefix(s.text, faulty) || s.text == starting || s.text == trainingOver || s.over && s.failure == ""
+}
+
+// faulty begins the state of a Job one of whose workers reports a fault.
+const faulty = "FAULT: "
+
 // tell writes a line when something is new, and otherwise now and then.
 func (f *Follower) tell(name string, s jobState) {
+	if f.Live != nil && s.isRoutine() {
+		f.last[name] = s.text
+		return
+	}
 	if s.text == f.last[name] && (s.figures == "" || time.Since(f.saidAt[name]) < 3*f.Every/2) {
 		return
 	}

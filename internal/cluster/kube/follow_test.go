@@ -50,6 +50,24 @@ func jobThat(condition string) string {
 	return `{"kind": "Job", "metadata": {"name": "demo"}, "status": {"conditions": [{"type": "` + condition + `", "status": "True", "message": "backoff"}]}}`
 }
 
+// A terminal keeps only the lines that need attention.
+func TestRoutineStatesAreLive(t *testing.T) {
+	fakeCluster(t, []string{
+		pod(`{"phase": "Pending"}`), pod(`{"phase": "Failed"}`), pod(`{"phase": "Running", "startTime": "2026-01-02T03:04:05Z"}`), jobThat("Complete"),
+	}, map[string]string{
+		"logs": "worker: out of memory\n",
+		"exec": `{"runs": [{"run": "demo", "phase": "running", "step": 12, "loss": 0.5, "images_per_second": 100, "members": [{}]}]}`,
+	})
+	var out strings.Builder
+	var live []string
+	f := Follower{Namespace: "team", Every: time.Millisecond, Out: &out, Live: func(text string) { live = append(live, text) }}
+	require.NoError(t, f.Follow(t.Context(), []*Job{{Pods: &Pods{}, Name: "demo", Run: "demo"}}))
+	require.Equal(t, "demo: a worker has failed: worker: out of memory\n", out.String())
+	require.Equal(t, "demo: workers are being started", live[0])
+	require.Equal(t, "demo: training on 1 worker(s), step 12, loss 0.5000, 100 images/s", live[2])
+	require.Empty(t, live[len(live)-1])
+}
+
 // A Job is followed from what keeps it from starting to its end.
 func TestJobsAreFollowed(t *testing.T) {
 	roomless := pod(`{"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "Insufficient cpu"}]}`)

@@ -19,8 +19,9 @@ import (
 type Submission struct {
 	Pods
 	Order        Order
-	Wait         bool   // Execute will be called
-	StorageClass string // of the command's own claim; empty for the cluster's default
+	Wait         bool              // Execute will be called
+	StorageClass string            // of the command's own claim; empty for the cluster's default
+	Live         func(text string) // as in Follower
 
 	Runs []Planned // with the paths that the user has given
 	Jobs []*Job    // that are to run
