@@ -85,7 +85,7 @@ type Spec struct {
 	// generalised mean of a feature map.
 	Pool string
 	// InnerBlocks appends three vectors to the pooled features of a vision transformer: the mean of the patches after half of its blocks,
-	// three quarters, and all, each behind a layer norm like the final one. To those of a ResNet or ConvNeXt it appends the means of the
+	// three quarters, and all, each behind a layer norm like the final one. To those of a ResNet it appends the means of the
 	// inputs of the last two stages. The trunk then ends after the pooling.
 	InnerBlocks bool
 	// Head is what follows the pooling: one of Heads, the first by default.
@@ -141,7 +141,7 @@ func (s Spec) Validate() error {
 	case a.Patch > 0 && s.Pool == "gem":
 		return fmt.Errorf("model: %s has tokens, and the pooling \"gem\" is for feature maps: use class, mean or both", s.Arch)
 	case s.InnerBlocks && s.innerMeans() == nil:
-		return fmt.Errorf("model: %s has no inner blocks to pool: they are for vision transformers, ResNets and ConvNeXt", s.Arch)
+		return fmt.Errorf("model: %s has no inner blocks to pool: they are for vision transformers and ResNets", s.Arch)
 	case s.InnerBlocks && s.Cut != "" && s.Cut != AfterPooling:
 		return fmt.Errorf("model: a trunk whose inner blocks are pooled can be cut only after the pooling, not after %q", s.Cut)
 	case s.Head != "" && !slices.Contains(Heads(), s.Head):

@@ -47,19 +47,19 @@ func transformerMeans(layers []Layer, channels int) []innerMean {
 	return []innerMean{{ends[len(ends)/2-1], channels}, {ends[3*len(ends)/4-1], channels}, {len(layers), channels}}
 }
 
-// stageMeans are those of the inputs of the last two stages of a convolutional network, which needs four. A stage begins with a strided
-// convolution, by itself or in the shortcut of a block.
+// stageMeans are those of the inputs of the last two stages of a ResNet. All its stages but the first begin with a strided shortcut.
 func stageMeans(layers []Layer) []innerMean {
 	var inputs []innerMean
 	for i, l := range layers {
-		if block, isBlock := l.(*Residual); isBlock && len(block.Shortcut) > 0 {
-			l = block.Shortcut[0]
+		block, isBlock := l.(*Residual)
+		if !isBlock || len(block.Shortcut) == 0 {
+			continue
 		}
-		if conv, isConv := l.(*Conv); isConv && conv.Stride > 1 {
+		if conv, isConv := block.Shortcut[0].(*Conv); isConv && conv.Stride > 1 {
 			inputs = append(inputs, innerMean{i, conv.In})
 		}
 	}
-	if len(inputs) < 4 {
+	if len(inputs) < 3 {
 		return nil
 	}
 	return inputs[len(inputs)-2:]

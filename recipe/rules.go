@@ -132,10 +132,10 @@ func rules() []rule {
 			applies: func(s R, _ string) bool { return s.fineTuned() && s.canWhiten() && !s.live() }, set: to("auto")},
 		{key: "model.search", value: "`whitening` or `none` in place of `auto`", when: "the run cannot whiten at its end, or not at all", reach: everyValue,
 			set: func(s R, _ string) { s.Model.Search = s.possibleSearch() }, change: "cut to what the run can do", because: R.whyLessSearch},
-		{key: "model.inner_blocks", value: "`auto`", when: "the head of a vision transformer, ResNet or ConvNeXt is searched, and `engine.name` is not `cuda`", applies: R.canSearchInnerBlocks, set: to("auto")},
+		{key: "model.inner_blocks", value: "`auto`", when: "the head of a vision transformer or ResNet is searched, and `engine.name` is not `cuda`", applies: R.canSearchInnerBlocks, set: to("auto")},
 		{key: "model.inner_blocks", value: "`no` in place of `auto`", when: "the row above does not apply", reach: everyValue,
 			applies: func(s R, key string) bool { return s.Model.InnerBlocks == "auto" && !s.canSearchInnerBlocks(key) }, set: to("no"), change: "cut to what the run can do",
-			because: func(R) string { return "only a head search chooses inner blocks, and not with conv4 or engine cuda" }},
+			because: func(R) string { return "only a head search chooses inner blocks, of a vision transformer or ResNet, and not on engine cuda" }},
 
 		// The size of the batch.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: R.takePairs},

@@ -168,7 +168,7 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 }
 
 // differsInInnerBlocks reports whether only one of the tensors and the network has inner blocks. A transformer shows them by their norms.
-// Those of a convolutional network have no parameters, and show in the inputs of the embedding layer.
+// Those of a ResNet have no parameters, and show in the inputs of the embedding layer.
 func (a *applier) differsInInnerBlocks(network *model.Network) bool {
 	if network.Tokens {
 		_, stored := a.byName[innerNorm+".0.weight"]

@@ -56,7 +56,7 @@ func TestValidationDecidesOnInnerBlocks(t *testing.T) {
 }
 
 func TestInnerWidths(t *testing.T) {
-	for arch, want := range map[string][]int{"vit4": {8, 8, 8}, "resnet18": {16, 32}, "resnet50": {64, 128}, "convnext_tiny": {16, 32}} {
+	for arch, want := range map[string][]int{"vit4": {8, 8, 8}, "resnet18": {16, 32}, "resnet50": {64, 128}} {
 		spec := model.Spec{Arch: arch, Side: 32, Width: 8, Dim: 4, Cut: model.AfterPooling}
 		plain, err := model.Build(spec)
 		require.NoError(t, err)
