@@ -37,7 +37,7 @@ type Data struct {
 	Decoder      string  // decoder of JPEG files: "go", or "turbo" for libjpeg-turbo; their pixels differ slightly
 	Store        int     // if not 0, images are resized once, before all else, to this shorter side in pixels
 	ExifRotation string  // rotate images as their EXIF data say; "auto" does so for images of your own, but not for the published datasets
-	Validation   float64 // fraction of the training data that is held out for model selection, such as 0.1: whole classes if the test classes are new, images if they are known, or some of both. The test split is then scored only at the end. With 0, a given test split selects the model, as in most publications, and where there is none, or for model.search, a quarter of the classes, of the images, or of each is held out
+	Validation   float64 // fraction of the training data that is held out for model selection, such as 0.1; the test split is then scored only at the end. With 0, a given test split selects the model. Without one, or in a head search, a quarter is held out (docs/concepts/evaluation.md)
 	Broken       string  // if a training image cannot be decoded: "end" the run, or "replace" it with another image of its class; test images that cannot be decoded are then left out
 	Synth        Synth   // images that are generated when Path holds none
 	Size         int     // input resolution in pixels; the height if data.width is set

@@ -100,7 +100,11 @@ func TestReference(t *testing.T) {
 		if i+1 < len(rules) && rules[i+1].Default == d.Default && rules[i+1].When == d.When {
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(keys, ", "), d.Default, d.When)
+		when := d.When
+		if i >= len(keys) && rules[i-len(keys)].When == when && when != always {
+			when = "the same"
+		}
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(keys, ", "), d.Default, when)
 		keys = nil
 	}
 	requireWritten(t, "reference/recipe.md", b.Bytes())

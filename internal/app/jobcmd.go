@@ -32,15 +32,12 @@ func newJob() *cobra.Command {
 		Long: `job trains each run as a Kubernetes Job with the name of its recipe. Many runs can train at the same time.
 It needs kubectl and an image of the workers, and nothing installed in the cluster (docs/guides/kubernetes.md).
 
-With --wait, it makes the Jobs and reports their status until all have ended: which step they have reached, or why they do
-not start, and then the summary of metrix train. Data, models and --out can then be on this machine: they are copied through
-a claim, which is deleted once the runs have been fetched. For pods on several nodes, give it a --storage-class with
-ReadWriteMany. However this command ends, repeating it continues: it resumes a copy, or attaches to the Jobs again.
+With --wait, it makes the Jobs, follows them and prints their results. Data, models and --out can then be on this machine,
+and are copied through a claim. If the command is interrupted, repeat it.
 Without --wait, it prints a manifest for kubectl apply, and all files must be in object storage or on a --volume.
 
-As with metrix train FOLDER, IMAGES stands for choosing a head for a pretrained model, or with --from for fine-tuning all
-layers of a run. With --seeds, --grid or a table of the paper such as paper/sop, each run of metrix sweep becomes a Job,
-and --wait ends with their table.
+IMAGES is as in metrix train FOLDER. With --seeds, --grid or a table of the paper such as paper/sop, each run of
+metrix sweep becomes a Job.
 
 If the namespace has the control plane of deploy/k8s, and no file is on this machine, the workers use its coordinators.
 A recipe with compare: without_mixing then becomes two Jobs, which write to the folders NAME and NAME/plain.

@@ -150,4 +150,4 @@ func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, fi
 }
 
 // checkpointUsage says what --checkpoint takes.
-const checkpointUsage = "folder of a run (its refit is used, or else its best checkpoint), folder of checkpoints (the newest is used), one checkpoint, or a pretrained model such as facebook/dinov2-small"
+const checkpointUsage = "a run's folder (its refit, or else its best checkpoint), a folder of checkpoints (the newest), one checkpoint, or a pretrained model"

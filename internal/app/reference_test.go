@@ -35,7 +35,7 @@ func helpOf(t *testing.T, cmd *cobra.Command) string {
 var (
 	flagLine = regexp.MustCompile(`(?m)^ +((?:-\w, )?(--[a-z-]+)(?: \S+)?)  +(\S.*)\n`)
 	// repeatedInReference matches the parts of a help text that the page has elsewhere, or that only a terminal needs.
-	repeatedInReference = regexp.MustCompile(`(?m)^(  -h, --help .*|To read a page of the manual: .*\n|Use ".* --help" for more .*|Available Commands:(\n  .*)+\n)\n`)
+	repeatedInReference = regexp.MustCompile(`(?m)^(  -h, --help .*|To read a page of the manual: .*\n|Use ".* --help" for more .*|Available Commands:(\n  .*)+\n|Usage:(\n  [a-z ]+( \[flags\]| \[command\])?)+\n)\n`)
 	emptyFlagList       = regexp.MustCompile(`(?m)^(Global )?Flags:\n(\n|\z)`)
 )
 

@@ -61,7 +61,6 @@ run from the weights with --from.
 Under srun, mpirun or torchrun --no-python, all tasks train one run in the shared folder --out, and resume it if it exists.
 Without a launcher, start the command on each machine with --tasks N (docs/guides/cluster.md). SIGUSR1 writes a checkpoint.
 
-A terminal shows the progress, the warnings, the result and the URL of a dashboard. --verbose adds all details.
 'metrix help recipe' explains the keys of recipes.`,
 		Example: `  metrix train photos
   metrix train photos --model timm/resnet50.a1_in1k
