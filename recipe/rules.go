@@ -135,7 +135,9 @@ func rules() []rule {
 		{key: "model.inner_blocks", value: "`auto`", when: "the head of a vision transformer or ResNet is searched, and `engine.name` is not `cuda`", applies: R.canSearchInnerBlocks, set: to("auto")},
 		{key: "model.inner_blocks", value: "`no` in place of `auto`", when: "the row above does not apply", reach: everyValue,
 			applies: func(s R, key string) bool { return s.Model.InnerBlocks == "auto" && !s.canSearchInnerBlocks(key) }, set: to("no"), change: "cut to what the run can do",
-			because: func(R) string { return "only a head search chooses inner blocks, of a vision transformer or ResNet, and not on engine cuda" }},
+			because: func(R) string {
+				return "only a head search chooses inner blocks, of a vision transformer or ResNet, and not on engine cuda"
+			}},
 
 		// The size of the batch.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: R.takePairs},

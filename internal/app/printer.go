@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -68,6 +69,9 @@ func (p *printer) note(format string, args ...any) {
 	labelled(p.console, fmt.Sprintf(format, args...))
 }
 
+// fieldName matches the name that begins a line of printer.field, if it fits a terminal's margin.
+var fieldName = regexp.MustCompile(`^[a-z]{1,9}$`)
+
 // labelled shows a line of piped output on a terminal: wrapped, and with its prefix as the label.
 func labelled(screen *console.Console, line string) {
 	style, label, text := console.Plain, "", strings.Join(strings.Fields(line), " ")
@@ -75,6 +79,8 @@ func labelled(screen *console.Console, line string) {
 		style, label, text = console.Warning, "warning", usertext.Capital(rest)
 	} else if rest, found := strings.CutPrefix(text, "Note: "); found {
 		label, text = "note", usertext.Capital(rest)
+	} else if name, _, found := strings.Cut(line, "  "); found && fieldName.MatchString(name) {
+		label, text = name, strings.TrimPrefix(text, name+" ")
 	}
 	screen.Paragraph(style, label, text)
 }
