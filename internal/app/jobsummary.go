@@ -20,9 +20,7 @@ import (
 type noteWriter struct{ *printer }
 
 func (w noteWriter) Write(lines []byte) (int, error) {
-	for line := range strings.Lines(string(lines)) {
-		w.note("%s", line)
-	}
+	w.note("%s", lines)
 	return len(lines), nil
 }
 

@@ -66,7 +66,9 @@ func (p *printer) note(format string, args ...any) {
 		p.line(format, args...)
 		return
 	}
-	labelled(p.console, fmt.Sprintf(format, args...))
+	for line := range strings.Lines(strings.TrimSpace(fmt.Sprintf(format, args...))) {
+		labelled(p.console, line)
+	}
 }
 
 // fieldName matches the name that begins a line of printer.field, if it fits a terminal's margin.

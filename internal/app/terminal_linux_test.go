@@ -21,6 +21,19 @@ const screenColumns, screenRows = 100, 30
 // onTerminal runs metrix in a folder, on a pseudo-terminal. It returns what was written, and the lines that stay visible.
 func onTerminal(t *testing.T, dir string, args ...string) (raw string, visible []string) {
 	t.Helper()
+	cmd := program(t, "metrix", args...)
+	cmd.Dir = dir
+	raw, visible = drawn(t, func(terminal *os.File) {
+		cmd.Stdout, cmd.Stderr = terminal, terminal
+		require.NoError(t, cmd.Start())
+	})
+	_ = cmd.Wait() // the screen says how it has ended
+	return raw, visible
+}
+
+// drawn returns what is written to a pseudo-terminal until all have closed it, and the lines that stay visible.
+func drawn(t *testing.T, start func(terminal *os.File)) (raw string, visible []string) {
+	t.Helper()
 	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	defer ours.Close()
@@ -32,13 +45,9 @@ func onTerminal(t *testing.T, dir string, args ...string) (raw string, visible [
 	theirs, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 
-	cmd := program(t, "metrix", args...)
-	cmd.Dir = dir
-	cmd.Stdout, cmd.Stderr = theirs, theirs
-	require.NoError(t, cmd.Start())
+	start(theirs)
 	require.NoError(t, theirs.Close())
 	written, _ := io.ReadAll(ours) // a pseudo-terminal ends with an error
-	_ = cmd.Wait()                 // the screen says how it has ended
 
 	raw = regexp.MustCompile("\x1b\\[[0-9;]*m").ReplaceAllString(string(written), "")
 	var screen strings.Builder
@@ -50,6 +59,19 @@ func onTerminal(t *testing.T, dir string, args ...string) (raw string, visible [
 		fmt.Fprintln(&screen, strings.TrimRight(shown, " "))
 	}
 	return raw, strings.Split(strings.TrimRight(screen.String(), "\n"), "\n")
+}
+
+func TestTheLinesOfAJobGetLabels(t *testing.T) {
+	raw, lines := drawn(t, func(terminal *os.File) {
+		say := printerTo(terminal).briefly(false)
+		say.note("images      centre-cropped\nNote: the claim is small.")
+		say.jobState("demo: training")
+		fmt.Fprintln(noteWriter{say}, "demo: a worker is pending")
+		say.jobState("demo: refitting")
+		say.jobState("")
+	})
+	require.Contains(t, raw, "job demo: refitting")
+	require.Equal(t, []string{"   images centre-cropped", "     note The claim is small.", "          demo: a worker is pending"}, lines)
 }
 
 func TestARunFitsOneScreenWithItsResultLast(t *testing.T) {
