@@ -116,7 +116,7 @@ func selection(own job.Run, s *summary.Run) string {
 	case own.Recipe.Searches() && len(s.Candidates) > 1 && s.Candidates[1].Guessed > 0:
 		return s.Model
 	case own.Recipe.Searches() && len(s.Candidates) > 1:
-		return s.Model + ", by validation"
+		return "Validation, which selects the head, chose: " + s.Model
 	case own.Recipe.Searches() || s.Model == "":
 		return ""
 	}
