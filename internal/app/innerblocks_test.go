@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/networks/trained"
 )
 
@@ -18,6 +20,42 @@ func searchOnViT(backbone, data, out string, more ...string) []string {
 func TestInnerBlocksFromTheSearchToFineTuning(t *testing.T) {
 	t.Run("transformer", func(t *testing.T) { followInnerBlocks(t, "arch: vit4, width: 16", "size: 16, resize: 16", 16) })
 	t.Run("resnet", func(t *testing.T) { followInnerBlocks(t, "arch: resnet18, width: 8", "size: 64, resize: 64", 64) })
+}
+
+func TestInnerBlocksOfEveryFamilyOnEveryEngine(t *testing.T) {
+	for family, model := range map[string]string{
+		"clip":   "arch: clip_b16, width: 24",
+		"siglip": "arch: siglip_b16, width: 24",
+		"dinov3": "arch: dinov3_s16, width: 24, registers: 2",
+	} {
+		for _, engine := range []string{"auto", "xla"} {
+			t.Run(family+"/"+engine, func(t *testing.T) {
+				if engine == "xla" {
+					longtest.Skip(t)
+					onXLA(t)
+				}
+				inFolder(t)
+				tiled(t, "photos/train/c%02d/%d.png", 0, 6, 0, 5)
+				tiled(t, "photos/test/c%02d/%d.png", 0, 6, 5, 7)
+				backbone := disturbed(t, model+", head: none, pretrained: elsewhere", "size: 32, resize: 32")
+				run := answers[trainReport](t, searchOnViT(backbone, "photos", "run", "--workers=1", "--set=engine.name="+engine,
+					"--set=engine.precision=f32", "--set=model.inner_blocks=yes", "--set=model.dim=8", "--set=data.refit=no")...)
+				require.True(t, run.Final.Chosen().InnerBlocks)
+
+				embedded := func(model, engine string) []float32 {
+					says(t, "embed", model, "photos/test", "--engine", engine, "--out", engine+".npy")
+					set, err := vectors.Read(engine + ".npy")
+					require.NoError(t, err)
+					require.Len(t, set.X, 12*8)
+					return set.X
+				}
+				want := embedded("run", engine)
+				says(t, "export", "run", "--out", "run.safetensors")
+				t.Setenv("XDG_CACHE_HOME", t.TempDir()) // the reference engine gets no cached features
+				require.InDeltaSlice(t, want, embedded("run.safetensors", "gorgonia"), 1e-3)
+			})
+		}
+	}
 }
 
 // followInnerBlocks takes a backbone with dim pooled features from a search that chooses its inner blocks to exports and further runs.
