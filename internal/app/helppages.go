@@ -94,7 +94,7 @@ func findPages(name string) []string {
 	all, _ := fs.Glob(docs.Pages(), "*/*.md") // the pattern is valid
 	var found []string
 	for _, page := range append([]string{"README.md"}, all...) {
-		if strings.Contains("/docs/"+page+"/", name+"/") {
+		if strings.Contains("/docs/"+page+"/", name+"/") || "/docs/"+page == name+".md" {
 			found = append(found, page)
 		}
 	}

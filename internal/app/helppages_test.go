@@ -42,6 +42,7 @@ func TestHelpPrintsAndListsEveryPage(t *testing.T) {
 func TestHelpLeadsToPages(t *testing.T) {
 	for args, want := range map[string]string{
 		"../guides/data.md#packs": "## Packs",
+		"docs/guides/data":        "## Packs",
 		"cluster.md":              "metrix help docs/guides/cluster.md",
 		"train":                   "metrix help docs/",
 		"recipe loss":             "metrix help docs/reference/losses.md",
