@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Model describes the trunk and the head.
+// Model describes the backbone and the head.
 type Model struct {
 	Arch        string  // architecture of the backbone
 	Dim         int     // embedding dimension. With the head "residual", fewer than the backbone has features are a PCA projection (docs/guides/finetune.md)

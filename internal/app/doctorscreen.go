@@ -26,7 +26,7 @@ func (p *printer) diagnosis(r *engines.Report) {
 		forGPUs := e.Name == "xla" && len(r.CUDA.Devices) == 0 || e.Name == "cuda" && !r.Program.GPU
 		switch {
 		case e.Name == r.Used:
-			p.field(e.Name, e.Description)
+			p.field(e.Name, strings.TrimPrefix(e.Description, e.Name+": "))
 		case !e.Usable && (!forGPUs || e.Name == r.Asked):
 			p.field(e.Name, "cannot be used: "+e.Reason)
 		}

@@ -202,9 +202,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		next = []string{"train", o.data}
 	}
 	if say.brief {
-		say.evaluated(report)
-		say.next(next...)
-		say.evalResult(report.scores)
+		say.evaluatedSplit(report, next)
 		return nil
 	}
 	if err := printEval(cmd, report); err != nil {

@@ -2,12 +2,10 @@ package app
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -20,7 +18,7 @@ func (p *printer) evaluated(e evalReport) {
 		part = "the " + e.Split + " split"
 	}
 	p.field("model", fmt.Sprintf("%s, step %d", relative(e.Checkpoint), e.Step))
-	p.field("queries", fmt.Sprintf("%d images of %d classes, %s of %s", e.Images, e.Classes, part, relative(e.Data)))
+	p.field("data", fmt.Sprintf("%d images of %d classes, %s of %s", e.Images, e.Classes, part, relative(e.Data)))
 	p.field("gallery", e.Gallery)
 	if e.Note != "" {
 		p.note("%s", e.Note)
@@ -29,6 +27,14 @@ func (p *printer) evaluated(e evalReport) {
 	if g := e.Geometry; g != nil {
 		p.field("geometry", fmt.Sprintf("alignment %.4f, uniformity %.4f, utilisation %.4f", g.Alignment, g.Uniformity, g.Utilisation))
 	}
+}
+
+// evaluatedSplit is the screen of a search among a dataset's own images.
+func (p *printer) evaluatedSplit(e evalReport, next []string) {
+	e.Gallery = report.InGlossaryTerms(e.Gallery)
+	p.evaluated(e)
+	p.next(next...)
+	p.evalResult(e.scores)
 }
 
 // evaluatedEmbeddings is the screen of --embeddings.
@@ -51,10 +57,7 @@ func (p *printer) scores(s scores) {
 	if s.Reranked != nil {
 		table = append(table, s.Reranked.rows("re-ranked")...)
 	}
-	table = transposed(report.Telling(table))
-	for i, title := range table[0] {
-		table[0][i] = strings.NewReplacer("known", summary.Seen, "new", summary.Unseen).Replace(title)
-	}
+	table = transposed(report.TableInGlossaryTerms(report.Telling(table)))
 	if len(table[0]) == 2 && table[0][1] == "" {
 		table = table[1:]
 	}

@@ -27,5 +27,5 @@ func pick(sums []uint64, images []int) (picked []uint64) {
 // their images. Unrelated datasets often number their classes alike.
 func SameNames(both, classes int, example string) string {
 	return fmt.Sprintf("%d of the %d classes, such as %q, are named like training classes of the model, which has seen none of these queries; "+
-		"if they are the same classes, new classes will score lower", both, classes, example)
+		"if they are the same classes, unseen classes will score lower", both, classes, example)
 }

@@ -231,7 +231,7 @@ func Separate(set *dataset.Set) error {
 func shared(set *dataset.Set) error {
 	both, advice := set.ClassesInBoth(), ""
 	if !dataset.IsBenchmark(set.Layout) {
-		advice = ", or use --protocol auto to test with new images of known classes"
+		advice = ", or use --protocol auto to test with new images of seen classes"
 	}
 	return fmt.Errorf("%s has classes in both splits (%d, such as %s): classes for testing must not be used in training, so move "+
 		"the images of each class to one split%s; `metrix data verify` lists these classes", set.Root, len(both), both[0], advice)

@@ -28,6 +28,7 @@ var files embed.FS
 type document struct {
 	*summary.Run
 	AllScores    [][]string
+	Remarks      []string          // those of Run, worded for the page
 	Analysis     *history.Analysis // nil for unfinished runs and those of earlier releases
 	AnalysesLast bool              // Analysis is of a later step than the scores
 	Sample       *watch.Sample     // stands in for Analysis; nil before the first evaluation
@@ -49,7 +50,10 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 		return nil, err
 	}
 	scores, _ := AllScores(runs)
-	d := &document{Run: s, AllScores: Telling(scores), Page: page}
+	d := &document{Run: s, AllScores: TableInGlossaryTerms(Telling(scores)), Page: page}
+	for _, remark := range s.Remarks {
+		d.Remarks = append(d.Remarks, strings.Replace(remark, s.Data.Description, InGlossaryTerms(s.Data.Description), 1))
+	}
 	if samples := page.Runs[len(runs)-1].Neighbours; len(samples) > 0 {
 		d.Sample = &samples[0]
 	}

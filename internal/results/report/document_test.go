@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -43,10 +44,11 @@ func analysed(t testing.TB, out string) {
 		m.Recall = append(m.Recall, retrieval.RecallAt{K: 1 << k, Value: 0.6})
 	}
 	tally := scoring.Tally{Queries: 9}
-	last := &scoring.Evaluation{Step: 1, Metrics: m, Known: &m, New: &m, Candidates: []scoring.Candidate{{Shrinkage: 0.1, Chosen: true, Jobs: scoring.Jobs{Known: tally, New: tally}}}}
+	sizes := []scoring.Size{{Dim: 8, Jobs: scoring.Jobs{Known: tally, New: tally}}}
+	last := &scoring.Evaluation{Step: 1, Metrics: m, Known: &m, New: &m, Sizes: sizes, Candidates: []scoring.Candidate{{Shrinkage: 0.1, Chosen: true, Jobs: scoring.Jobs{Known: tally, New: tally}}}}
 	store(t, out, "result.json", scoring.Result{
 		Finished: true, Steps: 1, Untrained: &scoring.Evaluation{Metrics: m, Known: &m, New: &m}, Final: last, Best: last, Checkpoint: awkward,
-		Tested: &scoring.Tested{Warnings: []string{awkward}, Drawn: true, TradeOff: make([]scoring.Effect, 2)},
+		Tested: &scoring.Tested{Description: "9 images of 3 new classes", Warnings: []string{awkward}, Drawn: true, TradeOff: make([]scoring.Effect, 2)},
 	})
 	var pixels bytes.Buffer
 	require.NoError(t, jpeg.Encode(&pixels, image.NewGray(image.Rect(0, 0, 96, 8)), nil))
@@ -78,6 +80,8 @@ func TestTheReportAnswersFourQuestionsInOneFile(t *testing.T) {
 	require.NotContains(t, page, "<em>", "names are text")
 	require.NotContains(t, page, "ZgotmplZ", "the template refused something")
 	require.NotRegexp(t, `(src="|href="|url\()[^d]`, page, "only data URLs")
+	require.Contains(t, page, "9 images of 3 unseen classes")
+	require.Empty(t, regexp.MustCompile(`\b(known|new) (classes|R@1|MAP@R)`).FindAllString(page, -1), "pages use the glossary's terms")
 
 	store(t, out, "result.json", scoring.Result{Finished: true, Steps: 9})
 	require.NotContains(t, written(t, out), "Worst classes", "training has gone on since the analysis")

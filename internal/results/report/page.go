@@ -125,6 +125,7 @@ func (r *Ran) show() (*watch.Run, error) {
 	c.Images = r.kind()
 	out := &watch.Run{Name: r.Name, History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
 	out.SizesCaption, out.Sizes = SizeTable(r.result)
+	out.Sizes = TableInGlossaryTerms(out.Sizes)
 	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)
 	out.TradeOffIsOpen = rateGap(r.result) != ""
 	switch n, err := rundir.ReadNeighbours(r.out); {

@@ -74,7 +74,7 @@ func fewGroups(plan *split.Plan) []caveat {
 	}
 	which := "test queries"
 	if len(queries) < len(plan.Test.Queries) {
-		which += " of known classes"
+		which += " of seen classes"
 	}
 	return []caveat{{
 		code: "few_groups",
@@ -87,6 +87,7 @@ func fewGroups(plan *split.Plan) []caveat {
 // imbalance says so if the scores stand for few classes.
 func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
+	terms := map[string]string{recipe.ProtocolKnown: "seen", recipe.ProtocolNew: "unseen"}
 	if e.Known == nil {
 		kinds[plan.Protocol] = &e.Metrics
 	}
@@ -95,7 +96,7 @@ func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 		if m != nil && m.Classes > 1 && m.LargestClass > max(0.5, 1.5/float64(m.Classes)) {
 			all = append(all, caveat{
 				code:   "imbalance",
-				clause: fmt.Sprintf("one class has %.0f %% of the queries of %s classes; the mean over classes of Recall@1 is %.1f", 100*m.LargestClass, kind, 100*m.MacroRecall),
+				clause: fmt.Sprintf("one class has %.0f %% of the queries of %s classes; the mean over classes of Recall@1 is %.1f", 100*m.LargestClass, terms[kind], 100*m.MacroRecall),
 				remedy: "Quote that mean, or add images of the other classes.",
 			})
 		}
@@ -118,7 +119,7 @@ func doubts(e *scoring.Effect) (all []caveat) {
 	if e.Lost.Share()-2*e.Lost.StandardError > MostLost {
 		all = append(all, caveat{
 			code:   scoring.ThresholdRejects,
-			clause: fmt.Sprintf(`the threshold rejects %.0f %% of the correct matches in the test, and calls %.0f %% of the test images of known classes "unknown"`, 100*e.Lost.Share(), 100*e.Rejected.Share()),
+			clause: fmt.Sprintf(`the threshold rejects %.0f %% of the correct matches in the test, and calls %.0f %% of the test images of seen classes "unknown"`, 100*e.Lost.Share(), 100*e.Rejected.Share()),
 			detail: "; calibrate it on such images with: " + scoring.CalibrateCommand,
 			remedy: "Calibrate it on such images: `" + scoring.CalibrateCommand + "`",
 		})
