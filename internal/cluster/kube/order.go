@@ -67,10 +67,23 @@ func (o *Order) inputs() []string {
 	for _, setting := range o.Set {
 		key, value, _ := strings.Cut(setting, "=")
 		if key == "model.pretrained" || key == "data.path" {
-			names = append(names, value)
+			names = append(names, unquoted(value))
 		}
 	}
 	return names
+}
+
+// unquoted is the text of an override's value, which may be in YAML's quotes, as that of --model is.
+func unquoted(value string) string {
+	value = strings.TrimSpace(value)
+	if strings.IndexAny(value, `"'`) != 0 {
+		return value
+	}
+	var text string
+	if err := yaml.Unmarshal([]byte(value), &text); err != nil {
+		return value // resolving the recipe reports the error
+	}
+	return text
 }
 
 // relative writes a path of this machine so that it means the same after Unpack.

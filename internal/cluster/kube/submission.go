@@ -94,6 +94,9 @@ func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (
 		return err
 	}
 	s.Runs, err = here()
+	if err != nil && s.namesLocalInput() && slices.ContainsFunc(s.Order.Paths, s.Mounted) {
+		return fmt.Errorf("%w. A run with a local dataset or model is planned on this machine, which cannot read a --volume; to plan it in the cluster, put both on the volume", err)
+	}
 	return err
 }
 
