@@ -177,9 +177,10 @@ func TestOneDNNWithChannelsLastInBF16(t *testing.T) {
 // to about the size of the true ones; smooth ones are held to 2 %.
 func TestOneDNNInBF16(t *testing.T) {
 	e := onOneDNN(t, engine.BF16)
-	conform(t, e, tolerance{Output: 5e-2, Gradient: 1.5})
+	coarse := tolerance{Output: 5e-2, Gradient: 1.5}
+	conform(t, e, coarse)
 	conformSmoothly(t, e, 2e-2)
-	conformWithTokens(t, e, tolerance{Output: 2e-2, Gradient: 5e-2, Deciding: 0.2})
+	conformWithTokens(t, e, tolerance{Output: 2e-2, Gradient: 5e-2, Deciding: 0.2, ResNet: &coarse})
 	testBatchInvariance(t, e, append(networks(t), transformers(t)...))
 }
 

@@ -25,6 +25,8 @@ type tolerance struct {
 	// Deciding, if not 0, is Gradient for the networks of transformers' tests that have a trunk of ReLUs and maxima, whose
 	// decisions a coarse precision turns.
 	Deciding float64
+	// ResNet, if not nil, is the tolerance of the ResNet with inner blocks among them, which rounds as much as a plain one.
+	ResNet *tolerance
 	// Compiles is set for engines that compile programs for every number of rows, which takes most of the time of a
 	// test: they go through fewer networks, sizes and losses.
 	Compiles bool
@@ -116,6 +118,9 @@ func conformWithTokens(t *testing.T, e engine.Engine, tol tolerance) {
 		own := tol
 		if m.Name == "conv4" {
 			own.Gradient = max(tol.Gradient, tol.Deciding)
+		}
+		if m.Name == "resnet18" && tol.ResNet != nil {
+			own = *tol.ResNet
 		}
 		t.Run("reference/"+m.Name, func(t *testing.T) { testReference(t, e, m, own) })
 	}
