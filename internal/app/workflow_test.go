@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/weights"
@@ -67,7 +68,7 @@ func TestEveryWayToTrainDeliversTheSameModel(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(page), "test: ")
 	require.Contains(t, string(page), fmt.Sprintf(" %d test queries, the nearest image", want.Test.Queries))
-	require.Contains(t, string(page), want.Tested.Description)
+	require.Contains(t, string(page), report.InGlossaryTerms(want.Tested.Description))
 }
 
 // stopAt cancels a context when a text is written.
