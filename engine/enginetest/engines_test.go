@@ -165,16 +165,32 @@ func TestOneDNNWithChannelsLast(t *testing.T) {
 func TestOneDNNWithChannelsLastInBF16(t *testing.T) {
 	e, own := channelsLast(onOneDNN(t, engine.BF16)), wholeBlocks(t)
 	for _, m := range own {
-		t.Run(m.Name, func(t *testing.T) { testReference(t, e, m, tolerance{Output: 5e-2, Gradient: 1.5}) })
+		most := tolerance{Output: 5e-2, Gradient: 0.6} // ReLUs and maxima decide otherwise than in double precision
+		if m.Tokens {
+			most.Gradient = 5e-2
+		}
+		t.Run(m.Name, func(t *testing.T) { testReference(t, e, m, most) })
 	}
 	conformSmoothly(t, e, 2e-2)
 	testBits(t, e, own, 33)
 	testBatchInvariance(t, e, own)
 }
 
+func TestNoToleranceAcceptsAGradientOfZero(t *testing.T) {
+	const widest = 1.5
+	m := pieces(t)
+	want := compute(t, newReference(), m).sums[engine.Train]
+	require.Empty(t, wrongGradients(m, want, want, widest))
+	for _, p := range m.Params {
+		got := slices.Clone(want)
+		clear(p.Slice(got))
+		require.NotEmpty(t, wrongGradients(m, want, got, widest), p.Name)
+	}
+}
+
 // In bfloat16 a ReLU or a maximum now and then decides otherwise than in double precision, and each such
-// decision is off by a whole value. So networks with decisions are held to the contract, and gradients
-// to about the size of the true ones; smooth ones are held to 2 %.
+// decision is off by a whole value. So networks with decisions are held to the contract, and each gradient
+// to about the size of the true one, within the limits of wrongGradients; smooth ones are held to 2 %.
 func TestOneDNNInBF16(t *testing.T) {
 	e := onOneDNN(t, engine.BF16)
 	coarse := tolerance{Output: 5e-2, Gradient: 1.5}

@@ -192,19 +192,47 @@ func testReference(t *testing.T, e engine.Engine, m *model.Network, tol toleranc
 		near(t, want.out[mode], got.out[mode], tol.Output, "%s: embeddings", name)
 		near(t, want.Statistics.Of(wantSums), want.Statistics.Of(sums), tol.Output, "%s: statistics", name)
 		assert.Equal(t, wantSums[want.Forwards.Lo:], sums[want.Forwards.Lo:], "%s: forwards and the caller's sums", name)
-		for _, p := range m.Params {
-			if p.Frozen {
-				continue
-			}
-			near(t, p.Slice(wantSums), p.Slice(sums), tol.Gradient, "%s: gradient with respect to %s", name, p.Name)
-		}
+		assert.Empty(t, wrongGradients(m, wantSums, sums, tol.Gradient), name)
 	}
 	near(t, want.eval, got.eval, tol.Output, "eval: embeddings")
 }
 
+// A gradient of zero is at distance 1 from the reference, and rounding can take a small tensor of a deep network that far. So two more
+// limits hold at any tolerance. In bfloat16 on XLA, the test networks reach 0.35 and 0.69.
+const (
+	mostOfWholeGradient = 0.7  // distance over all parameters
+	leastGradientNorm   = 0.25 // of each parameter's gradient, relative to the reference's
+)
+
+// wrongGradients describes the gradients that are too far from the reference's.
+func wrongGradients(m *model.Network, want, got []float32, most float64) (faults []string) {
+	var allWanted, allGot []float32
+	for _, p := range m.Params {
+		if p.Frozen {
+			continue
+		}
+		w, g := p.Slice(want), p.Slice(got)
+		allWanted = append(allWanted, w...)
+		allGot = append(allGot, g...)
+		d := distance(g, w)
+		if !(d <= most) || norm(g) < leastGradientNorm*norm(w) {
+			faults = append(faults, fmt.Sprintf("gradient with respect to %s: distance %.3g, norm %.3g instead of %.3g", p.Name, d, norm(g), norm(w)))
+		}
+	}
+	whole := distance(allGot, allWanted)
+	if whole > mostOfWholeGradient {
+		faults = append(faults, fmt.Sprintf("whole gradient: distance %.3g", whole))
+	}
+	return faults
+}
+
+// norm is the Euclidean length of x.
+func norm(x []float32) float64 { return distance(x, make([]float32, len(x))) }
+
 // near compares two vectors.
 func near(t *testing.T, want, got []float32, most float64, what string, args ...any) {
 	t.Helper()
+	require.Less(t, most, 1.0, "a vector of zeros would meet this tolerance")
 	require.Len(t, got, len(want))
 	assert.LessOrEqual(t, distance(got, want), most, append([]any{what}, args...)...)
 }
