@@ -35,9 +35,13 @@ func Look() (*Plugin, error) {
 	place := os.Getenv(EnvPlugin)
 	if place == "" {
 		for _, root := range roots() {
+			if _, empty := withoutPlugin.Load(root); empty {
+				continue
+			}
 			if p := in(root); p != nil {
 				return p, nil
 			}
+			withoutPlugin.Store(root, true)
 		}
 		return nil, ErrNoPlugin
 	}
@@ -53,6 +57,9 @@ func Look() (*Plugin, error) {
 	}
 	return nil, fmt.Errorf("xla: there is no plugin in %s, which %s names: install a package there with pip install --target", place, EnvPlugin)
 }
+
+// withoutPlugin are the roots in which Look has found nothing. A search lists the folder of every Python package, and a command looks many times.
+var withoutPlugin sync.Map
 
 // in finds a plugin in a folder of Python packages.
 func in(root string) *Plugin {
