@@ -6,15 +6,17 @@ BENCH    ?= .
 PKG      ?= ./...
 
 # Programs, tests and checks share their compiled packages only if they are built with the same flags.
-export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
+# They compile faster without DWARF, which only debuggers need, and with fewer garbage collections.
+export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
+build demo compile workflow-check release: export GOGC = 400
 
 # Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults or settings.
-NOT_QUICK = XLA|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp
+NOT_QUICK = XLA|FusedSteps|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp
 
 CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/testdata/model_card.py metrix/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build install install-gpu demo quick test check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
+.PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
 .PHONY: pgvector-check site workflow-check release-all arm-check release-check runner-space publish
 
 help: ## list the targets
@@ -33,6 +35,7 @@ build: bin/libmetrix_onednn.so ## build bin/metrix, bin/coordinator, bin/worker 
 # If this library cannot be built, metrix uses the portable engine.
 bin/libmetrix_onednn.so: $(wildcard engine/onednn/shim/*)
 	@mkdir -p bin
+	@echo "build: compiling the oneDNN shim"
 	@sh engine/onednn/shim/build.sh $@ >bin/shim.log 2>&1 || echo "build: no oneDNN engine ($$(tail -n 1 bin/shim.log)); run 'make setup'"
 
 install: setup build ## install the commands into /usr/local, ~/.local or PREFIX
@@ -42,18 +45,24 @@ install-gpu: export METRIX_SETUP_PIP = yes
 install-gpu: setup build ## install them with XLA's plugin and NVIDIA's libraries (downloads 3 GB); CUDA=12 or 13
 	@scripts/install.sh gpu
 
-demo: setup build ## train on generated images and compare Recall@K without and with mixup
-	@bin/metrix train recipes/demo.yaml
+demo: setup bin/libmetrix_onednn.so ## train on a cluster of local processes while a worker and the Raft leader are killed; about a minute
+	@echo "demo: building the programs; the first build takes several minutes"
+	@$(GO) build -ldflags "$$(scripts/version.sh ldflags)" -o bin/ ./cmd/metrix ./cmd/coordinator ./cmd/worker ./examples/cluster github.com/nats-io/nats-server/v2
+	@GOGC= bin/cluster bin
 
 # The packages that take longest begin.
 quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a change affects; Go's test cache answers for the others
 	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
 		-short -skip '$(NOT_QUICK)' $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
 
-test: setup check bin/libmetrix_onednn.so ## check formatting, vet and staticcheck, then run the tests; CI adds the long ones, the race detector and an emulated GPU (METRIX_TEST_ALL=yes)
+test: setup bin/libmetrix_onednn.so ## run the tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
 	@GO="$(GO)" scripts/test.sh $(PKG)
 
-check: ## check formatting, vet and staticcheck only
+compile: ## compile all that the tests import, without running them
+	@GO="$(GO)" scripts/compile.sh $(PKG)
+	@$(GO) tool gotestsum --version >/dev/null
+
+check: ## check formatting, vet and staticcheck
 	@scripts/check.sh
 
 python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and mypy

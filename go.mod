@@ -2,6 +2,9 @@ module github.com/metrixml/metrix
 
 go 1.26.0
 
+// Releases and the manual's site have copies of Go files.
+ignore ./bin
+
 require (
 	github.com/Masterminds/sprig/v3 v3.3.0
 	github.com/advancedclimatesystems/gonnx v1.1.0

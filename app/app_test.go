@@ -21,7 +21,8 @@ import (
 // program is examples/extend, built as a module outside this one, with a data set in its layout.
 type program struct{ dir string }
 
-// build takes the versions of other packages from this module, so that it needs no network.
+// build takes the versions of other packages from this module, so that it needs no network. The example's own module resolves its
+// imports, but this one compiles its files: Go would otherwise compile all of metrix again.
 func build(t *testing.T) program {
 	t.Helper()
 	if testing.Short() {
@@ -39,12 +40,21 @@ func build(t *testing.T) program {
 	sum, err := os.ReadFile("../go.sum")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(p.dir, "go.sum"), sum, 0o644))
-	cmd := exec.Command("go", "build", "-ldflags=-s", "-o", "extend", ".")
-	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), "GOPROXY=off")
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	files, err := filepath.Glob(filepath.Join(p.dir, "*.go"))
+	require.NoError(t, err)
+	goIn(t, p.dir, "list", "-deps", ".")
+	goIn(t, root, append([]string{"build", "-ldflags=-s", "-o", filepath.Join(p.dir, "extend")}, files...)...)
 	p.makeData(t)
 	return p
+}
+
+func goIn(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	cmd := exec.Command("go", args...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "GOPROXY=off")
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
 }
 
 // makeData draws images and lists them in images.csv.
@@ -122,16 +132,6 @@ func TestProgramOfAnotherModule(t *testing.T) {
 		out, err := p.command(args...).CombinedOutput()
 		require.Error(t, err)
 		require.Contains(t, string(out), want)
-	}
-}
-
-func TestTheExamplesOfTrainingAndSearchingCompile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds programs")
-	}
-	for _, name := range []string{"train", "search"} {
-		out, err := exec.Command("go", "vet", filepath.Join("..", "examples", name, "main.go")).CombinedOutput()
-		require.NoError(t, err, "%s", out)
 	}
 }
 

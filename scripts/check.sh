@@ -22,6 +22,9 @@ report() {
 }
 
 report "go vet" go vet ./...
+for example in train search; do # modules of their own, checked here with this module's dependencies
+    report "go vet" go vet examples/$example/main.go
+done
 report staticcheck go tool staticcheck ./...
 
 [ $failed -eq 0 ] && echo "check: formatting, vet and staticcheck are clean"

@@ -1,13 +1,16 @@
 #!/usr/bin/env bash
 # Runs go test with the given arguments. Prints a line for each package, why tests were skipped (unless HIDE=skipped), all that
-# failed tests said, and as the last line the count. Fails if a test did or if none ran. Vet is left out: it
-# runs over everything before (scripts/check.sh, scripts/gpu-test.sh).
+# failed tests said, and as the last line the count. Fails if a test did or if none ran. Vet is left to scripts/check.sh and
+# scripts/gpu-test.sh. Each test's seconds, package and name are appended to the file TEST_TIMES, if that is set.
 set -u -o pipefail
 export AWS_EC2_METADATA_DISABLED=true
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 code=0
 "${GO:-go}" tool gotestsum --format pkgname --hide-summary "${HIDE:-none}" --jsonfile "$log" -- -vet=off -ldflags=-s "$@" || code=1
+
+[ -z "${TEST_TIMES:-}" ] ||
+    sed -nE 's#.*"Action":"(pass|fail)","Package":"[^/]*/[^/]*/[^/]*/([^"]*)","Test":"([^"/]*)","Elapsed":([0-9.]+).*#\4 \2 \3#p' "$log" >>"$TEST_TIMES"
 
 # count ACTION counts the tests that ended so.
 count() { grep -c "\"Action\":\"$1\".*\"Test\":" "$log"; }

@@ -1,22 +1,27 @@
 #!/usr/bin/env bash
 # Runs the tests of the given packages (default all of them). The last line is the count of everything.
 #
-# The tests of scripts/long-tests.txt, and slow subtests of others, run only with METRIX_TEST_ALL=yes, as in CI.
-# Then the packages in which goroutines start are tested under the race detector, too, and with all
-# packages also what can be tested of the GPU engines without a card (scripts/gpu-test.sh, scripts/xla-check.sh). The tests of the engine xla need a
-# plugin (63 MB), which is fetched first; without it they are skipped, but with METRIX_TEST_ALL=yes that is a failure.
+# METRIX_TEST_ALL=yes, as in CI, adds the tests of scripts/long-tests.txt and the slow subtests of others. There are then three passes, of
+# which PASSES can name some:
+#
+#   plain   the tests, except those that the next pass runs unchanged
+#   race    the packages in which goroutines start, under the race detector and with -short
+#   gpu     what can be tested of the GPU engines without a card (scripts/gpu-test.sh, scripts/xla-check.sh); only with all packages
+#
+# The tests of the engine xla need a plugin (63 MB), which is fetched first. Without it they are skipped, but with METRIX_TEST_ALL=yes that is a failure.
 set -u -o pipefail
 cd "$(dirname "$0")/.."
 [ $# -gt 0 ] || set -- ./...
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 code=0 all=${METRIX_TEST_ALL:-}
-[ -z "$all" ] || export METRIX_BROWSER=${METRIX_BROWSER:-chromium} # without it, the tests of pages in a browser are skipped
-long='^$'
-if [ -z "$all" ]; then
-    long="^($(grep '^Test' scripts/long-tests.txt | paste -sd '|'))\$"
+export GOGC=400 # saves a fifth of the time of the compiler, and of the many small processes that tests start
+if [ -n "$all" ]; then
+    passes=${PASSES:-plain race gpu} long='^$' always=(-count=1)
+    export METRIX_BROWSER=${METRIX_BROWSER:-chromium} # without it, the tests of pages in a browser are skipped
+else
+    passes=plain long="^($(grep '^Test' scripts/long-tests.txt | paste -sd '|'))\$" always=()
     export METRIX_TEST_QUICK=yes # internal/longtest
-    export GOGC=400 # saves a fifth of the compiler's time
 fi
 shim=$PWD/bin/libmetrix_onednn.so # so that not every package compiles one
 [ ! -f "$shim" ] || export METRIX_ONEDNN_SHIM=$shim
@@ -25,55 +30,88 @@ if python=$(python3 -c 'import sys; print(sys.executable)' 2>/dev/null); then PA
 
 scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || [ -z "$all" ] || code=1
 
+# Most of the time of a test on XLA's CPU plugin goes to compiling, which the plugin's older code generator does faster.
+cpu=(env "XLA_FLAGS=--xla_backend_extra_options=xla_cpu_disable_new_fusion_emitters --xla_cpu_parallel_codegen_split_count=1")
 # The ordinary tests expect a CPU. After make install-gpu, they would find the GPU plugin beside the metrix in PATH.
-cpu=(env)
 if [ -d "$(dirname "$(readlink -f "$(command -v metrix)")")/xla" ]; then
     mkdir -p .gpu/hidden && ln -sf "$(type -P false)" .gpu/hidden/metrix
     cpu+=("PATH=$PWD/.gpu/hidden:$PATH" CUDA_VISIBLE_DEVICES=)
 fi
 
 # run [FLAGS...] runs the tests of the packages on standard input, more at a time than there are cores: many wait for elections,
-# leases or processes.
+# leases or processes. The packages that take longest begin, so that none of them is left alone at the end.
 run() {
-    local packages
-    mapfile -t packages
-    [ ${#packages[@]} -eq 0 ] || "${cpu[@]}" scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 40m "$@" "${packages[@]}" | tee -a "$log"
+    local listed packages longest='/(engine/enginetest|step|worker)$'
+    listed=$(cat)
+    mapfile -t packages < <(grep -E "$longest" <<<"$listed"; grep -vE "$longest|^$" <<<"$listed")
+    [ ${#packages[@]} -eq 0 ] ||
+        "${cpu[@]}" scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 40m "${always[@]}" "$@" "${packages[@]}" | tee -a "$log"
 }
 
-# starting lists those of the given packages in which goroutines start.
-starting() {
+# classify lists the packages with the passes that they need. The tests of a package that start goroutines need both, if they leave
+# something out under the race detector.
+classify() {
     local dir package
     go list -f '{{.Dir}} {{.ImportPath}}' "$@" | while read -r dir package; do
-        ! grep -qsE '^\s*go [a-z]|parallel\.(For|Each)\(|\.Go\(' "$dir"/*.go || echo "$package"
+        if [ -z "$all" ] || ! grep -qsE '^\s*go [a-z]|parallel\.(For|Each)\(|\.Go\(' "$dir"/*.go; then
+            echo "plain $package"
+        elif grep -qsE 'testing\.Short\(|UnderRace|^//go:build.*race' "$dir"/*_test.go; then
+            printf '%s\n' "plain $package" "race $package"
+        else
+            echo "race $package"
+        fi
     done
 }
 
-# The packages that take longest begin, so that none of them is left alone at the end.
 # Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
-longest='/(engine/enginetest|step|worker)$' commands='/internal/app$' half='^Test[E-K]'
-listed=$(go list "$@") || code=1
-go tool gotestsum --version >/dev/null # builds it once for the three processes
-sed -nE "\#$commands#p" <<<"$listed" | run -run "$half" -skip "$long" &
-first=$!
-sed -nE "\#$commands#p" <<<"$listed" | run -skip "$half|$long" &
-second=$!
-{ sed -nE "\#$longest#p" <<<"$listed" && sed -E "\#$longest|$commands#d" <<<"$listed"; } | run -skip "$long" || code=1
-wait $first || code=1
-wait $second || code=1
-if [ -n "$all" ]; then
-    # Loops of arithmetic take ten times as long under the race detector. So it watches the packages that compute in their own tests
-    # alone. It does not see their atomics elsewhere: where others read what these hand over, it would report races that are none.
+plain() {
+    local commands='/internal/app$' half='^Test[E-S]' first second failed=0
+    scripts/compile.sh "$@" || return
+    go tool gotestsum --version >/dev/null # builds it once for the three processes
+    echo "test: running the tests of $# packages"
+    printf '%s\n' "$@" | sed -nE "\#$commands#p" | run -run "$half" -skip "$long" &
+    first=$!
+    printf '%s\n' "$@" | sed -nE "\#$commands#p" | run -skip "$half|$long" &
+    second=$!
+    printf '%s\n' "$@" | sed -E "\#$commands#d" | run -skip "$long" || failed=1
+    wait $first || failed=1
+    wait $second || failed=1
+    return $failed
+}
+
+# Loops of arithmetic take ten times as long under the race detector. So it watches the packages that compute in their own tests
+# alone. It does not see their atomics elsewhere: where others read what these hand over, it would report races that are none.
+race() {
+    local module computes flags failed=0 unwatched='-race=false -dwarf=false'
     module=$(go list -m)
     computes="\\#^$module/(metrix|optim|engine/gorgonia)\$#"
-    race=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},image/jpeg}=-race=false)
-    starting "$@" | sed -nE "${computes}p" | run "${race[@]}" || code=1
-    starting "$@" | sed -E "${computes}d" | run "${race[@]}" \
-        -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact}}=-race=false || code=1
-fi
-if [ -n "$all" ] && [ "$*" = ./... ]; then
-    scripts/gpu-test.sh 2>&1 | tee -a "$log" || code=1
-    scripts/xla-check.sh 2>&1 | tee -a "$log" || code=1
-fi
+    flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},image/jpeg}="$unwatched")
+    # These large packages take more time to optimise than tests spend in them.
+    flags+=(-gcflags={github.com/{aws,apache,gogo,prometheus},go.opentelemetry.io,gocloud.dev,google.golang.org,k8s.io}/...='-N -l -dwarf=false')
+    printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
+    printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
+        -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact}}="$unwatched" || failed=1
+    return $failed
+}
+
+classified=$(classify "$@") || code=1
+for pass in $passes; do
+    mapfile -t packages < <(sed -n "s/^$pass //p" <<<"$classified")
+    case $pass in
+    plain | race)
+        [ ${#packages[@]} -eq 0 ] || $pass "${packages[@]}" || code=1
+        ;;
+    gpu)
+        [ "$*" = ./... ] || continue
+        scripts/gpu-test.sh 2>&1 | tee -a "$log" || code=1
+        scripts/xla-check.sh 2>&1 | tee -a "$log" || code=1
+        ;;
+    *)
+        echo "test: PASSES has $pass, but the passes are plain, race and gpu" >&2
+        exit 64
+        ;;
+    esac
+done
 [ -n "$all" ] || echo "METRIX_TEST_ALL=yes adds the tests of scripts/long-tests.txt."
 echo "Together:"
 awk '/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/ { passed += $1; failed += $3; skipped += $5 }

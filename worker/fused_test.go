@@ -34,7 +34,7 @@ func xlaOnCPU(t *testing.T) engine.Engine {
 // A lone worker's fused step leaves a check to the next one, and that of two workers does not.
 func TestFusedStepsSurviveFaults(t *testing.T) {
 	e := xlaOnCPU(t)
-	if e == nil || testing.Short() {
+	if e == nil {
 		t.Skip("compiles with XLA's plugin for the CPU, which 'make test' fetches")
 	}
 	r := parse(t, append(allNegatives, "train.steps=40", "train.checkpoint_every_steps=4")...)

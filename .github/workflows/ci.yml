@@ -14,15 +14,29 @@ env:
   GIT_CONFIG_COUNT: 1
   GIT_CONFIG_KEY_0: safe.directory
   GIT_CONFIG_VALUE_0: "*"
+  GOCACHE: /go/cache
 
 jobs:
-  test:
+  stage:
+    name: ${{ matrix.stage }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [test, wheel, race, gpu, demo, lint]
     runs-on: ubuntu-24.04
     container:
       image: golang:1.26-bookworm
       options: --init --shm-size=2g
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/cache@v5
+        with:
+          path: |
+            /go/cache
+            /go/pkg/mod
+          key: go-${{ matrix.stage }}-${{ hashFiles('go.sum', 'Makefile') }}
+          restore-keys: go-${{ matrix.stage }}-
       - uses: mamba-org/setup-micromamba@v3
-      - run: .ci/run
+        if: matrix.stage == 'wheel'
+      - run: .ci/run ${{ matrix.stage }}

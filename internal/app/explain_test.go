@@ -14,7 +14,7 @@ import (
 func TestExplainABuiltInRecipe(t *testing.T) {
 	w := newWorkspace(t)
 	plan := func() string {
-		text, _, _, err := execute(NewMetrix(), "train", "recipes/oml.yaml", "--data", w.data, "--dry-run", "--explain", "--set=model.pretrained=", "--set=data.size=32")
+		text, _, _, err := execute(NewMetrix(), "train", "recipes/oml.yaml", "--data", w.data, "--dry-run", "--explain", "--set=model.pretrained=", "--set=model.arch=vit4", "--set=data.size=32")
 		require.NoError(t, err)
 		return regexp.MustCompile(`(?m)^time .*\n`).ReplaceAllString(text, "") // it is measured
 	}

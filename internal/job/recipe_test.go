@@ -91,9 +91,15 @@ func TestAHighRateOfAPretrainedTrunkGetsAWarning(t *testing.T) {
 	for _, set := range []string{regexp.MustCompile(`--set (\S+)`).FindStringSubmatch(said[0])[1], "model.pretrained=", "model.lora=4", "model.frozen=blocks.11"} {
 		require.Empty(t, warning(recipe.Parse("r.yaml", text, []string{set})), set)
 	}
+	checked := map[string]bool{} // each check reads the pretrained weights
 	for _, name := range recipes.Names() {
-		if !strings.HasPrefix(name, "cars_half/") { // whose high rate was chosen by validation
-			require.Empty(t, warning(recipe.Load(name)), name)
+		r, err := recipe.Load(name)
+		require.NoError(t, err)
+		settings := fmt.Sprint(r.Model, r.Data.Size, r.Optimizer)
+		if checked[settings] || strings.HasPrefix(name, "cars_half/") { // whose high rate was chosen by validation
+			continue
 		}
+		checked[settings] = true
+		require.Empty(t, warning(r, nil), name)
 	}
 }

@@ -118,9 +118,20 @@ func TestWorkflowsOnlyCallMakeAndTheScriptOfCI(t *testing.T) {
 	for name, text := range workflows {
 		for _, step := range regexp.MustCompile(`\brun: (.*)`).FindAllStringSubmatch(text, -1) {
 			target, isMake := strings.CutPrefix(step[1], "make ")
-			assert.True(t, isMake && targets[target] || step[1] == ".ci/run", "%s runs %s", name, step[1])
+			assert.True(t, isMake && targets[target] || step[1] == ".ci/run ${{ matrix.stage }}", "%s runs %s", name, step[1])
 		}
 	}
+}
+
+func TestTheWorkflowRunsEveryStageOfCI(t *testing.T) {
+	stagesIn := func(file, pattern string) []string {
+		text, err := os.ReadFile(filepath.Join(root, file))
+		require.NoError(t, err)
+		list := regexp.MustCompile(pattern).FindSubmatch(text)
+		require.NotNil(t, list, file)
+		return strings.Fields(strings.ReplaceAll(string(list[1]), ",", ""))
+	}
+	assert.ElementsMatch(t, stagesIn(".ci/run", `stages=\((.*)\)`), stagesIn(".github/workflows/ci.yml", `stage: \[(.*)\]`))
 }
 
 // Nothing is published under the module's path or the wheel's name.
