@@ -90,7 +90,7 @@ race() {
     flags+=(-gcflags={github.com/{aws,apache,gogo,prometheus},go.opentelemetry.io,gocloud.dev,google.golang.org,k8s.io}/...='-N -l -dwarf=false')
     printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
     printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
-        -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact}}="$unwatched" || failed=1
+        -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1
     return $failed
 }
 
