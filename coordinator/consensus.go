@@ -21,9 +21,9 @@ type consensus struct {
 
 	raft      *raft.Raft
 	store     *store
-	transport *raft.NetworkTransport // nil for a single node
-	stream    *stream                // likewise
-	address   raft.ServerAddress     // where the others reach this node
+	transport *followers         // nil for a single node
+	stream    *stream            // likewise
+	address   raft.ServerAddress // where the others reach this node
 
 	serving atomic.Bool // it leads and has applied all entries of earlier terms; set by leadership
 }
@@ -70,8 +70,8 @@ func (c *consensus) openTransport(admitted *atomic.Bool) (raft.Transport, error)
 		Timeout: max(time.Second, 4*c.cfg.Heartbeat), MsgpackUseNewTimeFormat: true,
 		MaxRPCsInFlight: 1, // with more, Shutdown of raft 1.8 can wait for ever after an election
 	})
-	c.transport, c.stream, c.address = network, s, raft.ServerAddress(s.advertised)
-	return network, nil
+	c.transport, c.stream, c.address = &followers{NetworkTransport: network, log: c.log}, s, raft.ServerAddress(s.advertised)
+	return c.transport, nil
 }
 
 // raftConfig derives raft's timeouts from the heartbeat. A leader that reaches no majority for one heartbeat steps down, and

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/metrixml/metrix/internal/quorum"
 )
 
 const scope = "github.com/metrixml/metrix/coordinator"
@@ -30,10 +33,10 @@ func newInstruments() (i instruments, err error) {
 	return i, errors.Join(errs[:]...)
 }
 
-// observe shows what every node knows: who leads, and how runs stand.
+// observe shows what every node knows: who leads, and how runs stand. The leader adds how many nodes answer it.
 func (n *Node) observe() (metric.Registration, error) {
 	m := otel.Meter(scope)
-	var errs [4]error
+	var errs [6]error
 	gauge := func(i int, name, description string) (g metric.Int64ObservableGauge) {
 		g, errs[i] = m.Int64ObservableGauge("metrix.coordinator."+name, metric.WithDescription(description))
 		return g
@@ -42,6 +45,8 @@ func (n *Node) observe() (metric.Registration, error) {
 	term := gauge(1, "term", "Raft's term: it rises with every election.")
 	members := gauge(2, "members", "Members of a run, spares included.")
 	generation := gauge(3, "generation", "Generation of a run.")
+	unreachable := gauge(4, "unreachable", "Coordinators that do not answer the leader.")
+	tolerance := gauge(5, "failure_tolerance", "Coordinators that may still fail without the loss of the majority.")
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
@@ -49,6 +54,9 @@ func (n *Node) observe() (metric.Registration, error) {
 		leading := int64(0)
 		if n.Leading() {
 			leading = 1
+			nodes := n.consensus.nodes(raft.ServerID(n.cfg.ID))
+			o.ObserveInt64(unreachable, int64(len(quorum.Unreachable(nodes))))
+			o.ObserveInt64(tolerance, int64(quorum.Tolerance(nodes)))
 		}
 		o.ObserveInt64(leads, leading)
 		o.ObserveInt64(term, int64(n.consensus.raft.CurrentTerm()))
@@ -62,7 +70,7 @@ func (n *Node) observe() (metric.Registration, error) {
 			}
 		}
 		return nil
-	}, leads, term, members, generation)
+	}, leads, term, members, generation, unreachable, tolerance)
 }
 
 // committed counts a command that took so long.

@@ -11,24 +11,20 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// The metrics tell of the leader, of the members of a run, and of one who was lost.
-func TestMetrics(t *testing.T) {
+// readMetrics installs a meter provider for the length of a test, which must not be parallel.
+func readMetrics(t *testing.T) metric.Reader {
 	reader := metric.NewManualReader()
 	before := otel.GetMeterProvider()
 	otel.SetMeterProvider(metric.NewMeterProvider(metric.WithReader(reader)))
-	defer otel.SetMeterProvider(before)
+	t.Cleanup(func() { otel.SetMeterProvider(before) })
+	return reader
+}
 
-	c := newCluster(t, 1)
-	require.NoError(t, c.client().Create(c.ctx(), demo()))
-	a, b, lost := c.join("a"), c.join("b"), c.join("c")
-	a.until("three train", world(3))
-	b.until("three train", world(3))
-	lost.freeze()
-	generation := b.until("two train", func(p api.Plan) bool { return !p.Has("c") }).Generation
-
+// collect returns a value for each metric.
+func collect(t *testing.T, reader metric.Reader) map[string]int64 {
 	got := map[string]int64{}
 	var all metricdata.ResourceMetrics
-	require.NoError(t, reader.Collect(c.ctx(), &all))
+	require.NoError(t, reader.Collect(t.Context(), &all))
 	for _, m := range all.ScopeMetrics[0].Metrics {
 		switch data := m.Data.(type) {
 		case metricdata.Gauge[int64]:
@@ -41,10 +37,26 @@ func TestMetrics(t *testing.T) {
 			got[m.Name] = int64(data.DataPoints[0].Count)
 		}
 	}
+	return got
+}
+
+// The metrics tell of the leader, of the members of a run, and of one who was lost.
+func TestMetrics(t *testing.T) {
+	reader := readMetrics(t)
+	c := newCluster(t, 1)
+	require.NoError(t, c.client().Create(c.ctx(), demo()))
+	a, b, lost := c.join("a"), c.join("b"), c.join("c")
+	a.until("three train", world(3))
+	b.until("three train", world(3))
+	lost.freeze()
+	generation := b.until("two train", func(p api.Plan) bool { return !p.Has("c") }).Generation
+
+	got := collect(t, reader)
 	require.Equal(t, map[string]int64{
 		"metrix.coordinator.leads": 1, "metrix.coordinator.term": got["metrix.coordinator.term"],
 		"metrix.coordinator.members": 2, "metrix.coordinator.generation": int64(generation),
 		"metrix.coordinator.expiries": 1, "metrix.coordinator.plans": got["metrix.coordinator.plans"],
+		"metrix.coordinator.unreachable": 0, "metrix.coordinator.failure_tolerance": 0,
 		"metrix.coordinator.commit.duration": 5, // create, three joins, one expiry
 	}, got)
 	require.Positive(t, got["metrix.coordinator.term"])

@@ -48,8 +48,6 @@ func (l *leadership) run() {
 			}
 		case m := <-l.service.changes:
 			l.service.serve(m, l.membership.change)
-		case o := <-l.watched.nodes:
-			l.watched.losses(l.log, o.Data)
 		case now := <-ticker.C:
 			l.lastTick.Store(&now)
 			l.tick(time.Now())

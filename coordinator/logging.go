@@ -4,27 +4,10 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 )
 
-// watched is what a node has logged of the others, so that each change is said once.
-type watched struct {
-	nodes  chan raft.Observation // that the leader cannot reach, or reaches again
-	silent map[raft.ServerID]bool
-	leader string
-}
-
-func watch(r *raft.Raft) watched {
-	w := watched{nodes: make(chan raft.Observation, 16), silent: map[raft.ServerID]bool{}}
-	r.RegisterObserver(raft.NewObserver(w.nodes, false, func(o *raft.Observation) bool {
-		switch o.Data.(type) {
-		case raft.FailedHeartbeatObservation, raft.ResumedHeartbeatObservation:
-			return true
-		}
-		return false
-	}))
-	return w
-}
+// watched is the leader that a node has logged last, so that each change is said once.
+type watched struct{ leader string }
 
 // elections logs who leads.
 func (w *watched) elections(c *consensus) {
@@ -39,22 +22,6 @@ func (w *watched) elections(c *consensus) {
 		c.log.Info("another coordinator leads the group", "leader", leader, "term", c.raft.CurrentTerm())
 	}
 	w.leader = leader
-}
-
-// losses logs which nodes the leader cannot reach.
-func (w *watched) losses(log hclog.Logger, observation any) {
-	switch o := observation.(type) {
-	case raft.FailedHeartbeatObservation:
-		if !w.silent[o.PeerID] {
-			log.Warn("another coordinator does not answer", "id", o.PeerID)
-		}
-		w.silent[o.PeerID] = true
-	case raft.ResumedHeartbeatObservation:
-		if w.silent[o.PeerID] {
-			log.Info("the coordinator answers again", "id", o.PeerID)
-		}
-		delete(w.silent, o.PeerID)
-	}
 }
 
 // raftLogger takes errors of raft, but for those that come again and again while a node is away.

@@ -71,7 +71,6 @@ func (n *Node) start() (err error) {
 	if err := n.consensus.start(&n.membership.admitted); err != nil {
 		return err
 	}
-	n.leadership.watched = watch(n.consensus.raft)
 	n.life.running.Go(n.leadership.run)
 	n.life.running.Go(n.membership.probe)
 	if err := n.membership.start(); err != nil {

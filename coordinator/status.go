@@ -6,12 +6,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // roomForMetrics is how many bytes of metrics a status may carry, so that it fits a message.
 const roomForMetrics = api.MaxMessage / 4
 
-// Status returns what this node knows. Progress is known to the leader only.
+// Status returns what this node knows. Progress and unreachable nodes are known to the leader only.
 func (n *Node) Status() api.Status { return n.service.status() }
 
 func (s *service) status() api.Status {
@@ -19,6 +20,9 @@ func (s *service) status() api.Status {
 	status := api.Status{
 		Group: s.cfg.Group, Leader: string(leader), Term: s.consensus.raft.CurrentTerm(), Index: s.consensus.raft.AppliedIndex(),
 		Nodes: s.consensus.nodes(leader), Runs: []api.RunStatus{},
+	}
+	if status.Leader == s.cfg.ID {
+		status.FailureTolerance = new(quorum.Tolerance(status.Nodes))
 	}
 	now := time.Now()
 	room := roomForMetrics
@@ -40,18 +44,21 @@ func (s *service) status() api.Status {
 	return status
 }
 
+// nodes lists the group. Only the leader marks unreachable nodes, since followers call nobody.
 func (c *consensus) nodes(leader raft.ServerID) []api.Node {
 	future := c.raft.GetConfiguration()
 	if future.Error() != nil { // shutting down
 		return nil
 	}
+	leads := string(leader) == c.cfg.ID && c.transport != nil
 	var nodes []api.Node
 	for _, server := range future.Configuration().Servers {
 		addr := string(server.Address)
 		if current := c.cfg.Peers[string(server.ID)]; current != "" {
 			addr = current
 		}
-		nodes = append(nodes, api.Node{ID: string(server.ID), Address: addr, Leader: server.ID == leader})
+		unreachable := leads && c.transport.unreachable(server.ID)
+		nodes = append(nodes, api.Node{ID: string(server.ID), Address: addr, Leader: server.ID == leader, Unreachable: unreachable})
 	}
 	return nodes
 }

@@ -128,7 +128,7 @@ type Progress struct {
 	Step            run.Step           `json:"step"`              // updates applied
 	Loss            Real               `json:"loss"`              // global loss of the last step; may be NaN
 	ImagesPerSecond float64            `json:"images_per_second"` // this worker's own rate
-	Phases          map[string]float64 `json:"phases,omitempty"`  // seconds by phase of the step
+	Phases          map[string]float64 `json:"phases,omitempty"`  // seconds by phase of the step, summed over this generation
 	Waiting         float64            `json:"waiting,omitempty"` // seconds without a frame, while it waits for other workers
 	Awaits          string             `json:"awaits,omitempty"`  // the worker of which nothing has come in a collective, while it waits
 	Late            float64            `json:"late,omitempty"`    // share of the time in which the rank before this one was waited for
@@ -162,6 +162,10 @@ type Status struct {
 	Index  uint64      `json:"index"` // last log entry applied
 	Nodes  []Node      `json:"nodes"`
 	Runs   []RunStatus `json:"runs"` // by id
+
+	// FailureTolerance is how many more nodes may fail without the loss of the majority. It is nil, and no node is marked
+	// as unreachable, in the status of a follower or of a leader up to release b7d18421.
+	FailureTolerance *int `json:"failure_tolerance,omitempty"`
 }
 
 // Node is a coordinator of the group.
@@ -169,6 +173,8 @@ type Node struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 	Leader  bool   `json:"leader"`
+
+	Unreachable bool `json:"unreachable"` // it did not answer the leader's last heartbeat
 }
 
 // RunStatus is one run as the leader sees it.

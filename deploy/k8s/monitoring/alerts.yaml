@@ -14,6 +14,25 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: No coordinator in {{ $labels.namespace }} answers as the leader. Without one, workers cannot join or leave.
+        - alert: MetrixCoordinatorUnreachable
+          # Only the leader has these series, so the ranges bridge an election.
+          expr: >-
+            min by (namespace) (min_over_time(metrix_coordinator_failure_tolerance[2m]))
+            and max by (namespace) (max_over_time(metrix_coordinator_unreachable[2m])) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: A coordinator in {{ $labels.namespace }} is unreachable, so {{ $value }} more may fail. `metrix coordinators` names it.
+        - alert: MetrixCoordinatorDown
+          # An upgrade can be stuck with a leader of an earlier release, which lacks the series above.
+          expr: >-
+            up{job=~".+/metrix", container="coordinator"} == 0
+            and on (namespace) metrix_coordinator_leads > 0
+            unless on (namespace) metrix_coordinator_failure_tolerance
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.pod }} in {{ $labels.namespace }} is down. `metrix coordinators` says how many more may fail."
         - alert: MetrixOutputNotWritten
           # Workers take turns at trying, and each begins without a fault.
           expr: max by (namespace, run) (max_over_time(metrix_output_fault[2m])) > 0

@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // samplesKept is how many evaluations of a run have sample neighbours on its page.
@@ -180,6 +182,11 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 		}
 	}
 	p := &Page{Title: "Runs", Live: true, Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings)}
+	for _, group := range b.groups {
+		if text := quorum.Warning(known[group].Nodes); text != "" {
+			p.Warnings = append(p.Warnings, usertext.Sentence(text))
+		}
+	}
 	names := map[string]int{}
 	for _, e := range b.runs {
 		names[e.id]++

@@ -1,0 +1,76 @@
+// Package quorum says how close a group of coordinators is to losing its majority.
+package quorum
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/metrixml/metrix/coordinator/api"
+)
+
+// Unreachable returns the ids of the nodes that do not answer.
+func Unreachable(nodes []api.Node) (ids []string) {
+	for _, n := range nodes {
+		if n.Unreachable {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// Tolerance is how many more nodes may fail without the loss of the majority.
+func Tolerance(nodes []api.Node) int {
+	majority := len(nodes)/2 + 1
+	return max(0, len(nodes)-len(Unreachable(nodes))-majority)
+}
+
+// Summary says how many nodes answer, and how many more may fail.
+func Summary(nodes []api.Node) string {
+	return fmt.Sprintf("%d of %d coordinator(s) answer; %d more may fail", len(nodes)-len(Unreachable(nodes)), len(nodes), Tolerance(nodes))
+}
+
+// Warning names the nodes that do not answer, with the remedy. It is empty if all answer, however few they are.
+func Warning(nodes []api.Node) string {
+	lost := Unreachable(nodes)
+	if len(lost) == 0 {
+		return ""
+	}
+	subject, object := "coordinator "+lost[0]+" is", "it"
+	if len(lost) > 1 {
+		subject, object = "coordinators "+strings.Join(lost, ", ")+" are", "them"
+	}
+	return fmt.Sprintf("%s unreachable, so %d more may fail before the group loses its majority; restart or replace %s", subject, Tolerance(nodes), object)
+}
+
+// patience is how long Complete waits for the nodes to answer.
+const patience = time.Second
+
+// Complete adds what the leader of an earlier release leaves out of its status. A node then counts as unreachable if it does not
+// answer through NATS.
+func Complete(ctx context.Context, nc *nats.Conn, s *api.Status) error {
+	if s.FailureTolerance != nil {
+		return nil
+	}
+	for i := range s.Nodes {
+		s.Nodes[i].Unreachable = !s.Nodes[i].Leader
+	}
+	window, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	err := api.Greet(window, nc, s.Group, func(hello api.Hello) bool {
+		i := slices.IndexFunc(s.Nodes, func(n api.Node) bool { return n.ID == hello.ID })
+		if i >= 0 {
+			s.Nodes[i].Unreachable = false
+		}
+		return len(Unreachable(s.Nodes)) > 0
+	})
+	if err != nil {
+		return fmt.Errorf("asking which coordinators of group %q answer: %w", s.Group, err)
+	}
+	s.FailureTolerance = new(Tolerance(s.Nodes))
+	return ctx.Err()
+}
