@@ -67,6 +67,7 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 	t.out.fault, t.out.pause = "", 0 // the next to say whether there is one is rank 0
 	t.instruments.fault.Record(ctx, 0)
 	t.activity = activity{}
+	t.phases.beginGeneration()
 	if rank == 0 {
 		g.journal = t.cfg.folder.Journal()
 		if err := g.journal.Open(); err != nil {

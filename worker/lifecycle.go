@@ -116,7 +116,7 @@ func (t *trainer) report() { t.tell("") }
 // tell is report with long work beside the steps, until the next one.
 func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
-		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.seconds(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
+		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
 		Doing: doing, Warning: cmp.Or(t.collapse.warning, t.slowNetwork.warning),
 		Stage: t.activity.describe(t.step, t.times.total, t.times.refits), Unwritable: t.out.fault != "",
 	})

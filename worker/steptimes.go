@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -13,6 +14,7 @@ import (
 // inside the communication phases: allreduce.Ring's own statistics say whom it was waited for.
 type phases struct {
 	total   map[string]time.Duration
+	earlier map[string]time.Duration // the totals as this generation began
 	started time.Time
 	hist    metric.Float64Histogram
 	trace   context.Context // of the step at hand, whose parts the phases are
@@ -43,6 +45,18 @@ func (p *phases) seconds() map[string]float64 {
 	out := make(map[string]float64, len(p.total))
 	for name, d := range p.total {
 		out[name] = d.Seconds()
+	}
+	return out
+}
+
+// beginGeneration restarts ofGeneration, since times with another number of shards cannot be compared.
+func (p *phases) beginGeneration() { p.earlier = maps.Clone(p.total) }
+
+// ofGeneration returns the seconds since the generation began.
+func (p *phases) ofGeneration() map[string]float64 {
+	out := make(map[string]float64, len(p.total))
+	for name, d := range p.total {
+		out[name] = (d - p.earlier[name]).Seconds()
 	}
 	return out
 }

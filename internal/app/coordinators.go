@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -15,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // admissionTime is how long a coordinator that has been started may take to join its group.
@@ -24,7 +26,8 @@ func newCoordinators() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "coordinators",
 		Short: "List, add and remove coordinators without interrupting runs",
-		Long: `coordinators lists the nodes of a group. 'add' and 'remove' change the group without interrupting runs.
+		Long: `coordinators lists the nodes of a group. Each leads, follows, or is unreachable for the leader. A last line, on standard
+error, says how many more may fail. 'add' and 'remove' change the group without interrupting runs.
 
 To add a node, start it with --peers listing itself and the other nodes, then run 'add'. To replace a lost node, remove
 it first. A removed node exits, and its data directory cannot be reused. With TLS, 'add' and 'remove' need a
@@ -44,15 +47,7 @@ coordinator's certificate.`,
 			if err != nil {
 				return err
 			}
-			w := tabwriter.NewWriter(cmd.OutOrStdout(), 2, 0, 2, ' ', 0)
-			for _, n := range s.Nodes {
-				role := "follows"
-				if n.Leader {
-					role = "leads"
-				}
-				fmt.Fprintf(w, "%s\t%s\t%s\n", n.ID, n.Address, role)
-			}
-			return w.Flush()
+			return printNodes(cmd.OutOrStdout(), cmd.ErrOrStderr(), s.Nodes)
 		}
 	}
 	list := with(nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
@@ -84,4 +79,24 @@ coordinator's certificate.`,
 		},
 	})
 	return cmd
+}
+
+// printNodes writes a row for each node. The summary goes to notes, because scripts count the rows.
+func printNodes(out, notes io.Writer, nodes []api.Node) error {
+	w := tabwriter.NewWriter(out, 2, 0, 2, ' ', 0)
+	for _, n := range nodes {
+		role := "follows"
+		switch {
+		case n.Leader:
+			role = "leads"
+		case n.Unreachable:
+			role = "unreachable"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", n.ID, n.Address, role)
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(notes, quorum.Summary(nodes))
+	return err
 }

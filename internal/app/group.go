@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // group is the coordinators that a command asks.
@@ -43,8 +44,9 @@ func (g *group) with(cmd *cobra.Command, do func(context.Context, *api.Client, a
 		defer cancel()
 		s, err := client.Status(ctx)
 		if err != nil {
-			err = fmt.Errorf("no coordinator of group %q answered as its leader within 5 s: %w", g.name, err)
+			return s, fmt.Errorf("no coordinator of group %q answered as its leader within 5 s: %w", g.name, err)
 		}
+		err = quorum.Complete(cmd.Context(), nc, &s)
 		return s, err
 	}
 	if s, err = ask(); err != nil || do == nil {

@@ -1,10 +1,8 @@
 package app
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/progress/stage"
+	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -27,7 +26,7 @@ func newStatus() *cobra.Command {
 		Use:   "status [OUT]",
 		Short: "Show the stage, progress and workers of active runs",
 		Long: `status asks the coordinators that use the NATS server at --nats, or those of the run that is active in the output
-folder OUT.`,
+folder OUT. It warns of an unreachable coordinator, and of a worker that is much slower than the others.`,
 		Example: "  metrix status runs/demo\n  metrix status --nats nats://nats.metrix:4222",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -71,7 +70,10 @@ folder OUT.`,
 }
 
 func printStatus(out io.Writer, s api.Status) error {
-	fmt.Fprintf(out, "group %s: leader %s, term %d, %d node(s)\n", s.Group, s.Leader, s.Term, len(s.Nodes))
+	fmt.Fprintf(out, "group %s: leader %s, term %d, %s\n", s.Group, s.Leader, s.Term, quorum.Summary(s.Nodes))
+	if text := quorum.Warning(s.Nodes); text != "" {
+		fmt.Fprintln(out, "Warning:", text)
+	}
 	if len(s.Runs) == 0 {
 		fmt.Fprintln(out, "no runs")
 	}
@@ -127,46 +129,4 @@ func printMembers(out io.Writer, r api.RunStatus) error {
 		fmt.Fprintln(out, "  Warning:", text)
 	}
 	return nil
-}
-
-// slowest names the worker that waits least, if another one waits for much more of its time.
-func slowest(members []api.MemberStatus) string {
-	const much = 0.15
-	trained := slices.DeleteFunc(slices.Clone(members), func(m api.MemberStatus) bool { return len(m.Progress.Phases) == 0 })
-	if len(trained) == 0 {
-		return ""
-	}
-	byWaiting := func(a, b api.MemberStatus) int { return cmp.Compare(waiting(a), waiting(b)) }
-	if least := slices.MinFunc(trained, byWaiting); waiting(slices.MaxFunc(trained, byWaiting))-waiting(least) > much {
-		return least.Worker
-	}
-	return ""
-}
-
-// hop names the place where the ring waits: each rank waits for the one before it, and most of all the one behind the
-// slowest.
-func hop(members []api.MemberStatus) string {
-	const much = 0.05
-	ring := slices.DeleteFunc(slices.Clone(members), func(m api.MemberStatus) bool { return m.Rank == api.NoRank })
-	at := 0
-	for i, m := range ring {
-		if m.Progress.Late > ring[at].Progress.Late {
-			at = i
-		}
-	}
-	if len(ring) < 2 || ring[at].Progress.Late < much {
-		return ""
-	}
-	before := ring[(at+len(ring)-1)%len(ring)]
-	return fmt.Sprintf("the ring waits most between rank %d (%s) and rank %d (%s): %.0f %% of the time", before.Rank, before.Worker, ring[at].Rank, ring[at].Worker, 100*ring[at].Progress.Late)
-}
-
-// waiting is the share of a worker's steps that goes into communication, most of it waiting for slower workers.
-func waiting(m api.MemberStatus) float64 {
-	total := 0.0
-	for _, seconds := range m.Progress.Phases {
-		total += seconds
-	}
-	phases := m.Progress.Phases
-	return (phases["gather"] + phases["scatter"] + phases["reduce"]) / max(total, 1e-9)
 }

@@ -9,10 +9,11 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/progress/stage"
+	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// status shows what the runs are doing, and what needs attention. The coordinators and each worker's figures are left to --verbose.
+// status shows what the runs are doing, and what needs attention. The leader and each worker's figures are left to --verbose.
 func (p *printer) status(s api.Status) {
 	if len(s.Runs) == 0 {
 		p.field("run", "The coordinators have no runs.")
@@ -22,6 +23,12 @@ func (p *printer) status(s api.Status) {
 			fmt.Fprintln(p.out)
 		}
 		p.runStatus(&r)
+	}
+	if len(s.Nodes) > 1 {
+		p.field("group", quorum.Summary(s.Nodes))
+	}
+	if text := quorum.Warning(s.Nodes); text != "" {
+		p.console.Paragraph(console.Warning, "warning", usertext.Sentence(text))
 	}
 }
 
