@@ -94,7 +94,8 @@ in, which must not contain the queries.`,
 	o.thresholdFlag(f)
 	f.StringVar(&o.split, "split", "", "images to evaluate: test, train or all (default: test, or all if there are no splits)")
 	readingFlags(f, &o.reading)
-	f.Float64SliceVar(&o.far, "far", nil, "false accept rates at which to report the TAR (default: 0.001,0.01,0.1 if the model has a threshold)")
+	f.Float64SliceVar(&o.far, "far", nil, "false accept `rates` at which to report the TAR (default: 0.001,0.01,0.1 if the model has a threshold)")
+	f.Lookup("far").DefValue = "" // not "[]"
 	f.BoolVar(&o.mAP, "map", false, "also measure mAP over the whole ranking (default: if the images have cameras)")
 	f.BoolVar(&o.rerank, "rerank", false, "also report the scores after k-reciprocal re-ranking")
 	f.IntSliceVar(&o.recall, "recall", nil, "the K of Recall@K (default: the recipe's, or 1,10,100,1000)")

@@ -67,24 +67,27 @@ func printManual(out io.Writer, name string) error {
 	if len(pages) == 0 {
 		return cli.Usage(fmt.Errorf("the manual has no page %q; 'metrix help docs' lists its pages", name))
 	}
-	screen := console.Open(out)
+	var list strings.Builder
 	for _, page := range pages {
 		text, err := fs.ReadFile(docs.Pages(), page)
 		if err != nil {
 			return err
 		}
-		if len(pages) == 1 && screen != nil {
-			return screen.Page(string(text))
+		if len(pages) == 1 {
+			return printPage(out, text)
 		}
-		if len(pages) > 1 {
-			title, _, _ := strings.Cut(string(text), "\n")
-			text = fmt.Appendf(nil, "metrix help docs/%-28s %s\n", page, title)
-		}
-		if _, err := out.Write(text); err != nil {
-			return err
-		}
+		title, _, _ := strings.Cut(string(text), "\n")
+		fmt.Fprintf(&list, "metrix help docs/%-28s %s\n", page, title)
 	}
-	return nil
+	return cli.WriteHelp(out, list.String())
+}
+
+func printPage(out io.Writer, text []byte) error {
+	if screen := console.Open(out); screen != nil {
+		return screen.Page(string(text))
+	}
+	_, err := out.Write(text)
+	return err
 }
 
 // findPages returns the pages that a path, a folder or a link between pages can mean.

@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,23 +44,24 @@ func addRecipeHelp(root *cobra.Command) {
 			if err != nil {
 				return cli.Usage(err)
 			}
+			var text strings.Builder
 			for _, s := range sections {
 				if s.Path != "" {
-					fmt.Fprintf(out, "\n%s: %s\n\n", s.Path, s.Meaning)
+					fmt.Fprintf(&text, "\n%s: %s\n\n", s.Path, s.Meaning)
 				}
 				for _, k := range s.Keys {
-					fmt.Fprintf(out, "  %s: %s\n      %s; %s\n", k.Path, k.Default, k.Meaning, k.Values)
+					fmt.Fprintf(&text, "  %s: %s\n      %s; %s\n", k.Path, k.Default, k.Meaning, k.Values)
 					for _, d := range recipe.Dependents() {
 						if d.Key == k.Path {
-							fmt.Fprintf(out, "      default: %s (%s)\n", d.Default, d.When)
+							fmt.Fprintf(&text, "      default: %s (%s)\n", d.Default, d.When)
 						}
 					}
 				}
 			}
 			if hint := pageHint(fmt.Sprint(sections)); hint != "" {
-				fmt.Fprintf(out, "\n%s\n", hint)
+				fmt.Fprintf(&text, "\n%s\n", hint)
 			}
-			return nil
+			return cli.WriteHelp(out, text.String())
 		},
 	}
 	cmd.Flags().BoolVar(&schema, "schema", false, "print a JSON schema, with which editors complete and check recipes")

@@ -37,6 +37,7 @@ Without images, 'metrix train demo' generates some.`,
 		Use: "version", Short: "Print the version of this program", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "metrix", cli.Version()) },
 	})
+	groupFlags(root)
 	addRecipeHelp(root)
 	suggestFlags(root)
 	return root

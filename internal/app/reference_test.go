@@ -97,16 +97,17 @@ func TestCommandReference(t *testing.T) {
 	}
 	var helps []string
 	for _, cmd := range commands {
+		cmd.SetUsageFunc(nil) // a reference lists flags by name, and not in groups
 		helps = append(helps, repeatedInReference.ReplaceAllString(helpOf(t, cmd)+"\n", ""))
 	}
 	shared := sharedFlags(helps)
-	page.WriteString("\n## Shared flags\n\nThe commands below only name these flags. Every command has `--help`.\n\n```text\n")
+	page.WriteString("\n## Shared flags\n\nThe commands below only name these flags. Every command has `--help`.\n\n```help\n")
 	for _, name := range slices.Sorted(maps.Keys(shared)) {
 		fmt.Fprintf(&page, "%-28s %s\n", shared[name].spelling, shared[name].meaning)
 	}
 	page.WriteString("```\n")
 	for i, cmd := range commands {
-		fmt.Fprintf(&page, "\n## %s\n\n```text\n%s\n```\n", cmd.CommandPath(), withoutShared(helps[i], shared))
+		fmt.Fprintf(&page, "\n## %s\n\n```help\n%s\n```\n", cmd.CommandPath(), withoutShared(helps[i], shared))
 	}
 	if *update {
 		require.NoError(t, os.WriteFile(commandReference, []byte(page.String()), 0o644))

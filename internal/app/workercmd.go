@@ -73,6 +73,7 @@ of the workers who train the run; 130 if stopped by a signal; 1 for any other er
 	f.StringVar(&p.HTTP, "http", "", "address for /healthz, /readyz and /metrics, such as :9090 (default: none)")
 	f.DurationVar(&p.WaitForGroup, "wait-for-coordinator", 2*time.Minute, "how long to wait for the NATS server, and then for a coordinator, at the start")
 	clockFlags(f, &p.Timeout, &p.CheckpointEvery)
+	groupFlags(cmd)
 	return cmd
 }
 

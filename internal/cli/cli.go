@@ -63,7 +63,7 @@ func printError(cmd *cobra.Command, e event.Event) {
 }
 
 // Prepare makes errors ours to print, and wrong flags and arguments usage errors that say where to look. No name that
-// a command prints can carry an escape sequence to the terminal.
+// a command prints can carry an escape sequence to the terminal, and help is wrapped to its width.
 func Prepare(cmd *cobra.Command) {
 	cmd.SetOut(usertext.NewWriter(cmd.OutOrStdout()))
 	cmd.SetErr(usertext.NewWriter(cmd.ErrOrStderr()))
@@ -72,6 +72,7 @@ func Prepare(cmd *cobra.Command) {
 		return Usage(fmt.Errorf("%w; see '%s --help'", err, c.CommandPath()))
 	})
 	explainArgs(cmd)
+	wrapHelp(cmd)
 }
 
 // explainArgs adds the line of usage to what cobra says about the arguments of cmd and of the commands below.

@@ -35,7 +35,7 @@ func (c *Console) Page(markdown string) error {
 // blockStart matches what begins a line that does not continue a paragraph: a list item, a row of a table, or a heading.
 var blockStart = regexp.MustCompile(`^ *(- |\d+\. |\| |#+ |\|-)`)
 
-// wrapMarkdown fills the paragraphs of a page to a width. Further lines of a list item or a row are indented, and code stays as it is.
+// wrapMarkdown fills the paragraphs of a page to a width. Further lines of a list item or a row are indented.
 func wrapMarkdown(markdown string, width int) (lines []string) {
 	var block string
 	flush := func() {
@@ -50,14 +50,23 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 		}
 		block = ""
 	}
-	fenced := false
+	var fence string // the line that has opened a block of code
+	var code []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(markdown, "\n"), "\n") {
-		fence := strings.HasPrefix(strings.TrimSpace(line), "```")
+		isFence := strings.HasPrefix(strings.TrimSpace(line), "```")
 		switch {
-		case fenced || fence || line == "" || block == "" && strings.HasPrefix(line, "    "):
+		case fence != "" && !isFence:
+			code = append(code, line)
+		case fence != "":
+			lines = append(append(lines, wrapCode(fence, code, width)...), line)
+			fence, code = "", nil
+		case isFence:
 			flush()
 			lines = append(lines, line)
-			fenced = fenced != fence
+			fence = line
+		case line == "" || block == "" && strings.HasPrefix(line, "    "):
+			flush()
+			lines = append(lines, line)
 		case block == "" || blockStart.MatchString(line):
 			flush()
 			block = line
@@ -66,5 +75,16 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 		}
 	}
 	flush()
-	return lines
+	return append(lines, code...)
+}
+
+// wrapCode wraps shell commands and help texts. Other code stays as it is, because a line break could change its meaning.
+func wrapCode(fence string, code []string, width int) []string {
+	switch fence {
+	case "```sh":
+		return wrapCommands(code, width)
+	case "```help":
+		return wrapHelp(strings.Join(code, "\n"), width)
+	}
+	return code
 }

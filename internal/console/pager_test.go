@@ -7,15 +7,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAPageIsWrappedButNotItsCode(t *testing.T) {
-	const page = "# Title\n\nOne two three\nfour five six seven.\n\n- a first item of a list\n- b\n\n```sh\nmetrix train photos --out runs/a\nls\n```\n\n| key | a long cell of a table |\n"
-	want := "# Title\n\nOne two three four\nfive six seven.\n\n- a first item of a\n  list\n- b\n\n```sh\nmetrix train photos --out runs/a\nls\n```\n\n| key | a long cell\n  of a table |"
+func TestAPageIsWrappedWithItsCommandsButNoOtherCode(t *testing.T) {
+	const page = "# Title\n\nOne two three\nfour five six seven.\n\n- a first item of a list\n- b\n\n```sh\nmetrix train photos --out runs/a\nls\n```\n```yaml\nmodel: {arch: conv4, dim: 64}\n```\n\n| key | a long cell of a table |\n"
+	want := "# Title\n\nOne two three four\nfive six seven.\n\n- a first item of a\n  list\n- b\n\n```sh\nmetrix train \\\n    photos \\\n    --out runs/a\nls\n```\n```yaml\nmodel: {arch: conv4, dim: 64}\n```\n\n| key | a long cell\n  of a table |"
 	require.Equal(t, want, strings.Join(wrapMarkdown(page, 20), "\n"))
 }
 
 func FuzzWrapMarkdown(f *testing.F) {
 	f.Add("# a\n\n- b c\n```\nd\n```\n    e\n12. f")
 	f.Fuzz(func(t *testing.T, page string) {
-		require.Equal(t, strings.Fields(page), strings.Fields(strings.Join(wrapMarkdown(page, 20), "\n")), "no word is lost")
+		require.Equal(t, wordsOf(page), wordsOf(strings.Join(wrapMarkdown(page, 20), "\n")), "no word is lost")
 	})
 }

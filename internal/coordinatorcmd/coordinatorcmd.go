@@ -55,6 +55,9 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	f.StringVar(&o.group, "group", cli.DefaultGroup, "name of the group")
 	f.StringVar(&o.dataDir, "data-dir", "", "folder for the log and snapshots of this node alone (default coordinators/ID)")
 	f.StringVar(&o.http, "http", "", "address for the unauthenticated dashboard, which shows sample test images, and for /healthz, /readyz and /metrics (default: none)")
+	cli.GroupFlags(cmd,
+		cli.FlagGroup{Title: "Common flags", Flags: "id peers raft-addr nats data-dir"},
+		cli.FlagGroup{Title: "Security", Flags: "tls insecure"})
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, _ []string) (err error) {
 		if err := cli.FromEnvironment(cmd); err != nil {
 			return err

@@ -1,0 +1,153 @@
+package console
+
+import (
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/rivo/uniseg"
+)
+
+const (
+	leastDescription = 36 // columns beside a table's names; with fewer, descriptions go below their names
+	stackedIndent    = 4  // of such a description, and of a command's further lines
+)
+
+var (
+	// columnEnd matches a table's row up to its description, which follows two spaces or more.
+	columnEnd = regexp.MustCompile(`^ *\S.*?  +`)
+	// shellWord matches a word of a command, with the spaces inside its quotes.
+	shellWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\S)+`)
+)
+
+// Help writes the help of a command, wrapped to the terminal.
+func (c *Console) Help(text string) error {
+	_, err := io.WriteString(c, strings.Join(wrapHelp(text, max(leastText, c.width()-1)), "\n")+"\n")
+	return err
+}
+
+// wrapHelp fits a help text to a width. Empty lines separate its blocks, and those under "Usage:" and "Examples:" are commands.
+func wrapHelp(text string, width int) (lines []string) {
+	for i, block := range strings.Split(strings.TrimRight(text, "\n"), "\n\n") {
+		if i > 0 {
+			lines = append(lines, "")
+		}
+		given := strings.Split(block, "\n")
+		if given[0] == "Usage:" || given[0] == "Examples:" {
+			lines = append(lines, wrapCommands(given, width)...)
+		} else {
+			lines = append(lines, wrapEntries(entriesOf(given), width)...)
+		}
+	}
+	return lines
+}
+
+// entry is a paragraph or a row of a table.
+type entry struct {
+	head string // the indentation, and a row's name with the spaces after it
+	text string
+}
+
+func (e entry) isRow() bool { return strings.TrimSpace(e.head) != "" }
+
+// entriesOf joins the lines of each paragraph and of each row. Any other indented line is an entry by itself.
+func entriesOf(lines []string) (entries []entry) {
+	var last entry
+	for _, line := range lines {
+		text := strings.TrimLeft(line, " ")
+		indent, column := len(line)-len(text), len(last.head)
+		head := columnEnd.FindString(line)
+		switch {
+		case head != "":
+		case last.text != "" && indent == column && (last.isRow() || indent == 0):
+			last.text += " " + text
+			entries[len(entries)-1] = last
+			continue
+		case last.isRow() && indent < column && len(line) > column && line[column-1] == ' ': // a name that fills its column
+			head = line[:column]
+		default:
+			head = line[:indent]
+		}
+		last = entry{head, line[len(head):]}
+		entries = append(entries, last)
+	}
+	return entries
+}
+
+// wrapEntries wraps each text beside its head, or all descriptions below their names if they would get too little room.
+func wrapEntries(entries []entry, width int) (lines []string) {
+	stacked := slices.ContainsFunc(entries, func(e entry) bool {
+		room := width - uniseg.StringWidth(e.head)
+		return e.isRow() && room < leastDescription && uniseg.StringWidth(e.text) > room
+	})
+	for _, e := range entries {
+		head := e.head
+		if stacked && e.isRow() {
+			name := strings.TrimRight(head, " ")
+			lines = append(lines, name)
+			head = strings.Repeat(" ", nameIndent(name)+stackedIndent)
+		}
+		indent := strings.Repeat(" ", uniseg.StringWidth(head))
+		for _, line := range wrap(e.text, width-len(indent)) {
+			lines = append(lines, head+line)
+			head = indent
+		}
+	}
+	return lines
+}
+
+// nameIndent is the column at which a row's name begins. That of a flag is where its long form begins.
+func nameIndent(name string) int {
+	text := strings.TrimLeft(name, " ")
+	if strings.HasPrefix(text, "-") {
+		return max(0, strings.Index(name, "--"))
+	}
+	return len(name) - len(text)
+}
+
+// wrapCommands continues long commands after a backslash, so that a shell still takes them. It leaves a line with a comment as it is.
+func wrapCommands(commands []string, width int) (lines []string) {
+	const continuation = ` \`
+	for at, command := range commands {
+		if uniseg.StringWidth(command) <= width || strings.Contains(command, "#") {
+			lines = append(lines, command)
+			continue
+		}
+		command, continued := strings.CutSuffix(command, continuation)
+		line := command[:len(command)-len(strings.TrimLeft(command, " "))]
+		indent := line
+		if at == 0 || !strings.HasSuffix(commands[at-1], continuation) {
+			indent += strings.Repeat(" ", stackedIndent)
+		}
+		for i, word := range withValues(shellWord.FindAllString(command, -1), width-len(indent+continuation)) {
+			switch {
+			case i == 0:
+				line += word
+			case uniseg.StringWidth(line+" "+word+continuation) <= width:
+				line += " " + word
+			default:
+				lines = append(lines, line+continuation)
+				line = indent + word
+			}
+		}
+		if continued {
+			line += continuation
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// withValues joins each flag with the word after it, if both fit a width.
+func withValues(words []string, width int) (joined []string) {
+	for i, word := range words {
+		isValue := i > 0 && strings.HasPrefix(words[i-1], "--") && !strings.HasPrefix(word, "-")
+		if isValue && uniseg.StringWidth(words[i-1]+" "+word) <= width {
+			joined[len(joined)-1] += " " + word
+		} else {
+			joined = append(joined, word)
+		}
+	}
+	return joined
+}
