@@ -57,10 +57,15 @@ func writeBuiltInDefaults(t *testing.T, b *bytes.Buffer) {
 	require.NoError(t, err)
 	finetune, err := Load("finetune")
 	require.NoError(t, err)
-	b.WriteString("\n## The usual recipes\n\nThe defaults are for training from scratch. These recipes differ, and take the architecture and the preprocessing from their model:\n")
+	b.WriteString("\n## The usual recipes\n\nThe defaults are for training from scratch. These recipes differ, and take the architecture and the preprocessing from their model.\n")
+	b.WriteString("Many classes or another batch size [change more defaults](#dependent-defaults).\n")
 	b.WriteString("\n| key | default | `features` | `finetune` |\n|---|---|---|---|\n")
 	for _, row := range Differences(Default(), features, finetune) {
-		if !regexp.MustCompile(`^(name|batch\.shards|model\.dim|mix\..*)$`).MatchString(row[0]) {
+		switch {
+		case regexp.MustCompile(`^(name|batch\.shards|model\.dim|mix\..*)$`).MatchString(row[0]):
+		case row[0] == "optimizer.trunk_lr_scale": // the recipes were loaded without their model
+			fmt.Fprintf(b, "| `%s` | `%s` | unused | [depends on the model](../guides/finetune.md#the-backbones-learning-rate) |\n", row[0], row[1])
+		default:
 			fmt.Fprintf(b, "| `%s` |\n", strings.Join(row, "` | `"))
 		}
 	}
