@@ -26,7 +26,7 @@ runs/NAME-2 and so on if that is taken. It writes report.html there. All other c
 of a run of this machine, also 'metrix train --resume'.
 
 The run need not be finished. The folder appears when everything has been copied. URL can also be a folder of several
-runs, such as a sweep. Access is configured by the variables of the AWS tools, such as AWS_ACCESS_KEY_ID (docs/guides/data.md).
+runs, such as a sweep. Access is configured by the variables of the AWS tools, such as AWS_ACCESS_KEY_ID (docs/reference/environment.md).
 Without an endpoint there, s3://metrix is the small object store of the Kubernetes cluster, to which kubectl forwards a port.
 
 With --volume, a path on a PersistentVolumeClaim takes the place of URL. A temporary pod reads it, and a repeated
