@@ -55,7 +55,11 @@ func TestPublicNamesStay(t *testing.T) {
 			names[dir+": "+property] = true
 		}
 	}
-	for _, name := range slices.Concat(lines(t, "4c8ddad.txt"), lines(t, "23867ca.txt"), lines(t, "dfd3364f.txt"), lines(t, "69067ec2.txt"), lines(t, "5a81cdeb.txt"), lines(t, "721e107d.txt"), lines(t, "317c5d8a.txt"), lines(t, "d106fdd0.txt")) {
+	var released []string
+	for _, r := range releases(t) {
+		released = append(released, lines(t, r.commit+".txt")...)
+	}
+	for _, name := range released {
 		assert.True(t, names[name] || slices.Contains(conflicting, name), "%q was released, and programs may rely on it: "+
 			"keep a name as an alias, put a new method into a second interface, and a new slice, map or function behind a pointer", name)
 		delete(names, name)

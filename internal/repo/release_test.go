@@ -59,7 +59,7 @@ func (c checkout) must(script string) string {
 // make wheel-check compares the versions of the built program, wheel and chart.
 func TestTheDocumentsHaveTheNumberOfTheRelease(t *testing.T) {
 	release, pages := newCheckout(t).release, documents(t)
-	assert.Equal(t, "\n## "+release, regexp.MustCompile(`\n## \d\S*`).FindString(pages["CHANGELOG.md"]))
+	assert.Equal(t, "\n## "+release, regexp.MustCompile(`\n## \d[^\s+]*`).FindString(pages["CHANGELOG.md"]))
 	assert.Contains(t, pages["docs/guides/upgrading.md"], "\n| "+release+" |")
 }
 

@@ -1,0 +1,51 @@
+package repo
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const upgradeGuide = "docs/guides/upgrading.md"
+
+// release is a row of the upgrade guide's table, which scripts/upgrade-check.sh reads too.
+type release struct{ version, commit, recipe string }
+
+// releases returns the rows, the oldest first.
+func releases(t *testing.T) (all []release) {
+	t.Helper()
+	row := regexp.MustCompile(`(?m)^\| v?(\d+\.\S+) \| ([0-9a-f]+) \| (\d+) \|$`)
+	for _, cells := range row.FindAllStringSubmatch(documents(t)[upgradeGuide], -1) {
+		all = append(all, release{cells[1], cells[2], cells[3]})
+	}
+	require.NotEmpty(t, all)
+	return all
+}
+
+func TestTheChangelogTheUpgradeGuideAndThePublicNamesHaveTheSameReleases(t *testing.T) {
+	pages, all := documents(t), releases(t)
+	sections := strings.Split(pages["CHANGELOG.md"], "\n## ")[1:]
+	sections = slices.DeleteFunc(sections, func(s string) bool { return strings.HasPrefix(s, "Unreleased\n") })
+	slices.Reverse(sections)
+	require.Len(t, sections, len(all))
+	lists := []string{filepath.Join("testdata", "added.txt")}
+	for i, r := range all {
+		lists = append(lists, filepath.Join("testdata", r.commit+".txt"))
+		assert.True(t, strings.HasPrefix(sections[i], r.version+"\n"), "the changelog has no section for %s in its place", r.version)
+		if i == 0 {
+			continue
+		}
+		before := all[i-1]
+		assert.Regexp(t, fmt.Sprintf(`#from-(%s|%s)\)`, before.commit, regexp.QuoteMeta(strings.ReplaceAll(before.version, ".", ""))), sections[i], "the link to the upgrade steps")
+		assert.Equal(t, r.recipe != before.recipe, strings.Contains(sections[i], "New runs have recipe version "+r.recipe+"."), "the recipe version of %s", r.version)
+	}
+	stored, err := filepath.Glob(filepath.Join("testdata", "*.txt"))
+	require.NoError(t, err)
+	assert.ElementsMatch(t, lists, stored)
+}
