@@ -115,7 +115,7 @@ onednn-check: bin/libmetrix_onednn.so ## test the oneDNN engine with the release
 
 onnx-check: ## run exported networks with onnxruntime from a Python package
 	@bin/onnx/bin/python -c 'import onnxruntime, onnx' 2>/dev/null || \
-		{ python3 -m venv bin/onnx && bin/onnx/bin/pip install -q onnxruntime onnx numpy; }
+		{ python3 -m venv bin/onnx && bin/onnx/bin/pip install -q --no-compile onnxruntime onnx numpy; }
 	METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python $(GO) test -count=1 -v -run TestONNXRuntime ./weights/
 
 huggingface-check: ## load exported networks with timm, transformers and sentence-transformers from Python packages

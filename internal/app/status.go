@@ -70,7 +70,10 @@ folder OUT. It warns of an unreachable coordinator, and of a worker that is much
 }
 
 func printStatus(out io.Writer, s api.Status) error {
-	fmt.Fprintf(out, "group %s: leader %s, term %d, %s\n", s.Group, s.Leader, s.Term, quorum.Summary(s.Nodes))
+	fmt.Fprintf(out, "group %s: leader %s, term %d, %d node(s)\n", s.Group, s.Leader, s.Term, len(s.Nodes))
+	if len(s.Nodes) > 1 {
+		fmt.Fprintln(out, quorum.Summary(s.Nodes))
+	}
 	if text := quorum.Warning(s.Nodes); text != "" {
 		fmt.Fprintln(out, "Warning:", text)
 	}

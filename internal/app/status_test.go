@@ -58,7 +58,7 @@ func TestAnUnreachableCoordinatorIsShown(t *testing.T) {
 	s := api.Status{Nodes: []api.Node{{ID: "c0", Address: "a:1", Leader: true}, {ID: "c1", Address: "b:1"}, {ID: "c2", Address: "c:1"}}}
 	var status, rows, notes strings.Builder
 	require.NoError(t, printStatus(&status, s))
-	require.Contains(t, status.String(), "3 of 3 coordinator(s) answer; 1 more may fail\nno runs")
+	require.Contains(t, status.String(), "3 node(s)\n3 of 3 coordinator(s) answer; 1 more may fail\nno runs")
 
 	s.Nodes[2].Unreachable = true
 	require.NoError(t, printStatus(&status, s))
