@@ -8,16 +8,22 @@ type column struct {
 
 	sorted []int32 // the rows by code, and ascending within one
 	starts []int32 // where each code begins in sorted, and then the end
+
+	lines   map[int32][]string // the values of the cells that have several, by code
+	holders map[string][]int32 // the codes of those cells, by value
 }
 
 func newColumn(values []string) *column {
 	c := &column{codes: make([]int32, len(values)), codeOf: map[string]int32{}, blank: -1, sorted: make([]int32, len(values))}
+	c.lines = map[int32][]string{}
+	c.holders = map[string][]int32{}
 	var counts []int32
 	for row, value := range values {
 		code, known := c.codeOf[value]
 		if !known {
 			code = int32(len(counts))
 			c.codeOf[value] = code
+			c.addLines(code, value)
 			counts = append(counts, 0)
 		}
 		c.codes[row] = code

@@ -22,6 +22,7 @@ type plan struct {
 	conditions []*condition // the one with the fewest rows first
 	groups     *column      // nil for none
 	predicts   bool
+	byLine     bool // a condition is met by one of the values of a cell
 }
 
 // condition is met by the rows that have one of some values in a column.
@@ -30,6 +31,9 @@ type condition struct {
 	allowed bitset // by code
 	codes   []int32
 	rows    int
+
+	values map[string]bool // that were asked for
+	whole  map[int32]bool  // the codes of the cells that are such a value
 }
 
 // bitset is a set of numbers below its size.
@@ -105,13 +109,25 @@ func (p *plan) allow(c *column, value string) {
 	at := slices.IndexFunc(p.conditions, func(other *condition) bool { return other.column == c })
 	if at < 0 {
 		at = len(p.conditions)
-		p.conditions = append(p.conditions, &condition{column: c, allowed: newBitset(len(c.codeOf))})
+		p.conditions = append(p.conditions, &condition{column: c, allowed: newBitset(len(c.codeOf)), values: map[string]bool{}, whole: map[int32]bool{}})
 	}
 	own := p.conditions[at]
-	if code, ok := c.codeOf[value]; ok && !own.allowed.has(code) {
-		own.allowed.add(code)
-		own.codes = append(own.codes, code)
-		own.rows += len(c.rows(code))
+	own.values[value] = true
+	if code, ok := c.codeOf[value]; ok {
+		own.whole[code] = true
+		own.allow(code)
+	}
+	for _, code := range c.holders[value] {
+		own.allow(code)
+		p.byLine = true
+	}
+}
+
+func (c *condition) allow(code int32) {
+	if !c.allowed.has(code) {
+		c.allowed.add(code)
+		c.codes = append(c.codes, code)
+		c.rows += len(c.column.rows(code))
 	}
 }
 
@@ -122,7 +138,7 @@ func (p *plan) matches(row int32) bool {
 			return false
 		}
 	}
-	return true
+	return !p.byLine || len(p.conditions) == 1 || p.oneLinePasses(row)
 }
 
 // mostRows is an upper bound of the rows that match, of so many.

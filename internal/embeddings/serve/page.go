@@ -41,7 +41,13 @@ func (x *Index) pageFields() []field {
 		values := x.Columns[name]
 		distinct := map[string]bool{}
 		for row := 0; row < len(values) && len(distinct) < valuesShown; row++ {
-			distinct[values[row]] = true
+			several := valuesOf(values[row])
+			if several == nil {
+				distinct[values[row]] = true
+			}
+			for _, value := range several[:min(len(several), valuesShown)] {
+				distinct[value] = true
+			}
 		}
 		delete(distinct, "")
 		fields = append(fields, field{Name: name, Choices: slices.Sorted(maps.Keys(distinct))})

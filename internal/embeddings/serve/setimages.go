@@ -77,7 +77,7 @@ const maxCell = 4096
 // dropLongColumns removes the columns that have a cell above maxCell, and returns their names.
 func dropLongColumns(t *vectors.Table) (dropped []string) {
 	for _, name := range t.ColumnNames() {
-		if slices.ContainsFunc(t.Columns[name], func(cell string) bool { return len(cell) > maxCell }) {
+		if slices.ContainsFunc(t.Columns[name], func(cell string) bool { return len(cell) > maxCell && longestValue(cell) > maxCell }) {
 			delete(t.Columns, name)
 			dropped = append(dropped, name)
 		}
