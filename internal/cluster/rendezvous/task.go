@@ -1,0 +1,32 @@
+package rendezvous
+
+import (
+	"cmp"
+
+	"github.com/metrixml/metrix/internal/storage/parts"
+)
+
+// Task says which task this process is, among those that may share work in parts. Beyond the launchers of Detect, it knows Slurm arrays
+// and Indexed Jobs, whose tasks need not run at the same time. A rank only decides which parts a task takes first,
+// so a task whose variables make no sense works alone.
+func Task(getenv func(string) string) parts.Task {
+	j, err := Detect(getenv, 0)
+	if err != nil || j.Terminal && InShell() {
+		return parts.Task{}
+	}
+	t := parts.Task{Rank: max(0, j.Rank), Count: j.Size}
+	e := &environment{getenv: getenv}
+	switch {
+	case getenv("SLURM_ARRAY_TASK_ID") != "":
+		index := e.number("SLURM_ARRAY_TASK_ID", 0) - e.number("SLURM_ARRAY_TASK_MIN", 0)
+		t.Rank += t.Count * (index / max(1, e.number("SLURM_ARRAY_TASK_STEP", 1)))
+		t.Count = cmp.Or(t.Count*e.number("SLURM_ARRAY_TASK_COUNT", 1), parts.Unknown)
+	case j.Launcher == "" && getenv("JOB_COMPLETION_INDEX") != "":
+		t.Rank = e.number("JOB_COMPLETION_INDEX", 0)
+		t.Count = cmp.Or(e.number("PET_NNODES", 1), parts.Unknown) // Kubeflow Trainer sets it
+	}
+	if e.err != nil || t.Rank < 0 {
+		return parts.Task{}
+	}
+	return t
+}
