@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -65,4 +66,43 @@ func TestPrefetchingFetchesWhatIsReadOnce(t *testing.T) {
 		require.NoError(t, r.Read(make([]byte, 100), blockBytes-100*samples-50+100*i, valid))
 	}
 	require.EqualValues(t, samples+2, store.requests.Load(), "a scan goes on in blocks")
+}
+
+// stalled answers no request until it is released.
+type stalled struct {
+	ones
+	release chan struct{}
+}
+
+func (s *stalled) Read(ctx context.Context, name, version string, offset, length int64) (io.ReadCloser, error) {
+	body, err := s.ones.Read(ctx, name, version, offset, length)
+	<-s.release
+	return body, err
+}
+
+func TestScatteredSpansAreFetchedTogetherAndTheCacheFollowsItsVariable(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv("METRIX_CACHE", "0")
+	synctest.Test(t, func(t *testing.T) {
+		store := &stalled{release: make(chan struct{})}
+		r, err := (&Folder{store: store}).NewReader(t.Context(), "pack")
+		require.NoError(t, err)
+		defer r.Close()
+		var spans []Span
+		for i := range int64(512) {
+			spans = append(spans, Span{1000 * i, 100, func(b []byte) bool { return b[0] == 1 }})
+		}
+		r.Ahead(spans)
+		synctest.Wait()
+		inFlight := store.requests.Load()
+		close(store.release)
+		r.ahead.fetchers.Wait()
+		require.GreaterOrEqual(t, inFlight, int64(128))
+		kept, err := r.kept.Stat()
+		require.NoError(t, err)
+		require.Zero(t, kept.Size())
+	})
+	t.Setenv("METRIX_CACHE", "20G")
+	_, err := (&Folder{store: &ones{}}).NewReader(t.Context(), "pack")
+	require.ErrorContains(t, err, "METRIX_CACHE")
 }

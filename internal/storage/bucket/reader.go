@@ -7,13 +7,27 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync/atomic"
 
 	"golang.org/x/sync/singleflight"
 )
 
-// CacheBytes is how much of an object a Reader keeps on this machine's disk, unless Limit says otherwise.
+// CacheBytes is how much of an object a Reader keeps on this machine's disk, unless METRIX_CACHE or Limit says otherwise.
 const CacheBytes = 64 << 30
+
+// cacheLimit is CacheBytes, or what the environment says.
+func cacheLimit() (int64, error) {
+	text := os.Getenv("METRIX_CACHE")
+	if text == "" {
+		return CacheBytes, nil
+	}
+	gib, err := strconv.ParseInt(text, 0, 32)
+	if err != nil {
+		return 0, fmt.Errorf("the variable METRIX_CACHE is %.40q; it must be a whole number of GiB, or 0 for no cache", text)
+	}
+	return gib << 30, nil
+}
 
 // Reader reads a large object, of which this machine keeps what has been read, up to a limit: a file with holes, which
 // processes share. What it has there may be missing, damaged or of an earlier object: whoever reads checks it. It is safe
@@ -31,13 +45,17 @@ type Reader struct {
 	ahead   prefetcher
 }
 
-const blockBytes = 1 << 20 // the most that is fetched at once, unless one read wants more
+const blockBytes = 1 << 20 // a request ends with the read that reaches this size
 
 // samples is how many unannounced reads fetch only their own bytes. Who makes more reads everything, which blocks speed up.
 const samples = 256
 
 // NewReader opens an object of the folder, which it closes with itself.
 func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
+	limit, err := cacheLimit()
+	if err != nil {
+		return nil, err
+	}
 	a, err := f.store.Look(ctx, f.prefix+name)
 	if err != nil {
 		return nil, f.explain("read", name, err)
@@ -50,7 +68,7 @@ func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{folder: f, name: name, size: a.Size, limit: CacheBytes, kept: kept}
+	r := &Reader{folder: f, name: name, size: a.Size, limit: limit, kept: kept}
 	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	r.ahead.wanted = map[int64]*wanted{}
 	return r, nil

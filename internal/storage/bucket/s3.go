@@ -119,7 +119,8 @@ func wantsHosts(endpoint string) bool {
 // has fallen silent would hold up a run for ever.
 func clientWith(silence time.Duration) *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		t.MaxIdleConnsPerHost = 64 // images are prefetched on more connections than the SDK keeps
+		t.MaxIdleConnsPerHost = 2 * transfers // images are prefetched on more connections than the SDK keeps
+		t.MaxIdleConns = t.MaxIdleConnsPerHost
 		dial := t.DialContext
 		t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			c, err := dial(ctx, network, address)
