@@ -17,7 +17,11 @@ type Encoder struct {
 	Dim       int
 	Embedders []*evaluate.Embedder
 	Decode    func(data []byte) (*image.RGBA, error) // pictures that belong to no data set
-	evenly    bool                                   // blocks may have any size, so that no replica is left idle at the end
+	// BatchInvariant says that an image has the same bits in any batch, so that images may be embedded in any order.
+	BatchInvariant bool
+
+	accelerated bool // replicas load their next block while they compute one
+	evenly      bool // blocks may have any size, so that no replica is left idle at the end
 }
 
 // Encoder opens a replica on each engine. The replicas share one copy of the weights on the host. It must be closed.
@@ -42,11 +46,13 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	}
 	threads = max(1, threads/len(engines))
 	e := &Encoder{Dim: network.Dim, Decode: decode, evenly: engines[0].Name() == "onednn"} // xla would compile each size
+	e.BatchInvariant = featurecache.BatchInvariant(engines[0])
 	for _, eng := range engines {
 		replica, err := eng.Open(engine.Config{Network: network, Blocks: blocks, Threads: threads})
 		if err != nil {
 			return nil, errors.Join(err, e.Close())
 		}
+		e.accelerated = len(engine.Accelerators(replica)) > 0
 		e.Embedders = append(e.Embedders, &evaluate.Embedder{
 			Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads,
 			Cache: featurecache.OpenRows(featurecache.Folder(), n.Recipe, network, blocks, eng),
@@ -64,13 +70,19 @@ func (e *Encoder) Close() error {
 	return errors.Join(errs...)
 }
 
-// Blocks divides n images among the replicas, a block at a time.
+// handedBlocks is the most blocks that an accelerator is given at once. All but the first are decoded while it computes.
+const handedBlocks = 8
+
+// Blocks divides n images among the replicas, a block at a time. An accelerator gets several whole blocks, so its batches are the same.
 func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	replicas := len(e.Embedders)
 	var starts []int
 	for lo, size := 0, evaluate.BlockRows; lo < n; lo += size {
+		if e.accelerated && len(starts)%replicas == 0 {
+			size = evaluate.BlockRows * min(handedBlocks, max(1, (n-lo)/evaluate.BlockRows/replicas))
+		}
 		if e.evenly && len(starts)%replicas == 0 {
 			size = min(size, (n-lo+replicas-1)/replicas)
 		}
