@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/embeddings/audit"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
+	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -137,7 +138,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	progress := &counter{say: say}
-	if err := e.WriteIndex(progress.watch(ctx), progress, serve.Source{Set: set, Data: data, Reading: reading, Halves: division.Halves}, target, nil); err != nil {
+	if err := indexer.Write(progress.watch(ctx), e, progress, indexer.Source{Set: set, Data: data, Reading: reading, Halves: division.Halves}, target, nil); err != nil {
 		return progress.interrupted(err)
 	}
 	index, err := vectors.Read(file)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
@@ -81,13 +81,13 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 		return err
 	}
 	defer e.Close()
-	var update *serve.Update
+	var update *indexer.Update
 	if old != nil {
 		mismatch := e.Check(o.out, old)
 		if mismatch != nil && !o.force {
 			return cli.Usage(fmt.Errorf("%w: --force does it", mismatch))
 		}
-		update = &serve.Update{Old: old, Force: o.force, Rereads: readingIsAsked(cmd), Replaces: mismatch != nil || !o.update}
+		update = &indexer.Update{Old: old, Force: o.force, Rereads: readingIsAsked(cmd), Replaces: mismatch != nil || !o.update}
 	}
 	if source.Set, err = e.Deliver(source.Set); err != nil {
 		return cli.Usage(err)
@@ -98,7 +98,7 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	}
 	sayCrop(cmd, e.Network, rebuildSqueeze, source.Train, source.Test, source.Rest)
 	progress := &counter{say: say}
-	if err := e.WriteIndex(progress.watch(ctx), progress, source, target, update); err != nil {
+	if err := indexer.Write(progress.watch(ctx), e, progress, source, target, update); err != nil {
 		return progress.interrupted(err)
 	}
 	say.next("serve", folder, "--index", o.out)
@@ -121,12 +121,12 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 }
 
 // openSource opens the images, and reads their labels as the flags say, or else as the old file did, if that is updated or of the same images.
-func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old *vectors.Table) (serve.Source, error) {
+func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
 	if old == nil || old.Reading == nil || readingIsAsked(cmd) || !o.update && !isOf(old, images) {
 		reading, _ := readingFor(model, images, o.reading)
-		return serve.OpenSource(images, reading)
+		return indexer.OpenSource(images, reading)
 	}
-	source, err := serve.ReopenSource(images, old.Reading)
+	source, err := indexer.ReopenSource(images, old.Reading)
 	if r := old.Reading; err != nil && (r.Pattern != "" || r.Label != "") {
 		err = fmt.Errorf("%w; the labels were read as those of %s, and --layout auto detects them anew", err, o.out)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
-	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/report"
@@ -134,7 +134,7 @@ func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIn
 	ofRun, _ := n.Reading(o.data, o.reading)
 	readings := []dataset.Reading{ofRun}
 	if ofIndex != nil {
-		readings = append(readings, serve.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})
+		readings = append(readings, indexer.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})
 	}
 	return readings
 }

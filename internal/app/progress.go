@@ -92,7 +92,7 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 	}
 }
 
-// Line implements serve.Progress.
+// Line implements indexer.Progress.
 func (c *counter) Line(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

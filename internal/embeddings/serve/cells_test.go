@@ -38,8 +38,8 @@ func TestFilterFindsEachLineOfARow(t *testing.T) {
 func TestManyShortValuesAreNoLongCell(t *testing.T) {
 	set := catalogue(1, 4, 2, 8)
 	set.Columns = map[string][]string{
-		"sku":  {`["1"` + strings.Repeat(`,"2"`, maxCell) + `]`},
-		"text": {`["1","` + strings.Repeat("x", maxCell+1) + `"]`},
+		"sku":  {`["1"` + strings.Repeat(`,"2"`, MaxCell) + `]`},
+		"text": {`["1","` + strings.Repeat("x", MaxCell+1) + `"]`},
 	}
-	require.Equal(t, []string{"text"}, dropLongColumns(&set.Table))
+	require.Equal(t, []string{"text"}, DropLongColumns(&set.Table))
 }

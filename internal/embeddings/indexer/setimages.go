@@ -1,10 +1,10 @@
-package serve
+package indexer
 
 import (
 	"path/filepath"
-	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -20,7 +20,7 @@ type setImage struct {
 func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.split, im.at, im.raw) }
 
 // listImages lists the images of a source, in the order of its table if it has one, and describes them.
-func listImages(e *Encoder, source Source) ([]setImage, vectors.Table, error) {
+func listImages(e *serve.Encoder, source Source) ([]setImage, vectors.Table, error) {
 	set := source.Set
 	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit()}
 	if address := e.Network.Address(); bucket.Is(address) {
@@ -69,20 +69,6 @@ func listImages(e *Encoder, source Source) ([]setImage, vectors.Table, error) {
 		t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0
 	}
 	return all, t, nil
-}
-
-// maxCell is the most bytes of a cell that an index stores. Every hit carries its cells, and longer ones are embeddings or images.
-const maxCell = 4096
-
-// dropLongColumns removes the columns that have a cell above maxCell, and returns their names.
-func dropLongColumns(t *vectors.Table) (dropped []string) {
-	for _, name := range t.ColumnNames() {
-		if slices.ContainsFunc(t.Columns[name], func(cell string) bool { return len(cell) > maxCell && longestValue(cell) > maxCell }) {
-			delete(t.Columns, name)
-			dropped = append(dropped, name)
-		}
-	}
-	return dropped
 }
 
 func permute[T any](values []T, order []int) []T {

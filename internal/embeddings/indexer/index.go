@@ -1,4 +1,4 @@
-package serve
+package indexer
 
 import (
 	"cmp"
@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -30,11 +32,13 @@ const maxFaults = 20
 // indexing is a file of vectors in the making.
 type indexing struct {
 	show    Progress
-	encoder *Encoder
+	encoder *serve.Encoder
 	images  []setImage
 	table   vectors.Table // its keys are zero for images that were not read yet, or cannot be
 	partial *vectors.Partial
 	threads int
+	remote  bool // the images are in a bucket
+	raw     bool // they are in a raw pack, so that reading a key reads the pixels
 
 	mu     sync.Mutex // guards show and the following
 	all    int
@@ -43,19 +47,21 @@ type indexing struct {
 	faint  map[string][]int // images of which next to nothing is left, by the reason
 }
 
-// WriteIndex embeds all images of a set and writes the file. Vectors that an
+// Write embeds all images of a set and writes the file. Vectors that an
 // interrupted command or the file of an update has are not computed again; they are the same, as the vector of an image depends
 // on nothing but its contents. update may be nil.
-func (e *Encoder) WriteIndex(ctx context.Context, show Progress, source Source, target *vectors.Target, update *Update) error {
+func Write(ctx context.Context, e *serve.Encoder, show Progress, source Source, target *vectors.Target, update *Update) error {
 	set, out := source.Set, target.Address
 	images, table, err := listImages(e, source)
 	if err != nil {
 		return err
 	}
-	for _, name := range dropLongColumns(&table) {
-		show.Line("The column %q is not stored, because it has a cell of more than %d bytes.", name, maxCell)
+	for _, name := range serve.DropLongColumns(&table) {
+		show.Line("The column %q is not stored, because it has a cell of more than %d bytes.", name, serve.MaxCell)
 	}
 	w := &indexing{show: show, encoder: e, images: images, table: table, threads: e.Embedders[0].Threads, faint: map[string][]int{}}
+	w.remote = bucket.Is(source.Data)
+	_, w.raw = set.Packed()
 	if w.partial, err = vectors.Begin(target.Path, e.Maker, e.Dim); err != nil {
 		return usererror.Mark(err)
 	}
@@ -87,21 +93,12 @@ func (e *Encoder) WriteIndex(ctx context.Context, show Progress, source Source, 
 // embed fills the partial file and the keys of the table.
 func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, update *Update) error {
 	keysFirst := update.keepsVectors() || w.partial.Len() > 0 // there are vectors to know images by
+	todo := w.readingOrder()
 	if keysFirst {
-		hashed := progress.Begin(ctx, "images hashed", len(w.images))
-		err := parallel.Each(ctx, w.threads, len(w.images), func(i int) error {
-			defer hashed(1)
-			return w.readKey(ctx, i)
-		})
-		if err != nil {
+		if err := w.readKeys(ctx, todo); err != nil {
 			return err
 		}
-	}
-	var todo []int
-	for i, key := range w.table.Contents {
-		if !keysFirst || key != (vectors.Key{}) {
-			todo = append(todo, i)
-		}
+		todo = slices.DeleteFunc(todo, func(i int) bool { return w.table.Contents[i] == vectors.Key{} })
 	}
 	if kept := update.keep(&w.table, w.unread, set); kept > 0 {
 		w.show.Line("%d images cannot be read now and keep their embeddings.", kept)
@@ -119,19 +116,44 @@ func (w *indexing) embed(ctx context.Context, set *dataset.Set, out string, upda
 	if w.all = len(todo); w.all < readable {
 		w.show.Line("%d of %d images are embedded already.", readable-w.all, len(w.images))
 	}
-	embedded := progress.Begin(ctx, "images embedded", len(todo))
-	err := w.encoder.Blocks(ctx, len(todo), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
-		defer embedded(hi - lo)
-		return w.embedBlock(ctx, e, todo[lo:hi])
-	})
-	if err != nil {
+	if err := w.embedRows(ctx, todo, progress.Begin(ctx, "images embedded", len(todo))); err != nil {
 		return err
 	}
 	return update.check(out, &w.table) // again, without the images that turned out to be broken
 }
 
-// embedBlock embeds some images and keeps their vectors at once.
-func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []int) error {
+// readKeys reads the keys of some rows.
+func (w *indexing) readKeys(ctx context.Context, rows []int) error {
+	var ahead *lookahead
+	if w.raw {
+		ahead = w.lookahead(rows, 1)
+	}
+	hashed := progress.Begin(ctx, "images hashed", len(rows))
+	return parallel.Each(ctx, w.threads, len(rows), func(k int) error {
+		defer hashed(1)
+		ahead.reach(k)
+		return w.readKey(ctx, rows[k])
+	})
+}
+
+// embedRows adds the vectors of some rows to the partial file. Either all of them have their keys, or none.
+func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n int)) error {
+	reads := 1
+	if w.raw && len(rows) > 0 && w.table.Contents[rows[0]] == (vectors.Key{}) {
+		reads = 2
+	}
+	ahead := w.lookahead(rows, reads)
+	return w.encoder.Blocks(ctx, len(rows), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
+		defer embedded(hi - lo)
+		if w.raw {
+			ahead.reach(lo)
+		}
+		return w.embedBlock(ctx, e, rows[lo:hi], func(k int) { ahead.reach(lo + k) })
+	})
+}
+
+// embedBlock embeds some images and keeps their vectors at once. reach is called before each is loaded.
+func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []int, reach func(k int)) error {
 	dim := w.encoder.Dim
 	x := make([]float32, len(part)*dim)
 	for at := 0; at < len(part) && e.Cache != nil; at++ { // a cached image is not loaded
@@ -148,6 +170,7 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []
 		},
 		Intact: func(k int) bool { return w.table.Contents[part[k]] != vectors.Key{} },
 		Load: func(ctx context.Context, pixels []float32, k int) error {
+			reach(k)
 			clear(pixels) // of an image that is left out
 			return w.load(ctx, pixels, part[k], e.Transform)
 		},
