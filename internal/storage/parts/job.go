@@ -190,11 +190,14 @@ func (w *work) complete(ctx context.Context, s *state) error {
 	}
 }
 
-// lookAgain is look that refuses to go on if finished parts are gone. Two jobs that delete each other's parts would never end.
+// lookAgain is look that refuses to go on beside another job, or if finished parts are gone. Two jobs that delete each other's parts would never end.
 func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 	s, err := w.look(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if w.Others == Refuse && len(s.foreign) > 0 && s.missing > 0 { // tasks that start together can see other data
+		return nil, fmt.Errorf("%s %w", w.Address, ErrOther)
 	}
 	for part, finished := range before.finished {
 		if finished && !s.finished[part] {

@@ -206,6 +206,16 @@ func TestASlowTaskMayBeOvertaken(t *testing.T) {
 	requireComplete(t, j)
 }
 
+func TestTasksThatSeeOtherDataAreRefused(t *testing.T) {
+	j := jobAt(t.TempDir(), "a", 4)
+	j.Write = func(context.Context, int, *os.File) error {
+		return os.WriteFile(filepath.Join(j.Address, plan{"0123456789abcdef", 4}.mark(1, 1)), nil, 0o666)
+	}
+	outcome, err := j.Do(t.Context(), Task{0, 2})
+	require.ErrorIs(t, err, ErrOther)
+	require.Equal(t, 1, outcome.Written)
+}
+
 func TestAFolderWithOtherFilesIsLeftAlone(t *testing.T) {
 	j := jobAt(t.TempDir(), "a", 2)
 	j.Others, j.Beside = Delete, []string{"list"}
