@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job"
@@ -80,7 +82,7 @@ in, which must not contain the queries.`,
 			if err := takeArgs(cmd, args, "checkpoint", "data"); err != nil {
 				return cli.Usage(err)
 			}
-			return o.evaluate(cmd)
+			return o.evaluateOnce(cmd)
 		}),
 	}
 	f := cmd.Flags()
@@ -133,6 +135,21 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 		return errors.New("--calibrate needs --index, because a threshold holds only for the index that is searched")
 	}
 	return nil
+}
+
+// evaluateOnce leaves the work to another task of srun, if that has the same command.
+func (o *evalOptions) evaluateOnce(cmd *cobra.Command) error {
+	tasks, err := rendezvous.Detect(os.Getenv, 0)
+	if err != nil || tasks.Terminal {
+		return o.evaluate(cmd)
+	}
+	runs, done := tasks.Once(cmd.Context(), ".", os.Args[1:])
+	if !runs {
+		warn(cmd, fmt.Sprintf("Task %d leaves this evaluation to another task of srun.", tasks.Rank))
+		return nil
+	}
+	defer done()
+	return o.evaluate(cmd)
 }
 
 func (o *evalOptions) evaluate(cmd *cobra.Command) error {
