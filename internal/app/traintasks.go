@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -31,6 +32,11 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	}
 	if o.Cores = tasks.Cores(runtime.GOMAXPROCS(0)); tasks.Confined() && tasks.LocalRank == 0 {
 		aside.Tell(event.Advice(fmt.Sprintf("mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores)))
+	}
+	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume {
+		if err := o.continueRequeued(); err != nil {
+			return err
+		}
 	}
 	o.File, o.Repeated = arg, tasks.Requeues && o.Out != ""
 	if o.Volatile = o.Repeated; o.devices != 0 {
@@ -52,6 +58,21 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		o.Planned.GPUs = o.devices.GPUs()
 	}
 	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), say)
+}
+
+// continueRequeued gives a Slurm job without --out the folder that it had before it was requeued.
+func (o *trainOptions) continueRequeued() error {
+	note := rendezvous.NoteOf(os.Getenv, "runs", os.Args[1:])
+	if note == nil {
+		return nil
+	}
+	o.Named = note.Keep
+	folder := note.Folder()
+	if folder == "" || !rundir.Holds(folder) {
+		return nil
+	}
+	o.Out = folder
+	return note.Keep(folder)
 }
 
 // printers returns the printer of the run, and one for what this task says beside it. That goes to standard error, unless there is a

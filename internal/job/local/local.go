@@ -29,7 +29,8 @@ type Runner struct {
 	Volatile  bool            // see launch.Options
 	InProcess bool            // one worker trains in this process, which is not the metrix command
 	Board     *watch.Board
-	Notes     *event.Notes // are kept in the output folder; may be nil
+	Notes     *event.Notes           // are kept in the output folder; may be nil
+	Named     func(out string) error // is told the output folder that an unnamed run has taken; may be nil
 }
 
 // Screen shows how a job goes.
@@ -57,6 +58,11 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 			return nil, err
 		}
 		defer rundir.GiveBack(j.Out)
+		if o.Named != nil {
+			if err := o.Named(j.Out); err != nil {
+				show.Tell(event.Advice(fmt.Sprintf("if this job is requeued, it begins a new run (%v); give --out to prevent that.", err)))
+			}
+		}
 		show.Tell(event.Event{Topic: "output", Prefix: "output      ", Text: j.Out})
 	}
 	cli.Announce("out", j.Out)

@@ -1,0 +1,47 @@
+package rendezvous
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Note remembers the output folder that a command of a Slurm job has chosen, for the time after a requeue.
+type Note struct {
+	path     string
+	restarts int // of the job so far
+}
+
+// NoteOf returns the note of a command, which is a file below dir. It is nil outside Slurm.
+func NoteOf(getenv func(string) string, dir string, command []string) *Note {
+	if getenv("SLURM_JOB_ID") == "" {
+		return nil
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", getenv("SLURM_CLUSTER_NAME"), getenv("SLURM_JOB_ID"), getenv("SLURM_PROCID"), command))
+	restarts, _ := strconv.Atoi(getenv("SLURM_RESTART_COUNT")) // the first start has none
+	return &Note{filepath.Join(dir, ".slurm", fmt.Sprintf("%.8x", sum[:])), restarts}
+}
+
+// Folder returns the folder from before the job's last restart, or "". A command that is repeated without a restart gets none.
+func (n *Note) Folder() string {
+	text, _ := os.ReadFile(n.path) // without the file, there is no folder
+	count, folder, _ := strings.Cut(string(text), " ")
+	restarts, err := strconv.Atoi(count)
+	if err != nil || restarts >= n.restarts {
+		return ""
+	}
+	return folder
+}
+
+// Keep stores the folder.
+func (n *Note) Keep(folder string) error {
+	if err := os.MkdirAll(filepath.Dir(n.path), 0o777); err != nil {
+		return err
+	}
+	return disk.WriteDurably(n.path, fmt.Appendf(nil, "%d %s", n.restarts, folder))
+}
