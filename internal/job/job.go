@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/facts"
@@ -35,6 +36,8 @@ type Job struct {
 	Needs  *dryrun.Plan // what --dry-run prints; nil for Work, and for Submit if the number of images is unknown
 	Fault  error        // why the run of a dry run would not begin here
 
+	Opening time.Duration // that Prepare took, most of it to list the images
+
 	// Earlier is about the run that is resumed, if that had already finished.
 	Earlier Earlier
 
@@ -44,12 +47,14 @@ type Job struct {
 // Prepare resolves the recipe, opens the dataset and decides the split. It writes nothing to the output folder.
 // The job must be closed.
 func Prepare(ctx context.Context, q Request) (*Job, error) {
+	start := time.Now()
 	p := newPreparation(q)
 	for _, step := range []func(context.Context) error{p.openOutput, p.resolve, p.chooseOutput, p.findData, p.split, p.recall, p.estimate, p.announce} {
 		if err := cmp.Or(step(ctx), ctx.Err()); err != nil {
 			return nil, errors.Join(err, p.Close(ctx))
 		}
 	}
+	p.Opening = time.Since(start)
 	return &p.Job, nil
 }
 

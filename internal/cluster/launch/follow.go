@@ -33,6 +33,8 @@ const (
 	pollInterval = 200 * time.Millisecond
 	// leastPatience is the time that workers get to start and to stop, however short Timeout is.
 	leastPatience = time.Minute
+	// slowerOpening is how many times longer than their leader the workers may take to open the data, which they all do at once.
+	slowerOpening = 4
 	// stopping is what a user reads after Ctrl-C.
 	stopping = "writing a checkpoint and stopping; press Ctrl-C again to stop at once"
 )
@@ -46,7 +48,8 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 	defer tick.Stop()
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	patience, running, counted := max(t.Timeout, leastPatience), time.Now(), time.Now()
+	toJoin := max(t.Timeout, leastPatience) + slowerOpening*t.Opening
+	patience, running, counted := toJoin, time.Now(), time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -63,7 +66,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 		case s == nil: // the workers limit the wait for a coordinator
 			running = time.Now()
 		case s.Phase == api.Running: // workers that hang are replaced after Timeout, and the new ones need time too
-			running, patience = time.Now(), t.Timeout+max(t.Timeout, leastPatience)
+			running, patience = time.Now(), t.Timeout+toJoin
 		case s.Phase == api.Failed:
 			return fmt.Errorf("%s; run %s has %w, and the logs of the workers are in %s", s.Reason, s.Run, ErrFailed, t.Stored.Address(rundir.Logs(t.Out)))
 		case c.job.complete(t): // also while it waits: the workers of an earlier leader may have finished it
