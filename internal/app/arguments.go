@@ -136,7 +136,7 @@ func networkFirst(c *cobra.Command, args []string) error {
 	if out != nil && out.Value.String() != "" {
 		rest = []string{"--out", out.Value.String()}
 	}
-	switch extension := filepath.Ext(args[0]); {
+	switch extension := filepath.Ext(vectors.Clean(args[0])); {
 	case extension == ".npy" || extension == ".parquet":
 		network := job.ExampleNetwork
 		if index, err := vectors.ReadTable(args[0]); err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
 // auditOptions are the flags of metrix audit.
@@ -129,7 +130,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	say, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
-	target, err := vectors.OpenTarget(ctx, file)
+	target, err := vectors.OpenTarget(ctx, file, parts.Task{})
 	if err != nil {
 		return err
 	}

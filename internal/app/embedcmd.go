@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/engines"
 )
 
 // embedOptions are the flags of metrix embed.
@@ -38,7 +41,10 @@ labels, or any other dataset (docs/guides/search.md).
 from a different folder, also needs --force. Both keep the file's --layout, --pattern, --label and --fit, unless you
 give others. After an interruption, the same command resumes. Unreadable images are reported and skipped, or keep
 their existing embedding. The file stores hashes of the model and the preprocessing, so that embeddings of different
-models are never mixed.`,
+models are never mixed.
+
+Under srun, a Slurm array, torchrun, mpirun or an Indexed Job, the tasks share the work, and a .parquet index becomes a
+folder of parts (docs/guides/large.md).`,
 		Example: `  metrix embed facebook/dinov2-small photos --out photos.npy
   metrix embed runs/photos photos --out photos.npy --update`,
 		Args: ordered(cobra.ExactArgs(2)),
@@ -58,7 +64,7 @@ models are never mixed.`,
 
 func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	ctx := cmd.Context()
-	target, err := vectors.OpenTarget(ctx, o.out)
+	target, err := vectors.OpenTarget(ctx, o.out, rendezvous.Task(os.Getenv))
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -76,18 +82,26 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	if !o.update && !isOf(old, images) {
 		followed = nil
 	}
+	if err := o.shareNode(cmd); err != nil {
+		return err
+	}
 	e, err := o.open(ctx, cmd, folder, followed)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
 	var update *indexer.Update
-	if old != nil {
+	switch {
+	case old != nil && !o.update && !o.force:
+		update = &indexer.Update{Old: old, Replaces: true, Refusal: o.exists()}
+	case old != nil:
 		mismatch := e.Check(o.out, old)
 		if mismatch != nil && !o.force {
 			return cli.Usage(fmt.Errorf("%w: --force does it", mismatch))
 		}
 		update = &indexer.Update{Old: old, Force: o.force, Rereads: readingIsAsked(cmd), Replaces: mismatch != nil || !o.update}
+	case o.force:
+		update = &indexer.Update{Force: true, Replaces: true}
 	}
 	if source.Set, err = e.Deliver(source.Set); err != nil {
 		return cli.Usage(err)
@@ -110,14 +124,37 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 	switch {
 	case !target.Exists:
 		return nil, nil
-	case !o.update && !o.force:
-		return nil, fmt.Errorf("%s exists; --update brings it up to date with the same folder, and --force replaces it", o.out)
+	case !o.update && !o.force && target.Task.Alone():
+		return nil, o.exists()
 	}
 	old, err := target.Old(ctx)
+	if !o.update && !o.force && (err != nil || old.Plan == "") { // otherwise the other tasks of this job may have written it
+		return nil, o.exists()
+	}
 	if err != nil && !o.update {
 		return nil, ctx.Err()
 	}
 	return old, err
+}
+
+func (o *embedOptions) exists() error {
+	return fmt.Errorf("%s exists; --update brings it up to date with the same folder, and --force replaces it", o.out)
+}
+
+// shareNode leaves this task its share of the cores, and one GPU if its node has a task for each. Flags take precedence.
+func (o *embedOptions) shareNode(cmd *cobra.Command) error {
+	job, err := rendezvous.Detect(os.Getenv, 0)
+	if err != nil || job.LocalSize < 2 || job.Terminal && rendezvous.InShell() {
+		return nil // it works alone
+	}
+	if !cmd.Flags().Changed("threads") {
+		o.threads = job.Cores(o.threads)
+	}
+	if visible := engines.Visible(); o.devices != 0 || visible < 2 || job.Devices(visible) > 1 {
+		return nil
+	}
+	o.devices = 1
+	return os.Setenv(engines.LocalRank, strconv.Itoa(job.LocalRank))
 }
 
 // openSource opens the images, and reads their labels as the flags say, or else as the old file did, if that is updated or of the same images.

@@ -86,7 +86,8 @@ class Model:
         if index is not None and "://" in os.fspath(index):  # the server follows a bucket by itself
             wanted = (os.fspath(index), 0, 0)
         elif index is not None:
-            status = os.stat(index)
+            manifest = Path(index, "_manifest.json")  # of an index in parts, whose folder also changes during an update
+            status = os.stat(manifest if manifest.exists() else index)
             wanted = (os.path.abspath(index), status.st_ino, status.st_mtime_ns)
         if not self._server.process.poll() or wanted not in (None, self._index):
             self._server.close()

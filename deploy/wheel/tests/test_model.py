@@ -1,8 +1,11 @@
 import http.client
 import json
 import multiprocessing
+import os
 import pickle
 import shutil
+import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -232,3 +235,17 @@ def test_a_model_and_its_pickle_keep_their_weights_when_the_run_goes_on():
     Path("own").rename("elsewhere")
     with pickle.loads(pickled) as copy:
         assert copy.embed([image]).tobytes() == before
+
+
+def test_an_index_in_parts_is_searched_and_updated(model, run):
+    shutil.copytree("photos", "own")
+    embed = [f"{sys.prefix}/bin/metrix", "embed", run, "own", "--out", "parts.parquet"]
+    tasks = [subprocess.Popen(embed, env=os.environ | {"RANK": rank, "WORLD_SIZE": "2"}) for rank in "01"]
+    assert [task.wait(timeout=600) for task in tasks] == [0, 0]
+    assert Path("parts.parquet").is_dir()
+    query = "photos/café 3/a.jpg"
+    assert model.search(query, "parts.parquet") == model.search(query, model.index("own", "file.npy"))
+    assert model.search(query, "parts.parquet")[0]["path"] == "café 3/a.jpg"
+
+    Path("own/café 3/a.jpg").unlink()
+    assert model.search(query, model.index("own", "parts.parquet"))[0]["path"] != "café 3/a.jpg"

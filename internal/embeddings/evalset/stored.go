@@ -162,7 +162,7 @@ type savedRows struct {
 
 // readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
 func readStored(path, which string, classes classNumbers) (savedRows, error) {
-	switch strings.ToLower(filepath.Ext(path)) {
+	switch strings.ToLower(filepath.Ext(vectors.Clean(path))) {
 	case ".npy", ".parquet":
 		set, err := vectors.Read(path)
 		if err != nil {

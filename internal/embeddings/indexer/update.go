@@ -13,19 +13,23 @@ import (
 
 // Update is a file of embeddings that is brought up to date, or replaced.
 type Update struct {
-	Old   *vectors.Table // of the file
-	Force bool           // any number of images may be removed or relabelled
+	Old   *vectors.Table // of the file; nil if it is replaced and has none
+	Force bool           // any number of images may be removed or relabelled, and unfinished parts of another index be deleted
+	// Refusal, if not nil, is the answer to a task whose index exists, unless that is the very index which the task would write.
+	Refusal error
 	// Rereads says that the user has said how the labels are read, so that they may differ from the file's.
 	Rereads bool
 	// Replaces says that all images are embedded anew, so that Old only tells what changes.
 	Replaces bool
 }
 
+func (u *Update) hasOld() bool { return u != nil && u.Old != nil }
+
 func (u *Update) keepsVectors() bool { return u != nil && !u.Replaces }
 
 // tell says what has changed. Of a file that is replaced, that is only what a user may not expect.
 func (u *Update) tell(show Progress, t *vectors.Table) {
-	if u == nil {
+	if !u.hasOld() {
 		return
 	}
 	changes := vectors.Compare(u.Old, t)

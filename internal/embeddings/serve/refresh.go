@@ -164,7 +164,7 @@ func (s *Shelf) markStale(ctx context.Context, why error) {
 // glance loads a small local index of the current model before a request. All else is left to refresh.
 func (s *Shelf) glance(ctx context.Context) {
 	info, err := os.Stat(s.origin.Index)
-	if err != nil || info.Size() > smallIndex || fileVersion(info) == s.now.Load().from.index || !s.loading.TryLock() {
+	if err != nil || info.IsDir() || info.Size() > smallIndex || fileVersion(info) == s.now.Load().from.index || !s.loading.TryLock() {
 		return
 	}
 	defer s.loading.Unlock()

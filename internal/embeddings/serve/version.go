@@ -12,8 +12,10 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
 // version changes when a model or an index is replaced, and is found without reading it. It is empty for what is not there, which includes
@@ -28,7 +30,7 @@ func fileVersion(info fs.FileInfo) version {
 	return version(fmt.Sprintln(inode, info.Size(), info.ModTime().UnixNano()))
 }
 
-// versionOf returns the version of a file or of a model's folder, on a disk or in a bucket.
+// versionOf returns the version of a file, of an index in parts or of a model's folder, on a disk or in a bucket.
 func versionOf(ctx context.Context, address string) (v version, err error) {
 	if bucket.Is(address) {
 		v, err = objectVersion(ctx, strings.TrimSuffix(address, "/"))
@@ -48,6 +50,9 @@ func localVersion(name string) (version, error) {
 	}
 	if !info.IsDir() {
 		return fileVersion(info), nil
+	}
+	if manifest, err := os.Stat(filepath.Join(name, parts.ManifestName)); err == nil { // the parts of the next index do not count
+		return fileVersion(manifest), nil
 	}
 	glob := func(pattern string) []string {
 		names, _ := fs.Glob(os.DirFS(name), pattern) // the pattern is valid
@@ -81,7 +86,11 @@ func objectVersion(ctx context.Context, address string) (_ version, err error) {
 		return version(o.Version), err
 	}
 	if file != "" {
-		return look(file)
+		v, err := look(file)
+		if errors.Is(err, fs.ErrNotExist) && path.Ext(file) == vectors.PartExtension {
+			return look(file + "/" + parts.ManifestName)
+		}
+		return v, err
 	}
 	all, err := store.List(ctx, "")
 	if err != nil {

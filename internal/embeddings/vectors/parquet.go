@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"slices"
+	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 )
@@ -61,6 +62,10 @@ func schemaOf(t *Table) *parquet.Schema {
 		}
 	}
 	for _, name := range t.ColumnNames() {
+		if name == t.Order {
+			g.add(name, parquet.Int(64))
+			continue
+		}
 		g.add(name, repetitive)
 	}
 	return parquet.NewSchema("record", g)
@@ -116,6 +121,11 @@ func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parque
 		}
 	}
 	for _, name := range p.names {
+		if name == t.Order {
+			place, _ := strconv.ParseInt(t.Columns[name][i], 10, 64) // WritePart has formatted it
+			add(parquet.Int64Value(place), 0)
+			continue
+		}
 		addText(t.Columns[name][i])
 	}
 	return row

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -28,6 +29,8 @@ type Partial struct {
 	file *os.File
 	id   [sha256.Size]byte // starts the file
 
+	nameless bool // see Target.Scratch
+
 	mu   sync.Mutex
 	rows map[Key]int
 	next int // number of the next row; two processes can have left a key twice
@@ -35,12 +38,10 @@ type Partial struct {
 
 // Begin makes the partial file of path, or goes on with the one that is there if it is of the same network.
 func Begin(path string, m Maker, dim int) (*Partial, error) {
-	p := &Partial{path: path, dim: dim, rows: map[Key]int{}}
-	var err error
-	if p.kind, err = formatOf(path); err != nil {
+	p, err := newPartial(path, m, dim)
+	if err != nil {
 		return nil, err
 	}
-	p.id = sha256.Sum256(fmt.Appendln(nil, "metrix partial", Format, m, dim))
 	if p.file, err = os.OpenFile(p.name(), os.O_RDWR|os.O_CREATE, 0o666); err != nil {
 		return nil, fmt.Errorf("%w; choose another file with --out", err)
 	}
@@ -48,6 +49,12 @@ func Begin(path string, m Maker, dim int) (*Partial, error) {
 		return nil, errors.Join(err, p.file.Close())
 	}
 	return p, nil
+}
+
+func newPartial(path string, m Maker, dim int) (*Partial, error) {
+	kind, err := formatOf(path)
+	id := sha256.Sum256(fmt.Appendln(nil, "metrix partial", Format, m, dim))
+	return &Partial{path: path, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
 }
 
 func (p *Partial) name() string { return p.path + ".partial" }
@@ -93,6 +100,14 @@ func (p *Partial) Len() int {
 	return len(p.rows)
 }
 
+// Clear forgets all rows of a Partial without a name.
+func (p *Partial) Clear() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	clear(p.rows)
+	p.next = 0
+}
+
 // Has reports whether the vector of an image is there.
 func (p *Partial) Has(k Key) bool {
 	p.mu.Lock()
@@ -122,10 +137,16 @@ func (p *Partial) Add(keys []Key, x []float32) error {
 	return out.Flush()
 }
 
-// AddOld is Add of the rows of the file that p will replace, a few at a time. added is told how many it has gone through.
-func (p *Partial) AddOld(added func(rows int)) error {
-	var failed error // and not the old file
-	_, err := read(p.path, p.path, func(keys []Key, x []float32) error {
+// AddOld is Add of the rows of the index that p will replace, a few at a time. added is told how many it has gone through.
+func (p *Partial) AddOld(ctx context.Context, added func(rows int)) error {
+	_, err := p.addAll(added, func(visit visitor) (*Set, error) { return readAt(ctx, p.path, visit) })
+	return err
+}
+
+// addAll is Add of the rows that read visits, and returns their table.
+func (p *Partial) addAll(added func(rows int), read func(visitor) (*Set, error)) (*Table, error) {
+	var failed error // and not what is read
+	s, err := read(func(keys []Key, x []float32) error {
 		if len(keys) == 0 {
 			return nil
 		}
@@ -136,11 +157,14 @@ func (p *Partial) AddOld(added func(rows int)) error {
 		added(len(keys))
 		return failed
 	})
-	return cmp.Or(failed, err)
+	return tableOf(s, cmp.Or(failed, err))
 }
 
 // Close leaves the partial file for another Begin, if it has rows.
 func (p *Partial) Close() error {
+	if p.nameless {
+		return p.file.Close()
+	}
 	if p.Len() == 0 {
 		return errors.Join(p.file.Close(), os.Remove(p.name()))
 	}
@@ -177,34 +201,39 @@ func (p *Partial) copyTo(f *os.File, all Table) (missing []string, err error) {
 			missing = append(missing, all.Paths[i])
 		}
 	}
-	out, err := p.kind.create(f, &t, p.dim)
+	return missing, p.write(f, p.kind, &t)
+}
+
+// write writes a table, each of whose rows has a vector.
+func (p *Partial) write(f *os.File, kind format, t *Table) error {
+	out, err := kind.create(f, t, p.dim)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	x, row, written := make([]float32, 0, finishRows*p.dim), make([]byte, p.rowSize()), 0
 	for i, key := range t.Contents {
 		if err := p.reread(row, p.offset(p.rows[key]), key[:]); err != nil {
-			return nil, err
+			return err
 		}
 		if !whole(row) {
-			return nil, p.overwritten()
+			return p.overwritten()
 		}
 		x = x[:len(x)+p.dim]
 		copy(dtype.Bytes(x[len(x)-p.dim:]), row[len(Key{}):])
 		if len(x) == cap(x) {
 			if err := out.write(x, written); err != nil {
-				return nil, err
+				return err
 			}
 			x, written = x[:0], i+1
 		}
 	}
 	if err := out.write(x, written); err != nil {
-		return nil, err
+		return err
 	}
 	if err := p.reread(make([]byte, len(p.id)), 0, p.id[:]); err != nil { // the rows could be those of another network
-		return nil, err
+		return err
 	}
-	return missing, out.close()
+	return out.close()
 }
 
 // reread fills dst with bytes that were written before, and must still start with prefix.

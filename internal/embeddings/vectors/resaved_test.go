@@ -37,7 +37,7 @@ func TestAnIndexThatWasSavedAgainIsRead(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, content, 0o644))
 		p, err := Begin(path, all.Maker, 2)
 		require.NoError(t, err)
-		require.NoError(t, p.AddOld(func(int) {}))
+		require.NoError(t, p.AddOld(t.Context(), func(int) {}))
 		_, err = p.Finish(all)
 		require.NoError(t, err)
 		updated, err := Read(path)

@@ -8,6 +8,8 @@
 // numpy.load reads or maps, and the bytes of a JSON object with the fields of Table. A file with the extension
 // .parquet holds a row for each image and the same object, without its columns, under the key "metrix".
 //
+// An index in parts is a folder with the extension .parquet, of such Parquet files (package parts). Reading puts their rows back in order.
+//
 // A row is identified by its path and its box (RowID), and its image is known by its contents (Key).
 // So the vectors of a file are worth keeping when images were added, renamed
 // or changed, and so are those of a Partial, which lies beside the file while it is made.
@@ -76,6 +78,10 @@ type Table struct {
 	CheckpointAddress string `json:"checkpoint_address,omitempty"`
 	// Fit is the fit that --fit has given a pretrained model in place of its own.
 	Fit string `json:"fit,omitempty"`
+	// Plan identifies the model and the images of an index that tasks have written, so that a late task knows that its work is done.
+	Plan string `json:"plan,omitempty"`
+	// Order names the column of a part that has each row's place in the whole index. It is empty in a table that was read.
+	Order string `json:"order,omitempty"`
 
 	Paths    []string `json:"paths,omitempty"`    // as disk.Text writes them
 	Labels   []string `json:"labels,omitempty"`   // "" where the class is not known
@@ -143,7 +149,7 @@ func formatOf(path string) (format, error) {
 	return f, nil
 }
 
-// Read reads a file that was made through a Partial, on this machine or in a bucket. It needs the memory of the vectors.
+// Read reads an index, which is a file or in parts, on this machine or in a bucket. It needs the memory of the vectors.
 func Read(address string) (*Set, error) { return Fetch(context.Background(), address) }
 
 // Fetch is Read with a context for the download.
@@ -174,6 +180,18 @@ func read(path, name string, visit visitor) (*Set, error) {
 		return nil, fmt.Errorf("%w; `metrix embed` makes such a file", err)
 	}
 	defer f.Close()
+	s, err := kind.readChecked(f, size, name, visit)
+	if err != nil {
+		return nil, cmp.Or(disk.CheckPlain(path), err)
+	}
+	if s.Order != "" { // it is one part, or another program has joined the parts
+		s.takeOrder()
+		s.Plan = ""
+	}
+	return s, nil
+}
+
+func (kind format) readChecked(f io.ReaderAt, size int64, name string, visit visitor) (*Set, error) {
 	s, rows, err := kind.read(f, size, visit)
 	if s != nil && s.Format > Format {
 		return nil, fmt.Errorf("%s was written by a newer version of metrix (its format is %d, and this version reads up to %d); "+
@@ -183,7 +201,7 @@ func read(path, name string, visit visitor) (*Set, error) {
 		err = s.check(rows)
 	}
 	if err != nil {
-		return nil, cmp.Or(disk.CheckPlain(path), fmt.Errorf("%s is no file of `metrix embed`, or damaged: %w", name, err))
+		return nil, fmt.Errorf("%s is no file of `metrix embed`, or damaged: %w", name, err)
 	}
 	return s, nil
 }

@@ -210,23 +210,3 @@ func fuzz(f *testing.F, extension string) {
 		}
 	})
 }
-
-// Two machines update one object. The later one must not undo the other's update unseen, nor lose its own work.
-func TestAnObjectThatChangedMeanwhileIsNotOverwritten(t *testing.T) {
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	object := filepath.Join(t.TempDir(), "v.npy")
-	target, err := OpenTarget(t.Context(), "file://"+filepath.ToSlash(object))
-	require.NoError(t, err)
-	require.False(t, target.Exists)
-	write(t, target.Path, x, y, z)
-	write(t, object, x, nil, nil)
-	require.ErrorContains(t, target.Publish(t.Context(), sample().Maker, 2), "another command has written")
-	target.Close()
-	other, err := Read(target.Address)
-	require.NoError(t, err)
-	require.Equal(t, 1, other.Len())
-	p, err := Begin(target.Path, sample().Maker, 2)
-	require.NoError(t, err)
-	require.Equal(t, 3, p.Len())
-	require.NoError(t, p.Close())
-}

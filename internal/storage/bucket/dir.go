@@ -49,6 +49,9 @@ func (d dir) Look(_ context.Context, name string) (Object, error) {
 	if err != nil {
 		return Object{}, err
 	}
+	if info.IsDir() { // as in a bucket, a folder is no object
+		return Object{}, &fs.PathError{Op: "stat", Path: d.path(name), Err: fs.ErrNotExist}
+	}
 	o := Object{Size: info.Size(), Version: info.ModTime().String()}
 	text, err := os.ReadFile(d.path(name) + notesEnding)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,0 +1,144 @@
+package indexer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+)
+
+// maxFaults is how many files a disk may fail to deliver. Beyond that, it is not the files that are at fault.
+const maxFaults = 20
+
+// readKeys reads the keys of some rows.
+func (w *indexing) readKeys(ctx context.Context, rows []int) error {
+	var ahead *lookahead
+	if w.raw {
+		ahead = w.lookahead(rows, 1)
+	}
+	hashed := progress.Begin(ctx, "images hashed", len(rows))
+	return parallel.Each(ctx, w.threads, len(rows), func(k int) error {
+		defer hashed(1)
+		ahead.reach(k)
+		return w.readKey(ctx, rows[k])
+	})
+}
+
+// embedRows adds the vectors of some rows to the partial file. Either all of them have their keys, or none.
+func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n int)) error {
+	reads := 1
+	if w.raw && len(rows) > 0 && w.lacksKey(rows[0]) {
+		reads = 2
+	}
+	ahead := w.lookahead(rows, reads)
+	w.embedded += len(rows)
+	return w.encoder.Blocks(ctx, len(rows), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
+		defer embedded(hi - lo)
+		if w.raw {
+			ahead.reach(lo)
+		}
+		return w.embedBlock(ctx, e, rows[lo:hi], func(k int) { ahead.reach(lo + k) })
+	})
+}
+
+// embedBlock embeds some images and keeps their vectors at once. reach is called before each is loaded.
+func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []int, reach func(k int)) error {
+	dim := w.encoder.Dim
+	x := make([]float32, len(part)*dim)
+	for at := 0; at < len(part) && e.Cache != nil; at++ { // a cached image is not loaded
+		if i := part[at]; w.table.Contents[i] == (vectors.Key{}) {
+			w.table.Contents[i], _ = w.images[i].key() // load says what is wrong
+		}
+	}
+	err := e.EmbedSource(ctx, x, len(part), evaluate.Source{
+		Sum: func(k int) (string, error) {
+			if im := w.images[part[k]]; w.table.Contents[part[k]] != (vectors.Key{}) {
+				return im.split.Sum(im.at)
+			}
+			return "", nil
+		},
+		Intact: func(k int) bool { return w.table.Contents[part[k]] != vectors.Key{} },
+		Load: func(ctx context.Context, pixels []float32, k int) error {
+			reach(k)
+			clear(pixels) // of an image that is left out
+			return w.load(ctx, pixels, part[k], e.Transform)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	var keys []vectors.Key
+	rows := x[:0]
+	for k, i := range part {
+		if key := w.table.Contents[i]; key != (vectors.Key{}) {
+			keys, rows = append(keys, key), append(rows, x[k*dim:(k+1)*dim]...)
+		}
+	}
+	return w.partial.Add(keys, rows)
+}
+
+// load prepares image i for the network, unless it is left out. The key is read before the pixels: if the file changes in
+// between, the next update sees that.
+func (w *indexing) load(ctx context.Context, pixels []float32, i int, t *dataset.Transform) error {
+	if w.table.Contents[i] == (vectors.Key{}) {
+		if err := w.readKey(ctx, i); err != nil || w.table.Contents[i] == (vectors.Key{}) {
+			return err
+		}
+	}
+	return w.read(ctx, i, func(im setImage) error {
+		img, err := im.split.Decode(im.at)
+		if err != nil {
+			return err
+		}
+		t.Eval(pixels, img)
+		if why := im.split.Faint(im.at, img); why != "" {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.faint[why] = append(w.faint[why], i)
+		}
+		return nil
+	})
+}
+
+func (w *indexing) readKey(ctx context.Context, i int) error {
+	return w.read(ctx, i, func(im setImage) (err error) {
+		w.table.Contents[i], err = im.key()
+		return err
+	})
+}
+
+// read calls use, which reads image i, and repeats it if a disk fails. An image whose file cannot be used is named and loses its key.
+func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) error {
+	var denied error
+	err := dataset.Persistently(ctx, func() error {
+		err := use(w.images[i])
+		if errors.Is(err, fs.ErrPermission) { // waiting does not help
+			denied, err = err, nil
+		}
+		return err
+	})
+	if err = cmp.Or(err, denied); w.images[i].packed || !errors.As(err, new(*dataset.FileError)) {
+		return err
+	}
+	w.table.Contents[i] = vectors.Key{}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.show.Line("  skipped: %v", err)
+	if dataset.Unusable(err) {
+		return nil
+	}
+	if w.unread = append(w.unread, i); denied == nil {
+		w.faults++
+	}
+	if w.faults > maxFaults {
+		return fmt.Errorf("%w, as for %d other files; check the disk or the share, and repeat the command to continue", err, w.faults-1)
+	}
+	return nil
+}

@@ -1,0 +1,239 @@
+package vectors
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
+)
+
+// PartExtension is that of a part, and of an index in parts.
+const PartExtension = ".parquet"
+
+// orderColumn is the usual Table.Order.
+const orderColumn = "_row"
+
+// partBytes is the size up to which a part in a bucket is fetched with one request.
+const partBytes = 2 << 30
+
+// WritePart writes some rows of a table as a part, but for those without a vector. All parts of a table have the same columns.
+func (p *Partial) WritePart(f *os.File, all *Table, rows []int) error {
+	t := all.withoutRows()
+	t.Format = Format
+	t.Order = orderColumn
+	for all.Columns[t.Order] != nil {
+		t.Order += "_1"
+	}
+	t.Columns = map[string][]string{}
+	for name := range all.Columns {
+		t.Columns[name] = []string{}
+	}
+	if all.Boxes != nil {
+		t.Boxes = []Box{}
+	}
+	var places []string
+	for _, i := range rows {
+		if p.Has(all.Contents[i]) {
+			t.Append(all.Row(i))
+			places = append(places, strconv.Itoa(i))
+		}
+	}
+	t.Columns[t.Order] = places
+	return p.write(f, formats[PartExtension], &t)
+}
+
+// AddParts is Add of the rows of all parts, and returns their table.
+func (p *Partial) AddParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (*Table, error) {
+	return p.addAll(func(int) {}, func(visit visitor) (*Set, error) { return readParts(ctx, folder, m, visit) })
+}
+
+// TableOfParts reads the table of all parts.
+func TableOfParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (*Table, error) {
+	return tableOf(readParts(ctx, folder, m, skipVectors))
+}
+
+// CountRows counts the rows of all parts, by their footers.
+func CountRows(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (int, error) {
+	counts := make([]int, len(m.Parts))
+	err := parallel.Each(ctx, 16, len(counts), func(i int) error {
+		file, err := folder.Read(ctx, m.Parts[i])
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		counts[i], err = rowsOfPart(file, file.Size(), folder.Address(m.Parts[i]))
+		return err
+	})
+	rows := 0
+	for _, n := range counts {
+		rows += n
+	}
+	return rows, err
+}
+
+func rowsOfPart(f io.ReaderAt, size int64, name string) (rows int, err error) {
+	defer func() { // the module panics on some damaged files
+		if wrong := recover(); wrong != nil {
+			err = fmt.Errorf("%v", wrong)
+		}
+		if err != nil {
+			err = fmt.Errorf("%s cannot be read: %w; if it is damaged, remove it and repeat `metrix embed`", name, err)
+		}
+	}()
+	file, err := parquet.OpenFile(f, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	if err != nil {
+		return 0, err
+	}
+	return int(file.NumRows()), nil
+}
+
+func manifestAt(ctx context.Context, address string) (*parts.Manifest, error) {
+	folder, err := parts.Open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer folder.Close()
+	return folder.Manifest(ctx)
+}
+
+// readFolder reads an index in parts. It begins again if an update deletes them meanwhile.
+func readFolder(ctx context.Context, address string, visit visitor) (*Set, error) {
+	folder, err := parts.Open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer folder.Close()
+	for tries := 3; ; tries-- {
+		m, err := folder.Manifest(ctx)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%s is a folder without an index (%w); `metrix embed` makes one", address, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		s, err := readParts(ctx, folder, m, visit)
+		if tries == 1 || !errors.Is(err, fs.ErrNotExist) {
+			return s, err
+		}
+	}
+}
+
+// ErrNoRows is the error of parts that are all empty.
+var ErrNoRows = errors.New("none of the images can be read")
+
+// placed is a row of a part.
+type placed struct {
+	place int // in the index
+	read  int // the number of rows before it in all parts
+	table *Table
+	row   int
+}
+
+// readParts reads all parts, and puts their rows in order. A visitor gets them part by part.
+func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, visit visitor) (*Set, error) {
+	var all *Set
+	var rows []placed
+	for k, name := range m.Parts {
+		part, err := readPart(ctx, folder, name, visit)
+		if err != nil {
+			return nil, err
+		}
+		if part == nil {
+			continue
+		}
+		places := part.takeOrder()
+		if all == nil {
+			all = &Set{Table: part.withoutRows(), Dim: part.Dim}
+			all.X = slices.Grow(all.X, len(part.X)*(len(m.Parts)-k))
+		}
+		if part.Maker != all.Maker || part.Plan != all.Plan || part.Dim != all.Dim || len(places) != part.Len() {
+			return nil, fmt.Errorf("%s does not belong to the other parts; remove it and repeat `metrix embed`", folder.Address(name))
+		}
+		all.X = append(all.X, part.X...)
+		part.X = nil
+		for row, text := range places {
+			place, _ := strconv.Atoi(text) // a row without one comes first
+			rows = append(rows, placed{place, len(rows), &part.Table, row})
+		}
+	}
+	if all == nil {
+		return nil, ErrNoRows
+	}
+	slices.SortStableFunc(rows, func(a, b placed) int { return cmp.Compare(a.place, b.place) })
+	from := make([]int, len(rows))
+	for i, r := range rows {
+		all.Append(r.table.Row(r.row))
+		from[i] = r.read
+	}
+	if visit == nil {
+		permuteRows(all.X, all.Dim, from)
+	}
+	return all, nil
+}
+
+// readPart returns nil for a part without rows.
+func readPart(ctx context.Context, folder *parts.Folder, name string, visit visitor) (*Set, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	file, err := folder.Read(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	var content io.ReaderAt = file
+	address := folder.Address(name)
+	if bucket.Is(address) && file.Size() <= partBytes {
+		data := make([]byte, file.Size())
+		if _, err := io.ReadFull(file, data); err != nil {
+			return nil, err
+		}
+		content = bytes.NewReader(data)
+	}
+	rows, err := rowsOfPart(content, file.Size(), address)
+	if rows == 0 {
+		return nil, err
+	}
+	return formats[PartExtension].readChecked(content, file.Size(), address, visit)
+}
+
+// takeOrder removes the column that Order names, and returns it.
+func (t *Table) takeOrder() []string {
+	places := t.Columns[t.Order]
+	delete(t.Columns, t.Order)
+	t.Order = ""
+	if len(t.Columns) == 0 {
+		t.Columns = nil
+	}
+	return places
+}
+
+// permuteRows makes row i of x what was row from[i], in place. It overwrites from.
+func permuteRows(x []float32, dim int, from []int) {
+	row := func(i int) []float32 { return x[i*dim:][:dim] }
+	first := make([]float32, dim)
+	for start := range from {
+		copy(first, row(start))
+		i := start
+		for from[i] != start {
+			next := from[i]
+			copy(row(i), row(next))
+			from[i] = i
+			i = next
+		}
+		copy(row(i), first)
+		from[i] = i
+	}
+}

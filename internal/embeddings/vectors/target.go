@@ -1,0 +1,204 @@
+package vectors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/parts"
+)
+
+// stagedSuffix ends the name of the folder in which the parts of one file wait until they are joined.
+const stagedSuffix = ".parts"
+
+// Target is the place of an index that a command writes.
+type Target struct {
+	Address string
+	Task    parts.Task
+	Exists  bool // a complete index, or some other file, is there
+	// Folder is where parts are written. It is Address for an index in parts, another folder for parts that are joined into one file,
+	// and empty if one task writes a file on a disk, through a Partial.
+	Folder string
+
+	release func()         // nil unless the file is claimed
+	store   *bucket.Folder // nil on a disk
+	name    string         // of the object in store
+	version string         // that the file had at first; empty if there was none
+}
+
+// OpenTarget finds what is at a path or an address. A task that works alone keeps other commands from writing that path, until Close.
+func OpenTarget(ctx context.Context, address string, task parts.Task) (t *Target, err error) {
+	t = &Target{Address: Clean(address), Task: task}
+	if _, err := formatOf(t.Address); err != nil {
+		return nil, err
+	}
+	switch {
+	case bucket.Is(address):
+		t.store, t.name, err = openObject(ctx, t.Address)
+	case task.Alone():
+		t.release, err = disk.Claim(t.Address)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := t.survey(ctx); err != nil {
+		t.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// survey chooses Folder. An index keeps its form, and a new one is in parts if tasks share it and it is Parquet.
+func (t *Target) survey(ctx context.Context) (err error) {
+	t.version, err = t.look(ctx)
+	if err != nil {
+		return err
+	}
+	t.Exists = t.version != ""
+	if t.store != nil || !t.Task.Alone() {
+		t.Folder = t.Address + stagedSuffix
+	}
+	if t.Exists || path.Ext(t.Address) != PartExtension {
+		return nil
+	}
+	_, err = manifestAt(ctx, t.Address)
+	switch {
+	case err == nil, errors.Is(err, parts.ErrUnfinished):
+		t.Folder = t.Address
+		t.Exists = err == nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	case !t.Task.Alone(), isDir(t.Address):
+		t.Folder = t.Address
+	}
+	return nil
+}
+
+// look returns the version of the file, which is empty if there is none.
+func (t *Target) look(ctx context.Context) (string, error) {
+	if t.store == nil {
+		info, err := os.Lstat(t.Address)
+		if err != nil || path.Ext(t.Address) == PartExtension && isDir(t.Address) {
+			return "", nil // whoever writes there meets the error, too
+		}
+		return fmt.Sprint(info.Size(), info.ModTime().UnixNano()), nil
+	}
+	object, err := t.store.Look(ctx, t.name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return fmt.Sprint(object.Size, " ", object.Version), err
+}
+
+// InParts reports whether the index is, or is to be, a folder of parts.
+func (t *Target) InParts() bool { return t.Folder == t.Address }
+
+// Old reads the table of the index that exists.
+func (t *Target) Old(ctx context.Context) (*Table, error) {
+	return tableOf(readAt(ctx, t.Address, skipVectors))
+}
+
+// Changed reports whether the file was written since OpenTarget.
+func (t *Target) Changed(ctx context.Context) (bool, error) {
+	version, err := t.look(ctx)
+	return err == nil && version != t.version, err
+}
+
+// Scratch returns an empty Partial without a name, of which nothing outlasts the process.
+func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
+	dir := filepath.Dir(t.Address)
+	if t.store != nil {
+		dir = bucket.Cache()
+		if err := os.MkdirAll(dir, 0o777); err != nil {
+			return nil, err
+		}
+	}
+	file, err := os.CreateTemp(dir, ".new-*.tmp")
+	if err != nil {
+		return nil, fmt.Errorf("%w; choose another file with --out", err)
+	}
+	p, err := newPartial(t.Address, m, dim)
+	if err = errors.Join(err, os.Remove(file.Name())); err == nil {
+		p.file = file
+		p.nameless = true
+		err = p.find(p.id[:])
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return p, nil
+}
+
+// Publish writes the index as one file, with the vectors that p has for the rows of a table. It refuses if another command has written the
+// file since OpenTarget. On a disk, the file takes the place of a folder of parts.
+func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
+	fill := func(f *os.File) error {
+		if _, err := p.copyTo(f, table); err != nil {
+			return err
+		}
+		changed, err := t.Changed(ctx)
+		if changed {
+			return fmt.Errorf("another command has written %s meanwhile; the embeddings are kept in %s, so repeat this one", t.Address, t.Folder)
+		}
+		return err
+	}
+	switch {
+	case t.store != nil:
+		folder, err := parts.Open(ctx, t.store.Address(""))
+		if err != nil {
+			return err
+		}
+		defer folder.Close()
+		return folder.Write(ctx, t.name, fill)
+	case t.InParts():
+		return t.replaceFolder(fill)
+	}
+	return disk.Write(t.Address, func(f *os.File) error { return errors.Join(fill(f), f.Sync()) })
+}
+
+// replaceFolder puts a file in the place of the folder of parts. The name is free only between two renames.
+func (t *Target) replaceFolder(fill func(*os.File) error) error {
+	aside := filepath.Join(filepath.Dir(t.Address), disk.Discarded+filepath.Base(t.Address))
+	if err := os.RemoveAll(aside); err != nil {
+		return err
+	}
+	err := disk.Write(t.Address, func(f *os.File) error {
+		if err := errors.Join(fill(f), f.Sync()); err != nil {
+			return err
+		}
+		return os.Rename(t.Address, aside)
+	})
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(aside)
+}
+
+// DeleteParts deletes the parts, once the file is there.
+func (t *Target) DeleteParts(ctx context.Context) error {
+	if t.store == nil && !isDir(t.Folder) {
+		return nil
+	}
+	folder, err := parts.Open(ctx, t.Folder)
+	if err != nil {
+		return err
+	}
+	defer folder.Close()
+	return folder.Delete(ctx)
+}
+
+// Close lets other commands write the file.
+func (t *Target) Close() {
+	if t.release != nil {
+		t.release()
+	}
+	if t.store != nil {
+		_ = t.store.Close() // Publish has reported what was written
+	}
+}
