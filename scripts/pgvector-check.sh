@@ -7,9 +7,9 @@ root=$PWD
 tools=${POSTGRES:-$root/bin/postgres}
 python=$root/bin/pgvector/bin/python
 [ -x "$tools/bin/postgres" ] || micromamba create -y -q -p "$tools" -c conda-forge postgresql pgvector
-if ! "$python" -c 'import openai, psycopg, pyarrow' 2>/dev/null; then
+if ! "$python" -c 'import numpy, openai, psycopg, pyarrow' 2>/dev/null; then
     python3 -m venv bin/pgvector
-    bin/pgvector/bin/pip install -q pyarrow 'psycopg[binary]' openai
+    bin/pgvector/bin/pip install -q numpy pyarrow 'psycopg[binary]' openai
 fi
 
 work=$(mktemp -d)
@@ -44,7 +44,11 @@ train: {steps: 40, eval_every_epochs: 0}
 YAML
 metrix data synth photos --classes 100 --test-classes 20 --images 20 --side 32 >/dev/null
 metrix train recipe.yaml --data photos --out runs/photos >/dev/null
-metrix embed runs/photos photos --out photos.parquet
+metrix embed runs/photos photos --out file.parquet
+RANK=1 WORLD_SIZE=2 metrix embed runs/photos photos --out photos.parquet &
+task=$!
+RANK=0 WORLD_SIZE=2 metrix embed runs/photos photos --out photos.parquet
+wait "$task"
 metrix serve runs/photos >serve.log &
 server=$!
 for _ in $(seq 300); do

@@ -23,7 +23,14 @@ def main(guide: Path) -> None:
     ours = [result["hits"] for result in json.loads(subprocess.check_output(command))["results"]]
 
     names: dict[str, Any] = {}
-    exec(load + search, names)  # noqa: S102 (the guide is what is tested)
+    exec(load.replace("photos.parquet", "file.parquet"), names)  # noqa: S102 (the guide is what is tested)
+    everything = "SELECT path, label, embedding::text FROM photos ORDER BY path"
+    of_file = names["db"].execute(everything).fetchall()
+    names["db"].execute("DROP TABLE photos")
+    exec(load + search, names)  # noqa: S102
+    assert len(names["files"]) > 1, "the two tasks have not shared the index"
+    assert names["db"].execute(everything).fetchall() == of_file
+    print(f"{len(names['files'])} parts load the {len(of_file)} rows of one file")
     exact = [names["search"](query) for query in queries]
     for query, hits, rows in zip(queries, ours, exact, strict=True):
         by_path = {hit["path"]: hit for hit in hits}
