@@ -73,6 +73,7 @@ func Prepare(cmd *cobra.Command) {
 	})
 	explainArgs(cmd)
 	wrapHelp(cmd)
+	watchInputs(cmd)
 }
 
 // explainArgs adds the line of usage to what cobra says about the arguments of cmd and of the commands below.

@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// inputFlag is a flag that names one input. Its last value wins, because scripts append to a command to override it. Somebody who
+// repeats it to use two inputs gets a warning.
+type inputFlag struct {
+	pflag.Value
+	cmd     *cobra.Command
+	name    string
+	earlier string
+}
+
+// Set implements pflag.Value.
+func (f *inputFlag) Set(value string) error {
+	if f.earlier != "" && f.earlier != value {
+		fmt.Fprintf(f.cmd.ErrOrStderr(), "Warning: --%s takes one value, so %s is ignored and %s is used.\n", f.name, usertext.Quote(f.earlier), usertext.Quote(value))
+	}
+	f.earlier = value
+	return f.Value.Set(value)
+}
+
+// watchInputs makes a command and those below it warn when an input replaces another.
+func watchInputs(cmd *cobra.Command) {
+	for _, name := range []string{"data", "model", "from", "checkpoint", "recipe", "index", "gallery", "embeddings"} {
+		flag := cmd.Flags().Lookup(name)
+		if flag == nil {
+			continue
+		}
+		if _, watched := flag.Value.(*inputFlag); !watched {
+			flag.Value = &inputFlag{Value: flag.Value, cmd: cmd, name: name}
+		}
+	}
+	for _, c := range cmd.Commands() {
+		watchInputs(c)
+	}
+}
