@@ -61,6 +61,10 @@ type Split struct {
 	partless   int // how many of the images, the last ones, have no split in a table whose other rows have one
 
 	cells []*otherCells // of each image, see Columns; nil if none has any
+	lines []int         // of each image in its table or shards, from 1; nil if they were not recorded
+
+	parts     []string // of each image of a Rest that Open has set aside
+	trainable int      // how many images of such a Rest, the first ones, Set.WithUnlabelled adds
 
 	places []int // of the images in the pool of the set, if they were selected
 
@@ -85,7 +89,7 @@ type Set struct {
 	// HeldOut says that Test is for validation: it chooses a model, and other images test that.
 	HeldOut bool
 
-	// Rest are the images of a folder that belong to neither split. Only OpenImages fills it in; nil: there are none.
+	// Rest are the images of a folder or a pack that belong to neither split. Only OpenImages fills it in; nil: there are none.
 	Rest *Split
 
 	// Unread are the images in formats that are not read (HEIC, say), which are in neither split. They are
@@ -98,7 +102,6 @@ type Set struct {
 
 	tree      fileTree // in which it was found
 	passed    []string // files that may hold labels, while it is listed
-	order     []int    // see Order
 	packedAs  string   // the layout of the files, if it is a pack
 	corrected []string // see Corrections
 	ambiguity string   // a note on a second way to read the classes
@@ -108,6 +111,19 @@ type Set struct {
 	withoutImage int    // withoutImage counts the rows of Parquet files whose image is null.
 
 	unlabelled unlabelledRows
+	aside      []asideRows // aside has the rows of files that are in neither split.
+
+	reading     Reading // reading and path are what opened it; the path is empty if Reading did not.
+	path        string
+	listed      int  // listed counts the rows that have a line number.
+	oneTable    bool // A single table lists all rows.
+	hasColumns  bool // A table or the pack has other columns.
+	withColumns bool // They were read, and so were the line numbers.
+	untrainable bool // Open refuses what it was made from.
+
+	packedRest    *Split    // packedRest has the rows of a pack that are in neither split, or is nil.
+	packedColumns string    // packedColumns is packIndex.Columns.
+	packedFolders [3]string // packedFolders is what Set.folders gave for the files of a pack.
 
 	from   *Set // whose files it shares, see HoldOut and Divide
 	pooled bool // its paths are those of the pool of from

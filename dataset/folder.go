@@ -95,6 +95,7 @@ func (s *Set) openClasses(r Reading) error {
 		dir := filepath.Join(root, below)
 		if (part == partVal || part == partTest) && !r.Legacy && unlabelled(items[part], items[partTrain]) && s.tree.holdsImages(dir) {
 			s.noteUnlabelled(dir)
+			s.setAside(asideRows{dir: dir, folder: true, part: part})
 			items[part] = nil
 		} else if len(items[part]) == 0 && part != partVal {
 			return fmt.Errorf("dataset: %s holds no folder with images; it must hold one folder per class, or %s", dir, otherLayouts)

@@ -73,9 +73,13 @@ func (r opener) openSplitTables(root string) (set *Set, first string, err error)
 		table := r.tree.tableIn(filepath.Join(root, folders[part]))
 		first = cmp.Or(first, table)
 		var items []item
+		aside := len(set.aside)
 		if table != "" {
 			items, err = r.readTable(set, table, &numbers, false)
+		} else {
+			set.setAside(asideRows{dir: filepath.Join(root, folders[part]), folder: true})
 		}
+		set.givePart(aside, part)
 		if err != nil && (part == partTrain || !isUnlabelled(err)) {
 			return nil, table, err
 		}

@@ -13,10 +13,11 @@ import (
 // without a label too, and all images of a folder, in whatever order they lie. They are all in the test split, with the classes that
 // Open finds, or else with the first folder below path that they lie in, "" if there is none. If the folder is a set with
 // splits, they are Open's, and Set.Rest has the other images. Folders that the user may not read are left out (Set.Denied).
-func (r Reading) OpenImages(path string) (*Set, error) { return r.within(opener.openImages, path) }
+func (r Reading) OpenImages(path string) (*Set, error) {
+	return opener{Reading: r, keepsCells: true}.within(opener.openImages, path)
+}
 
 func (r opener) openImages(path string) (*Set, error) {
-	r.keepsCells = true
 	if set, err := r.open(path, true); set != nil || err != nil {
 		return set, err
 	}
@@ -60,18 +61,16 @@ func (s *Set) byFile() map[string]item {
 	return all
 }
 
-// rowsByFile returns the images of both splits by their files. A file has several if it has several boxes.
+// rowsByFile returns the rows of a set by their files. A file has several if it has several boxes.
 func (s *Set) rowsByFile() map[string][]item {
 	all := map[string][]item{}
-	for _, split := range []*Split{s.Train, s.Test} {
-		for i, im := range split.Images {
-			file, _ := filepath.Abs(split.File(i)) // "" without a working folder, which no image has
-			it := item{class: class{name: split.Classes[im.Class]}, camera: im.Camera, box: im.Box}
-			if split.cells != nil {
-				it.cells = split.cells[i]
-			}
-			all[file] = append(all[file], it)
-		}
+	whole := *s
+	if s.Layout == LayoutTable {
+		whole.Rest = s.otherRows(false)
+	}
+	for _, row := range whole.rows() {
+		file := absolute(row.split.File(row.index))
+		all[file] = append(all[file], item{class: class{name: row.label()}, camera: row.image().Camera, box: row.image().Box, cells: row.cells()})
 	}
 	return all
 }
@@ -105,19 +104,4 @@ func (s *Set) rest(files []string, known map[string][]item) (items []item) {
 		items = append(items, it)
 	}
 	return items
-}
-
-// Order returns, for each row of the table or shards that OpenImages opened, the place of its image in Pool. It is nil for other sets.
-func (s *Set) Order() []int {
-	if s.from != nil {
-		return nil
-	}
-	return s.order
-}
-
-// numberRows records the order of items for Set.Order, if that is wanted.
-func numberRows(items []item, wanted bool) {
-	for i := 0; wanted && i < len(items); i++ {
-		items[i].row = i + 1
-	}
 }

@@ -17,7 +17,7 @@ type item struct {
 	box             image.Rectangle
 	row             int         // in its table, from 1, if the order is wanted
 	part            string      // of the set: train, test, query or gallery
-	cells           *otherCells // nil unless OpenImages has read them
+	cells           *otherCells // nil unless opener.keepsCells has them read
 }
 
 // class is a class as a layout names it. Classes come in the order of their numbers, or, where they have none, of
@@ -55,6 +55,11 @@ func newSplit(root string, items []item) *Split {
 	if slices.ContainsFunc(items, func(it item) bool { return it.cells != nil }) {
 		for _, it := range items {
 			s.cells = append(s.cells, it.cells)
+		}
+	}
+	if slices.ContainsFunc(items, func(it item) bool { return it.row > 0 }) {
+		for _, it := range items {
+			s.lines = append(s.lines, it.row)
 		}
 	}
 	return s

@@ -43,7 +43,7 @@ func (r opener) openMerged(root string, shards []shard, notes []string, all bool
 	if table >= 0 && (r.detects() || r.Label != "") {
 		return nil, view.errRepeated(dir, repeated[table])
 	}
-	set, err := opener{Reading: r.Reading, tree: view, merged: true}.openAny(dir, all)
+	set, err := opener{Reading: r.Reading, tree: view, merged: true, keepsCells: r.keepsCells}.openAny(dir, all)
 	if err != nil {
 		return nil, fmt.Errorf("%w; its %s read as if unpacked into it", err, count(len(archives), "archive is", "archives are"))
 	}
@@ -92,7 +92,16 @@ func (t fileTree) merge(dir string, archives []unpacking) (fileTree, error) {
 // leaveView gives the images of a set that was opened in the merged view of dir their paths in base. Images of several archives
 // that have one name are all kept.
 func (s *Set) leaveView(view, base fileTree, dir string) {
-	splits := slices.DeleteFunc([]*Split{s.Train, s.Test, s.Rest}, func(split *Split) bool { return split == nil })
+	for i, rows := range s.aside {
+		var items []item
+		for _, it := range view.locateAside(rows) {
+			for _, it.path = range view.Origins(it.path) {
+				items = append(items, it)
+			}
+		}
+		s.aside[i] = asideRows{dir: dir, items: items, trains: rows.trains}
+	}
+	splits := s.splits()
 	var files []item
 	var repeated []string
 	for _, split := range splits {

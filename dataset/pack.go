@@ -24,10 +24,15 @@ import (
 //
 // An encoded pack has the original files, sorted by class, and lists them in packList. A raw pack has height rows of width R, G, B bytes
 // for each image, in the order of the list, which is in packAbout.
+//
+// A pack of recordsVersion lists its images in packRecords, and can have rows of neither split. packColumns is there if the rows have
+// other cells or an order. Only OpenImages reads it, so a pack of any version can have one.
 const (
-	packPixels = "images.pack"
-	packAbout  = "pack.json"
-	packList   = "images.json.gz"
+	packPixels  = "images.pack"
+	packAbout   = "pack.json"
+	packList    = "images.json.gz"
+	packRecords = "images.records"
+	packColumns = "columns.records"
 )
 
 // isPack reports whether a folder has files of a pack, also of an old or incomplete one.
@@ -41,8 +46,9 @@ func isPack(dir string) bool {
 //	0    lossy WebP files were decoded with too little contrast, and rotated ones not always rotated
 //	1    classes for validation have a number of their own; before, their folder was called val
 //	2    images have cameras, episodes or bounding boxes; a pack without these is of version 1
-//	3    encoded packs, and only these
-const packVersion, encodedVersion = 3, 3
+//	3    encoded packs
+//	4    packs of both kinds that have further rows, such as those without a label
+const packVersion, encodedVersion, recordsVersion = 4, 3, 4
 
 // storeVersion is raised whenever fit would give other pixels.
 const storeVersion = 1
@@ -70,11 +76,43 @@ type rawPack struct {
 // images of a raw pack are delivered as they were packed (see Set.With), and their paths are those of the files
 // they came from, which are not needed any more. The index is read and checked; pixels are read
 // when they are used. Close releases the files.
-func OpenPack(path string) (*Set, error) {
+func OpenPack(path string) (*Set, error) { return openPack(path, false) }
+
+// openPack opens a pack as OpenImages does if all is set, and otherwise as Open does.
+func openPack(path string, all bool) (*Set, error) {
+	set, err := openPackFiles(path)
+	if err != nil {
+		return nil, err
+	}
+	if !all && set.untrainable {
+		err = fmt.Errorf("dataset: %s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
+	} else if all {
+		err = set.showAllRows()
+	}
+	if err != nil {
+		return nil, errors.Join(err, set.Close())
+	}
+	return set, nil
+}
+
+// showAllRows gives a pack its Rest and its columns, and to each split the folder that its files had.
+func (s *Set) showAllRows() error {
+	err := s.readColumns()
+	s.Rest = s.packedRest
+	s.unlabelled = unlabelledRows{} // They are not left out.
+	for k, split := range s.splits() {
+		if folder := s.packedFolders[k]; folder != "" && folder != "." {
+			split.Root = s.Root + "/" + folder
+		}
+	}
+	return err
+}
+
+func openPackFiles(path string) (*Set, error) {
 	if err := checkFolder(path); err != nil && !bucket.Is(path) {
 		return nil, err
 	}
-	for _, name := range []string{packAbout, packPixels, packList} {
+	for _, name := range []string{packAbout, packPixels, packList, packRecords} {
 		if file := filepath.Join(path, name); disk.IsLFSPointer(disk.Head(file)) {
 			return nil, fmt.Errorf("dataset: %w", disk.CheckPlain(file))
 		}
@@ -100,47 +138,89 @@ func OpenPack(path string) (*Set, error) {
 
 // open makes the set of an index, whose images must fill the size bytes of src.
 func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
-	set, next := &Set{Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections}, int64(0)
-	p := &pack{packFile: src, images: make([]stored, 0, len(x.Train.stored)+len(x.Test.stored))}
+	set := &Set{
+		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections,
+		hasColumns: x.Columns != "", packedColumns: x.Columns, untrainable: x.Untrainable, packedFolders: x.Folders,
+	}
+	for _, folder := range x.Folders {
+		if folder != "" && !filepath.IsLocal(folder) {
+			return nil, fmt.Errorf("the folder %q leads out of the dataset", clip(folder))
+		}
+	}
+	p := &pack{packFile: src, images: make([]stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))}
 	var origin source = p
-	if x.Version != encodedVersion {
+	if !x.encoded() {
 		origin = &rawPack{pack: p, first: x.Version == 0}
 	}
-	for _, part := range []struct {
-		packSplit
-		dst **Split
-	}{{x.Train, &set.Train}, {x.Test, &set.Test}} {
-		s := &Split{Root: path, Images: part.images, Classes: part.Classes, validation: part.Validation, QueryImages: part.QueryImages}
-		s.origin, s.numbers, s.decoder.delivery = origin, make([]int, len(s.Images)), x.delivery()
-		if n := len(s.Images); n == 0 || s.QueryImages < 0 || s.QueryImages >= n {
-			return nil, fmt.Errorf("it has a split of %d images, of which %d are queries", n, s.QueryImages)
+	end := int64(0)
+	var splits [3]*Split
+	for k, listed := range []packSplit{x.Train, x.Test, x.rest} {
+		s, err := listed.open(k == 2 || x.Untrainable)
+		if err != nil {
+			return nil, err
 		}
-		for i, im := range s.Images {
-			pixels := part.stored[i]
-			if im.Class < 0 || im.Class >= len(s.Classes) {
-				return nil, fmt.Errorf("image %q has %dx%d pixels and class %d of %d", im.Path, pixels.width, pixels.height, im.Class, len(s.Classes))
-			}
-			if x.Version != encodedVersion {
-				pixels.offset, pixels.length = next, 0
+		s.Root = path
+		s.origin = origin
+		s.decoder.delivery = x.delivery()
+		for i, pixels := range listed.stored {
+			if x.Version < encodedVersion {
+				pixels.offset, pixels.length = end, 0
 			}
 			if pixels.offset < 0 || pixels.bytes() > size-pixels.offset {
 				return nil, fmt.Errorf("%s has %d bytes, too few for its images", packPixels, size)
 			}
-			if err := checkPath(strings.ReplaceAll(im.Path, `\`, "_")); err != nil { // A backslash is part of a name here.
-				return nil, err
-			}
-			next = max(next, pixels.offset+pixels.bytes())
-			s.numbers[i], p.images = len(p.images), append(p.images, pixels)
+			end = max(end, pixels.offset+pixels.bytes())
+			s.numbers[i] = len(p.images)
+			p.images = append(p.images, pixels)
 		}
-		*part.dst = s
+		splits[k] = s
 	}
-	if next != size || set.Digest() != x.Digest {
+	set.Train, set.Test = splits[0], splits[1]
+	if end != size || set.Digest() != x.Digest {
 		return nil, errors.New("it is damaged")
+	}
+	if len(splits[2].Images) > 0 {
+		set.takeRest(splits[2])
 	}
 	if x.Version == 0 {
 		set.asReleased(x.Layout)
 	}
 	return set, nil
+}
+
+// open checks a split of an index, and makes room for the numbers of its images.
+func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
+	s := &Split{
+		Images: x.images, Classes: x.Classes, validation: x.Validation, QueryImages: x.QueryImages, partless: x.partless,
+		parts: x.parts, trainable: x.trainable, numbers: make([]int, len(x.images)),
+	}
+	n := len(s.Images)
+	if s.QueryImages < 0 || s.QueryImages > n || s.QueryImages == n && !mayBeEmpty {
+		return nil, fmt.Errorf("it has a split of %d images, of which %d are queries", n, s.QueryImages)
+	}
+	for i, im := range s.Images {
+		if im.Class < 0 || im.Class >= len(s.Classes) {
+			return nil, fmt.Errorf("image %q has %dx%d pixels and class %d of %d", im.Path, x.stored[i].width, x.stored[i].height, im.Class, len(s.Classes))
+		}
+		if err := checkPath(strings.ReplaceAll(im.Path, `\`, "_")); err != nil { // A backslash is part of a name here.
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// takeRest gives a pack its rows of neither split, and counts those without a label.
+func (s *Set) takeRest(rest *Split) {
+	s.packedRest = rest
+	s.unlabelled = unlabelledRows{forTraining: rest.trainable, offered: true, inFolder: labelsInPaths(s.packedAs)}
+	for _, im := range rest.Images {
+		if rest.Classes[im.Class] == "" {
+			s.unlabelled.count++
+		}
+	}
+	if n := len(rest.Images) - s.unlabelled.count; n > 0 {
+		s.note("%s left out without a split", count(n, "image is", "images are"))
+	}
 }
 
 // asReleased completes a pack of version 0.

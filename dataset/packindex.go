@@ -31,7 +31,16 @@ type packIndex struct {
 	Corrections    []string  `json:",omitempty"` // see Set.Corrections
 	Halved         bool      `json:",omitempty"` // see Set.Halved; earlier releases did not record it
 	Train, Test    packSplit `json:",omitzero"`
+
+	Columns     string    `json:",omitempty"` // the SHA-256 of packColumns, if the pack has that file
+	Folders     [3]string `json:",omitzero"`  // see Set.folders
+	Raw         bool      `json:",omitempty"` // of recordsVersion; the others say it by their number
+	Untrainable bool      `json:",omitempty"` // only OpenImages opens it
+
+	rest packSplit
 }
+
+func (x *packIndex) encoded() bool { return x.Version >= encodedVersion && !x.Raw }
 
 type packSplit struct {
 	Classes     []string
@@ -42,6 +51,9 @@ type packSplit struct {
 
 	images []Image
 	stored []stored
+
+	partless, trainable int // as in Split, like the parts
+	parts               []string
 }
 
 // packed is an image in the index.
@@ -77,6 +89,9 @@ func readPackIndex(dir string) (*packIndex, error) {
 	err := x.read(dir, packAbout)
 	if err == nil && x.Version == encodedVersion {
 		err = x.read(dir, packList)
+	}
+	if err == nil && x.Version == recordsVersion {
+		err = readRecords(dir, packRecords, "", x.decodeRecords)
 	}
 	return x, err
 }

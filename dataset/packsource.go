@@ -107,7 +107,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	if err := to.PutFrom(ctx, packPixels, w, w.size); err != nil {
 		return err
 	}
-	for _, name := range w.indexFiles() {
+	for _, name := range w.indexFiles {
 		if err := to.Put(ctx, name, filepath.Join(temp, name), ""); err != nil {
 			return err
 		}
@@ -139,7 +139,7 @@ func (w *packWriter) reload(image int) (data []byte, err error) {
 			return r.data, nil
 		}
 	}
-	s, i := w.at(image)
+	s, i := w.rows[image].split, w.rows[image].index
 	switch {
 	case w.spool != nil:
 		data, err = w.fetch(image)

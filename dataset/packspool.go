@@ -16,7 +16,7 @@ type spool struct {
 
 // fillSpool loads all images into a spool in dir, if reading them by class would be slow.
 func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
-	images := everyImage(w.set.Train, w.set.Test)
+	images := w.rows
 	tree, _ := w.set.Train.source().(fileTree)
 	images.batches() // Planning the pass opens the Parquet files, also those that a table only points into.
 	if tree.SlowCodec() == "" {

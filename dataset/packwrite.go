@@ -3,11 +3,8 @@ package dataset
 import (
 	"bufio"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"image"
@@ -33,6 +30,27 @@ type PackOptions struct {
 
 	// Encoded stores the original files in place of their pixels. Delivery is then ignored: such a pack serves any.
 	Encoded bool
+
+	Note func(text string) // may be nil; is told what one should know, such as the images that are left out
+}
+
+func (opt PackOptions) note(format string, args ...any) {
+	if opt.Note != nil {
+		opt.Note(fmt.Sprintf(format, args...))
+	}
+}
+
+func (opt PackOptions) threads() int { return cmp.Or(max(0, opt.Threads), runtime.GOMAXPROCS(0)) }
+
+// delivery says how the images are decoded. For an encoded pack, that only checks them.
+func (opt PackOptions) delivery() Delivery {
+	switch {
+	case !opt.Encoded:
+		return opt.Delivery
+	case HasTurbo():
+		return Delivery{ExifRotation: RotationAuto, Decoder: DecoderTurbo}
+	}
+	return Delivery{ExifRotation: RotationAuto}
 }
 
 // Pack decodes and resizes every image of a set once and writes the pixels to dir, from which
@@ -41,49 +59,64 @@ type PackOptions struct {
 // library's version; neither the number of threads nor the time leaves a trace. With opt.Encoded, it writes the files
 // themselves, and decodes them only to check them.
 //
+// The pack has all rows of the set, also those without a label, and the other columns of its table.
+//
 // It is written whole or not at all: into a hidden folder beside dir, synced, renamed at the end.
-// dir must not exist or be empty. A file that cannot be decoded is an error that names it.
+// dir must not exist or be empty. A file of Train or Test that cannot be decoded is an error that names it. Other such rows are left out.
 func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
-	if from, packed := set.Packed(); packed {
-		return fmt.Errorf("dataset: pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
-	}
-	if n := len(set.Train.Images) + len(set.Test.Images); n > maxPackImages {
-		return fmt.Errorf("dataset: pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", set.Root, n, maxPackImages)
-	}
-	if opt.Encoded {
-		if opt.Delivery = (Delivery{ExifRotation: RotationAuto}); HasTurbo() {
-			opt.Decoder = DecoderTurbo
-		}
-	}
-	set, err := set.With(opt.Delivery)
+	contents, err := opt.contents(set)
 	if err != nil {
 		return err
 	}
-	w := &packWriter{PackOptions: opt, set: set}
+	return contents.writeWhole(ctx, dir)
+}
+
+// contents returns those of the pack of a set, whose images are yet to be stored.
+func (opt PackOptions) contents(set *Set) (packContents, error) {
+	if from, packed := set.Packed(); packed {
+		return packContents{}, fmt.Errorf("dataset: pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
+	}
+	set, err := set.With(opt.delivery())
+	if err == nil {
+		set, err = set.whole()
+	}
+	if err != nil {
+		return packContents{}, err
+	}
+	if n := len(set.Train.Images) + len(set.Test.Images) + len(set.Rest.Images); n > maxPackImages {
+		return packContents{}, fmt.Errorf("dataset: pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", set.Root, n, maxPackImages)
+	}
+	return packContents{PackOptions: opt, set: set}, nil
+}
+
+// writeWhole writes a pack whose images are in one file.
+func (c packContents) writeWhole(ctx context.Context, dir string) error {
+	w := newPackWriter(c, c.set.rows())
 	if bucket.Is(dir) {
 		return packToStore(ctx, dir, w)
 	}
 	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("dataset: pack: %s already exists; remove it or give another folder", dir)
 	}
-	err = writeFolder(dir, func(temp string) error {
+	err := writeFolder(dir, func(temp string) error {
 		err := writeSynced(filepath.Join(temp, packPixels), func(out io.Writer) error { return w.write(ctx, out, temp) })
 		return cmp.Or(err, w.spool.remove(), disk.Sync(temp))
 	})
 	if err != nil {
-		return fmt.Errorf("dataset: pack %s: %w", set.Root, err)
+		return fmt.Errorf("dataset: pack %s: %w", c.set.Root, err)
 	}
 	return disk.Sync(filepath.Dir(filepath.Clean(dir)))
 }
 
-// packWriter makes a pack. It numbers the images of both splits together, those for training first.
+// packWriter stores the images of some rows, which it knows by their places. Its images are those of these rows.
 type packWriter struct {
-	PackOptions
-	set    *Set
-	images []stored
-	order  []int // in which they are stored; boxes of one file share its bytes
-	size   int64
-	spool  *spool // spool is nil if the images are read from the set as they are needed.
+	packContents
+	rows       pass
+	indexFiles []string // indexFiles are the files of the index, in the order in which they were written.
+
+	order []int // in which they are stored; boxes of one file share its bytes
+	size  int64
+	spool *spool // spool is nil if the images are read from the set as they are needed.
 
 	progress sync.Mutex // progress guards loaded and the calls of Progress.
 	loaded   int
@@ -92,17 +125,18 @@ type packWriter struct {
 	reloads atomic.Uint32
 }
 
-func (w *packWriter) at(image int) (*Split, int) {
-	if n := len(w.set.Train.Images); image >= n {
-		return w.set.Test, image - n
-	}
-	return w.set.Train, image
+func newPackWriter(c packContents, rows pass) *packWriter {
+	c.images = make([]stored, len(rows))
+	return &packWriter{packContents: c, rows: rows}
 }
 
-// load returns the bytes that are stored for an image, and its entry without the offset.
+// load returns the bytes that are stored for an image, and its entry without the offset. Both are empty if the image is left out.
 func (w *packWriter) load(image int) ([]byte, stored, error) {
-	s, i := w.at(image)
+	s, i := w.rows[image].split, w.rows[image].index
 	img, data, err := s.decodeFile(i, nil)
+	if Unusable(err) && w.mayOmit(s) {
+		return nil, stored{}, nil
+	}
 	if err != nil {
 		return nil, stored{}, err
 	}
@@ -113,8 +147,6 @@ func (w *packWriter) load(image int) ([]byte, stored, error) {
 	im.crc = checksum(data)
 	return data, im, nil
 }
-
-func (w *packWriter) threads() int { return cmp.Or(max(0, w.Threads), runtime.GOMAXPROCS(0)) }
 
 // countLoaded reports that another image has been loaded.
 func (w *packWriter) countLoaded() {
@@ -140,19 +172,38 @@ func (w *packWriter) fetch(image int) (data []byte, err error) {
 
 // write writes packPixels to out, and the index to the folder dir. It may leave a spool there, which the caller removes.
 func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error {
-	order := slices.Concat(slices.Concat(w.set.Train.ByClass(), w.set.Test.ByClass())...)
-	for k := range order {
-		if !w.Encoded {
-			order[k] = k
-		} else if n := len(w.set.Train.Images); k >= n {
-			order[k] += n
-		}
-	}
-	w.images = make([]stored, len(order))
 	err := w.fillSpool(ctx, dir)
+	if err == nil {
+		err = w.store(ctx, out, w.storageOrder())
+	}
 	if err != nil {
 		return err
 	}
+	w.corrections = w.set.Corrections()
+	return w.writeIndex(func(name string, write func(io.Writer) error) error {
+		w.indexFiles = append(w.indexFiles, name)
+		return writeSynced(filepath.Join(dir, name), write)
+	})
+}
+
+// storageOrder returns the places of all rows in the order in which they are stored. An encoded pack is sorted by split and class.
+func (c packContents) storageOrder() []int {
+	var order []int
+	for _, s := range c.set.splits() {
+		first := len(order)
+		own := span(len(s.Images))
+		if c.Encoded {
+			slices.SortStableFunc(own, func(a, b int) int { return s.Images[a].Class - s.Images[b].Class })
+		}
+		for _, i := range own {
+			order = append(order, first+i)
+		}
+	}
+	return order
+}
+
+// store writes the images of the rows to out, in some order.
+func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) error {
 	threads := w.threads()
 	data := make([][]byte, 8*threads)      // few enough for the memory, and enough to keep all threads busy
 	boxed := map[[sha256.Size]byte]int64{} // offsets
@@ -163,11 +214,14 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 		})
 		for k := 0; k < len(part) && err == nil; k++ {
 			im, shared := &w.images[part[k]], false
+			if im.width == 0 {
+				continue
+			}
 			if im.offset, shared = boxed[im.sha256]; !shared {
 				im.offset, w.size, w.order = w.size, w.size+im.bytes(), append(w.order, part[k])
 				_, err = out.Write(data[k])
 			}
-			if s, i := w.at(part[k]); w.Encoded && !s.Images[i].Box.Empty() {
+			if w.Encoded && !w.rows[part[k]].image().Box.Empty() {
 				boxed[im.sha256] = im.offset
 			}
 		}
@@ -175,58 +229,7 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 			return err
 		}
 	}
-	return w.writeIndex(dir)
-}
-
-// indexFiles names the files of the index. The last one makes the pack complete.
-func (w *packWriter) indexFiles() []string {
-	if w.Encoded {
-		return []string{packList, packAbout}
-	}
-	return []string{packAbout}
-}
-
-func (w *packWriter) writeIndex(dir string) error {
-	set := *w.set
-	set.Train, set.Test = set.Train.inText(), set.Test.inText()
-	x := packIndex{
-		Version: encodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
-		Resampling: storeVersion, Corrections: w.set.Corrections(), Halved: set.Halved,
-	}
-	if !w.Encoded {
-		d := w.of(x.Layout)
-		x.Version, x.Store, x.Decoder, x.ExifRotation, x.DecoderVersion = 1, d.Store, d.Decoder, d.ExifRotation, set.Train.decoderVersion()
-		if slices.ContainsFunc(set.Train.Images, Image.annotated) || slices.ContainsFunc(set.Test.Images, Image.annotated) {
-			x.Version = 2 // the lowest that will do, so that earlier releases read it
-		}
-		return writeSynced(filepath.Join(dir, packAbout), func(out io.Writer) error { return w.list(out, x, &set) })
-	}
-	err := writeSynced(filepath.Join(dir, packList), func(out io.Writer) error {
-		z := gzip.NewWriter(out)
-		return errors.Join(w.list(z, x, &set), z.Close())
-	})
-	return cmp.Or(err, writeSynced(filepath.Join(dir, packAbout), func(out io.Writer) error { return json.NewEncoder(out).Encode(x) }))
-}
-
-// list writes an index with the images of a set.
-func (w *packWriter) list(out io.Writer, x packIndex, set *Set) error {
-	index, images := &indexWriter{out: out}, w.images
-	index.write("", x, true)
-	for k, s := range []*Split{set.Train, set.Test} {
-		index.write([]string{`,"Train":`, `,"Test":`}[k], packSplit{Classes: s.Classes, Validation: s.validation, QueryImages: s.QueryImages, Count: len(s.Images)}, true)
-		index.write(`,"Images":[`, nil, false)
-		for i, im := range images[:len(s.Images)] {
-			entry := packed{Image: s.Images[i], Width: int(im.width), Height: int(im.height), CRC: im.crc, SHA256: hex.EncodeToString(im.sha256[:])}
-			if w.Encoded {
-				entry.Offset, entry.Bytes = im.offset, im.length
-			}
-			index.write(","[:min(i, 1)], entry, false)
-		}
-		index.write("]}", nil, false)
-		images = images[len(s.Images):]
-	}
-	index.write("}\n", nil, false)
-	return index.err
+	return nil
 }
 
 // writeSynced makes a file that outlasts a power cut.
@@ -240,17 +243,6 @@ func writeSynced(file string, write func(io.Writer) error) error {
 	return errors.Join(err, out.Flush(), f.Sync(), f.Close())
 }
 
-// inText returns the split with names that JSON can hold.
-func (s *Split) inText() *Split {
-	out := *s
-	out.Images = slices.Clone(s.Images)
-	out.Classes = inText(s.Classes)
-	for i := range out.Images {
-		out.Images[i].Path = disk.Text(out.Images[i].Path)
-	}
-	return &out
-}
-
 // packedPixels drops the alpha of an image without padding.
 func packedPixels(img *image.RGBA) []byte {
 	pix := make([]byte, 0, len(img.Pix)/4*3)
@@ -258,12 +250,4 @@ func packedPixels(img *image.RGBA) []byte {
 		pix = append(pix, src[0], src[1], src[2])
 	}
 	return pix
-}
-
-// decoderVersion names what decodes the split's files.
-func (s *Split) decoderVersion() string {
-	if s.decoder.turbo != nil {
-		return s.decoder.turbo.Path
-	}
-	return runtime.Version()
 }

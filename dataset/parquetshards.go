@@ -43,7 +43,9 @@ func (r opener) readParquetShards(set *Set, shards []shard, all bool) ([]item, e
 	unlabelled := fmt.Errorf("dataset: the image is null in every row of the Parquet files in %s; download them again", set.Root)
 	for _, s := range stored {
 		r.partitions = partitionsIn(s.path)
+		aside := len(set.aside)
 		rows, err := r.readTable(set, filepath.Join(set.Root, s.path), &numbers, all)
+		set.givePart(aside, s.part)
 		if isUnlabelled(err) {
 			unlabelled = err
 			set.noteUnlabelled(s.path)

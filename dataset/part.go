@@ -46,6 +46,8 @@ func partOfFolder(name string) string {
 // if the set has no parts.
 func (s *Set) Part(split *Split, i int) string {
 	switch {
+	case split.parts != nil:
+		return split.parts[i]
 	case i >= len(split.Images)-split.partless:
 		return ""
 	case split == s.Train && split.validates(split.Images[i].Class):

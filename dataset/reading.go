@@ -39,7 +39,9 @@ func OpenImages(path, layout string) (*Set, error) { return Reading{Layout: layo
 // Set.LeftOut names both. A table (LayoutTable) is a file and opened as such whatever the layout is said to be, and an address in an
 // object store as a pack. A zip or tar archive is opened like a folder, and a folder of archives or Parquet files as one set.
 // Open reads the indexes and folder listings, not the images: Verify does that.
-func (r Reading) Open(path string) (*Set, error) { return r.within(opener.openSet, path) }
+func (r Reading) Open(path string) (*Set, error) {
+	return opener{Reading: r}.within(opener.openSet, path)
+}
 
 // opener opens one set.
 type opener struct {
@@ -56,22 +58,29 @@ func (r Reading) detects() bool {
 }
 
 // within calls open with a new tree, which the set then owns.
-func (r Reading) within(open func(opener, string) (*Set, error), path string) (*Set, error) {
+func (r opener) within(open func(opener, string) (*Set, error), path string) (*Set, error) {
 	t := fileTree{Tree: new(archive.Tree), hashes: new(atomic.Pointer[filehash.Table])}
 	wantsTable := r.Layout == LayoutTable
 	if wantsTable { // a table is always found where there is one
 		r.Layout = LayoutAuto
 	}
-	set, err := open(opener{Reading: r, tree: t}, path)
+	r.tree = t
+	set, err := open(r, path)
 	if err != nil {
 		return nil, cmp.Or(err, t.Close())
+	}
+	if set.Layout != LayoutPack {
+		set.tree = t
+		set.reading = r.Reading
+		set.path = path
+		set.withColumns = r.keepsCells
 	}
 	if wantsTable && set.Layout != LayoutTable && set.Layout != LayoutPack {
 		err = fmt.Errorf("dataset: %s has the layout %s, and no table of labels; give the table's file, or leave the layout out", path, set.Layout)
 		return nil, cmp.Or(err, set.Close())
 	}
-	for _, split := range []*Split{set.Train, set.Test, set.Rest} {
-		if split != nil && split.origin == nil {
+	for _, split := range set.splits() {
+		if split.origin == nil {
 			split.origin = t
 		}
 	}
@@ -130,7 +139,7 @@ func (r opener) open(path string, all bool) (*Set, error) {
 		return r.openTable(path, all)
 	}
 	if bucket.Is(path) {
-		return OpenPack(path)
+		return openPack(path, all)
 	}
 	if _, inside, _, _ := archive.Holder(path); inside != "" {
 		if _, err := r.tree.ReadDir(path); err != nil {
@@ -144,7 +153,7 @@ func (r opener) open(path string, all bool) (*Set, error) {
 	case !slices.Contains(Layouts(), layout):
 		return nil, fmt.Errorf("dataset: unknown layout %q; use %s", layout, strings.Join(Layouts(), ", "))
 	case layout == LayoutPack, isPack(path):
-		return OpenPack(path) // a recipe names the layout of the files, and a pack delivers them alike
+		return openPack(path, all) // a recipe names the layout of the files, and a pack delivers them alike
 	case r.Pattern != "" && layout != LayoutAuto && layout != LayoutNames:
 		return nil, fmt.Errorf("dataset: a pattern reads classes from file names, which the layout %s does not; leave out one of them", layout)
 	}

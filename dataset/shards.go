@@ -104,6 +104,9 @@ func (r opener) openShards(root string, files []string, all bool) (*Set, error) 
 		items, err = r.readParquetShards(set, shards, all)
 	} else {
 		items, err = r.readWebDataset(set, shards)
+		if r.keepsCells {
+			set.numberRows(items)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -167,7 +170,6 @@ func (s *Set) arrange(root string, items []item, all bool) error {
 		}
 	}
 	dropOnlyPart(items)
-	numberRows(items, all)
 	halves := s.Layout == LayoutCUB || s.Layout == LayoutCars
 	for i := 0; halves && i < len(items); i++ {
 		items[i].part = "" // the splits for classification
@@ -188,7 +190,7 @@ func (s *Set) arrange(root string, items []item, all bool) error {
 	return nil
 }
 
-// keepUsable leaves out the images without a label, and those without a split if others have one.
+// keepUsable sets aside the images without a label, and those without a split if others have one.
 func (s *Set) keepUsable(root string, items []item) ([]item, error) {
 	leaveOut := func(why string, unwanted func(item) bool) {
 		first := slices.IndexFunc(items, unwanted)
@@ -197,6 +199,7 @@ func (s *Set) keepUsable(root string, items []item) ([]item, error) {
 		}
 		example := items[first].path
 		before := len(items)
+		s.setAside(asideRows{dir: root, items: slices.DeleteFunc(slices.Clone(items), func(it item) bool { return !unwanted(it) })})
 		items = slices.DeleteFunc(items, unwanted)
 		s.note("%s left out %s, such as %s", count(before-len(items), "image is", "images are"), why, example)
 	}

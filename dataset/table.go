@@ -41,15 +41,11 @@ func (t fileTree) isTable(path string) bool {
 
 // openTable opens a table; all says that images without a label are wanted, too.
 func (r opener) openTable(file string, all bool) (*Set, error) {
-	set := &Set{tree: r.tree, Name: tableName(file), Layout: LayoutTable}
+	set := &Set{tree: r.tree, Name: tableName(file), Layout: LayoutTable, oneTable: true}
 	items, err := r.readTable(set, file, &tableNumbers{}, all)
 	if err != nil {
 		return nil, err
 	}
-	if set.unlabelled.table, err = filepath.Abs(file); err != nil {
-		return nil, err
-	}
-	numberRows(items, all)
 	if err := set.place(filepath.Dir(file), items); err != nil && (!all || set.Train == nil) {
 		return nil, fmt.Errorf("dataset: %s: %w", file, err)
 	}
@@ -81,6 +77,15 @@ func (r opener) readTable(set *Set, file string, numbers *tableNumbers, all bool
 	if err != nil {
 		return nil, err
 	}
+	others, _ := found.others()
+	set.hasColumns = set.hasColumns || len(others) > 0
+	if r.keepsCells {
+		set.numberRows(items)
+	}
+	listed := len(items)
+	if !all {
+		items = set.setUnlabelledAside(items, file)
+	}
 	switch advice := fmt.Sprintf("its columns are %s; name the one with the class with --label", found.names()); {
 	case found.has(columnLabel) || found.oneHot:
 	case !all || r.Label != "":
@@ -98,12 +103,12 @@ func (r opener) readTable(set *Set, file string, numbers *tableNumbers, all bool
 	if all && len(found.repeated) > 0 {
 		set.note("these lines of %s repeat earlier ones and get no row, so join by path and not by position: %s", filepath.Base(file), firstOf(found.repeated))
 	}
-	if !all {
-		listed := len(items)
-		items = set.dropUnlabelled(items)
-		if len(items) == 0 {
-			return nil, noLabels{fmt.Errorf("dataset: %s lists %s, and none has a %s; it must have a line for each image", file, count(listed, "image", "images"), columnLabel)}
-		}
+	if all && len(found.shared) > 0 {
+		set.note("these lines of %s share the image and the row of an earlier one, which gets the values of all; join by path and not by position: %s",
+			filepath.Base(file), firstOf(found.shared))
+	}
+	if !all && len(items) == 0 {
+		return nil, noLabels{fmt.Errorf("dataset: %s lists %s, and none has a %s; it must have a line for each image", file, count(listed, "image", "images"), columnLabel)}
 	}
 	dir, err := filepath.Abs(filepath.Dir(file))
 	for _, it := range items {
@@ -161,6 +166,7 @@ func (c *columns) parseLines(next func() ([]string, int, error), name string, nu
 	}
 	seen := map[crop]int{} // among the items
 	others, names := c.others()
+	shared := sharedLines{}
 	for {
 		fields, line, err := next()
 		if errors.Is(err, io.EOF) {
@@ -199,7 +205,7 @@ func (c *columns) parseLines(next func() ([]string, int, error), name string, nu
 			it.part = partGallery
 		}
 		earlier, repeated := seen[key]
-		if repeated { // the first line has the other columns
+		if repeated {
 			it.cells = items[earlier].cells
 		} else if numbers.keepsCells {
 			it.cells = pickCells(fields, others, names)
@@ -212,6 +218,9 @@ func (c *columns) parseLines(next func() ([]string, int, error), name string, nu
 				name, line, len(it.path), len(it.class.name), maxTableCell)
 		case !utf8.ValidString(it.class.name):
 			return nil, fmt.Errorf("%s:%d: the label %q %s", name, line, clip(it.class.name), notUTF8)
+		case repeated && items[earlier] == it && it.cells != nil && shared.add(it.cells, pickCells(fields, others, names)):
+			c.shared = append(c.shared, strconv.Itoa(line))
+			continue
 		case repeated && items[earlier] == it:
 			c.repeated = append(c.repeated, strconv.Itoa(line))
 			continue
@@ -259,7 +268,7 @@ func (s *Set) deal(root string, items []item) error {
 		parts[it.part] = append(slices.Grow(parts[it.part], sizes[it.part]-len(parts[it.part])), it)
 	}
 	unsaid := parts[""]
-	if len(unsaid) == len(items) || len(parts[partTrain]) == len(items) && len(s.unlabelled.items) > 0 { // a catalogue may have nothing to test
+	if len(unsaid) == len(items) || len(parts[partTrain]) == len(items) && s.unlabelled.forTraining > 0 { // a catalogue may have nothing to test
 		s.Halved = true
 		parts[partTrain], parts[partTest] = halve(items)
 		unsaid = nil
@@ -272,12 +281,6 @@ func (s *Set) deal(root string, items []item) error {
 	s.Train, s.Test = newTraining(root, parts[partTrain], parts[partVal]), newSplit(root, slices.Concat(test, unsaid))
 	s.Test.QueryImages = len(parts[partQuery])
 	s.Test.partless = len(unsaid)
-	if len(items) > 0 && items[0].row > 0 {
-		s.order = make([]int, len(items))
-		for i, it := range slices.Concat(parts[partTrain], parts[partVal], test, unsaid) {
-			s.order[it.row-1] = i
-		}
-	}
 	switch {
 	case len(unsaid) > 0:
 		return fmt.Errorf("%d images, such as %q, have no split, and others have; give each one or none", len(unsaid), clip(unsaid[0].path))

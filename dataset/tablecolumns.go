@@ -46,6 +46,7 @@ type columns struct {
 	oneHot   bool           // every other column is a class, with 1 for its images
 	guessed  bool           // the label is the only other column
 	repeated []string       // numbers of the lines that repeat an earlier one
+	shared   []string       // numbers of those that differ from it only in other columns
 	unused   []string       // look like labels, splits, cameras or boxes
 
 	images       string // images says which column of a Parquet file has the images, if that needs saying.

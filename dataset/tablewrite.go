@@ -11,67 +11,153 @@ import (
 )
 
 // Table returns the set as a table (LayoutTable) with absolute paths, without the images that a report calls missing or
-// unreadable.
+// unreadable. It has the rows without a label, and the other columns of the set's own table. It lacks labelled images that are in no
+// split, since a table cannot keep a run from them.
 func (s *Set) Table(r *Report) ([]byte, error) {
 	if s.Layout == LayoutPack {
 		return nil, fmt.Errorf("dataset: %s is a pack, whose images have no files that a table could name; give the folder that it was made from", s.Root)
 	}
-	rows := [][]string{{columnPath, columnLabel, columnSplit}}
-	annotated := slices.ContainsFunc(slices.Concat(s.Train.Images, s.Test.Images), func(im Image) bool { return im.Camera > 0 || !im.Box.Empty() })
-	if annotated {
-		rows[0] = append(append(rows[0], columnCamera), boxColumns[0].names[:]...)
+	set, err := s.whole()
+	if err != nil {
+		return nil, err
 	}
-	grouped := slices.ContainsFunc(s.Pool().Images, func(im Image) bool { return im.Group > 0 })
-	if grouped {
-		rows[0] = append(rows[0], columnGroup)
+	rows := set.rows()
+	if order := set.Order(); set.oneTable && order != nil { // Super classes are numbered in this order, and batches follow from that.
+		rows = pick(rows, order)
 	}
-	for _, part := range []struct {
-		split  *Split
-		report *SplitReport
-	}{{s.Train, &r.Train}, {s.Test, &r.Test}} {
-		bad := map[string]bool{}
-		for _, path := range part.report.Missing {
-			bad[path] = true
+	bad := map[*Split]map[string]bool{set.Train: r.Train.faulty(), set.Test: r.Test.faulty(), set.Rest: r.Rest.faulty()}
+	rows = slices.DeleteFunc(rows, func(row imageRef) bool {
+		return bad[row.split][row.image().Path] || row.split.parts != nil && row.label() != ""
+	})
+	header := newTableHeader(rows)
+	lines := [][]string{header.names}
+	for _, row := range rows {
+		file, err := filepath.Abs(row.split.File(row.index))
+		if err != nil {
+			return nil, err
 		}
-		for _, f := range part.report.Unreadable {
-			bad[f.Path] = true
+		part := set.Part(row.split, row.index)
+		if set.Halved && row.split != set.Rest {
+			part = "" // it has no splits
 		}
-		for i, im := range part.split.Images {
-			if bad[im.Path] {
-				continue
-			}
-			file, err := filepath.Abs(part.split.File(i))
-			if err != nil {
-				return nil, err
-			}
-			row := []string{disk.Text(file), disk.Text(part.split.Classes[im.Class]), s.Part(part.split, i)}
-			if s.Halved {
-				row[2] = "" // it has no splits
-			}
-			if annotated {
-				row = append(row, im.cells()...)
-			}
-			if im.Group > 0 {
-				row = append(row, strconv.Itoa(im.Group))
-			} else if grouped {
-				row = append(row, "")
-			}
-			rows = append(rows, row)
-		}
+		lines = append(lines, header.lines(row, disk.Text(file), part)...)
 	}
-	return usertext.CSV(rows)
+	return usertext.CSV(lines)
 }
 
-// cells are the camera and the bounding box of an image, empty where it has none.
-func (im Image) cells() []string {
-	cells := make([]string, 5)
-	if im.Camera > 0 {
-		cells[0] = strconv.Itoa(im.Camera)
+// faulty returns the paths of the images that cannot be used.
+func (s *SplitReport) faulty() map[string]bool {
+	paths := map[string]bool{}
+	for _, path := range s.Missing {
+		paths[path] = true
 	}
-	for i, v := range []int{im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y} {
-		if !im.Box.Empty() {
-			cells[1+i] = strconv.Itoa(v)
+	for _, f := range s.Unreadable {
+		paths[f.Path] = true
+	}
+	return paths
+}
+
+// tableHeader says where a table that is written has what.
+type tableHeader struct {
+	names  []string
+	own    map[string]int // own has the places of the columns that come from an Image.
+	others map[string]int // others has those of the other cells, by their names.
+}
+
+func newTableHeader(rows pass) *tableHeader {
+	h := &tableHeader{own: map[string]int{}, others: map[string]int{}}
+	others := otherNamesOf(rows)
+	some := func(has func(Image) bool) bool {
+		return slices.ContainsFunc(rows, func(row imageRef) bool { return has(row.image()) })
+	}
+	read := Reading{Label: columnLabel}.findColumns(slices.Concat([]string{columnPath, columnLabel}, others))
+	h.addOwn(columnPath, columnLabel, columnSplit)
+	if some(func(im Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {
+		h.addOwn(columnCamera)
+		h.addOwn(boxColumns[0].names[:]...)
+	}
+	if some(func(im Image) bool { return im.Group > 0 }) {
+		h.addOwn(columnGroup)
+	}
+	if some(func(im Image) bool { return im.Super > 0 }) && !read.has(columnSuper) {
+		h.addOwn(columnSuper)
+	}
+	for place, name := range others {
+		h.addOther(name, slices.Contains(read.box, 2+place), others)
+	}
+	return h
+}
+
+// otherNamesOf returns the names of the other columns of some rows, in the order in which they occur.
+func otherNamesOf(rows pass) (names []string) {
+	var last []string
+	for _, row := range rows {
+		cells := row.cells()
+		if cells == nil || slices.Equal(cells.names, last) {
+			continue
+		}
+		last = cells.names
+		for _, name := range last {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
 		}
 	}
-	return cells
+	return names
+}
+
+func (h *tableHeader) addOwn(names ...string) {
+	for _, name := range names {
+		h.own[name] = len(h.names)
+		h.names = append(h.names, name)
+	}
+}
+
+// addOther adds one of the other columns. The text of cameras and groups takes the place of their numbers. A column that a reader would
+// mistake for one of the table's own, or for a box, gets the suffix _1.
+func (h *tableHeader) addOther(name string, isBox bool, others []string) {
+	key := columnKey(name)
+	place, taken := h.own[key]
+	if taken && (key == columnCamera || key == columnGroup) && h.names[place] == key {
+		h.names[place] = name
+		h.others[name] = place
+		return
+	}
+	written := name
+	for mistaken := taken || isBox; mistaken; {
+		written += "_1"
+		_, taken = h.own[columnKey(written)]
+		mistaken = taken || slices.Contains(others, written) || slices.Contains(boxColumns[0].names[:], columnKey(written))
+	}
+	h.others[name] = len(h.names)
+	h.names = append(h.names, written)
+}
+
+// lines returns a line for each that the row has in its own table, or else one.
+func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
+	im := row.image()
+	line := make([]string, len(h.names))
+	copy(line, []string{file, disk.Text(row.label()), part})
+	for name, number := range map[string]int{columnCamera: im.Camera, columnGroup: im.Group, columnSuper: im.Super} {
+		if place, has := h.own[name]; has && number > 0 {
+			line[place] = strconv.Itoa(number)
+		}
+	}
+	for k, v := range []int{im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y} {
+		if !im.Box.Empty() {
+			line[h.own[boxColumns[0].names[k]]] = strconv.Itoa(v)
+		}
+	}
+	cells := row.cells()
+	if cells == nil {
+		return [][]string{line}
+	}
+	var lines [][]string
+	for _, values := range cells.lines() {
+		for k, name := range cells.names {
+			line[h.others[name]] = values[k]
+		}
+		lines = append(lines, slices.Clone(line))
+	}
+	return lines
 }

@@ -10,31 +10,46 @@ import (
 // noClass is Image.Class of an image without a label.
 const noClass = -1
 
-// unlabelledRows are the rows of a set's tables that have no label, or the images of its folder "unlabelled".
+// unlabelledRows counts the rows of a set's tables that have no label, or the images of its folder "unlabelled".
 type unlabelledRows struct {
-	count    int
-	items    []item // those that are not of a held-out split
-	table    string // that lists them, or their folder; empty if the set has several, whose rows are only counted
-	inFolder bool
-	used     bool // items are images of the set's Train
+	count       int
+	forTraining int  // forTraining counts those that are not of a held-out split.
+	offered     bool // Set.WithUnlabelled adds these, as it does for a single table or folder.
+	inFolder    bool
+	used        bool // They are images of the set's Train.
 }
 
-// dropUnlabelled returns the rows of a table that have a label, and records the others unless these are all.
-func (s *Set) dropUnlabelled(items []item) []item {
+// setUnlabelledAside returns the rows of a table that have a label, and sets the others aside. It counts them unless they are all.
+func (s *Set) setUnlabelledAside(items []item, file string) []item {
 	unlabelled := func(it item) bool { return it.class.name == "" }
-	if !slices.ContainsFunc(items, func(it item) bool { return !unlabelled(it) }) {
-		return nil
-	}
+	forTraining := asideRows{dir: filepath.Dir(file), table: tableName(file)}
+	heldOut := forTraining
 	for _, it := range items {
-		if !unlabelled(it) {
-			continue
-		}
-		s.unlabelled.count++
-		if it.part == "" || it.part == partTrain {
-			s.unlabelled.items = append(s.unlabelled.items, it)
+		switch {
+		case !unlabelled(it):
+		case it.part == "" || it.part == partTrain:
+			forTraining.items = append(forTraining.items, it)
+		default:
+			heldOut.items = append(heldOut.items, it)
 		}
 	}
-	return slices.DeleteFunc(items, unlabelled)
+	items = slices.DeleteFunc(items, unlabelled)
+	if len(items) > 0 {
+		s.unlabelled.count += len(forTraining.items) + len(heldOut.items)
+		s.unlabelled.forTraining += len(forTraining.items)
+		s.unlabelled.offered = s.oneTable
+		forTraining.trains = s.oneTable
+	}
+	s.setAside(forTraining)
+	s.setAside(heldOut)
+	return items
+}
+
+// givePart gives a part to the rows that were set aside after so many groups of them, unless they name their own.
+func (s *Set) givePart(after int, part string) {
+	for i := after; i < len(s.aside); i++ {
+		s.aside[i].part = part
+	}
 }
 
 // note counts the rows; it is empty if there are none. A catalogue has one training image of each class.
@@ -47,16 +62,16 @@ func (u unlabelledRows) note(isCatalogue bool) string {
 		one, many = "image", "images"
 	}
 	if u.used {
-		return fmt.Sprintf("%s no label; the run trains on %d of them", count(u.count, one+" has", many+" have"), len(u.items))
+		return fmt.Sprintf("%s no label; the run trains on %d of them", count(u.count, one+" has", many+" have"), u.forTraining)
 	}
 	note := count(u.count, one+" has no label, and is", many+" have no label, and are") + " left out"
 	switch {
-	case u.table == "" || len(u.items) == 0:
+	case !u.offered || u.forTraining == 0:
 		return note
 	case isCatalogue:
 		return note + " unless the head is searched"
-	case len(u.items) < u.count:
-		return note + "; semi.unlabelled trains on the " + count(len(u.items), "that is", "that are") + " not in a validation or test split"
+	case u.forTraining < u.count:
+		return note + "; semi.unlabelled trains on the " + count(u.forTraining, "that is", "that are") + " not in a validation or test split"
 	}
 	return note + " unless semi.unlabelled is set"
 }
@@ -64,8 +79,8 @@ func (u unlabelledRows) note(isCatalogue bool) string {
 // WithUnlabelled returns the set with the rows of its table that have no label, or the images of its folder "unlabelled", as the last images of Train. Their Class is -1, and
 // they are not in Pool. Rows of a validation or test split stay out. The result shares the files of s.
 func (s *Set) WithUnlabelled() *Set {
-	rows := s.unlabelled
-	if rows.table == "" || len(rows.items) == 0 {
+	rest := s.otherRows(true)
+	if rest == nil || rest.trainable == 0 {
 		return s
 	}
 	out, train, test := *s, *s.Train, *s.Test
@@ -79,14 +94,15 @@ func (s *Set) WithUnlabelled() *Set {
 			test.places[i] = s.Place(s.Test, i)
 		}
 	}
-	items := slices.Clone(rows.items)
-	s.tree.completePaths(items, filepath.Dir(rows.table), tableName(rows.table))
+	trainRoot, restRoot := absolute(train.Root), rest.Root
+	if s.Layout == LayoutPack { // The paths are those of the files, so that both have one digest.
+		trainRoot, restRoot = "/"+s.packedFolders[0], "/"+s.packedFolders[2]
+		train.numbers = slices.Concat(train.numbers, rest.numbers[:rest.trainable])
+	}
 	train.Images = slices.Clone(train.Images)
-	root, _ := filepath.Abs(train.Root) // "" without a working folder, in which no image is found either
-	for _, it := range items {
-		file := filepath.FromSlash(s.tree.locate(filepath.Dir(rows.table), it.path))
-		path, _ := filepath.Rel(root, file) // both are absolute
-		train.Images = append(train.Images, Image{Path: filepath.ToSlash(path), Class: noClass, Box: it.box})
+	for _, im := range rest.Images[:rest.trainable] {
+		path, _ := filepath.Rel(trainRoot, filepath.Join(restRoot, filepath.FromSlash(im.Path))) // both are absolute
+		train.Images = append(train.Images, Image{Path: filepath.ToSlash(path), Class: noClass, Box: im.Box})
 	}
 	return &out
 }
@@ -108,11 +124,12 @@ func (s *Set) listUnlabelled() string {
 			continue
 		}
 		slices.Sort(paths)
-		s.unlabelled = unlabelledRows{count: len(paths), inFolder: true}
-		s.unlabelled.table, _ = filepath.Abs(filepath.Join(s.Root, e.Name())) // without a working folder, they are only counted
+		s.unlabelled = unlabelledRows{count: len(paths), forTraining: len(paths), offered: true, inFolder: true}
+		rows := asideRows{dir: s.Root, trains: true}
 		for _, p := range paths {
-			s.unlabelled.items = append(s.unlabelled.items, item{path: p})
+			rows.items = append(rows.items, item{path: p})
 		}
+		s.setAside(rows)
 		return e.Name()
 	}
 	return ""

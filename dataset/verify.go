@@ -28,6 +28,7 @@ type Report struct {
 	OK            bool        `json:"ok"`
 	Train         SplitReport `json:"train"`
 	Test          SplitReport `json:"test"`
+	Rest          SplitReport `json:"rest,omitzero"`   // the images of neither split, such as those without a label
 	Unread        []string    `json:"unread"`          // Set.Unread
 	Notes         []string    `json:"notes"`           // what else one should know
 	ClassesInBoth []string    `json:"classes_in_both"` // names, sorted
@@ -69,11 +70,15 @@ type FileRef struct {
 	Path  string `json:"path"`
 }
 
-// Verify reads and decodes every image of the set; of a pack, it compares the pixels with their
+// Verify reads and decodes every image of the set, with or without a label; of a pack, it compares the pixels with their
 // checksums, and duplicates are found by the files they came from. as, if not "", names the published layout
 // whose counts the set is compared with. What is wrong with the set is in the report; the error is only that
-// ctx ended, or that as names no published set.
+// ctx ended, that as names no published set, or that the set's table cannot be read again.
 func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
+	set, err := set.whole()
+	if err != nil {
+		return nil, err
+	}
 	r := &Report{
 		Name: set.Name, Root: set.Root, Layout: set.Layout, Unread: append([]string{}, set.Unread...), Notes: append(set.remarks(), set.similarLabels()...),
 		ClassesInBoth: inText(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved,
@@ -89,7 +94,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	}
 	var sums []string // of contents, in the order of the first file
 	bySum := map[string][]FileRef{}
-	all, err := checkImages(ctx, everyImage(set.Train, set.Test))
+	all, err := checkImages(ctx, set.rows())
 	if err != nil {
 		return nil, fmt.Errorf("dataset: verify %s: %w", set.Root, err)
 	}
@@ -118,9 +123,19 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			bySum[sum] = append(bySum[sum], FileRef{part.name, disk.Text(s.Classes[im.Class]), disk.Text(im.Path)})
 		}
 	}
-	r.Notes = append([]string{}, r.Notes...) // never null in JSON
 	r.Duplicates = duplicates(sums, bySum)
-	r.OK = r.Train.usable() && r.Test.usable() && !r.Leaks()
+	if len(set.Rest.Images) > 0 {
+		r.Rest = reportSplit(set.Rest, all)
+		r.Rest.Contents = Contents{Images: r.Rest.Images, Bytes: r.Rest.Bytes}
+		r.Rest.Single = []string{}
+		r.Notes = slices.Concat(r.Notes, faintNotes(set.Rest, restName, all), boxNotes(set.Rest, restName, all))
+	}
+	r.Notes = append([]string{}, r.Notes...) // never null in JSON
+	if set.Layout != LayoutPack {            // No run reads the others, and only in a pack they are a sign of damage.
+		all = all[:set.Rest.trainable]
+	}
+	faulty := slices.ContainsFunc(all, func(c check) bool { return c.reason != "" })
+	r.OK = r.Train.usable() && r.Test.usable() && !faulty && !r.Leaks()
 	return r, nil
 }
 

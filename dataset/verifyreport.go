@@ -24,10 +24,12 @@ func (r *Report) String() string {
 	all := r.Train.plus(r.Test)
 	if r.halved {
 		all.describe(&b, noSplits)
+		r.Rest.describeRest(&b)
 		b.WriteString(r.findings())
 	} else {
 		r.Train.describe(&b, "train")
 		r.Test.describe(&b, "test")
+		r.Rest.describeRest(&b)
 		describeWhole(&b, r.findings())
 	}
 	if r.Published != "" && len(r.Differences) == 0 {
@@ -36,6 +38,7 @@ func (r *Report) String() string {
 	if r.OK {
 		return b.String() + "the dataset can be used\n"
 	}
+	all = all.plus(r.Rest)
 	var remedies []string
 	if n := len(all.Missing); n > 0 {
 		remedies = append(remedies, "restore or leave out "+count(n, "missing file", "missing files"))
@@ -84,6 +87,20 @@ func (s *SplitReport) describe(b *strings.Builder, name string) {
 	fmt.Fprintf(b, "%-6s %s, %s, %s; %s\n", name+":", count(s.Classes, "class", "classes"), count(s.Images, "image", "images"),
 		byteCount(s.Bytes), s.PerClass.images())
 	describeQueries(b, s.Query, s.Gallery)
+	s.describeFaults(b)
+}
+
+// restName is what a report calls the images of Set.Rest.
+const restName = "those without a label or a split"
+
+func (s *SplitReport) describeRest(b *strings.Builder) {
+	if s.Images > 0 {
+		fmt.Fprintf(b, "without a label or a split: %s, %s\n", count(s.Images, "image", "images"), byteCount(s.Bytes))
+		s.describeFaults(b)
+	}
+}
+
+func (s *SplitReport) describeFaults(b *strings.Builder) {
 	list(b, s.Missing, "missing file", "missing files")
 	bad := make([]string, len(s.Unreadable))
 	for i, f := range s.Unreadable {

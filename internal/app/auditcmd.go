@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -118,8 +117,9 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return cli.Usage(err)
 	}
 	warn(cmd, set.LeftOut())
-	if slices.ContainsFunc(set.Pool().Images, func(im dataset.Image) bool { return im.Camera > 0 }) {
-		warn(cmd, auditTable+" will have no cameras; copy its labels into your own table")
+	source, err := set.Table(&dataset.Report{})
+	if err != nil {
+		return cli.Usage(err)
 	}
 	sayCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
 	halved := set.Halved
@@ -156,6 +156,9 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return progress.interrupted(err)
 	}
 	table, err := r.Table(index, o.relabel)
+	if err == nil {
+		table, err = audit.WithColumns(table, source)
+	}
 	if err == nil {
 		err = disk.WriteFile(filepath.Join(o.out, auditTable), table)
 	}

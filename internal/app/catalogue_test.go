@@ -36,6 +36,8 @@ func TestTrainingOnACatalogue(t *testing.T) {
 	require.NotRegexp(t, "All scores|Where does it fail|Recall@1 0", string(page))
 	require.NoFileExists(t, "table/predictions.csv")
 	require.Equal(t, one.ParameterHash, train("shop", "folders", "--workers=2").ParameterHash)
+	says(t, "data", "pack", "shop", "shop.pack")
+	require.Equal(t, one.ParameterHash, train("shop.pack", "packed").ParameterHash)
 	require.Contains(t, refusal(t, searchOnViT(backbone, "shop", "earlier", "--set=version=5")...), "too few images to learn from")
 
 	says(t, "embed", "folders", "shop", "--out", "shop.npy")

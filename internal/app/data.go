@@ -1,8 +1,10 @@
 package app
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -90,10 +92,10 @@ func newDataVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify DIR", SuggestFor: []string{"check", "validate", "test"},
 		Short: "Read every image and report missing, corrupt and duplicate ones",
-		Long: `Reads and decodes every image; in a pack, compares the checksums. With --as, also compares the numbers of
-images and classes with the published ones. The exit code is 1 if the dataset cannot be used or differs
-from the published one. With --out, writes a table of the images that can be used, for metrix train; missing
-and corrupt files then leave the exit code at 0, since the table omits them.`,
+		Long: `Reads and decodes every image, with or without a label; in a pack, compares the checksums. With --as, also compares the
+numbers of images and classes with the published ones. The exit code is 1 if the dataset cannot be used or differs
+from the published one. With --out, writes a table of the images that can be used, with all their columns, for metrix train;
+missing and corrupt files then leave the exit code at 0, since the table omits them.`,
 		Example: "  metrix data verify CUB_200_2011 --as cub\n" +
 			"  metrix data verify photos --out clean.csv",
 		Args: cobra.ExactArgs(1),
@@ -117,7 +119,7 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 			reading.Layout = as
 		}
 	}
-	set, err := reading.Open(dir)
+	set, refusal, err := openEvenUnlabelled(reading, dir)
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -136,6 +138,8 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 		report.OK = !report.Leaks() // the table can be used
 	}
 	switch {
+	case refusal != nil:
+		return cli.Usage(refusal)
 	case !report.OK:
 		return fmt.Errorf("%s cannot be used for training; the report above says why", dir)
 	case len(report.Differences) > 0:
@@ -143,6 +147,25 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 			dir, report.Published, len(report.Differences))
 	}
 	return nil
+}
+
+// openEvenUnlabelled opens a set for training, or else all its images if it is a pack or has no labels. Of files without labels, it also
+// returns why they cannot be trained on.
+func openEvenUnlabelled(reading dataset.Reading, path string) (set *dataset.Set, refusal, err error) {
+	set, refusal = reading.Open(path)
+	if refusal == nil {
+		return set, nil, nil
+	}
+	set, err = reading.OpenImages(path)
+	switch {
+	case err != nil:
+		return nil, nil, refusal
+	case set.Layout == dataset.LayoutPack:
+		return set, nil, nil
+	case slices.Equal(set.Pool().Classes, []string{""}):
+		return set, refusal, nil
+	}
+	return nil, nil, errors.Join(refusal, set.Close())
 }
 
 // writeClean writes the table of the images of a set that can be used.
@@ -161,6 +184,10 @@ func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, fi
 	}
 	if err != nil {
 		return err
+	}
+	if slices.Equal(set.Pool().Classes, []string{""}) {
+		newPrinter(cmd, true).line("%s lists the images that can be embedded", file)
+		return nil
 	}
 	args := quote(file)
 	if dataset.IsBenchmark(set.Layout) {
@@ -181,11 +208,14 @@ func newDataInfo() *cobra.Command {
 	readingFlags(cmd.Flags(), &reading)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, args []string) error {
-		set, err := reading.Open(args[0])
+		set, refusal, err := openEvenUnlabelled(reading, args[0])
 		if err != nil {
 			return cli.Usage(err)
 		}
 		defer set.Close()
+		if refusal != nil {
+			return cli.Usage(refusal)
+		}
 		info, err := dataset.Describe(watching(cmd), set)
 		if err != nil {
 			return err
@@ -205,6 +235,9 @@ func (i dataInfo) String() string { return i.Info.String() + "metrix train " + i
 
 // defaultSplit describes the split of metrix train DIR. Duplicates that a run finds in the files can move a few images.
 func defaultSplit(set *dataset.Set) string {
+	if len(set.Train.Images) == 0 || len(set.Test.Images) == 0 || slices.Contains(slices.Concat(set.Train.Classes, set.Test.Classes), "") {
+		return "refuses it: it lacks labels or a split, so it can only be embedded"
+	}
 	plan, err := split.New(set, recipe.Default())
 	if err != nil {
 		return "refuses it: " + usertext.Line(err.Error())

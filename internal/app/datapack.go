@@ -17,7 +17,8 @@ func newDataPack() *cobra.Command {
 		Use:   "pack DIR PACK",
 		Short: "Store a dataset in one large file, for object stores and network disks",
 		Long: `Checks every image of the dataset DIR and writes the original files, sorted by class, to PACK, a folder or an s3:// URL.
-To train on it, use --data PACK. The result is bitwise identical to that with --data DIR.
+To train on it, use --data PACK. The result is bitwise identical to that with --data DIR. The pack keeps the images
+without a label, and the other columns of a table.
 
 With --side, --decoder or --exif-rotation, it writes a raw pack of decoded and resized pixels. That loads several times as
 fast, but is about ten times as large, and changes the pixels: a recipe that does not set data.store and data.decoder takes
@@ -48,18 +49,11 @@ func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, o
 	if err := opt.Validate(); err != nil {
 		return cli.Usage(err)
 	}
-	set, err := reading.Open(from)
-	if err != nil {
-		return cli.Usage(err)
-	}
-	defer set.Close()
 	say := newPrinter(cmd, true)
-	if text := set.LeftOut(); text != "" {
-		say.line("%s", text)
-	}
-	warn(cmd, set.Faint())
 	opt.Progress = (&counter{say: say, what: "images packed"}).Count
-	if err := dataset.Pack(cmd.Context(), to, set, opt); err != nil {
+	opt.Note = func(text string) { say.line("%s", text) }
+	trainable, err := reading.Pack(cmd.Context(), to, []string{from}, opt)
+	if err != nil {
 		if dataset.Unusable(err) {
 			err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files", err)
 		}
@@ -69,6 +63,10 @@ func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, o
 	if opt.Encoded {
 		effect = "it holds the original files"
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; train on it with --data %s (%s)\n", to, quote(to), effect)
+	use := "train on it with --data " + quote(to)
+	if !trainable {
+		use = "give it to metrix embed in place of " + quote(from)
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; %s (%s)\n", to, use, effect)
 	return nil
 }

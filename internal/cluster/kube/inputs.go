@@ -30,6 +30,8 @@ type input struct {
 	name    string          // of the copy's folder
 	inside  string          // the path that pods use, below that folder
 	files   tree            // has no root until a dataset that is no pack has been packed
+
+	needsUnlabelled bool // a run trains on the images without a label
 }
 
 // localData and localModel report whether pods cannot read the data or the initial model of a run as they are.
@@ -51,18 +53,11 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		if r.Unreadable != "" {
 			return r, errors.New(r.Unreadable)
 		}
-		if split.TrainsOnUnlabelledRows(full) || r.Outline.Catalogue {
-			user := "semi.unlabelled"
-			if r.Outline.Catalogue {
-				user = "a catalogue"
-			}
-			return r, fmt.Errorf("%s needs the rows of %s that have no label, but metrix job copies only labelled images; "+
-				"put the table and its images on a volume, and mount it with --volume CLAIM:PATH", user, r.Data)
-		}
 		in, err := s.input(r.Data, full.Data.Reading(), func(in *input) error { return in.findData(ctx) })
 		if err != nil {
 			return r, err
 		}
+		in.needsUnlabelled = in.needsUnlabelled || split.TrainsOnUnlabelledRows(full) || r.Outline.Catalogue
 		r.Data = path.Join(folder, in.name)
 	}
 	if s.localModel(r) {
@@ -122,6 +117,11 @@ func (in *input) findData(ctx context.Context) error {
 			fmt.Fprintln(h, im.Group, set.Part(part, i))
 		}
 	}
+	rest, err := set.RestDigest()
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(h, rest)
 	in.name = fmt.Sprintf("data-%.8x", h.Sum(nil))
 	if set.Layout == dataset.LayoutPack {
 		in.files = tree{root: set.Root, names: []string{"."}}
@@ -182,10 +182,33 @@ func (in *input) pack(ctx context.Context, folder string) error {
 		return err
 	}
 	in.files = tree{root: temp, names: []string{"."}}
-	count := progress.Begin(ctx, "images packed", len(set.Train.Images)+len(set.Test.Images))
-	err = dataset.Pack(ctx, temp, set, dataset.PackOptions{Encoded: true, Progress: func(int, int) { count(1) }})
-	if dataset.Unusable(err) {
+	var count func(int)
+	err = dataset.Pack(ctx, temp, set, dataset.PackOptions{Encoded: true, Progress: func(_, total int) {
+		if count == nil {
+			count = progress.Begin(ctx, "images packed", total)
+		}
+		count(1)
+	}})
+	if err == nil && in.needsUnlabelled {
+		err = checkUnlabelled(set, temp)
+	}
+	if dataset.Unusable(err) || errors.Is(err, errUnlabelled) {
 		return fmt.Errorf("%w; only intact images can be copied to a cluster: `metrix data verify %s` lists all such files", err, usertext.Quote(in.source))
 	}
 	return err
+}
+
+var errUnlabelled = errors.New("some images without a label are missing or corrupt")
+
+// checkUnlabelled refuses a pack that has left out some of the unlabelled images of a set.
+func checkUnlabelled(set *dataset.Set, pack string) error {
+	packed, err := dataset.OpenPack(pack)
+	if err != nil {
+		return err
+	}
+	defer packed.Close()
+	if len(packed.WithUnlabelled().Train.Images) < len(set.WithUnlabelled().Train.Images) {
+		return errUnlabelled
+	}
+	return nil
 }

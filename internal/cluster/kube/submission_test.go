@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/job"
 )
 
@@ -89,8 +90,8 @@ func TestWhichJobsAreSelfContained(t *testing.T) {
 	}
 }
 
-// The copy of a dataset is a pack, which has no unlabelled rows. The workers would only fail after the upload.
-func TestUnlabelledRowsOfALocalTableAreRefusedBeforeTheCopy(t *testing.T) {
+// The copy of a dataset is a pack with its unlabelled rows, and its name follows their contents.
+func TestUnlabelledRowsOfALocalTableAreCopied(t *testing.T) {
 	t.Chdir(t.TempDir())
 	table := "path,label\n"
 	for i := range 240 {
@@ -103,13 +104,23 @@ func TestUnlabelledRowsOfALocalTableAreRefusedBeforeTheCopy(t *testing.T) {
 		table += name + "," + label + "\n"
 	}
 	require.NoError(t, os.WriteFile("t.csv", []byte(table), 0o600))
-	submit := func(set ...string) error {
-		order := Order{Data: "t.csv", Set: append(set, "batch.classes=4", "batch.shards=2", "mix.level=none")}
-		_, _, err := prepared(t, &Submission{Wait: true, Order: order}, false)
-		return err
+	submit := func(set ...string) *input {
+		s := &Submission{Wait: true, Order: Order{Data: "t.csv", Set: append(set, "batch.classes=4", "batch.shards=2", "mix.level=none")}}
+		_, _, err := prepared(t, s, false)
+		require.NoError(t, err)
+		return s.inputs[0]
 	}
-	require.NoError(t, submit())
-	require.ErrorContains(t, submit("semi.unlabelled=8"), "put the table and its images on a volume")
+	in := submit("semi.unlabelled=8")
+	require.NoError(t, in.pack(t.Context(), t.TempDir()))
+	packed, err := dataset.OpenPack(in.files.root)
+	require.NoError(t, err)
+	defer packed.Close()
+	require.Len(t, packed.WithUnlabelled().Train.Images, len(packed.Train.Images)+40)
+
+	require.NoError(t, os.WriteFile("239.ppm", []byte("no image"), 0o600))
+	require.NotEqual(t, in.name, submit().name)
+	require.NoError(t, submit().pack(t.Context(), t.TempDir()), "a run that does not read the image does without it")
+	require.ErrorContains(t, submit("semi.unlabelled=8").pack(t.Context(), t.TempDir()), "`metrix data verify")
 }
 
 // A Job is that of a command if it has its output. It is followed while it runs, and replaced once it has failed.

@@ -8,6 +8,7 @@ import (
 	"html/template"
 	"image"
 	"image/jpeg"
+	"path"
 	"sync"
 
 	imagedraw "golang.org/x/image/draw"
@@ -23,6 +24,7 @@ type Pictures struct {
 	table  *vectors.Table
 	Decode func(data []byte) (*image.RGBA, error)
 	pack   *dataset.Set // holds the images; nil: files do
+	order  []int        // of the pack's rows, see dataset.Set.Order
 	files  archive.Tree
 
 	opening sync.Once // sets pack
@@ -39,10 +41,37 @@ func OpenPictures(t *vectors.Table) (*Pictures, error) {
 
 // openPack looks for a pack when the first image is wanted, since its bucket may be slow or out of reach.
 func (p *Pictures) openPack() {
-	if set, err := dataset.OpenPack(p.table.Data); err == nil {
+	open := dataset.OpenPack
+	if r := p.table.Reading; r != nil && r.Found == dataset.LayoutPack {
+		open = dataset.Reading{}.OpenImages // with the rows that have no label
+	}
+	if set, err := open(p.table.Data); err == nil {
 		upright, _ := set.With(dataset.Delivery{ExifRotation: dataset.RotationOn}) // a raw pack stays as it is
 		p.pack = cmp.Or(upright, set)
+		p.order = set.Order()
 	}
+}
+
+// packed returns the split and the place of row i in the pack, or nil if the pack has another image there.
+func (p *Pictures) packed(i int) (*dataset.Split, int) {
+	at := i
+	if i < len(p.order) {
+		at = p.order[i]
+	}
+	for _, split := range []*dataset.Split{p.pack.Train, p.pack.Test, p.pack.Rest} {
+		if split == nil {
+			break
+		}
+		if at >= len(split.Images) {
+			at -= len(split.Images)
+			continue
+		}
+		if path.Join(split.Root, split.Images[at].Path) == path.Join(p.pack.Root, p.table.Paths[i]) {
+			return split, at
+		}
+		break
+	}
+	return nil, 0
 }
 
 // Close closes the pack or the archives that the images are in.
@@ -58,11 +87,7 @@ func (p *Pictures) Close() error {
 func (p *Pictures) Image(i int) (*image.RGBA, error) {
 	p.opening.Do(p.openPack)
 	if p.pack != nil {
-		split, at := p.pack.Train, i
-		if at >= len(split.Images) {
-			split, at = p.pack.Test, i-len(split.Images)
-		}
-		if at < len(split.Images) && split.Images[at].Path == p.table.Paths[i] {
+		if split, at := p.packed(i); split != nil {
 			return split.Decode(at)
 		}
 		return nil, fmt.Errorf("%s is another pack than the one whose images were embedded", p.table.Data)

@@ -1,0 +1,170 @@
+package dataset
+
+import (
+	"cmp"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// packContents is what the index of a pack says: the rows of a set, and where each is stored.
+type packContents struct {
+	PackOptions
+	set         *Set     // set is whole.
+	images      []stored // images has an entry for each row. That of an unusable one is zero.
+	corrections []string // see Set.Corrections
+}
+
+// putFile makes a file of a pack.
+type putFile func(name string, write func(io.Writer) error) error
+
+// exceedsSplits reports whether a whole set has more than the images of its two splits.
+func (s *Set) exceedsSplits() bool {
+	return len(s.Rest.Images) > 0 || s.Train.cells != nil || s.Test.cells != nil
+}
+
+// mayOmit reports whether a pack does without an unusable image. Otherwise a run on the pack would differ from one on the files.
+func (c packContents) mayOmit(s *Split) bool { return s == c.set.Rest || c.set.untrainable }
+
+// usable returns the contents without the unusable rows, and says which those are.
+func (c packContents) usable() (packContents, error) {
+	unusable := func(im stored) bool { return im.width == 0 }
+	first := slices.IndexFunc(c.images, unusable)
+	if first < 0 {
+		return c, nil
+	}
+	example := c.set.rows()[first]
+	set := *c.set
+	images := c.images
+	for _, split := range []**Split{&set.Train, &set.Test, &set.Rest} {
+		n := len((*split).Images)
+		kept := slices.DeleteFunc(span(n), func(i int) bool { return unusable(images[i]) })
+		if len(kept) < n {
+			*split = (*split).only(kept)
+		}
+		images = images[n:]
+	}
+	before := len(c.images)
+	c.set = &set
+	c.images = slices.DeleteFunc(slices.Clone(c.images), unusable)
+	c.note("%s left out, such as %s", count(before-len(c.images), "missing or corrupt image is", "missing or corrupt images are"), example.image().Path)
+	if len(c.images) == 0 {
+		return c, fmt.Errorf("none of its images can be read, such as %s", example.split.File(example.index))
+	}
+	return c, nil
+}
+
+// writeIndex writes the files of the index, in the lowest version that will do, so that earlier releases read it. The last file makes
+// the pack complete.
+func (c packContents) writeIndex(put putFile) error {
+	c, err := c.usable()
+	if err != nil {
+		return err
+	}
+	set := *c.set
+	set.Train, set.Test, set.Rest = set.Train.inText(), set.Test.inText(), set.Rest.inText()
+	c.set = &set
+	x := c.header()
+	if set.exceedsSplits() || x.Version == recordsVersion {
+		for k, folder := range set.folders() {
+			x.Folders[k] = disk.Text(folder)
+		}
+		x.Columns, err = c.writeColumns(put)
+	}
+	switch {
+	case err != nil:
+	case x.Version < encodedVersion:
+		return put(packAbout, func(out io.Writer) error { return c.list(out, x) })
+	case x.Version == encodedVersion:
+		err = put(packList, func(out io.Writer) error {
+			z := gzip.NewWriter(out)
+			return errors.Join(c.list(z, x), z.Close())
+		})
+	default:
+		err = put(packRecords, c.encodeRecords)
+	}
+	if err != nil {
+		return err
+	}
+	return put(packAbout, func(out io.Writer) error { return json.NewEncoder(out).Encode(x) })
+}
+
+// header returns the index without the images.
+func (c packContents) header() packIndex {
+	set := c.set
+	x := packIndex{
+		Version: encodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
+		Resampling: storeVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
+	}
+	if !c.Encoded {
+		d := c.of(x.Layout)
+		x.Version, x.Store, x.Decoder, x.ExifRotation, x.DecoderVersion = 1, d.Store, d.Decoder, d.ExifRotation, set.Train.decoderVersion()
+		if slices.ContainsFunc(set.Train.Images, Image.annotated) || slices.ContainsFunc(set.Test.Images, Image.annotated) {
+			x.Version = 2
+		}
+	}
+	if len(set.Rest.Images) > 0 || x.Untrainable {
+		x.Version = recordsVersion
+		x.Raw = !c.Encoded
+	}
+	return x
+}
+
+// writeColumns writes packColumns if a row has a line number or cells, and returns its sum, or else "".
+func (c packContents) writeColumns(put putFile) (string, error) {
+	rows := c.set.rows()
+	if !slices.ContainsFunc(rows, func(row imageRef) bool { return row.line() > 0 || row.cells() != nil }) {
+		return "", nil
+	}
+	h := sha256.New()
+	err := put(packColumns, func(out io.Writer) error { return encodeColumns(io.MultiWriter(out, h), rows) })
+	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+// list writes an index in JSON, with the images of both splits.
+func (c packContents) list(out io.Writer, x packIndex) error {
+	index, images := &indexWriter{out: out}, c.images
+	index.write("", x, true)
+	for k, s := range []*Split{c.set.Train, c.set.Test} {
+		index.write([]string{`,"Train":`, `,"Test":`}[k], packSplit{Classes: s.Classes, Validation: s.validation, QueryImages: s.QueryImages, Count: len(s.Images)}, true)
+		index.write(`,"Images":[`, nil, false)
+		for i, im := range images[:len(s.Images)] {
+			entry := packed{Image: s.Images[i], Width: int(im.width), Height: int(im.height), CRC: im.crc, SHA256: hex.EncodeToString(im.sha256[:])}
+			if c.Encoded {
+				entry.Offset, entry.Bytes = im.offset, im.length
+			}
+			index.write(","[:min(i, 1)], entry, false)
+		}
+		index.write("]}", nil, false)
+		images = images[len(s.Images):]
+	}
+	index.write("}\n", nil, false)
+	return index.err
+}
+
+// inText returns the split with names that JSON can hold.
+func (s *Split) inText() *Split {
+	out := *s
+	out.Images = slices.Clone(s.Images)
+	out.Classes = inText(s.Classes)
+	for i := range out.Images {
+		out.Images[i].Path = disk.Text(out.Images[i].Path)
+	}
+	return &out
+}
+
+// decoderVersion names what decodes the split's files.
+func (s *Split) decoderVersion() string {
+	if s.decoder.turbo != nil {
+		return s.decoder.turbo.Path
+	}
+	return runtime.Version()
+}
