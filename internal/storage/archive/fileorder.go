@@ -63,7 +63,7 @@ func (t *Tree) rowOf(name string, tables map[string]*Table) (*Table, int) {
 		table, _ = t.Table(file)
 		tables[file] = table
 	}
-	if table == nil {
+	if table == nil || table.listed != nil {
 		return nil, 0
 	}
 	row, ok := table.row(filepath.Base(filepath.Dir(name)))

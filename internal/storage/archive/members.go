@@ -54,7 +54,7 @@ func (all members) add(name string, size int64, open opener) error {
 	case path.IsAbs(name) || slices.Contains(strings.Split(name, "/"), ".."):
 		return fmt.Errorf("the member %q leads out of the archive; make it again with relative names without \"..\"", name)
 	case size < 0 || size > MaxBytes: // Only a reader of this member is refused, since it may be unrelated to the images.
-		open = failing(fmt.Errorf("it expands to %d MiB, and the limit is %d MiB; unpack the archive", uint64(size)>>20, MaxBytes>>20))
+		open = failing(errTooLarge(size))
 	}
 	m := &member{path: path.Clean(name), size: size, open: open}
 	for all[m.path] == nil && all[disk.Text(m.path)] == nil {
@@ -72,8 +72,14 @@ func (all members) add(name string, size int64, open opener) error {
 }
 
 // unreadable opens a member of a kind that is not supported.
-func unreadable(kind string) opener {
-	return failing(fmt.Errorf("it is %s, which cannot be read in place; unpack the archive", kind))
+func unreadable(kind string) opener { return failing(errUnreadable(kind)) }
+
+func errUnreadable(kind string) error {
+	return fmt.Errorf("it is %s, which cannot be read in place; unpack the archive", kind)
+}
+
+func errTooLarge(size int64) error {
+	return fmt.Errorf("it expands to %d MiB, and the limit is %d MiB; unpack the archive", uint64(size)>>20, MaxBytes>>20)
 }
 
 func failing(why error) opener {

@@ -36,6 +36,7 @@ type Table struct {
 	file   *parquet.File
 	leaves map[string]*parquet.Column // that have the text of a column
 	chunks []*chunk                   // of Image
+	listed *listedTable               // takes the place of all these in a table that Tree.Show has made
 }
 
 // Table opens a Parquet file.
@@ -119,6 +120,9 @@ func (t *Table) find(name string) *member {
 	if !ok || !named {
 		return nil
 	}
+	if t.listed != nil {
+		return &member{path: name, size: -1, open: t.listed.images[row].opener()}
+	}
 	return &member{path: name, size: -1, open: func() (io.ReadCloser, int64, error) {
 		data, err := t.chunkOf(row).value(row)
 		return io.NopCloser(bytes.NewReader(data)), int64(len(data)), err
@@ -137,6 +141,9 @@ func (t *Table) chunkOf(row int) *chunk {
 
 // Column returns a column as text: nothing for null, the name of a ClassLabel, the path of an image, and a list with commas.
 func (t *Table) Column(name string) (cells []string, err error) {
+	if t.listed != nil {
+		return t.listed.column(name)
+	}
 	defer explain(&err)
 	if t.leaves[name] == nil {
 		return make([]string, t.Rows), nil

@@ -111,6 +111,9 @@ func (t *Table) beginsWithImage(leaf *parquet.Column) bool {
 
 // NullImages returns the rows in which the image is null, in ascending order.
 func (t *Table) NullImages() ([]int, error) {
+	if t.listed != nil {
+		return t.listed.nulls, nil
+	}
 	var all []int
 	for _, c := range t.chunks {
 		rows, err := c.nullRows()

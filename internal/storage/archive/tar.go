@@ -26,9 +26,25 @@ func IsGzip(name string) bool {
 	return strings.HasSuffix(name, ".tar.gz") || strings.HasSuffix(name, ".tgz")
 }
 
+const (
+	gzipMagic   = "\x1f\x8b\x08"
+	tarBlock    = 512 // bytes
+	specialFile = "a symbolic link or a special file"
+)
+
+var (
+	errGzipAsTar = errors.New("it is compressed with gzip; rename it to end in .tar.gz")
+	errExpands   = fmt.Errorf("it expands to more than the limit of %d times its size; unpack it", maxExpansion)
+)
+
+// isPlain reports whether the bytes of a member follow its header as they are.
+func isPlain(h *tar.Header) bool {
+	return h.Typeflag == tar.TypeReg && h.PAXRecords["GNU.sparse.major"]+h.PAXRecords["GNU.sparse.size"] == ""
+}
+
 func openTar(_ *Tree, f *mount) (contents, error) {
-	if bytes.HasPrefix(disk.Head(f.path), []byte("\x1f\x8b\x08")) {
-		return nil, errors.New("it is compressed with gzip; rename it to end in .tar.gz")
+	if bytes.HasPrefix(disk.Head(f.path), []byte(gzipMagic)) {
+		return nil, errGzipAsTar
 	}
 	return indexTar(f.file, f)
 }
@@ -60,29 +76,28 @@ func openGzip(_ *Tree, f *mount) (contents, error) {
 		err = damaged(err)
 	}
 	if in.N == 0 {
-		err = fmt.Errorf("it expands to more than the limit of %d times its size; unpack it", maxExpansion)
+		err = errExpands
 	}
 	return all, err
 }
 
 // indexTar reads the headers of an archive from in, which advances the position of f.file, where the members are read later.
 func indexTar(in io.Reader, f *mount) (contents, error) {
-	const block = 512
 	all, headers := newMembers(), tar.NewReader(in)
 	for end := int64(0); ; {
 		h, err := headers.Next()
 		at, failed := f.file.Seek(0, io.SeekCurrent)
-		if err == io.EOF && at >= end+block { // otherwise it was cut between two members
+		if err == io.EOF && at >= end+tarBlock { // otherwise it was cut between two members
 			return all, nil
 		}
 		if err = cmp.Or(err, failed); err != nil && !errors.Is(err, tar.ErrInsecurePath) { // add names the member
 			return nil, damaged(err)
 		}
-		size, open := h.Size, unreadable("a symbolic link or a special file")
+		size, open := h.Size, unreadable(specialFile)
 		switch end = at; {
 		case h.Typeflag == tar.TypeDir || h.Typeflag == tar.TypeXGlobalHeader:
 			continue
-		case h.Typeflag == tar.TypeReg && h.PAXRecords["GNU.sparse.major"]+h.PAXRecords["GNU.sparse.size"] == "":
+		case isPlain(h):
 			end += size
 			open = func() (io.ReadCloser, int64, error) { return io.NopCloser(io.NewSectionReader(f, at, size)), size, nil }
 		case h.Typeflag == tar.TypeLink:

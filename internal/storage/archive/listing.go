@@ -1,0 +1,148 @@
+package archive
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/record"
+)
+
+// Listing is a tar or Parquet file with small stand-ins for its members. Scan makes it. A Tree shows it in place of the file, so that
+// one machine can open a dataset whose shards others have read.
+type Listing struct {
+	members []listed // members are those of a tar file, or the images of a table's rows.
+	table   *listedTable
+}
+
+// listed is a member or a column. fault says why it cannot be read, or is empty.
+type listed struct{ name, content, fault string }
+
+func (m listed) opener() opener {
+	if m.fault != "" {
+		return failing(errors.New(m.fault))
+	}
+	content := m.content
+	return func() (io.ReadCloser, int64, error) {
+		return io.NopCloser(strings.NewReader(content)), int64(len(content)), nil
+	}
+}
+
+// listedTable is what a Table answers without its file.
+type listedTable struct {
+	about  Table // Only its exported fields are set.
+	cells  map[string][]string
+	faults map[string]string // faults says why a column cannot be read.
+	nulls  []int
+	images []listed
+}
+
+func (l *listedTable) column(name string) ([]string, error) {
+	if fault := l.faults[name]; fault != "" {
+		return nil, damage{errors.New(fault)}
+	}
+	cells := make([]string, l.about.Rows)
+	copy(cells, l.cells[name])
+	return cells, nil
+}
+
+// Show makes the tree answer for an archive from a listing. The file must exist, and may be empty.
+func (t *Tree) Show(file string, l *Listing) error {
+	info, err := os.Stat(file)
+	if err != nil {
+		return err
+	}
+	if IsParquet(file) != (l.table != nil) {
+		return fmt.Errorf("the listing of %s is that of another format", file)
+	}
+	m := &mount{path: file, info: info}
+	m.once.Do(func() { m.contents, m.err = l.contents() })
+	t.mounts.Store(file, m)
+	return m.err
+}
+
+func (l *Listing) contents() (contents, error) {
+	if l.table != nil {
+		table := l.table.about
+		table.listed = l.table
+		return &table, nil
+	}
+	all := newMembers()
+	for _, m := range l.members {
+		err := all.add(m.name, int64(len(m.content)), m.opener())
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// Encode writes the listing.
+func (l *Listing) Encode(w *record.Writer) {
+	w.Int(len(l.members))
+	for _, m := range l.members {
+		w.Text(m.name)
+		w.Text(m.content)
+		w.Text(m.fault)
+	}
+	w.Bool(l.table != nil)
+	if l.table == nil {
+		return
+	}
+	t := l.table.about
+	w.Int(t.Rows)
+	w.Text(t.Image)
+	w.Bool(t.Inferred)
+	w.Texts(t.Columns)
+	w.Texts(t.OtherImages)
+	encodeLists(w, t.Classes)
+	encodeLists(w, l.table.cells)
+	for _, name := range append([]string{t.Image}, t.Columns...) {
+		w.Text(l.table.faults[name])
+	}
+	w.Int(len(l.table.nulls))
+	w.Int(l.table.nulls...)
+}
+
+func encodeLists(w *record.Writer, lists map[string][]string) {
+	names := slices.Sorted(maps.Keys(lists))
+	w.Texts(names)
+	for _, name := range names {
+		w.Texts(lists[name])
+	}
+}
+
+// DecodeListing reads what Encode has written. r has the error.
+func DecodeListing(r *record.Reader) *Listing {
+	l := &Listing{}
+	for left := r.UpTo(maxRows); left > 0 && r.OK(); left-- {
+		l.members = append(l.members, listed{name: r.Text(), content: r.Text(), fault: r.Text()})
+	}
+	if !r.Bool() {
+		return l
+	}
+	t := Table{Rows: r.UpTo(maxRows), Image: r.Text(), Inferred: r.Bool(), Columns: r.Texts(), OtherImages: r.Texts(), Classes: decodeLists(r)}
+	l.table = &listedTable{about: t, cells: decodeLists(r), faults: map[string]string{}, images: l.members}
+	for _, name := range append([]string{t.Image}, t.Columns...) {
+		l.table.faults[name] = r.Text()
+	}
+	for left := r.UpTo(t.Rows); left > 0 && r.OK(); left-- {
+		l.table.nulls = append(l.table.nulls, r.UpTo(t.Rows-1))
+	}
+	if t.Image != "" && (t.Rows == 0 || len(l.members) != t.Rows) {
+		r.Fail(fmt.Errorf("a table has %d images in %d rows", len(l.members), t.Rows))
+	}
+	return l
+}
+
+func decodeLists(r *record.Reader) map[string][]string {
+	lists := map[string][]string{}
+	for _, name := range r.Texts() {
+		lists[name] = r.Texts()
+	}
+	return lists
+}

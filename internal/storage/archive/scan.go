@@ -1,0 +1,173 @@
+package archive
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Scannable reports whether a name is that of a file that Scan reads.
+func Scannable(name string) bool {
+	return IsParquet(name) || IsGzip(name) || strings.EqualFold(filepath.Ext(name), ".tar")
+}
+
+// StandIn returns what a Listing has in place of a member, and owns its data. The name of an image in a Parquet file is empty.
+type StandIn func(name string, data []byte) (string, error)
+
+// Scan reads the members of a tar file, or the images of a Parquet file, once and in the order in which they are stored. name is that of
+// the archive, and gives its format.
+func Scan(name string, file *os.File, standIn StandIn) (*Listing, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, info.Size()), 1<<20)
+	head, _ := in.Peek(512) // a shorter file has fewer
+	var failed error        // of standIn, which says nothing about the archive
+	watched := func(name string, data []byte) (content string, _ error) {
+		content, failed = standIn(name, data)
+		return content, failed
+	}
+	var l *Listing
+	switch {
+	case disk.IsLFSPointer(head):
+		err = errors.New("it is a pointer of Git LFS; fetch the file with `git lfs pull`")
+	case IsParquet(name):
+		l, err = scanParquet(&mount{path: name, info: info, file: file}, watched)
+	case IsGzip(name):
+		l, err = scanGzip(in, info.Size(), watched)
+	case bytes.HasPrefix(head, []byte(gzipMagic)):
+		err = errGzipAsTar
+	default:
+		l, err = scanTar(in, watched)
+	}
+	if err != nil && failed == nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return l, failed
+}
+
+func scanGzip(in io.Reader, size int64, standIn StandIn) (*Listing, error) {
+	z, err := gzip.NewReader(in)
+	if err != nil {
+		return nil, damaged(err)
+	}
+	limited := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*size}
+	l, err := scanTar(limited, standIn)
+	if err == nil {
+		_, err = io.Copy(io.Discard, limited) // up to the checksum
+		err = damaged(err)
+	}
+	if limited.N == 0 {
+		return nil, errExpands
+	}
+	return l, err
+}
+
+// counting counts the bytes that were read.
+type counting struct {
+	io.Reader
+	bytes int64
+}
+
+func (c *counting) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.bytes += int64(n)
+	return n, err
+}
+
+func scanTar(file io.Reader, standIn StandIn) (*Listing, error) {
+	in := &counting{Reader: file}
+	headers, l := tar.NewReader(in), &Listing{}
+	places := map[string]int{}
+	for end := int64(0); ; {
+		h, err := headers.Next()
+		if err == io.EOF && in.bytes >= end+tarBlock { // otherwise it was cut between two members
+			_, err = l.contents() // which refuses the names that a Tree would
+			return l, err
+		}
+		if err != nil && !errors.Is(err, tar.ErrInsecurePath) {
+			return nil, damaged(err)
+		}
+		end = in.bytes
+		m := listed{name: withSlashes(h.Name), fault: errUnreadable(specialFile).Error()}
+		target, linked := places[path.Clean(h.Linkname)]
+		switch {
+		case h.Typeflag == tar.TypeDir || h.Typeflag == tar.TypeXGlobalHeader:
+			continue
+		case isPlain(h) && h.Size > MaxBytes:
+			end += h.Size
+			m.fault = errTooLarge(h.Size).Error()
+		case isPlain(h):
+			end += h.Size
+			m.fault = ""
+			m.content, err = readMember(headers, m.name, h.Size, standIn)
+			if err != nil {
+				return nil, err
+			}
+		case h.Typeflag == tar.TypeLink && linked:
+			m.content, m.fault = l.members[target].content, l.members[target].fault
+		}
+		places[path.Clean(m.name)] = len(l.members)
+		l.members = append(l.members, m)
+	}
+}
+
+func readMember(in io.Reader, name string, size int64, standIn StandIn) (string, error) {
+	const believed = 16 << 20 // A larger size may be that of a damaged header.
+	data := bytes.NewBuffer(make([]byte, 0, min(size, believed)+bytes.MinRead))
+	_, err := data.ReadFrom(in)
+	if err != nil {
+		return "", damaged(err)
+	}
+	return standIn(name, data.Bytes())
+}
+
+func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
+	opened, err := openParquet(new(Tree), f)
+	if err != nil {
+		return nil, err
+	}
+	t := opened.(*Table)
+	table := &listedTable{
+		about: Table{Columns: t.Columns, Classes: t.Classes, Rows: t.Rows, Image: t.Image, Inferred: t.Inferred, OtherImages: t.OtherImages},
+		cells: map[string][]string{}, faults: map[string]string{},
+	}
+	for row := 0; t.Image != "" && row < t.Rows; row++ {
+		var image listed
+		data, err := t.chunkOf(row).value(row)
+		if errors.Is(err, ErrDamaged) {
+			image.fault, err = err.Error(), nil
+		} else if err == nil {
+			image.content, err = standIn("", data)
+		}
+		if err != nil {
+			return nil, err
+		}
+		table.images = append(table.images, image)
+	}
+	for _, name := range append([]string{t.Image}, t.Columns...) {
+		if t.Image == "" || slices.Contains(t.OtherImages, name) {
+			continue
+		}
+		table.cells[name], err = t.Column(name)
+		if isDiskError(err) {
+			return nil, err
+		}
+		table.faults[name] = fmt.Sprint(cmp.Or[any](err, ""))
+	}
+	table.nulls, err = t.NullImages()
+	return &Listing{members: table.images, table: table}, err
+}

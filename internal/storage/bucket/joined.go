@@ -1,0 +1,49 @@
+package bucket
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"sort"
+)
+
+// NewJoinedReader is NewReader of the first sizes[i] bytes of some objects, as if they were one object with a name.
+func (f *Folder) NewJoinedReader(ctx context.Context, name string, objects []string, sizes []int64) (*Reader, error) {
+	store := &joined{Store: f.store, starts: []int64{0}}
+	for i, object := range objects {
+		store.names = append(store.names, f.prefix+object)
+		store.starts = append(store.starts, store.starts[i]+sizes[i])
+	}
+	return (&Folder{url: f.url, prefix: f.prefix, store: store}).NewReader(ctx, name)
+}
+
+// joined is a store in which every name stands for some objects in a row.
+type joined struct {
+	Store
+	names  []string
+	starts []int64 // starts has the offset of each object, and then the size of all.
+}
+
+// Look implements Store.
+func (j *joined) Look(context.Context, string) (Object, error) {
+	return Object{Size: j.starts[len(j.names)]}, nil
+}
+
+// Read implements Store. It ends with the object that has the offset, and Folder.fetch goes on from there.
+func (j *joined) Read(ctx context.Context, _, _ string, offset, length int64) (io.ReadCloser, error) {
+	i := sort.Search(len(j.names), func(i int) bool { return j.starts[i+1] > offset })
+	if i == len(j.names) {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return j.Store.Read(ctx, j.names[i], "", offset-j.starts[i], min(length, j.starts[i+1]-offset))
+}
+
+// Copy writes an object from its beginning to its end, in one request if the connection holds. It must still be what Look has found.
+func (f *Folder) Copy(ctx context.Context, dst io.Writer, name string, o Object) error {
+	err := f.fetch(ctx, name, o.Version, dst, 0, o.Size)
+	if statusOf(err) == http.StatusPreconditionFailed {
+		return fmt.Errorf("%s has changed while it was read", f.Address(name))
+	}
+	return err
+}
