@@ -26,6 +26,11 @@
 // Two more are a "table" of paths and labels, and a "pack", which holds what Pack made of a set: the original files, or their
 // pixels, decoded and resized once.
 //
+// # Rows
+//
+// Images without a label or a split, and the other columns of a table, are kept beside the splits. Pack, Verify and Set.Table go through
+// one list of all rows (rows.go). A large pack is written in parts, by any number of tasks (packparts.go).
+//
 // # Sources
 //
 // A split reads its images from a source (source.go): a pack, or the file tree, in which a path may lead into a zip, tar or

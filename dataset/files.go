@@ -210,7 +210,7 @@ func short(sum []byte) uint64 { return max(1, binary.BigEndian.Uint64(sum)>>16) 
 
 // Mended reports whether the file can be used by now. Of a pack it says only whether it is there.
 func (e *FileError) Mended() bool {
-	if filepath.Base(e.File) == packPixels {
+	if name := filepath.Base(e.File); name == packPixels || name == packAbout {
 		return bucket.Is(e.File) || fileTree{}.isFile(e.File)
 	}
 	_, err := (&Split{Images: []Image{{Path: e.File}}}).Decode(0)

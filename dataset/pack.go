@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/parts"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // A pack is a folder. packPixels has all images, those for training first, with nothing between them, and packAbout is a JSON object
@@ -38,7 +41,8 @@ const (
 // isPack reports whether a folder has files of a pack, also of an old or incomplete one.
 func isPack(dir string) bool {
 	pixels, err := fs.Glob(os.DirFS(dir), "*.pack")
-	return err == nil && len(pixels) > 0 || fileTree{}.isFile(filepath.Join(dir, packAbout))
+	begun, _ := fs.Glob(os.DirFS(dir), "_begun-*-of-*") // These marks of package parts precede the first part.
+	return err == nil && len(pixels)+len(begun) > 0 || fileTree{}.isFile(filepath.Join(dir, packAbout))
 }
 
 // packVersion is raised whenever other programs would misread a pack. Those of version 0 do not say which.
@@ -47,7 +51,7 @@ func isPack(dir string) bool {
 //	1    classes for validation have a number of their own; before, their folder was called val
 //	2    images have cameras, episodes or bounding boxes; a pack without these is of version 1
 //	3    encoded packs
-//	4    packs of both kinds that have further rows, such as those without a label
+//	4    packs of both kinds that have further rows, such as those without a label, or that are in parts (packparts.go)
 const packVersion, encodedVersion, recordsVersion = 4, 3, 4
 
 // storeVersion is raised whenever fit would give other pixels.
@@ -121,7 +125,12 @@ func openPackFiles(path string) (*Set, error) {
 	var src packFile
 	var size int64
 	if err == nil {
-		src, size, err = openSource(path, packPixels)
+		src, size, err = x.openImages(path)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = whyNoPack(path, err)
+	}
+	if errors.Is(err, parts.ErrUnfinished) || errors.Is(err, errShardsInBucket) {
+		return nil, fmt.Errorf("dataset: %w", err)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("dataset: %s is not a pack, or an old or incomplete one; a pack is a folder with %s and %s, made by `metrix data pack`", path, packAbout, packPixels)
@@ -134,6 +143,27 @@ func openPackFiles(path string) (*Set, error) {
 		return nil, errors.Join(fmt.Errorf("dataset: open pack %s: %w; copy it again, or pack the files again", path, err), src.Close())
 	}
 	return set, nil
+}
+
+var errShardsInBucket = errors.New("holds shards, which must be packed to be used from a bucket")
+
+// whyNoPack explains the missing index of an unfinished pack and of shards in a bucket. For other folders it returns missing.
+func whyNoPack(path string, missing error) error {
+	ctx := context.Background()
+	_, err := manifestOf(ctx, path)
+	if errors.Is(err, parts.ErrUnfinished) {
+		return err
+	}
+	if !bucket.Is(path) {
+		return missing
+	}
+	folder := &shardFolder{address: path}
+	shards, _, _ := folder.listBucket(ctx) // Without a listing there are none.
+	_ = folder.Close()                     // nothing was written
+	if len(shards) == 0 {
+		return missing
+	}
+	return fmt.Errorf("%s %w; run `metrix data pack %s PACK`", path, errShardsInBucket, usertext.Quote(path))
 }
 
 // open makes the set of an index, whose images must fill the size bytes of src.
@@ -176,7 +206,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		splits[k] = s
 	}
 	set.Train, set.Test = splits[0], splits[1]
-	if end != size || set.Digest() != x.Digest {
+	if end != size && x.Parts == nil || set.Digest() != x.Digest {
 		return nil, errors.New("it is damaged")
 	}
 	if len(splits[2].Images) > 0 {

@@ -21,6 +21,9 @@ type packContents struct {
 	set         *Set     // set is whole.
 	images      []stored // images has an entry for each row. That of an unusable one is zero.
 	corrections []string // see Set.Corrections
+
+	parts  []int64 // parts and source are those of packIndex.
+	source string
 }
 
 // putFile makes a file of a pack.
@@ -32,7 +35,9 @@ func (s *Set) exceedsSplits() bool {
 }
 
 // mayOmit reports whether a pack does without an unusable image. Otherwise a run on the pack would differ from one on the files.
-func (c packContents) mayOmit(s *Split) bool { return s == c.set.Rest || c.set.untrainable }
+func (c packContents) mayOmit(s *Split) bool {
+	return s == c.set.Rest || c.set.untrainable || c.SkipBroken
+}
 
 // usable returns the contents without the unusable rows, and says which those are.
 func (c packContents) usable() (packContents, error) {
@@ -103,6 +108,7 @@ func (c packContents) header() packIndex {
 	x := packIndex{
 		Version: encodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
 		Resampling: storeVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
+		Parts: c.parts, Source: c.source,
 	}
 	if !c.Encoded {
 		d := c.of(x.Layout)
@@ -111,7 +117,7 @@ func (c packContents) header() packIndex {
 			x.Version = 2
 		}
 	}
-	if len(set.Rest.Images) > 0 || x.Untrainable {
+	if len(set.Rest.Images) > 0 || x.Untrainable || x.Parts != nil {
 		x.Version = recordsVersion
 		x.Raw = !c.Encoded
 	}

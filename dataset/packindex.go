@@ -36,6 +36,8 @@ type packIndex struct {
 	Folders     [3]string `json:",omitzero"`  // see Set.folders
 	Raw         bool      `json:",omitempty"` // of recordsVersion; the others say it by their number
 	Untrainable bool      `json:",omitempty"` // only OpenImages opens it
+	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: packPixels has them
+	Source      string    `json:",omitempty"` // of a pack in parts: identifies the data and the options
 
 	rest packSplit
 }

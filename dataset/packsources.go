@@ -2,14 +2,49 @@ package dataset
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// Pack opens the dataset at source, and writes its pack to dir as the function Pack does. It also takes what only OpenImages opens,
-// such as images without labels. trainable is then false: their pack can be embedded, but Open refuses it.
+// Up to these sizes, a task that works alone writes one file of images, which earlier releases read too. Repeating that costs little.
+const (
+	mostWholeRows       = 250_000
+	mostWholeShardBytes = 64 << 20
+)
+
+// Pack opens the dataset at a source, and writes its pack to dir. It also takes what only OpenImages opens, such as images without
+// labels. trainable is then false: their pack can be embedded, but Open refuses it.
+//
+// One task packs a small dataset as the function Pack does. Otherwise the pack is written in parts, each of a shard or of a range of
+// rows, and tar or Parquet shards can be in a bucket. The tasks share the parts and skip finished ones, so a repeated call continues.
+// Every call returns when the pack is complete. Its rows do not depend on the number of tasks. opt.Progress is not told of parts.
 func (r Reading) Pack(ctx context.Context, dir string, sources []string, opt PackOptions) (trainable bool, err error) {
-	set, err := opener{Reading: r}.openRows(sources[0], opt)
+	_, err = manifestOf(ctx, dir)
+	begun := err == nil || errors.Is(err, parts.ErrUnfinished)
+	return r.pack(ctx, dir, sources, opt, begun || !parts.Task{Count: opt.Tasks}.Alone())
+}
+
+// pack is Pack that writes parts if inParts is set, and otherwise only for a large dataset.
+func (r Reading) pack(ctx context.Context, dir string, sources []string, opt PackOptions, inParts bool) (trainable bool, err error) {
+	source := sources[0]
+	shards, err := r.findShards(ctx, source)
+	if err != nil {
+		return false, fmt.Errorf("dataset: pack: %w", err)
+	}
+	defer shards.Close()
+	switch {
+	case shards == nil:
+	case opt.Encoded && (inParts || bucket.Is(source) || shards.bytes() > mostWholeShardBytes):
+		return shards.inShards(r, opt).do(ctx, dir, opt)
+	case bucket.Is(source):
+		return false, fmt.Errorf("dataset: pack: shards in a bucket cannot become a raw pack at once; run `metrix data pack %s PACK`, and make the raw pack of that one", usertext.Quote(source))
+	}
+
+	set, err := opener{Reading: r}.openRows(source, opt)
 	if err != nil {
 		return false, err
 	}
@@ -17,7 +52,18 @@ func (r Reading) Pack(ctx context.Context, dir string, sources []string, opt Pac
 	if text := set.Faint(); text != "" {
 		opt.note("%s", text)
 	}
-	return set.trainable(), Pack(ctx, dir, set, opt)
+	contents, err := opt.contents(set)
+	if err != nil {
+		return false, err
+	}
+	if !inParts && contents.set.countRows() <= mostWholeRows {
+		return set.trainable(), contents.writeWhole(ctx, dir)
+	}
+	ranges, err := contents.inRanges(ctx)
+	if err != nil {
+		return false, err
+	}
+	return ranges.do(ctx, dir, opt)
 }
 
 // openRows opens a set with its columns, for training if it can, and says what one should know of it.

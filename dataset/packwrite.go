@@ -31,6 +31,12 @@ type PackOptions struct {
 	// Encoded stores the original files in place of their pixels. Delivery is then ignored: such a pack serves any.
 	Encoded bool
 
+	// SkipBroken also leaves out the images of Train and Test that are missing or corrupt.
+	SkipBroken bool
+	// Tasks is the number of processes that call Reading.Pack alike, or -1 if it is not known, and Task is this one, from 0.
+	// With 0 or 1 tasks, this one works alone.
+	Task, Tasks int
+
 	Note func(text string) // may be nil; is told what one should know, such as the images that are left out
 }
 
@@ -83,7 +89,7 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 	if err != nil {
 		return packContents{}, err
 	}
-	if n := len(set.Train.Images) + len(set.Test.Images) + len(set.Rest.Images); n > maxPackImages {
+	if n := set.countRows(); n > maxPackImages {
 		return packContents{}, fmt.Errorf("dataset: pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", set.Root, n, maxPackImages)
 	}
 	return packContents{PackOptions: opt, set: set}, nil

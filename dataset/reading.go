@@ -50,6 +50,8 @@ type opener struct {
 	merged     bool              // The tree is a merged view of archives, in which further archives are not opened.
 	keepsCells bool              // keepsCells says that the other columns of tables are read, see Split.Columns.
 	partitions map[string]string // partitions are the Hive partitions of the Parquet file that is being read.
+
+	listings map[string]*archive.Listing // listings stand in for the shards at some paths.
 }
 
 // detects reports whether nothing is said about where the labels are.
@@ -65,6 +67,11 @@ func (r opener) within(open func(opener, string) (*Set, error), path string) (*S
 		r.Layout = LayoutAuto
 	}
 	r.tree = t
+	for file, listing := range r.listings {
+		if err := t.Show(file, listing); err != nil {
+			return nil, err
+		}
+	}
 	set, err := open(r, path)
 	if err != nil {
 		return nil, cmp.Or(err, t.Close())
@@ -88,8 +95,10 @@ func (r opener) within(open func(opener, string) (*Set, error), path string) (*S
 	if err != nil {
 		return nil, cmp.Or(err, set.Close())
 	}
-	set.noteDifferences()
-	set.noteSlowReads(t)
+	if r.listings == nil { // Whoever opens the pack is told of the differences.
+		set.noteDifferences()
+		set.noteSlowReads(t)
+	}
 	return set, nil
 }
 

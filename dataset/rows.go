@@ -129,6 +129,13 @@ func (s *Set) splits() []*Split {
 // rows returns the images of all splits.
 func (s *Set) rows() pass { return everyImage(s.splits()...) }
 
+func (s *Set) countRows() (n int) {
+	for _, split := range s.splits() {
+		n += len(split.Images)
+	}
+	return n
+}
+
 func (r imageRef) image() Image { return r.split.Images[r.index] }
 
 // label returns the name of the row's class, which is empty if it has none.

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -195,6 +196,7 @@ func TestEveryRowArrivesWhole(t *testing.T) {
 				require.NoError(t, Pack(t.Context(), upload, set, PackOptions{Encoded: true}))
 				packs := map[string]string{
 					"upload": upload, "pack": packOfPath(t, PackOptions{Encoded: true}, source), "raw pack of a pack": packOfPath(t, PackOptions{}, upload),
+					"pack in parts": partsOfPath(t, PackOptions{Encoded: true}, source),
 				}
 				for kind, pack := range packs {
 					rows, packedPaths := foundRows(t, pack)
@@ -305,13 +307,17 @@ func TestCleanTableRenamesColumnsThatWouldBeMisread(t *testing.T) {
 	require.Equal(t, "path,label,split,camera,x_1,y_1,x_2,y_2,label_1\na.ppm,a,,left,,,,,x\nb.ppm,b,,right,,,,,y\n", strings.ReplaceAll(string(table), dir+"/", ""))
 }
 
-// stream makes a record stream of any bytes.
-func stream(t *testing.T, data []byte) *record.Reader {
-	var b strings.Builder
+// streamOf makes a record stream of any bytes.
+func streamOf(t *testing.T, data []byte) []byte {
+	var b bytes.Buffer
 	w := record.NewWriter(&b)
 	w.Fixed(data)
 	require.NoError(t, w.Close())
-	return record.NewReader(strings.NewReader(b.String()))
+	return b.Bytes()
+}
+
+func stream(t *testing.T, data []byte) *record.Reader {
+	return record.NewReader(bytes.NewReader(streamOf(t, data)))
 }
 
 func FuzzPackRecords(f *testing.F) {

@@ -2,12 +2,14 @@ package app
 
 import (
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 )
 
 func newDataPack() *cobra.Command {
@@ -15,10 +17,13 @@ func newDataPack() *cobra.Command {
 	opt := dataset.PackOptions{Delivery: dataset.Delivery{Store: 256, Decoder: dataset.DecoderGo, ExifRotation: dataset.RotationAuto}}
 	cmd := &cobra.Command{
 		Use:   "pack DIR PACK",
-		Short: "Store a dataset in one large file, for object stores and network disks",
+		Short: "Store a dataset in large files, for object stores and network disks",
 		Long: `Checks every image of the dataset DIR and writes the original files, sorted by class, to PACK, a folder or an s3:// URL.
 To train on it, use --data PACK. The result is bitwise identical to that with --data DIR. The pack keeps the images
 without a label, and the other columns of a table.
+
+The tasks of srun, a Slurm array, torchrun, mpirun or an Indexed Job share the work, and write the pack in parts. So does one task
+for a large dataset. A repeated command keeps the finished parts. Tar and Parquet shards can be in a bucket.
 
 With --side, --decoder or --exif-rotation, it writes a raw pack of decoded and resized pixels. That loads several times as
 fast, but is about ten times as large, and changes the pixels: a recipe that does not set data.store and data.decoder takes
@@ -31,6 +36,7 @@ the values of --side and --decoder.`,
 	f.StringVar(&opt.ExifRotation, "exif-rotation", opt.ExifRotation, "raw pack: apply the EXIF orientation: on, off or auto (recipe: data.exif_rotation)")
 	readingFlags(f, &reading)
 	f.IntVar(&opt.Threads, "threads", 0, "number of images decoded in parallel (default: number of cores)")
+	f.BoolVar(&opt.SkipBroken, "skip-broken", false, "leave out missing and corrupt images, and go on")
 	var namespace string
 	namespaceFlag(cmd, &namespace)
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, args []string) error {
@@ -40,6 +46,8 @@ the values of --side and --decoder.`,
 		}
 		defer stop()
 		opt.Encoded = !slices.ContainsFunc([]string{"side", "decoder", "exif-rotation"}, f.Changed)
+		task := rendezvous.Task(os.Getenv)
+		opt.Task, opt.Tasks = task.Rank, task.Count
 		return runDataPack(cmd, args[0], args[1], reading, opt)
 	})
 	return cmd
@@ -52,10 +60,10 @@ func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, o
 	say := newPrinter(cmd, true)
 	opt.Progress = (&counter{say: say, what: "images packed"}).Count
 	opt.Note = func(text string) { say.line("%s", text) }
-	trainable, err := reading.Pack(cmd.Context(), to, []string{from}, opt)
+	trainable, err := reading.Pack(watching(cmd), to, []string{from}, opt)
 	if err != nil {
 		if dataset.Unusable(err) {
-			err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files", err)
+			err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files, and --skip-broken leaves them out", err)
 		}
 		return cli.Usage(err)
 	}

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -189,8 +190,21 @@ func packBytes(ctx context.Context, data string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	o, err := f.Look(ctx, "images.pack")
-	return o.Size, errors.Join(err, f.Close())
+	defer f.Close()
+	o, missing := f.Look(ctx, "images.pack")
+	if !errors.Is(missing, fs.ErrNotExist) {
+		return o.Size, missing
+	}
+	var inParts struct{ Parts []int64 }
+	about, err := f.ReadSmall(ctx, "pack.json")
+	if err != nil || json.Unmarshal(about, &inParts) != nil || inParts.Parts == nil {
+		return 0, missing
+	}
+	size := int64(0)
+	for _, bytes := range inParts.Parts {
+		size += bytes
+	}
+	return size, nil
 }
 
 // visit takes a run with its job, and its row if it belongs to a sweep.

@@ -1,0 +1,113 @@
+package dataset
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// rowsPerPart gives about 64 parts, so that many tasks have work, of which none is tiny or takes long.
+func rowsPerPart(rows int) int { return min(max((rows+63)/64, 64), 8192) }
+
+// inRanges divides a pack into ranges of its rows. Every task has opened the set.
+func (c packContents) inRanges(ctx context.Context) (partedPack, error) {
+	all, byClass := c.set.rows(), c.storageOrder()
+	order := pick(byClass, slices.Concat(pass(pick(all, byClass)).batches()...)) // Parquet files keep their own order.
+	ranges := slices.Collect(slices.Chunk(order, rowsPerPart(len(order))))
+	id, err := c.identify(ctx, pick(all, order))
+	if err != nil {
+		return partedPack{}, err
+	}
+	write := func(ctx context.Context, part int, out io.Writer) (*partIndex, error) {
+		w := newPackWriter(c, pick(all, ranges[part]))
+		w.Progress = nil
+		err := w.store(ctx, out, span(len(w.rows)))
+		return &partIndex{images: w.images, bytes: w.size}, err
+	}
+	index := func(_ context.Context, parts []*partIndex) (packContents, error) {
+		c := c
+		c.images = make([]stored, len(all))
+		for k, x := range parts {
+			if len(x.images) != len(ranges[k]) {
+				return c, fmt.Errorf("part %d has %d of %d images; delete it, and repeat the command", k, len(x.images), len(ranges[k]))
+			}
+			for i, row := range ranges[k] {
+				c.images[row] = x.images[i]
+			}
+		}
+		c.corrections = c.set.Corrections()
+		return c, c.checkUsable(func(int) error { return errors.New("an earlier command has skipped it") })
+	}
+	return partedPack{parts: len(ranges), id: id, options: c.describeRows(), write: write, index: index}, nil
+}
+
+// identify sums up what decides the stored bytes of some rows, without reading an image. A file counts as unchanged while it has its size
+// and its time of modification.
+func (c packContents) identify(ctx context.Context, rows pass) (string, error) {
+	marks := make([][sha256.Size]byte, len(rows))
+	found := progress.Begin(ctx, "files found", len(rows))
+	err := parallel.Each(ctx, lookers, len(rows), func(k int) error {
+		defer found(1)
+		im := rows[k].image()
+		marks[k] = sha256.Sum256(fmt.Append(nil, im.Path, im.Box, rows[k].version()))
+		return nil
+	})
+	h := sha256.New()
+	if !c.Encoded {
+		fmt.Fprintln(h, c.set.Train.decoder.delivery, storeVersion)
+	}
+	for _, mark := range marks {
+		h.Write(mark[:])
+	}
+	return fmt.Sprintf("rows %x", h.Sum(nil)), err
+}
+
+// version is another text for other contents of a row's file. It is empty if the file is missing.
+func (r imageRef) version() string {
+	if _, isFile := r.split.source().(fileTree); !isFile {
+		sum, _ := r.split.source().sum(r.split, r.index) // Reading the image meets the error, too.
+		return string(sum[:])
+	}
+	_, _, info, err := archive.Holder(r.split.File(r.index))
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(info.Size(), info.ModTime().UnixNano())
+}
+
+// describeRows sums up what the index says of the rows.
+func (c packContents) describeRows() string {
+	h := sha256.New()
+	fmt.Fprintln(h, c.set.Halved, c.set.untrainable)
+	c.images = make([]stored, c.set.countRows())
+	_ = c.encodeRecords(h) // A hash takes everything.
+	_ = encodeColumns(h, c.set.rows())
+	return string(h.Sum(nil))
+}
+
+// checkUsable fails if a row has no image and may not be left out. why returns the reason for a row.
+func (c packContents) checkUsable(why func(row int) error) error {
+	var faulty []int
+	rows := c.set.rows()
+	for k, row := range rows {
+		if c.images[k].width == 0 && !c.mayOmit(row.split) {
+			faulty = append(faulty, k)
+		}
+	}
+	if len(faulty) == 0 {
+		return nil
+	}
+	first := rows[faulty[0]]
+	err := &FileError{File: first.split.File(first.index), Broken: true, Err: why(faulty[0])}
+	if len(faulty) == 1 {
+		return err
+	}
+	return fmt.Errorf("%w; %s cannot be read either", err, count(len(faulty)-1, "more image", "more images"))
+}
