@@ -121,6 +121,8 @@ type Set struct {
 	withColumns bool // They were read, and so were the line numbers.
 	untrainable bool // Open refuses what it was made from.
 
+	datasets []string // datasets names those that it combines; nil for a single one.
+
 	packedRest    *Split    // packedRest has the rows of a pack that are in neither split, or is nil.
 	packedColumns string    // packedColumns is packIndex.Columns.
 	packedFolders [3]string // packedFolders is what Set.folders gave for the files of a pack.

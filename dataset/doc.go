@@ -30,6 +30,7 @@
 //
 // Images without a label or a split, and the other columns of a table, are kept beside the splits. Pack, Verify and Set.Table go through
 // one list of all rows (rows.go). A large pack is written in parts, by any number of tasks (packparts.go).
+// A pack can also combine several datasets (combine.go).
 //
 // # Sources
 //

@@ -151,6 +151,7 @@ func (s *Set) openWhole(r Reading) error {
 		return fmt.Errorf("dataset: %s holds neither two or more class folders nor a public benchmark; "+
 			"put the images of each class into a folder, %s; or search them without classes (metrix embed)", s.Root, otherLayouts)
 	}
+	s.noteInnerSplits(items)
 	s.Halved = true
 	return s.halve(s.Root, items)
 }

@@ -85,8 +85,8 @@ func (t fileTree) find(path, name string) (found *Layout, root string, err error
 				continue
 			}
 			if found != nil {
-				return nil, "", fmt.Errorf("dataset: %s holds more than one dataset (%s and %s); give one of them",
-					path, filepath.Base(root), e.Name())
+				return nil, "", fmt.Errorf("dataset: %s holds more than one dataset (%s and %s); give one of them, or combine them with %s",
+					path, filepath.Base(root), e.Name(), combineAdvice(root, dir))
 			}
 			found, root = l, dir
 		}

@@ -66,7 +66,8 @@ func checksum(pix []byte) uint32 { return crc32.Checksum(pix, crc32.MakeTable(cr
 // pack is the source of an encoded pack.
 type pack struct {
 	packFile
-	images []stored // those for training first
+	images   []stored // those for training first
+	combined bool     // of several datasets
 }
 
 // rawPack is the source of a raw one.
@@ -170,14 +171,14 @@ func whyNoPack(path string, missing error) error {
 func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	set := &Set{
 		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections,
-		hasColumns: x.Columns != "", packedColumns: x.Columns, untrainable: x.Untrainable, packedFolders: x.Folders,
+		hasColumns: x.Columns != "", packedColumns: x.Columns, untrainable: x.Untrainable, packedFolders: x.Folders, datasets: x.Datasets,
 	}
 	for _, folder := range x.Folders {
 		if folder != "" && !filepath.IsLocal(folder) {
 			return nil, fmt.Errorf("the folder %q leads out of the dataset", clip(folder))
 		}
 	}
-	p := &pack{packFile: src, images: make([]stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))}
+	p := &pack{packFile: src, combined: x.Datasets != nil, images: make([]stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))}
 	var origin source = p
 	if !x.encoded() {
 		origin = &rawPack{pack: p, first: x.Version == 0}
@@ -211,6 +212,9 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	}
 	if len(splits[2].Images) > 0 {
 		set.takeRest(splits[2])
+	}
+	if x.Datasets != nil {
+		set.note("it combines %s, and searches each test set in its own gallery", firstOf(x.Datasets))
 	}
 	if x.Version == 0 {
 		set.asReleased(x.Layout)

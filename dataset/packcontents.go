@@ -108,7 +108,7 @@ func (c packContents) header() packIndex {
 	x := packIndex{
 		Version: encodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
 		Resampling: storeVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
-		Parts: c.parts, Source: c.source,
+		Datasets: set.datasets, Parts: c.parts, Source: c.source,
 	}
 	if !c.Encoded {
 		d := c.of(x.Layout)
@@ -117,7 +117,7 @@ func (c packContents) header() packIndex {
 			x.Version = 2
 		}
 	}
-	if len(set.Rest.Images) > 0 || x.Untrainable || x.Parts != nil {
+	if len(set.Rest.Images) > 0 || x.Untrainable || x.Parts != nil || x.Datasets != nil {
 		x.Version = recordsVersion
 		x.Raw = !c.Encoded
 	}

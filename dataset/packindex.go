@@ -37,6 +37,7 @@ type packIndex struct {
 	Raw         bool      `json:",omitempty"` // of recordsVersion; the others say it by their number
 	Untrainable bool      `json:",omitempty"` // only OpenImages opens it
 	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: packPixels has them
+	Datasets    []string  `json:",omitempty"` // the names of those that it combines
 	Source      string    `json:",omitempty"` // of a pack in parts: identifies the data and the options
 
 	rest packSplit

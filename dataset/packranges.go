@@ -16,14 +16,14 @@ import (
 // rowsPerPart gives about 64 parts, so that many tasks have work, of which none is tiny or takes long.
 func rowsPerPart(rows int) int { return min(max((rows+63)/64, 64), 8192) }
 
-// inRanges divides a pack into ranges of its rows. Every task has opened the set.
-func (c packContents) inRanges(ctx context.Context) (partedPack, error) {
+// writeInRanges writes a pack whose parts are ranges of its rows. Every task has opened the set.
+func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable bool, err error) {
 	all, byClass := c.set.rows(), c.storageOrder()
 	order := pick(byClass, slices.Concat(pass(pick(all, byClass)).batches()...)) // Parquet files keep their own order.
 	ranges := slices.Collect(slices.Chunk(order, rowsPerPart(len(order))))
 	id, err := c.identify(ctx, pick(all, order))
 	if err != nil {
-		return partedPack{}, err
+		return false, err
 	}
 	write := func(ctx context.Context, part int, out io.Writer) (*partIndex, error) {
 		w := newPackWriter(c, pick(all, ranges[part]))
@@ -45,7 +45,7 @@ func (c packContents) inRanges(ctx context.Context) (partedPack, error) {
 		c.corrections = c.set.Corrections()
 		return c, c.checkUsable(func(int) error { return errors.New("an earlier command has skipped it") })
 	}
-	return partedPack{parts: len(ranges), id: id, options: c.describeRows(), write: write, index: index}, nil
+	return partedPack{parts: len(ranges), id: id, options: c.describeRows(), write: write, index: index}.do(ctx, dir, c.PackOptions)
 }
 
 // identify sums up what decides the stored bytes of some rows, without reading an image. A file counts as unchanged while it has its size
@@ -71,6 +71,7 @@ func (c packContents) identify(ctx context.Context, rows pass) (string, error) {
 
 // version is another text for other contents of a row's file. It is empty if the file is missing.
 func (r imageRef) version() string {
+	r = r.original()
 	if _, isFile := r.split.source().(fileTree); !isFile {
 		sum, _ := r.split.source().sum(r.split, r.index) // Reading the image meets the error, too.
 		return string(sum[:])

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,8 @@ const (
 	mostWholeShardBytes = 64 << 20
 )
 
-// Pack opens the dataset at a source, and writes its pack to dir. It also takes what only OpenImages opens, such as images without
+// Pack opens the datasets at some sources, and writes one pack of them to dir. Each keeps its own classes and splits, and its queries are
+// compared only with its own gallery; see Split.Dataset. A single source may also be what only OpenImages opens, such as images without
 // labels. trainable is then false: their pack can be embedded, but Open refuses it.
 //
 // One task packs a small dataset as the function Pack does. Otherwise the pack is written in parts, each of a shard or of a range of
@@ -30,6 +32,9 @@ func (r Reading) Pack(ctx context.Context, dir string, sources []string, opt Pac
 
 // pack is Pack that writes parts if inParts is set, and otherwise only for a large dataset.
 func (r Reading) pack(ctx context.Context, dir string, sources []string, opt PackOptions, inParts bool) (trainable bool, err error) {
+	if len(sources) != 1 {
+		return r.packSeveral(ctx, dir, sources, opt)
+	}
 	source := sources[0]
 	shards, err := r.findShards(ctx, source)
 	if err != nil {
@@ -59,11 +64,50 @@ func (r Reading) pack(ctx context.Context, dir string, sources []string, opt Pac
 	if !inParts && contents.set.countRows() <= mostWholeRows {
 		return set.trainable(), contents.writeWhole(ctx, dir)
 	}
-	ranges, err := contents.inRanges(ctx)
+	return contents.writeInRanges(ctx, dir)
+}
+
+// packSeveral packs the combination of some datasets, always in parts.
+func (r Reading) packSeveral(ctx context.Context, dir string, sources []string, opt PackOptions) (trainable bool, err error) {
+	names, err := datasetNames(sources)
+	if len(sources) == 0 {
+		err = errors.New("no dataset is given")
+	}
+	if err = cmp.Or(checkSeparate(sources), err); err != nil {
+		return false, fmt.Errorf("dataset: pack: %w", err)
+	}
+	var sets []*Set
+	for k, source := range sources {
+		set, err := opener{Reading: r, keepsCells: true}.within(opener.openSet, source)
+		if err != nil {
+			return false, err
+		}
+		defer set.Close()
+		if text := set.leftOutOfAPack(); text != "" {
+			opt.note("%s: %s", names[k], text)
+		}
+		own, err := opt.contents(set)
+		if err != nil {
+			return false, err
+		}
+		sets = append(sets, own.set)
+	}
+	set, err := combine(names, sets, opt.note)
+	if err != nil {
+		return false, fmt.Errorf("dataset: pack: %w", err)
+	}
+	contents, err := opt.contents(set)
 	if err != nil {
 		return false, err
 	}
-	return ranges.do(ctx, dir, opt)
+	return contents.writeInRanges(ctx, dir)
+}
+
+// leftOutOfAPack is LeftOut without the rows that have no label.
+func (s *Set) leftOutOfAPack() string {
+	told := *s
+	told.unlabelled = unlabelledRows{}
+	return told.LeftOut()
 }
 
 // openRows opens a set with its columns, for training if it can, and says what one should know of it.
@@ -79,9 +123,7 @@ func (r opener) openRows(path string, opt PackOptions) (*Set, error) {
 		set.untrainable = true
 		opt.note("Warning: the pack can be embedded, but not trained on: %s", usertext.Line(refusal.Error()))
 	}
-	told := *set
-	told.unlabelled = unlabelledRows{} // They are not left out of a pack.
-	if text := told.LeftOut(); text != "" {
+	if text := set.leftOutOfAPack(); text != "" {
 		opt.note("%s", text)
 	}
 	return set, nil

@@ -45,6 +45,9 @@ func (p pass) batches() [][]int {
 	if len(p) == 0 {
 		return nil
 	}
+	if _, combined := p[0].split.origin.(*union); combined {
+		return p.batchesBySource()
+	}
 	tree, _ := p[0].split.source().(fileTree) // For a pack it is the zero tree, which keeps the order.
 	return tree.FileOrder(len(p), func(k int) string { return p[k].split.File(p[k].index) })
 }

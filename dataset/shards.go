@@ -112,12 +112,18 @@ func (r opener) openShards(root string, files []string, all bool) (*Set, error) 
 		return nil, err
 	}
 	if items == nil {
-		return r.openMerged(set.Root, shards, before, all)
+		merged, err := r.openMerged(set.Root, shards, before, all)
+		if err == nil && !IsBenchmark(merged.Layout) {
+			r.noteSharedClasses(merged, set.Root, shards)
+		}
+		return merged, err
 	}
-	err = set.arrange(set.Root, items, all)
+	dir := set.Root
+	err = set.arrange(dir, items, all)
 	if err != nil {
 		return nil, err
 	}
+	r.noteSharedClasses(set, dir, shards)
 	if isFolder {
 		set.nameClasses(root)
 		set.notePassed(root, files...)

@@ -117,7 +117,8 @@ func (r Reading) nameSplits(set *Set, shards []shard) error {
 			firsts[partIn(split)] = origin{s.path, folder}
 		case first.folder == folder:
 		case parquet && split != "":
-			return fmt.Errorf("dataset: %s holds more than one dataset or configuration (%s and %s); give the folder of one", set.Root, first.shard, s.path)
+			return fmt.Errorf("dataset: %s holds more than one dataset or configuration (%s and %s); give the folder of one, or combine datasets with %s",
+				set.Root, first.shard, s.path, combineAdvice("A", "B"))
 		case parquet || split != "":
 			remark = fmt.Sprintf("%s and %s are read as one dataset; if they are configurations, give the folder of one", first.shard, s.path)
 		}

@@ -50,7 +50,9 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 	if err != nil {
 		return err
 	}
-	if f.Scores = scoring.NewEvaluation(t.best.BestAt, results, queries, test.Known, t.cfg.Recipe.Eval.Recall); g.Rank != 0 {
+	f.Scores = scoring.NewEvaluation(t.best.BestAt, results, queries, test.Known, t.cfg.Recipe.Eval.Recall)
+	f.Scores.Datasets = scoring.ByDataset(results, queries, test.Split.Dataset, t.cfg.Recipe.Eval.Recall)
+	if g.Rank != 0 {
 		return nil
 	}
 	t.out.keepQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results))
@@ -84,6 +86,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 	}
 	results, err := t.training.Score(ctx, t.group(g), queries, gallery, split.HasCameras())
 	e := scoring.NewEvaluation(t.step, results, queries, known, r.Eval.Recall)
+	e.Datasets = scoring.ByDataset(results, queries, split.Dataset, r.Eval.Recall)
 	e.Sample = sampled
 	return e, results, err
 }

@@ -10,17 +10,20 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 func newDataPack() *cobra.Command {
 	var reading dataset.Reading
 	opt := dataset.PackOptions{Delivery: dataset.Delivery{Store: 256, Decoder: dataset.DecoderGo, ExifRotation: dataset.RotationAuto}}
 	cmd := &cobra.Command{
-		Use:   "pack DIR PACK",
+		Use:   "pack DIR... PACK",
 		Short: "Store a dataset in large files, for object stores and network disks",
 		Long: `Checks every image of the dataset DIR and writes the original files, sorted by class, to PACK, a folder or an s3:// URL.
 To train on it, use --data PACK. The result is bitwise identical to that with --data DIR. The pack keeps the images
 without a label, and the other columns of a table.
+
+Several datasets become one pack, in which each keeps its own classes and splits. Each test set gets its own gallery and score.
 
 The tasks of srun, a Slurm array, torchrun, mpirun or an Indexed Job share the work, and write the pack in parts. So does one task
 for a large dataset. A repeated command keeps the finished parts. Tar and Parquet shards can be in a bucket.
@@ -28,7 +31,7 @@ for a large dataset. A repeated command keeps the finished parts. Tar and Parque
 With --side, --decoder or --exif-rotation, it writes a raw pack of decoded and resized pixels. That loads several times as
 fast, but is about ten times as large, and changes the pixels: a recipe that does not set data.store and data.decoder takes
 the values of --side and --decoder.`,
-		Args: cobra.ExactArgs(2),
+		Args: cobra.MinimumNArgs(2),
 	}
 	f := cmd.Flags()
 	f.IntVar(&opt.Store, "side", opt.Store, "raw pack: length of the shorter side in pixels; smaller images keep their size, and with 0 all do (recipe: data.store)")
@@ -48,21 +51,25 @@ the values of --side and --decoder.`,
 		opt.Encoded = !slices.ContainsFunc([]string{"side", "decoder", "exif-rotation"}, f.Changed)
 		task := rendezvous.Task(os.Getenv)
 		opt.Task, opt.Tasks = task.Rank, task.Count
-		return runDataPack(cmd, args[0], args[1], reading, opt)
+		return runDataPack(cmd, args[:len(args)-1], args[len(args)-1], reading, opt)
 	})
 	return cmd
 }
 
-func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, opt dataset.PackOptions) error {
+func runDataPack(cmd *cobra.Command, from []string, to string, reading dataset.Reading, opt dataset.PackOptions) error {
 	if err := opt.Validate(); err != nil {
 		return cli.Usage(err)
 	}
 	say := newPrinter(cmd, true)
 	opt.Progress = (&counter{say: say, what: "images packed"}).Count
 	opt.Note = func(text string) { say.line("%s", text) }
-	trainable, err := reading.Pack(watching(cmd), to, []string{from}, opt)
+	trainable, err := reading.Pack(watching(cmd), to, from, opt)
 	if err != nil {
-		if dataset.Unusable(err) {
+		switch {
+		case !dataset.Unusable(err):
+		case len(from) == 1 && bucket.Is(from[0]):
+			err = fmt.Errorf("%w; repeat the command with --skip-broken to leave such images out, which reads no shard again", err)
+		default:
 			err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files, and --skip-broken leaves them out", err)
 		}
 		return cli.Usage(err)
@@ -73,7 +80,7 @@ func runDataPack(cmd *cobra.Command, from, to string, reading dataset.Reading, o
 	}
 	use := "train on it with --data " + quote(to)
 	if !trainable {
-		use = "give it to metrix embed in place of " + quote(from)
+		use = "give it to metrix embed in place of " + quote(from[0])
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; %s (%s)\n", to, use, effect)
 	return nil

@@ -195,6 +195,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	}
 	threshold, source := o.thresholdOf(n)
 	searched := scored{queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}
+	searched.datasetOf = choice.Dataset
 	if report.scores, err = o.measure(ctx, searched); err != nil {
 		return err
 	}

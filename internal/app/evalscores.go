@@ -20,12 +20,13 @@ type scores struct {
 	// Gallery says in words what the queries were searched in.
 	Gallery string `json:"searched_in,omitempty"`
 
-	Metrics       retrieval.Metrics  `json:"metrics"`
-	StandardError float64            `json:"recall_at_1_standard_error"`
-	Known         *retrieval.Metrics `json:"known_classes,omitempty"`
-	New           *retrieval.Metrics `json:"new_classes,omitempty"`
-	NMI           *float64           `json:"nmi,omitempty"`
-	SearchSeconds float64            `json:"search_seconds"`
+	Metrics       retrieval.Metrics       `json:"metrics"`
+	StandardError float64                 `json:"recall_at_1_standard_error"`
+	Known         *retrieval.Metrics      `json:"known_classes,omitempty"`
+	New           *retrieval.Metrics      `json:"new_classes,omitempty"`
+	Datasets      []scoring.DatasetScores `json:"datasets,omitempty"`
+	NMI           *float64                `json:"nmi,omitempty"`
+	SearchSeconds float64                 `json:"search_seconds"`
 
 	Reranked *scores `json:"reranked,omitempty"` // the scores above after k-reciprocal re-ranking
 
@@ -49,6 +50,7 @@ type scored struct {
 	source                *scoring.ThresholdSource // of threshold
 	seed                  uint64                   // draws the first centroids of NMI, which clusters all rows
 	rule                  string                   // of the model's predictions; empty for the nearest image
+	datasetOf             func(query int) string   // may be nil; see dataset.Split.Dataset
 
 	// These are of searches in an index.
 	inIndex  bool
@@ -72,7 +74,10 @@ func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s sco
 	if e.Metrics.Queries == 0 {
 		return s, cli.Usage(errors.New("there is nothing to score: no query has another image of its class to find; label at least two images of each class"))
 	}
-	return scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, SearchSeconds: time.Since(start).Seconds()}, nil
+	if rows.datasetOf != nil {
+		e.Datasets = scoring.ByDataset(results, rows.queries, rows.datasetOf, o.recall)
+	}
+	return scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, Datasets: e.Datasets, SearchSeconds: time.Since(start).Seconds()}, nil
 }
 
 // measure fills the scores.
@@ -102,7 +107,7 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 }
 
 func (s scores) rows(title string) [][]string {
-	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New})
+	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets})
 }
 
 // printRanking prints the retrieval metrics and the accuracy.

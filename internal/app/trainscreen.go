@@ -83,6 +83,12 @@ func (p *printer) result(own job.Run, s *summary.Run) {
 		p.Tell(event.About("selected", text))
 	}
 	p.console.Lines(console.Plain, "scores", scoreTable(s)...)
+	if test := own.Result.TestScores(); test != nil {
+		for _, d := range test.Datasets {
+			recall, _ := d.Metrics.RecallAt(1)
+			p.console.Paragraph(console.Plain, "dataset", fmt.Sprintf("%s: Recall@1 %.1f %%, MAP@R %.1f %%", d.Name, 100*recall, 100*d.Metrics.MAPAtR))
+		}
+	}
 	style := console.Good
 	if slices.ContainsFunc(s.Scores, lacksGain) {
 		style = console.Plain

@@ -21,7 +21,12 @@ type inputFlag struct {
 // Set implements pflag.Value.
 func (f *inputFlag) Set(value string) error {
 	if f.earlier != "" && f.earlier != value {
-		fmt.Fprintf(f.cmd.ErrOrStderr(), "Warning: --%s takes one value, so %s is ignored and %s is used.\n", f.name, usertext.Quote(f.earlier), usertext.Quote(value))
+		first, second := usertext.Quote(f.earlier), usertext.Quote(value)
+		text := fmt.Sprintf("Warning: --%s takes one value, so %s is ignored and %s is used.", f.name, first, second)
+		if f.name == "data" {
+			text += fmt.Sprintf(" To use both, combine them: metrix data pack %s %s PACK", first, second)
+		}
+		fmt.Fprintln(f.cmd.ErrOrStderr(), text)
 	}
 	f.earlier = value
 	return f.Value.Set(value)

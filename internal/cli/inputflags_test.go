@@ -13,7 +13,7 @@ func TestSecondValueOfAnInputWinsWithAWarning(t *testing.T) {
 		"--data b":                 "",
 		"--data b --data b":        "",
 		"--data b --out x --out y": "",
-		"--data a --data=b":        "--data takes one value, so a is ignored and b is used",
+		"--data a --data=b":        "--data takes one value, so a is ignored and b is used. To use both, combine them: metrix data pack a b PACK",
 	} {
 		root, train := &cobra.Command{Use: "metrix"}, &cobra.Command{Use: "train", Run: func(*cobra.Command, []string) {}}
 		data := train.Flags().String("data", "", "")

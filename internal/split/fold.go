@@ -64,9 +64,22 @@ func (p *Plan) fold(train, held []int) Fold {
 	}
 	f := Fold{Train: train, Queries: slices.Concat(known, fresh), Gallery: fresh, Known: len(known)}
 	if len(known) > 0 {
-		f.Gallery = slices.Concat(train, fresh)
+		f.Gallery = slices.Concat(p.searchedBy(known, train), fresh)
 	}
 	return f
+}
+
+// searchedBy returns the training images in which queries of known classes are searched. In a pack of several datasets, one whose queries
+// are all of new classes keeps its own gallery, which has no training images.
+func (p *Plan) searchedBy(known, train []int) []int {
+	if p.Pool.Dataset(known[0]) == "" {
+		return train
+	}
+	datasets := map[string]bool{}
+	for _, i := range known {
+		datasets[p.Pool.Dataset(i)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(train), func(i int) bool { return !datasets[p.Pool.Dataset(i)] })
 }
 
 // fraction is how much a fold holds out. Where both classes and images are held out, it applies to each, unless it is their total.

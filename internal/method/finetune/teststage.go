@@ -135,5 +135,7 @@ func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test meth
 	if err != nil {
 		return nil, err
 	}
-	return scoring.NewEvaluation(0, results, queries, test.Known, r.Eval.Recall), nil
+	e := scoring.NewEvaluation(0, results, queries, test.Known, r.Eval.Recall)
+	e.Datasets = scoring.ByDataset(results, queries, test.Split.Dataset, r.Eval.Recall)
+	return e, nil
 }

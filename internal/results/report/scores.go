@@ -100,13 +100,17 @@ func AllScores(runs []Ran) (rows [][]string, of []string) {
 
 // Rows are the scores of an evaluation: one row, or one for known classes and one for new ones.
 func Rows(title string, e *scoring.Evaluation) [][]string {
-	if e.Known == nil || e.New == nil {
-		return [][]string{Scores(title, e.Metrics)}
-	}
+	rows := [][]string{Scores(title, e.Metrics)}
 	if title != "" {
 		title += ", "
 	}
-	return [][]string{Scores(title+"known classes", *e.Known), Scores(title+"new classes", *e.New)}
+	if e.Known != nil && e.New != nil {
+		rows = [][]string{Scores(title+"known classes", *e.Known), Scores(title+"new classes", *e.New)}
+	}
+	for _, d := range e.Datasets {
+		rows = append(rows, Scores(title+d.Name, d.Metrics))
+	}
+	return rows
 }
 
 // Header names the columns of scores.

@@ -34,6 +34,8 @@ type Evaluation struct {
 	// Known and New are Metrics apart, if there are queries of both classes that were trained on and of others.
 	Known *retrieval.Metrics `json:"known_classes,omitempty"`
 	New   *retrieval.Metrics `json:"new_classes,omitempty"`
+	// Datasets are Metrics apart for each dataset, if a pack combines several.
+	Datasets []DatasetScores `json:"datasets,omitempty"`
 	// Sample has the scores of the queries that earlier evaluations took, if those were a sample and these are all.
 	Sample *Evaluation `json:"sample,omitempty"`
 	// Threshold is the similarity below which a search answers "unknown", with its rates in validation; nil without validation.

@@ -15,6 +15,8 @@ type Tested struct {
 	Validated bool `json:"validated"`
 	// Initial has the test scores of the pretrained model, or of the earlier run, if the evaluations are of validation images.
 	Initial *Evaluation `json:"initial,omitempty"`
+	// Datasets are the test scores of each dataset, if a pack combines several.
+	Datasets []DatasetScores `json:"datasets,omitempty"`
 	// Related is the number of test queries with a related or near-identical training image.
 	Related int `json:"queries_with_related_training_image"`
 	// Drawn says that the run has drawn the test images from its dataset, which had no test split for it.
@@ -87,5 +89,5 @@ func (r *Result) TestScores() *Evaluation {
 	if r.Test == nil || r.Tested == nil {
 		return nil
 	}
-	return &Evaluation{Step: r.Tested.Step, Metrics: *r.Test, Known: r.TestKnown, New: r.TestNew}
+	return &Evaluation{Step: r.Tested.Step, Metrics: *r.Test, Known: r.TestKnown, New: r.TestNew, Datasets: r.Tested.Datasets}
 }

@@ -67,6 +67,7 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	}
 	scores := cmp.Or(f.Scores, best)
 	result.Test, result.TestKnown, result.TestNew = &scores.Metrics, scores.Known, scores.New
+	t.Datasets = scores.Datasets
 	t.Related = f.related(plan)
 	t.Prediction, t.Accuracy = r.Eval.Prediction, f.Searches.Accuracy()
 	source, _ := plan.Source()

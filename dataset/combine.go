@@ -1,0 +1,159 @@
+package dataset
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Several datasets become one set in which nothing of one meets anything of another. Classes and paths begin with the name of their
+// dataset, and cameras, groups and super classes are numbered on. Each dataset is an episode, so a query is compared only with the
+// gallery of its own.
+
+// Dataset returns the name of the dataset of image i, in a pack that Reading.Pack has made of several. It is empty for other sets.
+func (s *Split) Dataset(i int) string {
+	if p := s.pack(); p == nil || !p.combined || s.Images[i].Class == noClass {
+		return ""
+	}
+	name, _, _ := strings.Cut(s.Classes[s.Images[i].Class], "/")
+	return name
+}
+
+// combination collects the rows of several sets.
+type combination struct {
+	set    *Set
+	splits map[string][]item // splits has the items by their part, with those of Rest under "rest" and "unlabelled".
+	rows   map[string]pass   // rows has their sources likewise.
+
+	last    item // last has the highest numbers that the datasets so far have.
+	supers  bool // Some dataset has super classes.
+	queries bool // Some dataset tells queries from a gallery.
+}
+
+// The places of the rows of neither split in a combination.
+const (
+	partUnlabelled = "unlabelled"
+	partRest       = "rest"
+)
+
+// combine makes one set of some whole ones. It reads their files, and they must stay open.
+func combine(names []string, sets []*Set, note func(format string, args ...any)) (*Set, error) {
+	c := &combination{splits: map[string][]item{}, rows: map[string]pass{}}
+	c.set = &Set{Name: strings.Join(names, "+"), Layout: LayoutTable, Halved: true, datasets: names, withColumns: true}
+	for _, s := range sets {
+		c.set.Halved = c.set.Halved && s.Halved
+		c.queries = c.queries || s.Test.QueryImages > 0
+		c.supers = c.supers || slices.ContainsFunc(s.Train.Images, func(im Image) bool { return im.Super > 0 })
+	}
+	for k, s := range sets {
+		layout := cmp.Or(s.packedAs, s.Layout)
+		switch {
+		case s.Halved && !c.set.Halved:
+			note("%s has no test split, so all its images are trained on", names[k])
+		case c.queries && s.Test.QueryImages == 0 && s.testsKnownClasses():
+			return nil, fmt.Errorf("the test images of %s are searched among its training images, and another dataset has a gallery of its own; give %[1]s a query and a gallery split too", names[k])
+		}
+		if IsBenchmark(layout) {
+			note("the images of %s are turned as their EXIF data say, unlike in published results; data.exif_rotation=off keeps all images as they are stored", names[k])
+		}
+		c.add(k, names[k], s)
+	}
+	origin := &union{}
+	c.set.Train = c.split(origin, partTrain, partVal)
+	c.set.Train.validation = len(classesOf(c.splits[partVal]))
+	c.set.Test = c.split(origin, partQuery, partGallery, partTest)
+	c.set.Test.QueryImages = len(c.splits[partQuery])
+	c.set.Rest = c.split(origin, partUnlabelled, partRest)
+	c.set.Rest.trainable = len(c.splits[partUnlabelled])
+	for _, it := range slices.Concat(c.splits[partUnlabelled], c.splits[partRest]) {
+		c.set.Rest.parts = append(c.set.Rest.parts, it.part)
+	}
+	return c.set, nil
+}
+
+// testsKnownClasses reports whether a class of Test is also one of Train.
+func (s *Set) testsKnownClasses() bool {
+	trained := map[string]bool{}
+	for _, name := range s.Train.Classes {
+		trained[canonical(name)] = true
+	}
+	return slices.ContainsFunc(s.Test.Classes, func(name string) bool { return trained[canonical(name)] })
+}
+
+// add adds the rows of dataset k.
+func (c *combination) add(k int, name string, s *Set) {
+	first := c.last
+	after := func(offset, n int) int { return min(n, 1) * (offset + n) } // 0 stays 0
+	folders := map[*Split]string{}
+	for i, folder := range s.folders() {
+		folders[s.splits()[i]] = cmp.Or(folder, []string{partTrain, partTest, ""}[i]) // The splits of an older pack can have the same paths.
+	}
+	for place, row := range s.rows() {
+		im := row.image()
+		it := item{
+			path: path.Join(name, folders[row.split], im.Path), box: im.Box, cells: row.cells(), part: s.Part(row.split, row.index),
+			camera: after(first.camera, im.Camera), group: after(first.group, im.Group), episode: first.episode + 1 + im.Episode,
+			row: first.row + cmp.Or(row.line(), s.listed+place+1),
+		}
+		if c.supers {
+			it.super = first.super + 1 + im.Super
+		}
+		parts := c.partsOf(s, row, it.part)
+		if row.label() != "" {
+			it.class = class{name: name + "/" + row.label(), number: classNumber(k, parts[0] == partVal, row.split == s.Test, im.Class)}
+		}
+		for _, part := range parts {
+			c.splits[part] = append(c.splits[part], it)
+			c.rows[part] = append(c.rows[part], row)
+		}
+		c.last = item{
+			camera: max(c.last.camera, it.camera), group: max(c.last.group, it.group), super: max(c.last.super, it.super),
+			episode: max(c.last.episode, it.episode), row: max(c.last.row, it.row),
+		}
+	}
+	c.set.corrected = append(c.set.corrected, slices.DeleteFunc(slices.Clone(s.corrected), func(name string) bool { return name == "WebP" })...)
+}
+
+// classNumber keeps the order of the datasets and of their classes, with all classes for validation last.
+func classNumber(dataset int, validates, second bool, class int) int64 {
+	number := int64(dataset)<<33 | int64(class)
+	if second {
+		number |= 1 << 32
+	}
+	if validates {
+		number |= 1 << 62
+	}
+	return number
+}
+
+// partsOf returns where a row goes that has a part in its own set. Beside a dataset with a gallery, a test image that is compared with
+// all others is both a query and in the gallery, where it does not find itself.
+func (c *combination) partsOf(s *Set, row imageRef, part string) []string {
+	switch {
+	case row.split == s.Rest && row.index < s.Rest.trainable:
+		return []string{partUnlabelled}
+	case row.split == s.Rest:
+		return []string{partRest}
+	case s.Halved && !c.set.Halved:
+		return []string{partTrain}
+	case part == partTest && c.queries:
+		return []string{partQuery, partGallery}
+	}
+	return []string{part}
+}
+
+// split makes one of the rows of some parts.
+func (c *combination) split(origin *union, parts ...string) *Split {
+	var items []item
+	first := len(origin.rows)
+	for _, part := range parts {
+		items = append(items, c.splits[part]...)
+		origin.rows = append(origin.rows, c.rows[part]...)
+	}
+	s := newSplit("", items)
+	s.origin = origin
+	s.numbers = span(len(origin.rows))[first:]
+	return s
+}
