@@ -13,6 +13,7 @@ import (
 // without a label too, and all images of a folder, in whatever order they lie. They are all in the test split, with the classes that
 // Open finds, or else with the first folder below path that they lie in, "" if there is none. If the folder is a set with
 // splits, they are Open's, and Set.Rest has the other images. Folders that the user may not read are left out (Set.Denied).
+// Tar or Parquet shards in an object store are first copied to this machine, unless the layout is LayoutPack.
 func (r Reading) OpenImages(path string) (*Set, error) {
 	return opener{Reading: r, keepsCells: true}.within(opener.openImages, path)
 }

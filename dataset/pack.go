@@ -146,7 +146,7 @@ func openPackFiles(path string) (*Set, error) {
 	return set, nil
 }
 
-var errShardsInBucket = errors.New("holds shards, which must be packed to be used from a bucket")
+var errShardsInBucket = errors.New("holds shards, which this command cannot read in a bucket")
 
 // whyNoPack explains the missing index of an unfinished pack and of shards in a bucket. For other folders it returns missing.
 func whyNoPack(path string, missing error) error {

@@ -117,6 +117,13 @@ func TestShardsInABucketBecomeAPackThere(t *testing.T) {
 		packed.Train.Ahead(func() []int { return span(len(packed.Train.Images)) })
 		requireSameDelivery(t, opened(t, Reading{}.Open, source), packed)
 		require.NoError(t, packed.Close())
+
+		want, _ := foundRows(t, source)
+		for range 2 {
+			copied := opened(t, func(string) (*Set, error) { return OpenImages(shards, LayoutAuto) })
+			got, _ := foundRows(t, copied.Root)
+			require.Equal(t, want, got)
+		}
 	}
 }
 

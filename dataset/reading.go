@@ -148,7 +148,7 @@ func (r opener) open(path string, all bool) (*Set, error) {
 		return r.openTable(path, all)
 	}
 	if bucket.Is(path) {
-		return openPack(path, all)
+		return r.openBucket(path, all)
 	}
 	if _, inside, _, _ := archive.Holder(path); inside != "" {
 		if _, err := r.tree.ReadDir(path); err != nil {

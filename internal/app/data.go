@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
@@ -155,6 +156,9 @@ func openEvenUnlabelled(reading dataset.Reading, path string) (set *dataset.Set,
 	set, refusal = reading.Open(path)
 	if refusal == nil {
 		return set, nil, nil
+	}
+	if bucket.Is(path) { // Shards are not copied for this.
+		reading.Layout = dataset.LayoutPack
 	}
 	set, err = reading.OpenImages(path)
 	switch {

@@ -105,6 +105,9 @@ const ExampleNetwork = "facebook/dinov2-small"
 
 // withoutTraining adds to the error of images that cannot be trained on that they can be searched.
 func withoutTraining(err error, path string) error {
+	if bucket.Is(path) { // Shards would be copied only for this advice.
+		return err
+	}
 	if some, failed := dataset.OpenImages(path, dataset.LayoutAuto); failed == nil {
 		err = errors.Join(fmt.Errorf("%w. To search in them, no training is needed: metrix embed %s %s --out %s.npy", err, ExampleNetwork, usertext.Quote(path), RunName(path)), some.Close())
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -45,6 +46,9 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 	reading, division := n.Reading(data, asked)
 	set, err := reading.Open(data)
 	if err != nil { // perhaps for nothing but a missing split
+		if bucket.Is(data) { // Shards there may well have splits, which must not be scored as one.
+			reading.Layout = dataset.LayoutPack
+		}
 		all, other := reading.OpenImages(data)
 		queries := other == nil && all.Test.QueryImages > 0 && all.Test.QueryImages < len(all.Test.Images) && len(all.Train.Images) == 0
 		switch {
