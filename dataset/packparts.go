@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +25,7 @@ import (
 //	a record stream: where each image lies, or why it is unusable; the listing of the shard, if it is one
 //	the number of bytes of the images, in 8 bytes
 //
-// The task that finds all parts reads their streams, and writes the same index as for any pack. Its offsets count the images of all parts
+// When all parts are there, one task reads their streams, and writes the same index as for any pack. Its offsets count the images of all parts
 // in a row, and packIndex.Parts has the bytes of each. So a reader needs neither the streams nor the source.
 
 const partExt = ".pack"
@@ -133,7 +132,8 @@ type partedPack struct {
 
 // do takes its share of the work, and returns when the pack is complete.
 func (p partedPack) do(ctx context.Context, dir string, opt PackOptions) (trainable bool, err error) {
-	source := sha256.Sum256(fmt.Append(nil, p.id, p.options, opt.SkipBroken))
+	source := fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, p.id, p.options, opt.SkipBroken)))
+	task := parts.Task{Rank: opt.Task, Count: opt.Tasks}
 	packed, shown := progress.Begin(ctx, "parts packed", p.parts), 0
 	job := parts.Job{
 		Address: dir, ID: fmt.Sprint(recordsVersion, p.id), Parts: p.parts, Ext: partExt, Beside: []string{packColumns, packRecords, packAbout},
@@ -141,14 +141,18 @@ func (p partedPack) do(ctx context.Context, dir string, opt PackOptions) (traina
 			return writePart(f, func(out io.Writer) (*partIndex, error) { return p.write(ctx, part, out) })
 		},
 		Finish: func(ctx context.Context, folder *parts.Folder, m *parts.Manifest) error {
-			return p.finish(ctx, folder, m, hex.EncodeToString(source[:8]))
+			write := func() error { return p.finish(ctx, folder, m, source) }
+			if task.Alone() {
+				return write()
+			}
+			return indexTurn{folder: folder, task: task.Rank, patience: 6 * indexBeat}.do(ctx, write)
 		},
 		Progress: func(finished, _ int) {
 			packed(finished - shown)
 			shown = finished
 		},
 	}
-	outcome, err := job.Do(ctx, parts.Task{Rank: opt.Task, Count: opt.Tasks})
+	outcome, err := job.Do(ctx, task)
 	if errors.Is(err, parts.ErrOther) {
 		return false, fmt.Errorf("dataset: pack: %s holds parts of other data, of data that has changed since, or of other options; remove it or give another folder", dir)
 	}
@@ -159,7 +163,7 @@ func (p partedPack) do(ctx context.Context, dir string, opt PackOptions) (traina
 	if err != nil {
 		return false, fmt.Errorf("dataset: pack: %w", err)
 	}
-	if x.Source != hex.EncodeToString(source[:8]) {
+	if x.Source != source {
 		return false, fmt.Errorf("dataset: pack: %s already exists, with other labels or options; remove it or give another folder", dir)
 	}
 	if outcome.Written < p.parts {

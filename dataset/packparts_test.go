@@ -3,6 +3,7 @@ package dataset
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
 // packInParts packs as one task does a large dataset.
@@ -145,17 +147,17 @@ func interrupt(t *testing.T, dir, source string, opt PackOptions) {
 
 func TestUnfinishedPackIsRefusedAndThenContinued(t *testing.T) {
 	source := sixShards(t)
-	for parts, opt := range map[int]PackOptions{6: {Encoded: true}, 3: {}} {
+	for count, opt := range map[int]PackOptions{6: {Encoded: true}, 3: {}} {
 		dir := filepath.Join(t.TempDir(), "pack")
 		interrupt(t, dir, source, opt)
 		_, err := Open(dir, LayoutAuto)
-		require.ErrorContains(t, err, fmt.Sprintf("2 of its %d parts are missing (1-2)", parts))
+		require.ErrorContains(t, err, fmt.Sprintf("2 of its %d parts are missing (1-2)", count))
 
 		var notes string
 		opt.Note = func(text string) { notes += text }
 		_, err = Reading{}.Pack(t.Context(), dir, []string{source}, opt)
 		require.NoError(t, err)
-		require.Contains(t, notes, fmt.Sprintf("written 2 of %d parts", parts))
+		require.Contains(t, notes, fmt.Sprintf("written 2 of %d parts", count))
 		require.Equal(t, training(t, source), training(t, dir))
 
 		_, err = Reading{Label: "kind"}.Pack(t.Context(), dir, []string{source}, opt)
@@ -224,4 +226,24 @@ func FuzzPart(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestOneTaskWritesTheIndex(t *testing.T) {
+	folder, err := parts.Open(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	turn := func(task int, patience time.Duration) indexTurn { return indexTurn{folder, task, patience} }
+	own, err := turn(0, time.Hour).await(t.Context())
+	require.NoError(t, err)
+	require.True(t, own, "nobody has begun")
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err = turn(1, time.Hour).await(ended)
+	require.ErrorIs(t, err, context.Canceled, "it waits for task 0")
+
+	failure := errors.New("no labels")
+	require.ErrorIs(t, turn(1, 0).do(t.Context(), func() error { return failure }), failure, "task 0 has died")
+	write := func() error { return folder.Write(t.Context(), packAbout, func(*os.File) error { return nil }) }
+	require.NoError(t, turn(2, time.Hour).do(t.Context(), write), "the failure of an earlier command does not count")
+	require.NoError(t, turn(3, time.Hour).do(t.Context(), func() error { return failure }), "the index is there")
 }

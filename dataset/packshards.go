@@ -20,7 +20,7 @@ import (
 )
 
 // No task reads all shards, but labels, splits and the order of the rows follow from all. So a part has every image of its shard, and a
-// listing in which a reference stands for each. The last task opens these listings with the code that opens the shards themselves, in a
+// listing in which a reference stands for each. One task then opens these listings with the code that opens the shards themselves, in a
 // temporary folder whose shards are empty files. The rows are therefore those of one machine, in any layout.
 //
 // A reference has the first bytes of its image, which tell the format, then referenceMark, the part and the image's number there.
