@@ -217,6 +217,10 @@ func (i *Info) String() string {
 	fmt.Fprintf(&b, "%s (%s layout, %s)\n", i.Name, i.Layout, i.Root)
 	list(&findings, i.Unread, unreadImage, unreadImages)
 	describeNotes(&findings, i.Notes)
+	if hasNoLabels(i.Train.Names, i.Test.Names) {
+		all := i.Train.plus(i.Test.Contents)
+		return fmt.Sprintf("%swithout labels: %s, %s\n%s", &b, count(all.Images, "image", "images"), byteCount(all.Bytes), &findings)
+	}
 	if i.Halved {
 		i.whole().describe(&b, noSplits)
 		return b.String() + findings.String()

@@ -214,7 +214,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		set.takeRest(splits[2])
 	}
 	if x.Datasets != nil {
-		set.note("it combines %s, and searches each test set in its own gallery", firstOf(x.Datasets))
+		set.note("the pack combines %s, and searches each test set in its own gallery", firstOf(x.Datasets))
 	}
 	if x.Version == 0 {
 		set.asReleased(x.Layout)

@@ -121,7 +121,7 @@ func (r opener) openRows(path string, opt PackOptions) (*Set, error) {
 			return nil, refusal
 		}
 		set.untrainable = true
-		opt.note("Warning: the pack can be embedded, but not trained on: %s", usertext.Line(refusal.Error()))
+		opt.note("Warning: the pack gets all %d images and can be embedded, but not trained on. Training would say: %s", set.countRows(), usertext.Line(refusal.Error()))
 	}
 	if text := set.leftOutOfAPack(); text != "" {
 		opt.note("%s", text)

@@ -38,7 +38,8 @@ type Report struct {
 	Published   string   `json:"published,omitempty"`
 	Differences []string `json:"differences"`
 
-	halved bool // Set.Halved
+	halved     bool // Set.Halved
+	unlabelled bool // No image has a label.
 }
 
 // SplitReport is what Verify found in one split. Lists are in the order of the index.
@@ -82,6 +83,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	r := &Report{
 		Name: set.Name, Root: set.Root, Layout: set.Layout, Unread: append([]string{}, set.Unread...), Notes: append(set.remarks(), set.similarLabels()...),
 		ClassesInBoth: inText(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved,
+		unlabelled: hasNoLabels(set.Train.Classes, set.Test.Classes),
 	}
 	if as != "" {
 		published, err := PublishedCounts(as)

@@ -22,7 +22,11 @@ func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s (%s layout, %s)\n", r.Name, r.Layout, r.Root)
 	all := r.Train.plus(r.Test)
-	if r.halved {
+	if r.unlabelled {
+		all.Single = nil
+		all.describeRest(&b)
+		b.WriteString(r.findings())
+	} else if r.halved {
 		all.describe(&b, noSplits)
 		r.Rest.describeRest(&b)
 		b.WriteString(r.findings())
@@ -34,6 +38,9 @@ func (r *Report) String() string {
 	}
 	if r.Published != "" && len(r.Differences) == 0 {
 		fmt.Fprintf(&b, "the counts are those of %s\n", r.Published)
+	}
+	if r.OK && r.unlabelled {
+		return b.String() + "the images can be embedded\n"
 	}
 	if r.OK {
 		return b.String() + "the dataset can be used\n"
@@ -67,6 +74,11 @@ func (r *Report) findings() string {
 		list(&b, r.Differences, "difference from "+r.Published+" as published", "differences from "+r.Published+" as published")
 	}
 	return b.String()
+}
+
+// hasNoLabels reports whether the only class of both splits is that of images without a label.
+func hasNoLabels(train, test []string) bool {
+	return !slices.ContainsFunc(slices.Concat(train, test), func(name string) bool { return name != "" })
 }
 
 // noSplits heads the text of a Halved set, whose Train and Test only the halves protocol uses.

@@ -43,6 +43,10 @@ func (p *Plan) String() string {
 	case p.Inherited:
 		from = "held out by the earlier run"
 	}
-	return fmt.Sprintf("%s, %s, in a gallery of %d; %d images of %d classes for training and validation",
-		strings.Join(kinds, " and "), from, len(f.Gallery), len(f.Train), classes(f.Train))
+	gallery := fmt.Sprint("a gallery of ", len(f.Gallery))
+	if len(f.Gallery) > 0 && p.Pool.Dataset(f.Gallery[0]) != "" {
+		gallery = fmt.Sprintf("the galleries of their datasets, of %d in all", len(f.Gallery))
+	}
+	return fmt.Sprintf("%s, %s, in %s; %d images of %d classes for training and validation",
+		strings.Join(kinds, " and "), from, gallery, len(f.Train), classes(f.Train))
 }

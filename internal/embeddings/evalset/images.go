@@ -113,6 +113,8 @@ func (c *Images) DescribeGallery() string {
 	const remedy = "; --index searches an index instead"
 	size := len(c.Images) - c.Gallery()
 	switch {
+	case c.Dataset(0) != "":
+		return fmt.Sprintf("that of each query's own dataset, %d images in all%s", size, remedy)
 	case c.Gallery() == 0:
 		return fmt.Sprintf("the same %d images, which are compared with each other%s", size, remedy)
 	case c.Known == c.Queries():
