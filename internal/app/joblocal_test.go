@@ -91,15 +91,13 @@ case "$1 $2" in
 "delete pvc") [ ! -f job ] && [ ! -f pod ] && [ ! -f stuck ] || refuse '(Timeout)'; rm -f claim ;;
 esac`
 
-// localJob enters a folder with an emptyNamespace, and with the run "here" that metrix train makes of a local model. It returns the
-// arguments of metrix job for the same run, and those that metrix train shares.
-func localJob(t *testing.T) (job, shared []string) {
+// enterEmptyNamespace enters a folder whose kubectl is an emptyNamespace.
+func enterEmptyNamespace(t *testing.T) {
 	t.Helper()
 	trains(t)
 	if _, err := exec.LookPath("flock"); err != nil {
 		t.Skip("the stand-in for kubectl needs flock")
 	}
-	w := newWorkspace(t)
 	exe, err := os.Executable()
 	require.NoError(t, err)
 	t.Chdir(t.TempDir())
@@ -112,6 +110,14 @@ func localJob(t *testing.T) (job, shared []string) {
 	t.Setenv("POD", pod)
 	t.Cleanup(func() { _ = os.Chmod("volume", 0o755) }) // so that it can be deleted
 	t.Setenv("XDG_CACHE_HOME", rundir.Absolute("cache"))
+}
+
+// localJob enters a folder with an emptyNamespace, and with the run "here" that metrix train makes of a local model. It returns the
+// arguments of metrix job for the same run, and those that metrix train shares.
+func localJob(t *testing.T) (job, shared []string) {
+	t.Helper()
+	w := newWorkspace(t)
+	enterEmptyNamespace(t)
 	shared = []string{w.recipe, "--data", w.data, "--workers=1", "--set=train.steps=2", "--set=schedule.name=constant"}
 	says(t, append([]string{"train", "--out=start"}, shared...)...)
 	shared = append(shared, "--from=start")
@@ -202,4 +208,16 @@ func TestAKilledJobIsFinishedByItsRepetition(t *testing.T) {
 			finish(t)
 		})
 	}
+}
+
+func TestAJobAdaptsToALocalCatalogue(t *testing.T) {
+	enterEmptyNamespace(t)
+	tiled(t, "shop/train/c%d/%d.png", 0, 4, 0, 1)
+	tiled(t, "shop/unlabelled/%d-%d.png", 0, 4, 1, 5)
+	backbone := disturbed(t, "arch: vit4, width: 16, head: none, pretrained: elsewhere", "size: 16, resize: 16")
+	shared := []string{"features", "--data=shop", "--workers=1", "--set=name=tiny", "--set=model.pretrained=" + backbone, "--set=train.steps=4"}
+	here := answers[trainReport](t, append([]string{"train", "--out=here"}, shared...)...)
+	require.Equal(t, 16, here.Final.Chosen().Guessed)
+	says(t, append([]string{"job", "--image=worker", "--wait"}, shared...)...)
+	requireSameParameters(t, "here", "runs/tiny")
 }
