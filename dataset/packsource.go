@@ -74,6 +74,19 @@ func (s *Split) Ahead(list func() []int) {
 	r.Ahead(spans)
 }
 
+// ahead is Split.Ahead for some rows, which may be of a combined set.
+func (p pass) ahead() {
+	bySplit := map[*Split][]int{}
+	for _, row := range p {
+		if row = row.original(); row.split.remote() != nil {
+			bySplit[row.split] = append(bySplit[row.split], row.index)
+		}
+	}
+	for split, images := range bySplit {
+		split.Ahead(func() []int { return images })
+	}
+}
+
 // packToStore writes a pack to a folder of an object store, which must be empty. A store must know the size of an object
 // first, so the images are read again for the upload, and only the index and any spool are written to this machine.
 func packToStore(ctx context.Context, address string, w *packWriter) (err error) {

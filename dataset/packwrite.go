@@ -213,7 +213,9 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 	threads := w.threads()
 	data := make([][]byte, 8*threads)      // few enough for the memory, and enough to keep all threads busy
 	boxed := map[[sha256.Size]byte]int64{} // offsets
-	for part := range slices.Chunk(order, len(data)) {
+	chunks := slices.Collect(slices.Chunk(order, len(data)))
+	for n, part := range chunks {
+		pass(pick(w.rows, element(chunks, n+1))).ahead()
 		err := parallel.Each(ctx, threads, len(part), func(k int) (err error) {
 			data[k], err = w.fetch(part[k])
 			return err
