@@ -127,6 +127,9 @@ func TestShardsInABucketBecomeAPackThere(t *testing.T) {
 			require.Equal(t, want, got)
 		}
 	}
+	t.Setenv("METRIX_CACHE", "0")
+	_, err := OpenImages(address+"/tar", LayoutAuto)
+	require.ErrorContains(t, err, "METRIX_CACHE")
 }
 
 // interrupt packs until some parts are finished.

@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// openBucket opens a pack in a bucket. For OpenImages, shards there will do too: they are copied to this machine, up to a limit.
+// openBucket opens a pack in a bucket. For OpenImages, shards there will do too: they are copied to this machine, if they fit its cache.
 func (r opener) openBucket(address string, all bool) (*Set, error) {
 	set, err := openPack(address, all)
 	if !all || r.Layout == LayoutPack || !errors.Is(err, errShardsInBucket) {
@@ -46,14 +46,18 @@ func (r opener) openBucket(address string, all bool) (*Set, error) {
 
 // copyToCache returns a folder with the files of f. It fetches only those that this machine lacks in their present version.
 func (f *shardFolder) copyToCache(ctx context.Context) (string, error) {
-	if f.bytes() > bucket.CacheBytes {
-		return "", fmt.Errorf("%s holds %s of shards, and at most %s are copied to this machine; run `metrix data pack %s PACK`, and give the pack",
-			f.address, byteCount(f.bytes()), byteCount(bucket.CacheBytes), usertext.Quote(f.address))
+	limit, err := bucket.CacheLimit()
+	if err != nil {
+		return "", err
+	}
+	if f.bytes() > limit {
+		return "", fmt.Errorf("%s holds %s of shards, more than the %s that METRIX_CACHE lets this machine keep; run `metrix data pack %s PACK`, and give the pack",
+			f.address, byteCount(f.bytes()), byteCount(limit), usertext.Quote(f.address))
 	}
 	files := slices.Concat(f.shards, f.notes)
 	kept := make([]string, len(files))
 	fetched := progress.Logged("files of "+usertext.Line(f.address)+" fetched", len(files))
-	err := parallel.Each(ctx, 4, len(files), func(i int) (err error) {
+	err = parallel.Each(ctx, 4, len(files), func(i int) (err error) {
 		defer fetched(1)
 		kept[i], err = f.store.Keep(ctx, files[i].name)
 		if err != nil {

@@ -19,7 +19,7 @@ func newDataPack() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pack DIR... PACK",
 		Short: "Store a dataset in large files, for object stores and network disks",
-		Long: `Checks every image of the dataset DIR and writes the original files, sorted by class, to PACK, a folder or an s3:// URL.
+		Long: `Checks every image of the dataset DIR and writes the original files to PACK, a folder or an s3:// URL.
 To train on it, use --data PACK. The result is bitwise identical to that with --data DIR. The pack keeps the images
 without a label, and the other columns of a table.
 

@@ -16,8 +16,8 @@ import (
 // CacheBytes is how much of an object a Reader keeps on this machine's disk, unless METRIX_CACHE or Limit says otherwise.
 const CacheBytes = 64 << 30
 
-// cacheLimit is CacheBytes, or what the environment says.
-func cacheLimit() (int64, error) {
+// CacheLimit is CacheBytes, or what the environment says.
+func CacheLimit() (int64, error) {
 	text := os.Getenv("METRIX_CACHE")
 	if text == "" {
 		return CacheBytes, nil
@@ -52,7 +52,7 @@ const samples = 256
 
 // NewReader opens an object of the folder, which it closes with itself.
 func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
-	limit, err := cacheLimit()
+	limit, err := CacheLimit()
 	if err != nil {
 		return nil, err
 	}
