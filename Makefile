@@ -8,7 +8,7 @@ PKG      ?= ./...
 # Programs, tests and checks share their compiled packages only if they are built with the same flags.
 # They compile faster without DWARF, which only debuggers need, and with fewer garbage collections.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
-build demo compile workflow-check release: export GOGC = 400
+build demo compile onnx-check workflow-check release: export GOGC = 400
 
 # Short tests that only `make test` runs: they need XLA's plugin, or repeat a run for each of many faults or settings.
 NOT_QUICK = XLA|FusedSteps|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp
@@ -66,7 +66,7 @@ check: ## check formatting, vet and staticcheck
 	@scripts/check.sh
 
 python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and mypy
-	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --target bin/python ruff==0.17.8 mypy==2.5.0
+	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --no-compile --target bin/python ruff==0.17.8 mypy==2.5.0
 	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON) examples/quickstart.ipynb
 	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports --exclude deploy/wheel/tests $(CHECKED_PYTHON)
 
@@ -90,6 +90,7 @@ fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 chaos: ## train runs whose workers, tasks, servers, connections and disks suffer FAULTS random faults (default 300); all must give the same result
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
 	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/app
+	@METRIX_CHAOS_FAULTS=all $(GO) test -race -count=1 -timeout 0 -run SurvivesAWorker ./worker
 	@METRIX_CHAOS_FAULTS=all $(GO) test -count=1 -timeout 0 -run TestARunThatIsKilledAfterAnyWrite ./internal/job/local
 
 bench: ## run the benchmarks and measure their memory
@@ -116,7 +117,7 @@ onednn-check: bin/libmetrix_onednn.so ## test the oneDNN engine with the release
 onnx-check: ## run exported networks with onnxruntime from a Python package
 	@bin/onnx/bin/python -c 'import onnxruntime, onnx' 2>/dev/null || \
 		{ python3 -m venv bin/onnx && bin/onnx/bin/pip install -q --no-compile onnxruntime onnx numpy; }
-	METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python $(GO) test -count=1 -v -run TestONNXRuntime ./weights/
+	PYTHONDONTWRITEBYTECODE= METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python $(GO) test -vet=off -ldflags=-s -count=1 -v -run TestONNXRuntime ./weights/
 
 huggingface-check: ## load exported networks with timm, transformers and sentence-transformers from Python packages
 	@bin/timm/bin/python -c 'import timm, sentence_transformers' 2>/dev/null || \

@@ -11,7 +11,7 @@ import (
 
 var lengths = []int{0, 1, 2, 3, 7, 1000, 64*4*5*3 + 5}
 
-// TestConformance runs every collective in every world on every transport.
+// TestConformance runs every collective on every transport. The algorithms do not know their transport, so only one takes every world.
 func TestConformance(t *testing.T) {
 	srv := startServer(t)
 	for name, open := range map[string]opener{
@@ -22,6 +22,9 @@ func TestConformance(t *testing.T) {
 		"tcp links":      linked(srv),
 	} {
 		for world := 1; world <= 5; world++ {
+			if name != "memory" && (world == 3 || world == 4) {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s/world %d", name, world), func(t *testing.T) {
 				conform(t, rings(t, world, open), world)
 			})

@@ -17,7 +17,7 @@ stale=$("$go" list "${flags[@]}" -deps -test -f '{{if and .Stale (not .ForTest) 
 total=$(wc -l <<<"$stale") count=0
 echo "compile: $total packages"
 # shellcheck disable=SC2086
-"$go" build "${flags[@]}" -v $stale 2>&1 | while IFS= read -r line; do
+GOGC=off GOMEMLIMIT=1GiB "$go" build "${flags[@]}" -v $stale 2>&1 | while IFS= read -r line; do
     if [[ $line = *[[:space:]]* ]]; then # not the name of a package, but an error
         echo "$line" >&2
     elif ((++count % 50 == 0)); then

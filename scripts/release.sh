@@ -64,7 +64,7 @@ else
     done
     cp /usr/share/common-licenses/GPL-3 "$place/licenses"
 fi
-$go build -trimpath -ldflags "-s -w $(scripts/version.sh ldflags)" -o "$place/bin/" "${programs[@]}"
+GOGC=off GOMEMLIMIT=1GiB $go build -trimpath -ldflags "-s -w $(scripts/version.sh ldflags)" -o "$place/bin/" "${programs[@]}"
 [ -z "${compiling:-}" ] || wait "$compiling"
 
 git ls-files -z README.md CHANGELOG.md LICENSE docs recipes '*.ipynb' | xargs -0 cp --parents -t "$place"
@@ -72,6 +72,6 @@ when=$(git log -1 --format=%cI)
 tar -C bin/release --sort=name --owner=0 --group=0 --numeric-owner --mtime="$when" -c "$name" | gzip -n >"$place.tar.gz"
 (cd bin/release && sha256sum "$name.tar.gz" | tee "$name.tar.gz.sha256")
 [ "$GOOS" != darwin ] || exit 0
-GOOS='' GOARCH='' scripts/kube-chart.sh
+env -u GOOS -u GOARCH -u CGO_CFLAGS -u CGO_LDFLAGS scripts/kube-chart.sh
 wheel=$(python3 deploy/wheel/build.py "$version" "$glibc" "$place")
 du -h "$place.tar.gz" "$wheel"

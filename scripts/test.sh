@@ -14,10 +14,13 @@ cd "$(dirname "$0")/.."
 [ $# -gt 0 ] || set -- ./...
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-code=0 all=${METRIX_TEST_ALL:-}
+code=0 all=${METRIX_TEST_ALL:-} tools=()
 export GOGC=400 # saves a fifth of the time of the compiler, and of the many small processes that tests start
 if [ -n "$all" ]; then
     passes=${PASSES:-plain race gpu} long='^$' always=(-count=1)
+    # Compiler and linker are fastest without garbage collection, which the tests get back. With -exec, Go would cache no result.
+    always+=(-exec "env GOGC=$GOGC GOMEMLIMIT=")
+    tools=(GOGC=off GOMEMLIMIT=1GiB)
     export METRIX_BROWSER=${METRIX_BROWSER:-chromium} # without it, the tests of pages in a browser are skipped
 else
     passes=plain long="^($(grep '^Test' scripts/long-tests.txt | paste -sd '|'))\$" always=()
@@ -45,7 +48,7 @@ run() {
     listed=$(cat)
     mapfile -t packages < <(grep -E "$longest" <<<"$listed"; grep -vE "$longest|^$" <<<"$listed")
     [ ${#packages[@]} -eq 0 ] ||
-        "${cpu[@]}" scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 40m "${always[@]}" "$@" "${packages[@]}" | tee -a "$log"
+        "${cpu[@]}" "${tools[@]}" scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 40m "${always[@]}" "$@" "${packages[@]}" | tee -a "$log"
 }
 
 # classify lists the packages with the passes that they need. The tests of a package that start goroutines need both, if they leave
@@ -87,7 +90,7 @@ race() {
     computes="\\#^$module/(metrix|optim|engine/gorgonia)\$#"
     flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},image/jpeg}="$unwatched")
     # These large packages take more time to optimise than tests spend in them.
-    flags+=(-gcflags={github.com/{aws,apache,gogo,prometheus},go.opentelemetry.io,gocloud.dev,google.golang.org,k8s.io}/...='-N -l -dwarf=false')
+    flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...='-N -l -dwarf=false')
     printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
     printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
         -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1

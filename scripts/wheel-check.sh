@@ -11,6 +11,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 export HF_HOME=${HF_HOME:-${XDG_CACHE_HOME:-$HOME/.cache}/huggingface} PIP_DISABLE_PIP_VERSION_CHECK=1
+unset PYTHONDONTWRITEBYTECODE # or each of the many interpreters compiles its imports again
 fail() { echo "wheel-check: $*" >&2; exit 1; }
 bare() { env -i HOME="$work" PATH=/nowhere "$@"; }
 
@@ -39,7 +40,6 @@ bare venv/bin/worker --help >/dev/null
 bare tests/bin/metrix doctor | tee doctor.txt || true # it may miss a GPU
 grep -q 'on oneDNN 3\.' doctor.txt || fail "the wheel does not compute with oneDNN 3"
 [ -z "${EXTRA:-}" ] || grep -q "$work/tests/.*jax_plugins" doctor.txt || fail "metrix does not find the plugin of $EXTRA"
-bare venv/bin/metrix doctor --train --engine onednn || fail "metrix doctor --train fails"
 
 # The same run on this machine's C library and on glibc 2.28. metrix starts its workers itself, so a copy is given the old loader.
 train=(train demo --json --set engine.name=onednn --set train.epochs=2 --set compare=none --set data.decoder=turbo --set data.synth.test_classes=24)
@@ -54,7 +54,10 @@ grep -q "calling init: $work/copy/libdnnl" loaded.* || fail "oneDNN was not load
 
 venv/bin/metrix data synth photos --classes=6 --images=5 --side=128
 cp "$(find photos -iname '*.jpg' -print -quit)" query.jpg
-{ sed -n '/^```python$/,/^```$/p' "$root/README.md" | grep -v '^```'; echo 'assert hits[0]["similarity"] > 0.999'; } >example.py
+# The notebook's test trains DINOv2. Here, a tiny backbone takes its place.
+tiny='"--set=model={arch: conv4, width: 8, head: residual, features: keep, search: auto}", "--set=data.size=16", "--set=data.resize=16", "--set=train.steps=6"'
+echo "import functools, metrixml; metrixml.train = functools.partial(metrixml.train, args=[$tiny])" >example.py
+{ sed -n '/^```python$/,/^```$/p' "$root/README.md" | grep -v '^```'; echo 'assert hits[0]["similarity"] > 0.999'; } >>example.py
 venv/bin/python example.py
 
 PYTHONPYCACHEPREFIX=$work/pyc timeout 1800 tests/bin/python -m pytest -q -p no:cacheprovider --basetemp "$work/tmp" "$root/deploy/wheel/tests" "$@"

@@ -93,11 +93,19 @@ func TestTheSearchWithInnerBlocksSurvivesAWorker(t *testing.T) {
 	require.True(t, survivesAWorker(t, r, 9).InnerBlocks)
 }
 
+// stride is the number of frames between two points at which a test kills a worker. Only make chaos tries them as densely as given.
+func stride(frames int32) int32 {
+	if os.Getenv(chaosFaults) != "" {
+		return frames
+	}
+	return 2*frames + 1
+}
+
 // survivesAWorker lets a worker die after every so many frames, and returns the chosen head.
 func survivesAWorker(t *testing.T, r *recipe.Recipe, every int32) *scoring.Candidate {
 	set := lit(t)
 	_, want := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
-	for frames, died := int32(8), true; died; frames += every {
+	for frames, died := int32(8), true; died; frames += stride(every) {
 		c, out := newCluster(t, 1, patient), t.TempDir()
 		c.create("run", r, 2)
 		ctx, die := context.WithCancel(context.Background())

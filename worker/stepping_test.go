@@ -16,7 +16,7 @@ func TestTheTestStageSurvivesAWorker(t *testing.T) {
 	t.Parallel()
 	r, dir := parse(t, "data.protocol=both", "train.steps=3", "train.eval_every_steps=1", "optimizer.lr=1e-3", "optimizer.average=0.5"), lit(t).Root
 	var want *Result
-	for frames, died := int32(math.MaxInt32), true; died; frames += 19 {
+	for frames, died := int32(math.MaxInt32), true; died; frames += stride(19) {
 		c, out := newCluster(t, 1, patient), t.TempDir()
 		c.create("run", r, 2)
 		ctx, die := context.WithCancel(context.Background())

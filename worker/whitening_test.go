@@ -85,7 +85,7 @@ func TestWhiteningSurvivesAWorker(t *testing.T) {
 	t.Parallel()
 	r, set := whiteningRecipe(t, append([]string{"optimizer.average=0.5", "optimizer.lr=1e-3"}, whitensTwice...)...), lit(t)
 	_, want := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))
-	for frames, died := int32(8), true; died; frames += 11 {
+	for frames, died := int32(8), true; died; frames += stride(11) {
 		c, out := newCluster(t, 1, patient), t.TempDir()
 		c.create("run", r, 2)
 		ctx, die := context.WithCancel(context.Background())

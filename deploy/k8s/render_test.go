@@ -55,12 +55,18 @@ func eachRoot(t *testing.T, check func(t *testing.T, m *manifests)) {
 // render builds a kustomization as `kubectl kustomize` does and decodes what comes out, with the Job "worker" of a run.
 func render(t *testing.T, root string) *manifests {
 	t.Helper()
-	rendered, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), root)
-	require.NoError(t, err)
-	text, err := rendered.AsYaml()
-	require.NoError(t, err)
-	return decode(t, append(text, job(t, jobFlags[root]...)...))
+	if texts[root] == nil {
+		rendered, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), root)
+		require.NoError(t, err)
+		text, err := rendered.AsYaml()
+		require.NoError(t, err)
+		texts[root] = append(text, job(t, jobFlags[root]...)...)
+	}
+	return decode(t, texts[root])
 }
+
+// texts are the kustomizations that render has built, by their root.
+var texts = map[string][]byte{}
 
 // job is what metrix job prints for a run with the name worker.
 func job(t *testing.T, flags ...string) []byte {

@@ -41,6 +41,9 @@ func requireHelpFits(t *testing.T, columns int, root *cobra.Command, args ...str
 }
 
 func TestHelpFitsTheTerminal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow under the race detector")
+	}
 	t.Setenv("TERM", "dumb") // no pager
 	for _, columns := range []int{60, 80, 100} {
 		for _, cmd := range withSubcommands(NewMetrix()) {

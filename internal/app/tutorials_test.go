@@ -29,6 +29,7 @@ var (
 const tutorialProgram = `#!/bin/bash
 case $1 in
 train | sweep) exec %[1]s "$@" %[2]s ;;
+data) if [ "$2" = synth ]; then exec %[1]s "$@" --side=32; else exec %[1]s "$@"; fi ;;
 serve) mkfifo said; %[1]s "$@" --listen 127.0.0.1:0 >said 2>&1 & grep -m1 http:// said && kill $! && { wait $! || true; } ;;
 *) exec %[1]s "$@" ;;
 esac
@@ -83,7 +84,7 @@ func TestTutorialFromOneMachineToSeveral(t *testing.T) {
 	if _, err := exec.LookPath("pkill"); err != nil {
 		t.Skip(err)
 	}
-	output := followTutorial(t, "cluster.md", func() {}, "--set=train.steps=150", "--set=data.size=16", "--set=data.resize=16")
+	output := followTutorial(t, "cluster.md", func() {}, "--set=train.steps=150", "--set=data.size=16", "--set=data.resize=16", "--set=model.width=8")
 	require.Contains(t, output, "was killed")
 	var hashes []string
 	for _, out := range []string{"one", "two", "killed"} {

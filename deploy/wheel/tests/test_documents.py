@@ -51,3 +51,4 @@ def test_the_notebook_runs_in_a_jupyter_kernel():
     assert any("srcdoc=" in data.get("text/html", "") for data in shown), "no report"
     assert sum("image/jpeg" in data for data in shown) == 5
     assert Path("photos-model/model.safetensors").is_file()
+    assert json.loads(Path("metrix-doctor.json").read_text("utf-8"))["passed"]
