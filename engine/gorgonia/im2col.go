@@ -32,88 +32,97 @@ func (w window) inside(k, n, out int) (lo, hi int) {
 	return min(lo, hi), hi
 }
 
+// tap is one position of the kernel, in any channel.
+type tap struct {
+	y0, y1, x0, x1 int // the output positions at which the tap falls into the input
+	first          int // the index in a channel of the input that the tap sees at (y0, x0)
+}
+
+// tapAt returns the tap with the row-major index k. It is zero if the tap sees padding only.
+func (w window) tapAt(k int) (t tap) {
+	ky, kx := k/w.kernel, k%w.kernel
+	t.y0, t.y1 = w.inside(ky, w.in.H, w.out.H)
+	t.x0, t.x1 = w.inside(kx, w.in.W, w.out.W)
+	if t.y0 == t.y1 || t.x0 == t.x1 {
+		return tap{}
+	}
+	t.first = (t.y0*w.stride-w.pad+ky)*w.in.W + t.x0*w.stride - w.pad + kx
+	return t
+}
+
 // columns writes the patches of one image x into cols, a depth x area matrix: row (c, ky, kx) holds
 // the value that tap (ky, kx) of channel c sees at each output position. A convolution is then one
 // product of the weight and cols.
 func (w window) columns(cols, x []float32) {
-	row := 0
-	for c := range w.in.C {
-		plane := x[c*w.in.H*w.in.W : (c+1)*w.in.H*w.in.W]
-		for ky := range w.kernel {
-			for kx := range w.kernel {
-				w.columnRow(cols[row*w.area():(row+1)*w.area()], plane, ky, kx)
-				row++
-			}
+	taps, area, plane := w.kernel*w.kernel, w.area(), w.in.H*w.in.W
+	for k := range taps {
+		t := w.tapAt(k)
+		for c := range w.in.C {
+			w.columnRow(cols[(c*taps+k)*area:][:area], x[c*plane:][:plane], &t)
 		}
 	}
 }
 
-func (w window) columnRow(dst, plane []float32, ky, kx int) {
-	y0, y1 := w.inside(ky, w.in.H, w.out.H)
-	x0, x1 := w.inside(kx, w.in.W, w.out.W)
-	if x0 == x1 { // the tap sees padding only
-		clear(dst)
+func (w *window) columnRow(dst, plane []float32, t *tap) {
+	width, stride := w.out.W, w.stride
+	if stride == 1 && width == w.in.W && t.y1 > 0 {
+		shiftedRow(dst, plane, width, t)
 		return
 	}
-	clear(dst[:y0*w.out.W])
-	clear(dst[y1*w.out.W:])
-	for oy := y0; oy < y1; oy++ {
-		line := dst[oy*w.out.W : (oy+1)*w.out.W]
-		at := (oy*w.stride - w.pad + ky) * w.in.W
-		at += x0*w.stride - w.pad + kx
-		for i := range x0 {
-			line[i] = 0
-		}
-		for i := x1; i < len(line); i++ {
-			line[i] = 0
-		}
-		inner := line[x0:x1]
-		if w.stride == 1 {
-			copy(inner, plane[at:])
+	clear(dst)
+	for oy := t.y0; oy < t.y1; oy++ {
+		line := dst[oy*width+t.x0 : oy*width+t.x1]
+		at := t.first + (oy-t.y0)*stride*w.in.W
+		if stride == 1 {
+			copy(line, plane[at:])
 			continue
 		}
-		for i := range inner {
-			inner[i] = plane[at]
-			at += w.stride
+		for i := range line {
+			line[i] = plane[at+i*stride]
+		}
+	}
+}
+
+// shiftedRow is columnRow for a convolution that keeps the width. One copy shifts the whole plane, and the padding is cleared afterwards.
+func shiftedRow(dst, plane []float32, width int, t *tap) {
+	lo, hi := t.y0*width+t.x0, (t.y1-1)*width+t.x1
+	clear(dst[:lo])
+	copy(dst[lo:hi], plane[t.first:])
+	clear(dst[hi:])
+	for padding := t.x1 - t.x0; padding < width; padding++ {
+		for i := lo + padding; i < hi; i += width {
+			dst[i] = 0
 		}
 	}
 }
 
 // image is the transpose of columns: it adds every value of cols to the position of x that it came
-// from. x is overwritten.
+// from, in the order of the taps. x is overwritten.
 func (w window) image(x, cols []float32) {
 	clear(x)
-	row := 0
-	for c := range w.in.C {
-		plane := x[c*w.in.H*w.in.W : (c+1)*w.in.H*w.in.W]
-		for ky := range w.kernel {
-			for kx := range w.kernel {
-				w.imageRow(plane, cols[row*w.area():(row+1)*w.area()], ky, kx)
-				row++
-			}
+	taps, area, plane := w.kernel*w.kernel, w.area(), w.in.H*w.in.W
+	for k := range taps {
+		t := w.tapAt(k)
+		for c := range w.in.C {
+			w.imageRow(x[c*plane:][:plane], cols[(c*taps+k)*area:][:area], &t)
 		}
 	}
 }
 
-func (w window) imageRow(plane, src []float32, ky, kx int) {
-	y0, y1 := w.inside(ky, w.in.H, w.out.H)
-	x0, x1 := w.inside(kx, w.in.W, w.out.W)
-	if x0 == x1 {
-		return
-	}
-	for oy := y0; oy < y1; oy++ {
-		line := src[oy*w.out.W+x0 : oy*w.out.W+x1]
-		at := (oy*w.stride-w.pad+ky)*w.in.W + x0*w.stride - w.pad + kx
-		if w.stride == 1 {
+func (w *window) imageRow(plane, src []float32, t *tap) {
+	width, stride := w.out.W, w.stride
+	for oy := t.y0; oy < t.y1; oy++ {
+		line := src[oy*width+t.x0 : oy*width+t.x1]
+		at := t.first + (oy-t.y0)*stride*w.in.W
+		if stride == 1 {
 			dst := plane[at : at+len(line)]
 			for i, v := range line {
 				dst[i] += v
 			}
 			continue
 		}
-		for _, v := range line {
-			plane[at] += v
-			at += w.stride
+		for i, v := range line {
+			plane[at+i*stride] += v
 		}
 	}
 }
