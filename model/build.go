@@ -42,7 +42,7 @@ func Register(a Architecture) {
 // Architectures lists the names that Spec.Arch can have.
 func Architectures() []string {
 	var names []string
-	for _, a := range architectures() {
+	for _, a := range knownArchitectures() {
 		names = append(names, a.Name)
 	}
 	return names
@@ -50,7 +50,7 @@ func Architectures() []string {
 
 // Find returns the architecture of a name.
 func Find(name string) (a Architecture, ok bool) {
-	all := architectures()
+	all := knownArchitectures()
 	i := slices.IndexFunc(all, func(a Architecture) bool { return a.Name == name })
 	if i < 0 {
 		return a, false

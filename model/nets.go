@@ -1,13 +1,24 @@
 package model
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"sync"
+)
 
-// architectures are those that there are.
+// knownArchitectures are the built-in and the registered ones. Callers must not change the list.
+func knownArchitectures() []Architecture {
+	return append(slices.Clip(builtIn()), added.All()...)
+}
+
+var builtIn = sync.OnceValue(architectures)
+
+// architectures are those that are built in.
 func architectures() []Architecture {
 	residual := func(name string, make block, blocks [4]int) Architecture {
 		return Architecture{Name: name, Least: 32, Norm: "batch", Width: 64, Layers: func(s Spec) ([]Layer, int) { return resnet(s, make, blocks) }}
 	}
-	return append([]Architecture{
+	return []Architecture{
 		{Name: "conv4", Least: 16, Norm: "group", Width: 32, Layers: conv4},
 		residual("resnet18", basicBlock, [4]int{2, 2, 2, 2}),
 		residual("resnet34", basicBlock, [4]int{3, 4, 6, 3}),
@@ -26,7 +37,7 @@ func architectures() []Architecture {
 		siglip("siglip_b32", 32, 12, 768), siglip("siglip_b16", 16, 12, 768), siglip("siglip_l16", 16, 24, 1024),
 		convnext("convnext_tiny", 96, [4]int{3, 3, 9, 3}), convnext("convnext_small", 96, [4]int{3, 3, 27, 3}),
 		convnext("convnext_base", 128, [4]int{3, 3, 27, 3}), convnext("convnext_large", 192, [4]int{3, 3, 27, 3}),
-	}, added.All()...)
+	}
 }
 
 // conv4 is a small network for training from scratch on images of 32 to 96 pixels. With w = Width:

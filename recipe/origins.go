@@ -1,6 +1,9 @@
 package recipe
 
-import "cmp"
+import (
+	"cmp"
+	"strings"
+)
 
 // Origin says where the value of a key came from.
 type Origin struct {
@@ -38,7 +41,7 @@ func (s *resolution) origins() (all []Origin) {
 	notes := s.notes()
 	eachKey(s.Recipe, "", func(key string, f field) {
 		all = append(all, Origin{
-			Key:   usualPath(s.Recipe, key),
+			Key:   strings.TrimSuffix(key, f.key) + f.shownKey(),
 			Value: f.shownValue(),
 			From:  cmp.Or(s.reasons[key], s.given[key], "default"),
 			Note:  notes[key],

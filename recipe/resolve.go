@@ -126,7 +126,7 @@ type resolution struct {
 	*Recipe
 	decoder
 	facts facts.All[Recipe]
-	byKey map[string]field
+	byKey map[string]*field
 	err   error // the first that a fact or a rule has had
 
 	// What the layers have said.
@@ -164,7 +164,7 @@ func newResolution(known facts.All[Recipe]) *resolution {
 		Recipe:     &Recipe{},
 		decoder:    decoder{given: map[string]string{}, auto: map[string]string{}, cache: map[section][]field{}},
 		facts:      known,
-		byKey:      map[string]field{},
+		byKey:      map[string]*field{},
 		statements: map[string]statement{},
 		fixed:      map[string]bool{},
 		reasons:    map[string]string{},
@@ -178,14 +178,15 @@ func newResolution(known facts.All[Recipe]) *resolution {
 
 // declare gives the keys of a section their constant defaults, and lists them in byKey.
 func (s *resolution) declare(in section, path string) {
-	for _, f := range s.fieldsOf(in) {
+	fields := s.fieldsOf(in)
+	for i, f := range fields {
 		key := join(path, f.key)
 		if sub, ok := f.value.(section); ok {
 			s.declare(sub, key)
 			continue
 		}
 		f.reset()
-		s.byKey[key] = f
+		s.byKey[key] = &fields[i]
 	}
 }
 
