@@ -147,21 +147,29 @@ func (e *evaluation) conv(l *model.Conv, x rows) (rows, back) {
 	y := newRows(x.n, l.Output(x.shape))
 	w := e.param(l.W)
 	areaX, areaY, areaW := x.shape.H*x.shape.W, y.shape.H*y.shape.W, l.Kernel*l.Kernel
-	// each calls do for every pair of positions, with the first indices of row n's channels.
-	each := func(do func(yi, xi, wi int)) {
-		for n := range x.n {
-			taps(x.shape, y.shape, l.Kernel, l.Stride, l.Pad, func(oy, ox, iy, ix, ky, kx int) {
-				do(y.at(n, 0, oy, ox), x.at(n, 0, iy, ix), ky*l.Kernel+kx)
-			})
+	// pairs has the positions that each tap connects, as indices into the first channels.
+	type pair struct{ y, x int }
+	pairs := make([][]pair, areaW)
+	for n := range x.n {
+		taps(x.shape, y.shape, l.Kernel, l.Stride, l.Pad, func(oy, ox, iy, ix, ky, kx int) {
+			k := ky*l.Kernel + kx
+			pairs[k] = append(pairs[k], pair{y.at(n, 0, oy, ox), x.at(n, 0, iy, ix)})
+		})
+	}
+	// each calls do for every weight, with the offsets of its two channels.
+	each := func(do func(yi, xi, wi int, pairs []pair)) {
+		for o := range l.Out {
+			for c := range l.In {
+				for k := range pairs {
+					do(o*areaY, c*areaX, (o*l.In+c)*areaW+k, pairs[k])
+				}
+			}
 		}
 	}
-	each(func(yi, xi, wi int) {
-		for o := range l.Out {
-			sum := y.v[yi+o*areaY]
-			for c := range l.In {
-				sum += w[wi+(o*l.In+c)*areaW] * x.v[xi+c*areaX]
-			}
-			y.v[yi+o*areaY] = sum
+	each(func(yi, xi, wi int, pairs []pair) {
+		out, in, weight := y.v[yi:], x.v[xi:], w[wi]
+		for _, p := range pairs {
+			out[p.y] += weight * in[p.x]
 		}
 	})
 	if l.B != model.None {
@@ -172,14 +180,15 @@ func (e *evaluation) conv(l *model.Conv, x rows) (rows, back) {
 	return y, func(dy rows) rows {
 		dx := newRows(x.n, x.shape)
 		dw := e.grad(l.W)
-		each(func(yi, xi, wi int) {
-			for o := range l.Out {
-				d := dy.v[yi+o*areaY]
-				for c := range l.In {
-					dx.v[xi+c*areaX] += w[wi+(o*l.In+c)*areaW] * d
-					dw[wi+(o*l.In+c)*areaW] += x.v[xi+c*areaX] * d
-				}
+		each(func(yi, xi, wi int, pairs []pair) {
+			dOut, dIn, in := dy.v[yi:], dx.v[xi:], x.v[xi:]
+			weight, sum := w[wi], 0.0
+			for _, p := range pairs {
+				d := dOut[p.y]
+				dIn[p.x] += weight * d
+				sum += in[p.x] * d
 			}
+			dw[wi] += sum
 		})
 		if l.B != model.None {
 			for i, d := range dy.v {

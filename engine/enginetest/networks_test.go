@@ -3,6 +3,7 @@ package enginetest
 import (
 	"math"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/metrixml/metrix/engine"
@@ -197,13 +198,20 @@ func unsettle(r *random.Rand, views []model.Param, block []float32) {
 	}
 }
 
+// drawn has the longest noise of each seed so far, which begins with every shorter one.
+var drawn sync.Map
+
 // noise returns n normal values that depend on seed.
 func noise(seed, n int) []float32 {
+	if x, ok := drawn.Load(seed); ok && len(x.([]float32)) >= n {
+		return slices.Clip(slices.Clone(x.([]float32)[:n]))
+	}
 	r := random.Of(uint64(seed), random.Test, 7)
 	x := make([]float32, n)
 	for i := range x {
 		x[i] = float32(r.Norm())
 	}
+	drawn.Store(seed, slices.Clone(x))
 	return x
 }
 
