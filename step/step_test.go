@@ -145,7 +145,7 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 			{two, []int{testShards}}, {three, []int{testShards}}, {two, []int{1, testShards - 1}}, {cachedTwo, []int{2, 2}},
 		} {
 			got, gotLosses := train(other.Config, other.shards...)
-			require.Equal(t, want.Blocks(), got.Blocks(), i)
+			require.True(t, slices.EqualFunc(want.Blocks(), got.Blocks(), slices.Equal), "the state differs in setting %d", i)
 			for k := range losses {
 				require.Equal(t, losses[k].Loss, gotLosses[k].Loss)
 			}

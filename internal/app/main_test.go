@@ -30,10 +30,10 @@ func TestMain(m *testing.M) {
 	}
 	switch program {
 	case "":
-		_ = os.Setenv("KUBECONFIG", os.DevNull) // metrix job must not ask the developer's cluster
-		_ = os.Unsetenv("KUBERNETES_SERVICE_HOST")
 		withoutAWSCredentials()
-		os.Exit(m.Run())
+		defer withoutCluster()()
+		m.Run()
+		return
 	case "metrix":
 		os.Exit(cli.Main(NewMetrix()))
 	case "coordinator":
@@ -44,6 +44,22 @@ func TestMain(m *testing.M) {
 		os.Exit(serveNATS(os.Args[1]))
 	}
 	panic(program)
+}
+
+// withoutCluster keeps metrix job from asking the developer's cluster. Its kubectl answers as one without a configuration does, but starts faster.
+func withoutCluster() (remove func()) {
+	dir, err := os.MkdirTemp("", "kubectl")
+	if err != nil {
+		panic(err)
+	}
+	script := "#!/bin/sh\necho 'error: current-context is not set' >&2\nexit 1\n"
+	if err := os.WriteFile(filepath.Join(dir, "kubectl"), []byte(script), 0o755); err != nil {
+		panic(err)
+	}
+	_ = os.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	_ = os.Setenv("KUBECONFIG", os.DevNull)
+	_ = os.Unsetenv("KUBERNETES_SERVICE_HOST")
+	return func() { _ = os.RemoveAll(dir) }
 }
 
 // withoutAWSCredentials keeps tests that name a made-up bucket from asking the metadata service of EC2, or Amazon S3 with the developer's keys.

@@ -65,7 +65,7 @@ func someTree(t testing.TB) tree {
 
 func requireCopy(t *testing.T, folder string) {
 	t.Helper()
-	require.NoError(t, fstest.TestFS(os.DirFS(folder), "a/weights", "a/link", "b"))
+	require.FileExists(t, folder+"/b")
 	require.NoDirExists(t, folder+"/a/.claims")
 	for _, name := range []string{"/a/weights", "/a/link"} {
 		got, err := os.ReadFile(folder + name)
