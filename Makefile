@@ -17,7 +17,7 @@ CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
-.PHONY: pgvector-check site workflow-check release-all arm-check release-check runner-space publish
+.PHONY: modules release-libraries pgvector-check site workflow-check release-all arm-check release-check runner-space publish
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
@@ -36,7 +36,7 @@ build: bin/libmetrix_onednn.so ## build bin/metrix, bin/coordinator, bin/worker 
 bin/libmetrix_onednn.so: $(wildcard engine/onednn/shim/*)
 	@mkdir -p bin
 	@echo "build: compiling the oneDNN shim"
-	@sh engine/onednn/shim/build.sh $@ >bin/shim.log 2>&1 || echo "build: no oneDNN engine ($$(tail -n 1 bin/shim.log)); run 'make setup'"
+	@SHIM_OBJECTS=bin/shim sh engine/onednn/shim/build.sh $@ >bin/shim.log 2>&1 || echo "build: no oneDNN engine ($$(tail -n 1 bin/shim.log)); run 'make setup'"
 
 install: setup build ## install the commands into /usr/local, ~/.local or PREFIX
 	@scripts/install.sh
@@ -57,6 +57,12 @@ quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a cha
 
 test: setup bin/libmetrix_onednn.so ## run the tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
 	@GO="$(GO)" scripts/test.sh $(PKG)
+
+modules:
+	@$(GO) list -deps -test $(PKG) >/dev/null
+
+release-libraries:
+	@scripts/release-libraries.sh >/dev/null
 
 compile: ## compile all that the tests import, without running them
 	@GO="$(GO)" scripts/compile.sh $(PKG)

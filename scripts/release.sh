@@ -41,13 +41,10 @@ elif [ "$platform" != "$host" ]; then
 elif [ "$GOARCH" = amd64 ]; then
     glibc=2.28
     libraries=$(scripts/release-libraries.sh)
-    # This machine's compiler, as for make build, since the compiler decides where the shim fuses multiply-adds. -B and -L keep Debian's
-    # from finding its own C library before that of the sysroot.
-    old="--sysroot=$libraries/sysroot -B$libraries/sysroot/usr/lib64"
-    linking="-L$libraries/lib -L$libraries/sysroot/usr/lib64 -L$libraries/sysroot/lib64"
-    "${shim[@]}" "$old" "$linking" "-I$libraries/include" &
+    . scripts/release-cgo.sh
+    # This machine's compiler, as for make build, since the compiler decides where the shim fuses multiply-adds.
+    SHIM_OBJECTS=bin/shim "${shim[@]}" "$old_glibc" "-L$libraries/lib" "$old_libraries" "-I$libraries/include" &
     compiling=$!
-    export CGO_ENABLED=1 CGO_CFLAGS="-O2 -g $old" CGO_LDFLAGS="-O2 -g $old $linking"
     cp "$libraries"/lib/*.so.* "$place/bin"
     cp -r "$libraries"/licenses/* "$place/licenses"
 else
@@ -72,6 +69,6 @@ when=$(git log -1 --format=%cI)
 tar -C bin/release --sort=name --owner=0 --group=0 --numeric-owner --mtime="$when" -c "$name" | gzip -n >"$place.tar.gz"
 (cd bin/release && sha256sum "$name.tar.gz" | tee "$name.tar.gz.sha256")
 [ "$GOOS" != darwin ] || exit 0
-env -u GOOS -u GOARCH -u CGO_CFLAGS -u CGO_LDFLAGS scripts/kube-chart.sh
+env -u GOOS -u GOARCH scripts/kube-chart.sh
 wheel=$(python3 deploy/wheel/build.py "$version" "$glibc" "$place")
 du -h "$place.tar.gz" "$wheel"

@@ -86,14 +86,16 @@ plain() {
 # Loops of arithmetic take ten times as long under the race detector. So it watches the packages that compute in their own tests
 # alone. It does not see their atomics elsewhere: where others read what these hand over, it would report races that are none.
 race() {
-    local module computes flags failed=0 unwatched='-race=false -dwarf=false'
+    local module computes flags failed=0 unwatched='-race=false -dwarf=false' unoptimised='-N -l -dwarf=false'
     # By default, every process waits a second before it exits, and large allocations fault their shadow memory in again.
     local -x GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=$((16 << 20))"
     module=$(go list -m)
     computes="\\#^$module/(metrix|optim|engine/gorgonia)\$#"
-    flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},image/jpeg}="$unwatched")
+    flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},image/jpeg,math}="$unwatched")
     # These large packages take more time to optimise than tests spend in them.
-    flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...='-N -l -dwarf=false')
+    flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...="$unoptimised")
+    flags+=(-gcflags={github.com/nats-io/nats-server,codeberg.org,gonum.org/v1/plot}/...="$unoptimised")
+    flags+=(-gcflags="$module"/{coordinator,worker,internal/{app,cluster,job,selfcheck}}/...="$unoptimised")
     printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
     printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
         -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1

@@ -60,5 +60,5 @@ echo "import functools, metrixml; metrixml.train = functools.partial(metrixml.tr
 { sed -n '/^```python$/,/^```$/p' "$root/README.md" | grep -v '^```'; echo 'assert hits[0]["similarity"] > 0.999'; } >>example.py
 venv/bin/python example.py
 
-PYTHONPYCACHEPREFIX=$work/pyc timeout 1800 tests/bin/python -m pytest -q -p no:cacheprovider --basetemp "$work/tmp" "$root/deploy/wheel/tests" "$@"
+PYTHONPYCACHEPREFIX=${PYTHONPYCACHEPREFIX:-$work/pyc} timeout 1800 tests/bin/python -m pytest -q -p no:cacheprovider --basetemp "$work/tmp" "$root/deploy/wheel/tests" "$@"
 echo "wheel-check: passed"

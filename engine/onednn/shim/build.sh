@@ -1,6 +1,9 @@
 #!/bin/sh
 # Compiles the shim: build.sh OUTPUT [CFLAGS...], with $CC (gcc) and the headers of oneDNN 2.6 or newer
 # (Debian: apt-get install libdnnl-dev gcc). The result runs on any processor of the architecture.
+#
+# The kernels take most of the time, and do not depend on oneDNN. Builds with the same folder in SHIM_OBJECTS share them, if compiler
+# and sources are the same. CFLAGS may then only say where headers and libraries are.
 set -eu
 
 out=$1
@@ -12,12 +15,19 @@ trap 'rm -rf "$tmp"' EXIT
 
 flags="-O3 -fPIC -std=gnu11 -Wall -Wextra -Wno-psabi -Wno-unused-function -fno-math-errno -ffp-contract=fast -fopenmp -fvisibility=default $*"
 
+objects=$tmp/objects
+[ -z "${SHIM_OBJECTS:-}" ] || objects=$SHIM_OBJECTS/$($cc -v 2>&1 | cat - "$here"/*.[ch] "$0" | sha256sum | cut -c 1-16)
+mkdir -p "$objects"
+
 # kernels NAME BLOCK FLAGS... compiles the kernels for one instruction set.
 kernels() {
     name=$1 block=$2
     shift 2
-    # shellcheck disable=SC2086
-    $cc $flags "$@" -DBLOCK="$block" -DKERNELS="kernels_$name" -c "$here/kernels.c" -o "$tmp/$name.o"
+    if [ ! -f "$objects/$name.o" ]; then
+        # shellcheck disable=SC2086
+        $cc $flags "$@" -DBLOCK="$block" -DKERNELS="kernels_$name" -c "$here/kernels.c" -o "$objects/$name.$$"
+        mv -f "$objects/$name.$$" "$objects/$name.o"
+    fi
 }
 
 kernels plain 8
@@ -33,5 +43,5 @@ esac
 $cc $flags -c "$here/shim.c" -o "$tmp/shim.o"
 # The last step is a rename: whoever looks finds a whole library or none.
 # shellcheck disable=SC2086
-$cc $flags -shared "$tmp"/*.o -ldnnl -lm -o "$out.$$"
+$cc $flags -shared "$objects"/*.o "$tmp/shim.o" -ldnnl -lm -o "$out.$$"
 mv -f "$out.$$" "$out"
