@@ -58,6 +58,7 @@ quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a cha
 test: setup bin/libmetrix_onednn.so ## run the tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
 	@GO="$(GO)" scripts/test.sh $(PKG)
 
+# .ci/run downloads these two at once, before it compiles.
 modules:
 	@$(GO) list -deps -test $(PKG) >/dev/null
 
