@@ -105,7 +105,7 @@ func (s *Synth) fields() []field {
 		intField("test_classes", &s.TestClasses, 0, 100_000).addedWith("0"),
 		intField("images", &s.Images, 2, 1000).initially(8),
 		intField("side", &s.Side, 16, maxSide).initially(64),
-		{key: "seed", value: &s.Seed, valid: "a whole number from 0 to 18446744073709551615", schema: schema{"minimum": 0}, initial: 1},
+		{key: "seed", value: &s.Seed, domain: described("a whole number from 0 to 18446744073709551615", schema{"minimum": 0}), initial: 1},
 	}
 }
 

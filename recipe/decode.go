@@ -90,20 +90,20 @@ func (d *decoder) content(f field, path string, n *yaml.Node) error {
 		return d.readParams(m, f, path, n)
 	}
 	if !assign(f.value, n) {
-		return fmt.Errorf("%s: %s is %s; it must be %s", d.at(n), path, show(n), f.valid)
+		return fmt.Errorf("%s: %s is %s; it must be %s", d.at(n), path, show(n), f.valid())
 	}
 	if usual := f.usualValue; usual.name != "" && n.Value == usual.name {
 		*f.value.(*string) = usual.released
 	}
 	if text, isText := f.value.(*string); isText && n.ShortTag() == "!!bool" {
 		words := map[string][]string{"true": {"yes", "on"}, "false": {"no", "off"}}[strings.ToLower(n.Value)]
-		choices, _ := f.schema["enum"].([]string)
+		choices, _ := f.schema()["enum"].([]string)
 		if at := slices.IndexFunc(choices, func(c string) bool { return slices.Contains(words, c) }); at >= 0 {
 			*text = choices[at]
 		}
 	}
 	if f.ok != nil && !f.ok() {
-		return fmt.Errorf("%s: %s is %s; it must be %s%s", d.at(n), path, show(n), f.valid, nearest(f, n.Value))
+		return fmt.Errorf("%s: %s is %s; it must be %s%s", d.at(n), path, show(n), f.valid(), nearest(f, n.Value))
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (d *decoder) content(f field, path string, n *yaml.Node) error {
 // readParams reads the hyperparameters of a loss that this layer has. resolution.mergeParams joins those of all layers.
 func (d *decoder) readParams(m *map[string]float64, f field, path string, n *yaml.Node) error {
 	if n.Kind != yaml.MappingNode {
-		return fmt.Errorf("%s: %s is %s; it must be %s", d.at(n), path, show(n), f.valid)
+		return fmt.Errorf("%s: %s is %s; it must be %s", d.at(n), path, show(n), f.valid())
 	}
 	*m = map[string]float64{}
 	for pair := range slices.Chunk(n.Content, 2) {

@@ -32,7 +32,7 @@ func (e *Eval) queriesField() field {
 func boundField(key string, v *int) field {
 	const leastBound = 100
 	f := intField(key, v, 0, allQueries).addedWith("0")
-	f.valid = fmt.Sprintf("0, or a whole number from %d to %d", leastBound, allQueries)
+	f.domain = described(fmt.Sprintf("0, or a whole number from %d to %d", leastBound, allQueries), f.schema())
 	f.ok = func() bool { return *v == 0 || *v >= leastBound && *v <= allQueries }
 	return f
 }

@@ -19,17 +19,34 @@ type section interface{ fields() []field }
 type field struct {
 	key     string
 	value   any         // *string, *int, *int64, *uint64, *float64, *[]float64, *[]int, *map[string]float64 or section
-	valid   string      // what the value may be, as an error says it
+	domain  domain      // nil for a section
 	ok      func() bool // whether the value may stay; nil for any value of its type
 	outside bool        // the value does not decide the run: not part of the hash
 	before  string      // how runs from before the key was added behave: with this value it is not part of the hash
-	schema  schema      // what a JSON schema can say of the value beside its type
 	initial any         // the default; nil for a type's zero value
 	auto    string      // a value that leaves the key to the rules; no resolved recipe has it
 	// usual and usualValue are the field's names for the key and for one of its values, which recipes can use and documents show.
 	// Canonical keeps the released ones, on which the hash depends.
 	usual      string
 	usualValue struct{ name, released string }
+}
+
+// domain describes the values of a field: as an error says it, and as a JSON schema does beside the type. It is a function, because
+// every pass over a recipe declares all fields, and few passes describe them.
+type domain func() (valid string, s schema)
+
+func described(valid string, s schema) domain {
+	return func() (string, schema) { return valid, s }
+}
+
+func (f field) valid() string {
+	valid, _ := f.domain()
+	return valid
+}
+
+func (f field) schema() schema {
+	_, s := f.domain()
+	return s
 }
 
 // usuallyCalled gives the key a second name.
@@ -41,7 +58,11 @@ func (f field) usuallyCalled(key string) field {
 // withUsualValue gives a value of a choice a second name.
 func (f field) withUsualValue(name, released string) field {
 	f.usualValue.name, f.usualValue.released = name, released
-	f.valid, f.schema = strings.Replace(f.valid, released, name, 1), schema{"enum": append(f.schema["enum"].([]string), name)}
+	before := f.domain
+	f.domain = func() (string, schema) {
+		valid, s := before()
+		return strings.Replace(valid, released, name, 1), schema{"enum": append(s["enum"].([]string), name)}
+	}
 	return f
 }
 
@@ -57,12 +78,16 @@ func (f field) shownValue() string {
 // orAuto lets a recipe leave the key to the rules with a value, also if the file that it extends has set the key.
 func (f field) orAuto(value string) field {
 	f.auto = value
-	f.valid += ", or " + value
-	if names, isChoice := f.schema["enum"].([]string); isChoice {
-		f.schema = schema{"enum": append(names, value)}
-		return f
+	before := f.domain
+	f.domain = func() (string, schema) {
+		valid, s := before()
+		valid += ", or " + value
+		if names, isChoice := s["enum"].([]string); isChoice {
+			return valid, schema{"enum": append(names, value)}
+		}
+		s["minimum"] = 0
+		return valid, s
 	}
-	f.schema["minimum"] = 0
 	return f
 }
 
@@ -86,38 +111,54 @@ func (f field) addedWith(before string) field {
 
 // choice is one of names, the first by default.
 func choice(key string, v *string, names ...string) field {
-	return field{key: key, value: v, valid: "one of " + strings.Join(names, ", "), schema: schema{"enum": names}, initial: names[0],
-		ok: func() bool { return slices.Contains(names, *v) }}
+	return field{key: key, value: v, initial: names[0],
+		domain: func() (string, schema) { return "one of " + strings.Join(names, ", "), schema{"enum": names} },
+		ok:     func() bool { return slices.Contains(names, *v) }}
 }
 
 func textField(key string, v *string) field {
-	return field{key: key, value: v, valid: "text"}
+	return field{key: key, value: v, domain: described("text", nil)}
 }
 
 func intField[T int | int64](key string, v *T, lo, hi T) field {
-	return field{key: key, value: v, valid: fmt.Sprintf("a whole number from %d to %d", lo, hi), schema: schema{"minimum": lo, "maximum": hi},
+	return field{key: key, value: v,
+		domain: func() (string, schema) {
+			return fmt.Sprintf("a whole number from %d to %d", lo, hi), schema{"minimum": lo, "maximum": hi}
+		},
 		ok: func() bool { return lo <= *v && *v <= hi }}
 }
 
 func numberField(key string, v *float64, lo, hi float64) field {
-	return field{key: key, value: v, valid: fmt.Sprintf("a number from %s to %s", number(lo), number(hi)), schema: schema{"minimum": lo, "maximum": hi},
+	return field{key: key, value: v,
+		domain: func() (string, schema) {
+			return fmt.Sprintf("a number from %s to %s", number(lo), number(hi)), schema{"minimum": lo, "maximum": hi}
+		},
 		ok: func() bool { return within(*v, lo, hi) }}
 }
 
 // positiveField is a number in (0, hi].
 func positiveField(key string, v *float64, hi float64) field {
-	return field{key: key, value: v, valid: fmt.Sprintf("a number above 0, at most %s", number(hi)), schema: schema{"exclusiveMinimum": 0, "maximum": hi},
+	return field{key: key, value: v,
+		domain: func() (string, schema) {
+			return fmt.Sprintf("a number above 0, at most %s", number(hi)), schema{"exclusiveMinimum": 0, "maximum": hi}
+		},
 		ok: func() bool { return within(*v, math.SmallestNonzeroFloat64, hi) }}
 }
 
 func belowOneField(key string, v *float64) field {
-	return field{key: key, value: v, valid: "a number at least 0 and below 1", schema: schema{"minimum": 0, "exclusiveMaximum": 1},
+	return field{key: key, value: v,
+		domain: func() (string, schema) {
+			return "a number at least 0 and below 1", schema{"minimum": 0, "exclusiveMaximum": 1}
+		},
 		ok: func() bool { return *v >= 0 && *v < 1 }}
 }
 
 // listField is n numbers in [lo, hi].
 func listField(key string, v *[]float64, n int, lo, hi float64) field {
-	return field{key: key, value: v, valid: fmt.Sprintf("%d numbers, each from %s to %s", n, number(lo), number(hi)), schema: listOfNumbers(n, lo, hi),
+	return field{key: key, value: v,
+		domain: func() (string, schema) {
+			return fmt.Sprintf("%d numbers, each from %s to %s", n, number(lo), number(hi)), listOfNumbers(n, lo, hi)
+		},
 		ok: func() bool {
 			return len(*v) == n && !slices.ContainsFunc(*v, func(x float64) bool { return !within(x, lo, hi) })
 		}}
@@ -125,8 +166,10 @@ func listField(key string, v *[]float64, n int, lo, hi float64) field {
 
 // rangeField is a pair [smallest, largest] within [lo, hi].
 func rangeField(key string, v *[]float64, lo, hi float64) field {
-	return field{key: key, value: v, schema: listOfNumbers(2, lo, hi),
-		valid: fmt.Sprintf("[smallest, largest] with %s <= smallest <= largest <= %s", number(lo), number(hi)),
+	return field{key: key, value: v,
+		domain: func() (string, schema) {
+			return fmt.Sprintf("[smallest, largest] with %s <= smallest <= largest <= %s", number(lo), number(hi)), listOfNumbers(2, lo, hi)
+		},
 		ok: func() bool {
 			x := *v
 			return len(x) == 2 && within(x[0], lo, hi) && within(x[1], lo, hi) && x[0] <= x[1]

@@ -124,7 +124,7 @@ func candidates() (keys []string, values map[string][]string) {
 		}
 		switch f.value.(type) {
 		case *string:
-			for _, name := range f.schema["enum"].([]string) {
+			for _, name := range f.schema()["enum"].([]string) {
 				values[key] = append(values[key], encodeText(name))
 			}
 		case *float64:

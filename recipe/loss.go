@@ -59,8 +59,8 @@ type Memory struct {
 
 func (l *Loss) fields() []field {
 	return []field{
-		{key: "form", value: &l.Form, valid: "one of " + strings.Join(metrix.Forms(), ", "), schema: schema{"enum": metrix.Forms()}, initial: "multi_similarity"}, // lossExists checks it
-		{key: "params", value: &l.Params, valid: "a mapping of parameters to numbers, such as {margin: 0.5}", initial: map[string]float64{}},
+		{key: "form", value: &l.Form, domain: lossForms, initial: "multi_similarity"}, // lossExists checks it
+		{key: "params", value: &l.Params, domain: described("a mapping of parameters to numbers, such as {margin: 0.5}", nil), initial: map[string]float64{}},
 		choice("reduction", &l.Reduction, "default", "paper", "nonzero", "mean"),
 		numberField("sample_rate", &l.SampleRate, 0, 1).addedWith("0"),
 		intField("shards", &l.Shards, 0, maxShards).addedWith("0"),
@@ -137,4 +137,10 @@ func (m *Memory) fields() []field {
 		intField("size", &m.Size, 0, 1<<24),
 		intField("start_step", &m.StartStep, 0, maxCount),
 	}
+}
+
+// lossForms is the domain of loss.form.
+func lossForms() (string, schema) {
+	names := metrix.Forms()
+	return "one of " + strings.Join(names, ", "), schema{"enum": names}
 }

@@ -46,7 +46,7 @@ func (m *Model) fields() []field {
 		choice("arch", &m.Arch, model.Architectures()...),
 		intField("dim", &m.Dim, 2, 8192).initially(128),
 		choice("norm", &m.Norm, "group", "batch", "layer"),
-		{key: "width", value: &m.Width, valid: "a multiple of 8 from 8 to 1024", schema: schema{"minimum": 8, "maximum": 1024, "multipleOf": 8},
+		{key: "width", value: &m.Width, domain: described("a multiple of 8 from 8 to 1024", schema{"minimum": 8, "maximum": 1024, "multipleOf": 8}),
 			ok: func() bool { return m.Width >= 8 && m.Width <= 1024 && m.Width%8 == 0 }},
 		choice("pool", &m.Pool, "class", "mean", "both", "gem").addedWith("class"),
 		choice("inner_blocks", &m.InnerBlocks, "no", "auto", "yes").addedWith(`"no"`),
@@ -60,7 +60,7 @@ func (m *Model) fields() []field {
 		belowOneField("drop_path", &m.DropPath).addedWith("0"),
 		textField("frozen", &m.Frozen).addedWith(`""`),
 		choice("batchnorm", &m.BatchNorm, "live", "frozen"),
-		{key: "cut", value: &m.Cut, valid: "text", outside: m.Cut == ""}, // as if recipes did not have it
+		{key: "cut", value: &m.Cut, domain: described("text", nil), outside: m.Cut == ""}, // as if recipes did not have it
 		textField("pretrained", &m.Pretrained),
 		textField("parent", &m.Parent).addedWith(`""`),
 	}

@@ -57,8 +57,8 @@ func (f field) reset() {
 func (r *Recipe) fields() []field {
 	return []field{
 		intField("version", &r.Version, 1, latestVersion).addedWith("1").initially(latestVersion),
-		{key: "name", value: &r.Name, valid: "1 to 64 letters, digits, '-' or '_'", schema: schema{"pattern": "^[A-Za-z0-9_-]{1,64}$"}, ok: validName(&r.Name), initial: "run"},
-		{key: "seed", value: &r.Seed, valid: "a whole number from 0 to 18446744073709551615", schema: schema{"minimum": 0}, initial: 1},
+		{key: "name", value: &r.Name, domain: described("1 to 64 letters, digits, '-' or '_'", schema{"pattern": "^[A-Za-z0-9_-]{1,64}$"}), ok: validName(&r.Name), initial: "run"},
+		{key: "seed", value: &r.Seed, domain: described("a whole number from 0 to 18446744073709551615", schema{"minimum": 0}), initial: 1},
 		{key: "data", value: &r.Data},
 		{key: "model", value: &r.Model},
 		{key: "loss", value: &r.Loss},

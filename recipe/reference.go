@@ -58,7 +58,7 @@ func Reference() []Section {
 
 // explain makes the explanation of a field in a section, with its released names.
 func (f field) explain(section, meaning string) Key {
-	k := Key{join(section, f.shownKey()), f.shownValue(), meaning, f.valid}
+	k := Key{join(section, f.shownKey()), f.shownValue(), meaning, f.valid()}
 	if f.usual != "" {
 		k.Meaning += ". Also called " + join(section, f.key) + ", as in a run's recipe.yaml"
 	}
@@ -130,7 +130,7 @@ func schemaOf(s section, comments map[string]string) schema {
 			keys[f.key] = schemaOf(sub, comments)
 			continue
 		}
-		one := schema{"description": comments[variable(s, f.value)] + " (" + f.valid + ")", "default": f.value}
+		one := schema{"description": comments[variable(s, f.value)] + " (" + f.valid() + ")", "default": f.value}
 		switch f.value.(type) {
 		case *string:
 			one["type"] = "string"
@@ -143,7 +143,7 @@ func schemaOf(s section, comments map[string]string) schema {
 		default:
 			one["type"] = "integer"
 		}
-		for k, v := range f.schema {
+		for k, v := range f.schema() {
 			one[k] = v
 		}
 		keys[f.key], keys[f.shownKey()] = one, one

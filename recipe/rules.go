@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/facts"
@@ -97,8 +98,8 @@ func rules() []rule {
 		{key: "model.arch", value: "the initial model's", when: "it is known", applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.norm model.width", value: "the architecture's", when: always, set: R.takeFromArchitecture},
 		{key: "data.augment.scale", value: "[0.3, 1]", when: whenPretrained, applies: pretrained, set: to("[0.3, 1]")},
-		{key: inheritedKeys("data"), value: "the initial model's", when: "it is known", applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
-		{key: inheritedKeys("model"), value: "the initial model's", when: "`model.arch` is that model's", applies: R.trunkHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: inheritedDataKeys(), value: "the initial model's", when: "it is known", applies: R.modelHas, set: R.takeFromModel, from: R.modelOrigin},
+		{key: inheritedModelKeys(), value: "the initial model's", when: "`model.arch` is that model's", applies: R.trunkHas, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "model.positions", value: "`antialiased`", when: "`data.size` is below that of the initial model", applies: R.shrinksGrid, set: to("antialiased")},
 		{key: "data.width", value: "the initial model's", when: "`data.size` is that model's", applies: R.inputHas, set: R.takeFromModel, from: R.modelOrigin},
 		{key: "data.fit", value: "`squeeze`", when: "it is `auto`, the median aspect ratio of the images is at least 1.6 (1.4 for upright ones), `data.width` is 0, and metrix has not trained the initial model",
@@ -226,6 +227,11 @@ func rules() []rule {
 			applies: func(s R, _ string) bool { return s.initial != nil && s.initial.Checkpoint }, set: R.takeFromModel, from: R.modelOrigin},
 	}
 }
+
+var (
+	inheritedDataKeys  = sync.OnceValue(func() string { return inheritedKeys("data") })
+	inheritedModelKeys = sync.OnceValue(func() string { return inheritedKeys("model") })
+)
 
 // inheritedKeys lists the keys of a section that describe a model and have no rule of their own.
 func inheritedKeys(path string) string {

@@ -25,7 +25,7 @@ func Suggestion(word string, known []string) string {
 
 // nearest suggests one of the words of a choice.
 func nearest(f field, word string) string {
-	names, ok := strings.CutPrefix(f.valid, "one of ")
+	names, ok := strings.CutPrefix(f.valid(), "one of ")
 	if !ok {
 		return ""
 	}

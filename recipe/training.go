@@ -67,7 +67,7 @@ func (o *Optimizer) fields() []field {
 		choice("lr_scaling", &o.LRScaling, "sqrt", "linear", "none", "auto").addedWith("sqrt"),
 		numberField("weight_decay", &o.WeightDecay, 0, 1000).initially(1e-4),
 		belowOneField("momentum", &o.Momentum).initially(0.9),
-		{key: "betas", value: &o.Betas, valid: "2 numbers, each at least 0 and below 1", schema: listOfNumbers(2, 0, 1), ok: validBetas(&o.Betas), initial: []float64{0.9, 0.999}},
+		{key: "betas", value: &o.Betas, domain: described("2 numbers, each at least 0 and below 1", listOfNumbers(2, 0, 1)), ok: validBetas(&o.Betas), initial: []float64{0.9, 0.999}},
 		positiveField("eps", &o.Eps, 1).initially(1e-8),
 		numberField("trunk_lr_scale", &o.TrunkLRScale, 0, 1e6).addedWith("1").initially(1),
 		positiveField("layer_decay", &o.LayerDecay, 1).addedWith("1").initially(1),
@@ -107,8 +107,9 @@ func (t *Train) fields() []field {
 func (e *Eval) fields() []field {
 	return []field{{
 		key: "recall", value: &e.Recall, ok: validRecall(&e.Recall),
-		schema: schema{"items": schema{"type": "integer", "minimum": 1, "maximum": 1_000_000}, "minItems": 1, "maxItems": 16},
-		valid:  "1 to 16 whole numbers from 1 to 1000000 in ascending order, such as [1, 10, 100]", initial: []int{1, 10, 100, 1000},
+		domain: described("1 to 16 whole numbers from 1 to 1000000 in ascending order, such as [1, 10, 100]",
+			schema{"items": schema{"type": "integer", "minimum": 1, "maximum": 1_000_000}, "minItems": 1, "maxItems": 16}),
+		initial: []int{1, 10, 100, 1000},
 	}, choice("geometry", &e.Geometry, "no", "yes").outsideRun(), numberField("threshold", &e.Threshold, -1, 1).addedWith("0").outsideRun(), e.queriesField(),
 		boundField("held_out", &e.HeldOut), boundField("gallery", &e.Gallery),
 		choice("prediction", &e.Prediction, "nearest", "blend", "local_mean").addedWith("nearest").outsideRun(),

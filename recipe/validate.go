@@ -66,7 +66,7 @@ func checkFields(s section, path string) *problem {
 				return p
 			}
 		} else if f.ok != nil && !f.ok() {
-			return refuse(key, "%s is %s; it must be %s", key, clip(encodeValue(f.value)), f.valid)
+			return refuse(key, "%s is %s; it must be %s", key, clip(encodeValue(f.value)), f.valid())
 		}
 	}
 	return nil
