@@ -116,7 +116,7 @@ func (n *Network) Threshold() *float64 {
 	if n.Recipe.Eval.Threshold != 0 {
 		return new(n.Recipe.Eval.Threshold)
 	}
-	if point := ThresholdOf(n.Manifest); point != nil {
+	if point := calibratedThreshold(n.Manifest); point != nil {
 		return &point.Threshold
 	}
 	return nil
@@ -127,6 +127,11 @@ func ThresholdOf(m checkpoint.Manifest) *retrieval.OperatingPoint {
 	if r, err := recipe.Parse("recipe of a checkpoint", []byte(m.Recipe), nil); err == nil && r.Eval.Threshold != 0 {
 		return &retrieval.OperatingPoint{Threshold: r.Eval.Threshold}
 	}
+	return calibratedThreshold(m)
+}
+
+// calibratedThreshold returns the threshold that a checkpoint's own validation has calibrated, or nil.
+func calibratedThreshold(m checkpoint.Manifest) *retrieval.OperatingPoint {
 	if point := new(retrieval.OperatingPoint); json.Unmarshal([]byte(m.Extra[thresholdKey]), point) == nil {
 		return point
 	}
