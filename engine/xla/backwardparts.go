@@ -1,9 +1,9 @@
 package xla
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/model"
@@ -112,15 +112,17 @@ func (l *lowering) wayBack(s model.Stage, y tensor, sections []section) (legs []
 	return legs
 }
 
-var valueName = regexp.MustCompile(`%\d+`)
-
 // renumbered names the values of a program in the order in which they appear, so that equal programs have equal texts.
 func renumbered(text string) string {
 	names := map[string]string{}
-	return valueName.ReplaceAllStringFunc(text, func(old string) string {
-		if names[old] == "" {
-			names[old] = "%" + strconv.Itoa(len(names))
+	pieces := strings.Split(text, "%")
+	for i, piece := range pieces[1:] {
+		rest := strings.TrimLeft(piece, "0123456789")
+		old := piece[:len(piece)-len(rest)]
+		if old != "" && names[old] == "" {
+			names[old] = strconv.Itoa(len(names))
 		}
-		return names[old]
-	})
+		pieces[1+i] = names[old] + rest
+	}
+	return strings.Join(pieces, "%")
 }
