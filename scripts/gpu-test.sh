@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests what the tag gpu adds, as far as that goes without a GPU: its code is vetted, NVIDIA's assembler takes the
-# kernels, and the engine cuda and whole runs compute on emulated libraries (engine/cuda/emulator). Fetches the
+# kernels, their PTX agrees with the Go code, and the engine cuda and whole runs compute on emulated libraries (engine/cuda/emulator). Fetches the
 # pinned toolchain if it is not there. The last line is the count.
 #
 #   scripts/gpu-test.sh [GO TEST FLAGS...]      with flags the engine's own tests alone, for example -run TestLostDevice
@@ -49,7 +49,7 @@ else
     step "staticcheck with the tag gpu" scripts/gpu-go.sh tool staticcheck ./engine/cuda
     step "the kernels can be assembled" assemble
     emulated ./engine/cuda &
-    emulated -run '^TestCUDA' ./engine/enginetest ./internal/app || failed=1
+    emulated -run '^Test(CUDA|PTX)' ./engine/enginetest ./internal/app ./engine/cuda/kernels || failed=1
     wait $! || failed=1
 fi
 read -r p f s < <(grep -E "$count" "$log" | awk '{ p += $1; f += $3; s += $5 } END { print p + 0, f + 0, s + 0 }')

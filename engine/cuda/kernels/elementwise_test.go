@@ -97,7 +97,7 @@ func each(t *testing.T, test func(t *testing.T, c *card, a activations)) {
 	}
 }
 
-func TestEntriesOfThePTXAreThoseOfTheHeader(t *testing.T) {
+func TestPTXHasTheEntriesOfTheHeader(t *testing.T) {
 	var entries, declared []string
 	for _, m := range regexp.MustCompile(`\.entry (\w+)`).FindAllStringSubmatch(compiled(t), -1) {
 		entries = append(entries, m[1])

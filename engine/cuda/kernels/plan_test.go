@@ -13,7 +13,7 @@ import (
 )
 
 // The structs that go by value are as large as those that the compiled kernels take by value.
-func TestStructsAreAsLargeAsTheKernelsTakeThem(t *testing.T) {
+func TestPTXTakesStructsOfTheirSizeInGo(t *testing.T) {
 	ptx := compiled(t)
 	size := map[string]int{
 		"Normalisation": int(unsafe.Sizeof(kernels.Normalisation{})), "Window": int(unsafe.Sizeof(kernels.Window{})),
