@@ -16,11 +16,11 @@ fail() { echo "wheel-check: $*" >&2; exit 1; }
 bare() { env -i HOME="$work" PATH=/nowhere "$@"; }
 
 # old is the oldest supported Python, with a libstdc++ that runs on glibc 2.28. venv has only the wheel, and tests also what the tests need.
-timeout 900 micromamba create -q -y -p "$work/old" --override-channels -c conda-forge --no-pyc python=3.9 libstdcxx
-old/bin/python -m venv venv
-venv/bin/pip install -q --no-compile "$wheel"
-"${PYTHON:-python3}" -m venv tests
-tests/bin/pip install -q --no-compile "$wheel${EXTRA:+[$EXTRA]}" -r "$root/deploy/wheel/tests/requirements.txt"
+timeout 900 micromamba create -q -y -p "$work/old" --override-channels -c conda-forge --no-pyc python=3.9 pip libstdcxx
+old/bin/python -m venv --without-pip venv
+old/bin/pip --python venv install -q --no-compile "$wheel"
+"${PYTHON:-python3}" -m venv --without-pip tests
+old/bin/pip --python tests install -q --no-compile "$wheel${EXTRA:+[$EXTRA]}" -r "$root/deploy/wheel/tests/requirements.txt"
 export XDG_CACHE_HOME=$work/cache
 
 tests/bin/auditwheel show "$wheel" | tr -s '\n ' ' ' >audit.txt
@@ -32,7 +32,7 @@ done
 
 version=$("$root/scripts/version.sh")
 [[ $(bare venv/bin/metrix version) = "metrix $version ("* ]] || fail "metrix version does not print $version"
-venv/bin/pip install -q --no-index "metrixml==$version" || fail "the wheel is not version $version"
+old/bin/pip --python venv install -q --no-index "metrixml==$version" || fail "the wheel is not version $version"
 grep -qF "version: $version " <<<"$(tar -xzOf "$root/bin/release/metrix-chart-$version.tgz" metrix/Chart.yaml)" || fail "the chart is not version $version"
 
 bare venv/bin/coordinator --help >/dev/null

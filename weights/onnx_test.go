@@ -166,7 +166,7 @@ func TestONNXRuntime(t *testing.T) {
 		t.Skip("set METRIX_ONNXRUNTIME_PYTHON to a Python with onnxruntime and numpy to compare with it")
 	}
 	const rows = 3
-	for _, spec := range []model.Spec{
+	specs := []model.Spec{
 		{Arch: "conv4", Side: 48, Dim: 128},
 		{Arch: "conv4", Side: 64, Dim: 128, Norm: "batch"},
 		{Arch: "resnet18", Side: 224, Dim: 128, Width: 16},
@@ -178,8 +178,12 @@ func TestONNXRuntime(t *testing.T) {
 		{Arch: "siglip_b16", Side: 64, Dim: 128, Width: 192},
 		{Arch: "dinov3_s16", Side: 64, Dim: 128, Width: 192, Registers: 4},
 		{Arch: "convnext_tiny", Side: 96, Dim: 128, Width: 48},
-	} {
+	}
+	args := []string{filepath.Join("..", "bench", "peers", "onnx_check.py")}
+	var metadata []map[string]string
+	for _, spec := range specs {
 		m := varied(t, spec)
+		metadata = append(metadata, m.Metadata)
 		dir := t.TempDir()
 		x := images(rows, m.Network.Input)
 		y := embed(t, m, x, rows)
@@ -191,19 +195,23 @@ func TestONNXRuntime(t *testing.T) {
 			{Name: "embeddings", Shape: []int{rows, spec.Dim}, Data: y},
 		}))
 		require.NoError(t, os.WriteFile(values, b.Bytes(), 0o644))
-		cmd := exec.Command(python, filepath.Join("..", "bench", "peers", "onnx_check.py"), onnx, values)
-		cmd.Stderr = os.Stderr
-		text, err := cmd.Output()
-		require.NoError(t, err)
+		args = append(args, onnx, values)
+	}
+	cmd := exec.Command(python, args...)
+	cmd.Stderr = os.Stderr
+	text, err := cmd.Output()
+	require.NoError(t, err)
+	results := json.NewDecoder(bytes.NewReader(text))
+	for i, spec := range specs {
 		var got struct {
 			ONNXRuntime, Checker string
 			Difference, Alone    float64
 			Metadata             map[string]string
 		}
-		require.NoError(t, json.Unmarshal(text, &got))
+		require.NoError(t, results.Decode(&got))
 		t.Logf("%s %s %d: largest difference %.1e, row by row %.1e (onnxruntime %s, checker %s)",
 			spec.Arch, spec.Norm, spec.Side, got.Difference, got.Alone, got.ONNXRuntime, got.Checker)
 		assert.Less(t, max(got.Difference, got.Alone), 1e-4)
-		assert.Equal(t, m.Metadata, got.Metadata)
+		assert.Equal(t, metadata[i], got.Metadata)
 	}
 }

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Compare what onnxruntime computes from an exported network with our engine's embeddings.
 
-    python3 bench/peers/onnx_check.py MODEL.onnx VALUES.safetensors
+    python3 bench/peers/onnx_check.py MODEL.onnx VALUES.safetensors [MODEL VALUES]...
 
-VALUES holds "images" (N x 3 x S x S) and "embeddings" (N x D). Prints one JSON object with the
+VALUES holds "images" (N x 3 x S x S) and "embeddings" (N x D). Prints one JSON object per model with the
 largest difference, for all rows at once and row by row. Run by `go test ./weights/ -run
 TestONNXRuntime` with METRIX_ONNXRUNTIME_PYTHON set to a Python that has onnxruntime and numpy; the
 package onnx, if there, checks the file against the standard too.
@@ -60,4 +60,5 @@ def main(model, values):
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    for at in range(1, max(2, len(sys.argv)), 2):
+        main(*sys.argv[at : at + 2])
