@@ -24,3 +24,8 @@ GOGC=off GOMEMLIMIT=1GiB "$go" build "${flags[@]}" -v $stale 2>&1 | while IFS= r
         echo "compile: $count of $total packages, ${SECONDS}s"
     fi
 done
+
+# Several go commands start the many tests of the commands at once.
+if grep -q '/internal/app$' <<<"$stale"; then
+    "$go" list "${flags[@]}" -export -test ./internal/app >/dev/null
+fi

@@ -67,17 +67,31 @@ classify() {
     done
 }
 
+# repeated lists the tests that the race pass runs unchanged, of the packages that need both passes.
+repeated() {
+    local dir package both=() others=()
+    while read -r package dir; do
+        if grep -qxF "race $package" <<<"$classified"; then
+            both+=("$dir")
+        else
+            others+=("$dir")
+        fi
+    done < <(go list -f '{{.ImportPath}} {{.Dir}}' "$@")
+    go run ./internal/longtest/repeated "${both[@]}" -- "${others[@]}"
+}
+
 # Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
 plain() {
-    local commands='/internal/app$' half='^Test[E-S]' first second failed=0
+    local commands='/internal/app$' half='^Test[E-S]' skip=$long first second failed=0
     scripts/compile.sh "$@" || return
+    [ -z "$all" ] || skip+="|^($(repeated "$@" | paste -sd '|'))\$" || return
     go tool gotestsum --version >/dev/null # builds it once for the three processes
     echo "test: running the tests of $# packages"
-    printf '%s\n' "$@" | sed -nE "\#$commands#p" | run -run "$half" -skip "$long" &
+    printf '%s\n' "$@" | sed -nE "\#$commands#p" | run -run "$half" -skip "$skip" &
     first=$!
-    printf '%s\n' "$@" | sed -nE "\#$commands#p" | run -skip "$half|$long" &
+    printf '%s\n' "$@" | sed -nE "\#$commands#p" | run -skip "$half|$skip" &
     second=$!
-    printf '%s\n' "$@" | sed -E "\#$commands#d" | run -skip "$long" || failed=1
+    printf '%s\n' "$@" | sed -E "\#$commands#d" | run -skip "$skip" || failed=1
     wait $first || failed=1
     wait $second || failed=1
     return $failed
@@ -91,11 +105,11 @@ race() {
     local -x GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=$((16 << 20))"
     module=$(go list -m)
     computes="\\#^$module/(metrix|optim|engine/gorgonia)\$#"
-    flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},image/jpeg,math}="$unwatched")
+    flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},golang.org/x/image/draw,image/jpeg,math}="$unwatched")
     # These large packages take more time to optimise than tests spend in them.
     flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...="$unoptimised")
-    flags+=(-gcflags={github.com/nats-io/nats-server,codeberg.org,gonum.org/v1/plot}/...="$unoptimised")
-    flags+=(-gcflags="$module"/{coordinator,worker,internal/{app,cluster,job,selfcheck}}/...="$unoptimised")
+    flags+=(-gcflags={github.com/nats-io/nats-server,codeberg.org,gonum.org/v1/{plot,gonum/lapack},net/http,crypto/tls}/...="$unoptimised")
+    flags+=(-gcflags="$module"/{coordinator,worker,internal/{app,cluster,job,method,networks,selfcheck}}/...="$unoptimised")
     printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
     printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
         -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1

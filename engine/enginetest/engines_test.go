@@ -164,6 +164,10 @@ func TestOneDNNWithChannelsLast(t *testing.T) {
 
 func TestOneDNNWithChannelsLastInBF16(t *testing.T) {
 	e, own := channelsLast(onOneDNN(t, engine.BF16)), wholeBlocks(t)
+	if testing.Short() { // the race detector needs the threads, but not the slow reference
+		testBits(t, e, own, 9)
+		return
+	}
 	for _, m := range own {
 		most := tolerance{Output: 5e-2, Gradient: 0.6} // ReLUs and maxima decide otherwise than in double precision
 		if m.Tokens {

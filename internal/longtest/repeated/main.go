@@ -1,0 +1,134 @@
+// Command repeated lists the tests that the plain pass of scripts/test.sh can skip, since the race pass runs them unchanged.
+//
+//	go run ./internal/longtest/repeated FOLDERS OF BOTH PASSES... -- FOLDERS OF THE PLAIN PASS ALONE...
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"log"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+func main() {
+	at := slices.Index(os.Args, "--")
+	if at < 0 {
+		log.Fatal("usage: repeated FOLDERS OF BOTH PASSES... -- FOLDERS OF THE PLAIN PASS ALONE...")
+	}
+	names, err := repeated(os.Args[1:at], os.Args[at+1:])
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(strings.Join(names, "\n"))
+}
+
+// repeated returns the names of the tests to skip. go test skips a name in all packages, so none of them may need a test of that name.
+func repeated(both, plainOnly []string) ([]string, error) {
+	needed := map[string]bool{}
+	for i, dir := range slices.Concat(both, plainOnly) {
+		uses, err := readUses(dir)
+		if err != nil {
+			return nil, err
+		}
+		differs := uses.reaching("Short", "UnderRace")
+		all := i >= len(both) || differs["TestMain"] || differs["init"] || differs["_"]
+		for name := range uses {
+			if name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz")) {
+				needed[name] = needed[name] || all || differs[name]
+			}
+		}
+	}
+	maps.DeleteFunc(needed, func(_ string, is bool) bool { return is })
+	return slices.Sorted(maps.Keys(needed)), nil
+}
+
+// uses maps each top-level name of a package's tests to the identifiers in its declaration. Methods count as part of their type.
+// Scopes are ignored, which at worst makes a test run twice.
+type uses map[string][]string
+
+var raceConstraint = regexp.MustCompile(`(?m)^//go:build.*race`)
+
+func readUses(dir string) (uses, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	u := uses{}
+	for _, entry := range entries {
+		if !strings.HasSuffix(entry.Name(), "_test.go") {
+			continue
+		}
+		path := filepath.Join(dir, entry.Name())
+		source, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, source, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		var implied []string
+		if raceConstraint.Match(source) {
+			implied = []string{"UnderRace"}
+		}
+		for _, declaration := range file.Decls {
+			for _, name := range declared(declaration) {
+				u[name] = slices.Concat(u[name], identifiers(declaration), implied)
+			}
+		}
+	}
+	return u, nil
+}
+
+// reaching returns the given names, and all that use one of them, directly or not.
+func (u uses) reaching(names ...string) map[string]bool {
+	found := map[string]bool{}
+	for i := 0; i < len(names); i++ {
+		found[names[i]] = true
+		for user, used := range u {
+			if !found[user] && slices.Contains(used, names[i]) {
+				found[user] = true
+				names = append(names, user)
+			}
+		}
+	}
+	return found
+}
+
+func declared(declaration ast.Decl) (names []string) {
+	switch d := declaration.(type) {
+	case *ast.FuncDecl:
+		if d.Recv != nil {
+			names = identifiers(d.Recv.List[0].Type)
+		}
+		names = append(names, d.Name.Name)
+	case *ast.GenDecl:
+		for _, spec := range d.Specs {
+			switch s := spec.(type) {
+			case *ast.TypeSpec:
+				names = append(names, s.Name.Name)
+			case *ast.ValueSpec:
+				for _, name := range s.Names {
+					names = append(names, name.Name)
+				}
+			}
+		}
+	}
+	return names
+}
+
+func identifiers(root ast.Node) (names []string) {
+	for node := range ast.Preorder(root) {
+		if identifier, ok := node.(*ast.Ident); ok {
+			names = append(names, identifier.Name)
+		}
+	}
+	return names
+}
