@@ -84,6 +84,9 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 	if err := t.catchUp(); err != nil {
 		return err
 	}
+	if rank == 0 && t.evaluationIsLost() {
+		t.evaluated = false
+	}
 	if err := t.meet(ctx, g); err != nil {
 		return fmt.Errorf("generation %d: %w", g.number, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"time"
 
@@ -22,6 +23,16 @@ const logEvery = 30 * time.Second
 
 // evaluationDue reports whether the state at hand is to be evaluated before the next step.
 func (t *trainer) evaluationDue() bool { return !t.evaluated && t.times.evaluates(t.step) }
+
+// evaluationIsLost reports whether the state is that of a checkpoint after an evaluation, whose line the step log lacks. A new rank 0
+// cuts that line off before it repeats the evaluation, and may be lost in between.
+func (t *trainer) evaluationIsLost() bool {
+	if !t.restored || !t.evaluated || t.step == 0 || !t.times.evaluates(t.step) {
+		return false
+	}
+	records, err := rundir.ReadJournal(t.cfg.Out)
+	return err == nil && !slices.ContainsFunc(records, func(r StepRecord) bool { return r.Step == t.step && r.Evaluation != nil })
+}
 
 // evaluation evaluates, and rank 0 notes the outcome: step log, coordinator, checkpoints.
 func (t *trainer) evaluation(ctx context.Context, g *generation) error {

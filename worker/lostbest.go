@@ -6,21 +6,27 @@ import (
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/split"
 )
 
 // The best model can be missing from the output: its writer was lost before it arrived, or it was deleted or damaged. A run gets it
 // back where it can, and otherwise fails at its end.
 
+// holdsBest reports whether the best model of a step is in memory.
+func (o *output) holdsBest(step int64) bool {
+	return o.bestNetwork != nil && o.bestNetwork.manifest.Step == step
+}
+
+// hasBest reports whether the best model of a step is in memory or in this worker's folder, where it may wait for its upload.
+func (o *output) hasBest(step int64) bool { return o.holdsBest(step) || o.cfg.folder.HasBest(step) }
+
 // lacksBest reports whether the best model so far is neither in the output nor due from this worker.
 func (o *output) lacksBest() bool {
 	step := int64(o.best.BestAt)
-	held := o.bestNetwork != nil && o.bestNetwork.manifest.Step == step
-	return o.best.Best >= 0 && !held && o.cfg.folder.LacksBest(step)
+	return o.best.Best >= 0 && !o.hasBest(step) && o.cfg.folder.LacksBest(step)
 }
 
-// returnForBest goes back to the last checkpoint if rank 0 has changed and the best model has not arrived. Workers who joined after its
-// evaluation have only a later state. If one from before is left, they get that state back when they meet. Otherwise they repeat the evaluation.
+// returnForBest goes back to the last checkpoint if rank 0 has changed and the best model has not arrived. Workers who got their state
+// from an earlier release lack that model. If one that has it is left, they get the state back when they meet. Otherwise they repeat the evaluation.
 func (o *output) returnForBest(writer string) error {
 	changed := o.writer != "" && o.writer != writer
 	o.writer = writer
@@ -42,7 +48,7 @@ func (o *output) recoverBest() bool {
 		return false
 	}
 	o.log.Info("the best model is missing, and is taken from the checkpoint of its step", "checkpoint", o.cfg.folder.Address(path))
-	o.bestNetwork = &snapshot{manifest: m, tensors: files[rundir.ModelFile], record: split.RecordOf(m, files[split.RecordFile]), copied: true}
+	o.bestNetwork = snapshotOf(contents{m, files})
 	return true
 }
 

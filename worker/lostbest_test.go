@@ -33,7 +33,7 @@ func (h onMessage) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// The only worker that has the best model dies before it could write it. One that has joined since finds that model again.
+// The only worker that has the best model dies before it could write it. One that has joined since has received that model.
 func TestTheBestModelIsLostWithItsWorker(t *testing.T) {
 	t.Parallel()
 	r := parse(t, earlyBest...)
@@ -45,6 +45,7 @@ func TestTheBestModelIsLostWithItsWorker(t *testing.T) {
 	evaluated, joined := make(chan struct{}), make(chan struct{})
 	first, heir := c.config("run", "w0", r, out), c.config("run", "w1", r, out)
 	first.patience.writes = time.Hour
+	heir.OnStep = at(2, func() { t.Error("the heir repeats a step") })
 	first.OnStep = at(3, sync.OnceFunc(func() { close(evaluated) }))
 	heir.Logger = slog.New(onMessage{slog.DiscardHandler, "generation begins", sync.OnceFunc(func() { close(joined) })})
 	a := start(ctx, first)

@@ -93,7 +93,7 @@ func (o *output) beginLog(ctx context.Context, g *generation) error {
 		return nil
 	}
 	o.events = append(o.events, tfevents.Begin(int64(o.step)+1)...)
-	// Workers who have just joined lack the earlier lines, so an object store must get them before the next step. The upload
+	// Workers of earlier releases join without the earlier lines, so an object store must get them before the next step. The upload
 	// begins only after a due checkpoint is written, which is why that is not left to the background here.
 	err := o.attempt(ctx, g, o.cfg.Kept != nil)
 	if n := g.journal.Damaged; n > 0 {
@@ -256,7 +256,7 @@ func (o *output) insistWhileMoving(ctx context.Context, g *generation, deadline 
 	return errors.New(cmp.Or(o.fault, "the output folder does not answer"))
 }
 
-// handLogIn writes what is due before a rank 0 leaves for a while: a newcomer who takes its place has its state, but not its lines.
+// handLogIn writes what is due before a rank 0 leaves for a while: a newcomer of an earlier release who takes its place has its state, but not its lines.
 // The others wait meanwhile, so it does not try for long.
 func (o *output) handLogIn(ctx context.Context) error {
 	if !o.writes || o.step == 0 || o.cfg.Kept == nil { // on a disk, each line is written at once

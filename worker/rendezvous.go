@@ -32,6 +32,7 @@ type greeting struct {
 const (
 	comparesImages = 1 + iota
 	omitsFrozenMoments
+	sharesUnstored
 )
 
 // handover is what a state has beside its blocks. It is not part of what is compared: figures of its
@@ -59,8 +60,7 @@ func pack(x []float32, v any) error {
 
 // handOver gives the handover of one rank to all.
 func (s *state) handOver(ctx context.Context, g *generation, step run.Step, root int) (h handover, err error) {
-	x, has := make([]float32, handoverFloats), make([]bool, g.World)
-	has[root] = true
+	x, has := make([]float32, handoverFloats), g.only(root)
 	if has[g.Rank] {
 		if err := pack(x, handover{Last: s.last, Selection: s.best}); err != nil {
 			return h, err
@@ -103,15 +103,15 @@ func (s *state) takeOver(ctx context.Context, g *generation, blocks [][]float32,
 
 // meet brings all ranks to the same state: that of the rank that has done most steps (the lowest of several).
 // Parameters, statistics and optimizer state are sent only to ranks that do not have the same bits already.
-func (s *state) meet(ctx context.Context, g *generation) error {
-	if err := s.continueWith(ctx); err != nil {
+func (t *trainer) meet(ctx context.Context, g *generation) error {
+	if err := t.continueWith(ctx); err != nil {
 		return err
 	}
 	if g.World == 1 {
-		s.cfg.images.begin() // for the first checkpoint, and those who join
+		t.cfg.images.begin() // for the first checkpoint, and those who join
 		return nil
 	}
-	all, now, err := s.introduce(ctx, g, "meeting")
+	all, now, err := t.introduce(ctx, g, "meeting")
 	if err != nil {
 		return err
 	}
@@ -121,33 +121,38 @@ func (s *state) meet(ctx context.Context, g *generation) error {
 			root = r
 		}
 	}
-	if err := s.compareImages(ctx, g, all, root); err != nil {
+	if err := t.compareImages(ctx, g, all, root); err != nil {
 		return err
 	}
 	step, has := all[root].Step, make([]bool, g.World)
 	for r := range has {
 		has[r] = all[r].bits == all[root].bits
 	}
-	h, err := s.handOver(ctx, g, step, root)
+	h, err := t.handOver(ctx, g, step, root)
+	if err != nil {
+		return err
+	}
+	due, err := t.out.shareUnstored(ctx, g, all, root, h.Selection)
 	if err != nil {
 		return err
 	}
 	if slices.Contains(has, false) {
-		if err := s.checkAlike(ctx, all, g, root); err != nil {
+		if err := t.checkAlike(ctx, all, g, root); err != nil {
 			return err
 		}
-		s.log.Info("the states of the workers differ; all continue from the state of one rank", "from rank", root, "step", step, "own step", s.step)
-		blocks := s.training.Blocks(now)
+		t.log.Info("the states of the workers differ; all continue from the state of one rank", "from rank", root, "step", step, "own step", t.step)
+		blocks := t.training.Blocks(now)
 		if !slices.ContainsFunc(all, func(other greeting) bool { return other.Protocol < omitsFrozenMoments }) {
 			blocks = withoutFrozenMoments(blocks, now.Optimizer)
 		}
-		if err := s.takeOver(ctx, g, blocks, step, has, h); err != nil {
+		if err := t.takeOver(ctx, g, blocks, step, has, h); err != nil {
 			return err
 		}
 	}
-	s.best = h.Selection // by which all ranks decide when the run ends
-	s.step = step
-	s.evaluated = all[0].Evaluated && all[0].Step == step // rank 0 writes it down
+	t.out.adopt(due)
+	t.best = h.Selection // by which all ranks decide when the run ends
+	t.step = step
+	t.evaluated = all[0].Evaluated && all[0].Step == step // rank 0 writes it down
 	return nil
 }
 
@@ -157,7 +162,7 @@ func (s *state) introduce(ctx context.Context, g *generation, phase string) (all
 	if err != nil {
 		return nil, now, err
 	}
-	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: omitsFrozenMoments}
+	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: sharesUnstored}
 	for _, b := range s.training.Blocks(now) {
 		for _, part := range bulk.Pieces(b) {
 			own.Sum = crc32.Update(own.Sum, crc32.MakeTable(crc32.Castagnoli), dtype.Bytes(part))

@@ -64,10 +64,9 @@ func (c *contents) copyTo(room []float32, threads int) {
 // write writes the best model first, because the checkpoint names it.
 func (s *saving) write(folder *rundir.Writer, keep int) error {
 	progress := phase.Mebibytes(func(n int) { s.written.Add(int64(n)) })
-	if n := s.best; n != nil {
-		files := map[string][]checkpoint.Tensor{rundir.ModelFile: n.tensors}
-		n.record.Write(&n.manifest, files)
-		if err := folder.SaveBest(n.manifest, files); err != nil {
+	if s.best != nil {
+		best := s.best.contents()
+		if err := folder.SaveBest(best.manifest, best.files); err != nil {
 			return err
 		}
 		s.best = nil

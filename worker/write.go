@@ -19,6 +19,19 @@ type snapshot struct {
 	copied   bool
 }
 
+// snapshotOf returns the network of a checkpoint or of a best model.
+func snapshotOf(c contents) *snapshot {
+	record := split.RecordOf(c.manifest, c.files[split.RecordFile])
+	return &snapshot{manifest: c.manifest, tensors: c.files[rundir.ModelFile], record: record, copied: true}
+}
+
+// contents returns the snapshot as it is saved.
+func (n *snapshot) contents() contents {
+	c := contents{n.manifest, map[string][]checkpoint.Tensor{rundir.ModelFile: n.tensors}}
+	n.record.Write(&c.manifest, c.files)
+	return c
+}
+
 // copy makes a copy of the tensors, which the next step will change.
 func (n *snapshot) copy() {
 	if n == nil || n.copied {

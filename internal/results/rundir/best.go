@@ -42,7 +42,7 @@ func (w *Writer) SaveBest(m checkpoint.Manifest, files map[string][]checkpoint.T
 	}
 	path, err := checkpoint.Save(Best(w.out), m, files, math.MaxInt)
 	if err == nil && w.kept != nil {
-		w.kept.saved[bestName] = saved{path: path, keep: math.MaxInt}
+		w.kept.saved[bestName] = saved{path: path, keep: math.MaxInt, best: m.Step}
 	}
 	return err
 }
@@ -75,12 +75,26 @@ func (w *Writer) LacksBest(step int64) bool {
 	if w.kept == nil {
 		return HasJournal(w.out) && !w.HasBest(step)
 	}
+	has, err := w.kept.hasBest(step)
+	return err == nil && !has
+}
+
+// UploadedBest reports whether the output is an object store that is known to have the best network of a step.
+func (w *Writer) UploadedBest(step int64) bool {
+	if w.kept == nil {
+		return false
+	}
+	has, err := w.kept.hasBest(step)
+	return err == nil && has
+}
+
+func (k *kept) hasBest(step int64) (bool, error) {
 	var steps []int64
-	err := w.kept.patience.ask(w.kept.ctx, func(ctx context.Context) (err error) {
-		steps, err = storedBest(ctx, w.kept.Folder)
+	err := k.patience.ask(k.ctx, func(ctx context.Context) (err error) {
+		steps, err = storedBest(ctx, k.Folder)
 		return err
 	})
-	return err == nil && !slices.Contains(steps, step)
+	return slices.Contains(steps, step), err
 }
 
 // settleBest leaves only the best model that a result reports. No copy to the store may be going on.

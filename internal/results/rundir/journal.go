@@ -1,64 +1,15 @@
 package rundir
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
-
-// line is a record as it stands in the log.
-type line struct {
-	position int64
-	text     []byte
-}
-
-// position orders the lines of a log: that of a step, then that of the evaluation of its state.
-func position(step run.Step, evaluated bool) int64 {
-	if evaluated {
-		return 2*int64(step) + 1
-	}
-	return 2 * int64(step)
-}
-
-// maxLines bounds what a worker remembers of the log: about 20 MB.
-const maxLines = 1 << 16
-
-// Lines are the last of a run's log, in their order. Every rank has them, so that whoever is rank 0 writes
-// those that the log lacks: its writer died, or the folder could not be written.
-type Lines []line
-
-// Add appends a record. Those of its position and behind, of a state that was lost, are forgotten.
-func (l *Lines) Add(rec scoring.StepRecord) error {
-	rec.Format = logFormat
-	text, err := json.Marshal(rec)
-	if err != nil {
-		return fmt.Errorf("worker: record of step %d: %w", rec.Step, err)
-	}
-	at := position(rec.Step, rec.Evaluation != nil)
-	*l = append((*l)[:l.from(at)], line{at, append(text, '\n')})
-	if len(*l) > maxLines {
-		*l = (*l)[1:]
-	}
-	return nil
-}
-
-// Has reports whether the line of a step is among them, or one behind it.
-func (l Lines) Has(step run.Step) bool { return l.from(position(step, false)) < len(l) }
-
-// from returns the index of the first line at a position or behind.
-func (l Lines) from(at int64) int {
-	i, _ := slices.BinarySearchFunc(l, at, func(x line, at int64) int { return cmp.Compare(x.position, at) })
-	return i
-}
 
 // Journal is the step log of a run, one JSON object a line. Only rank 0 holds one open.
 type Journal struct {
@@ -67,6 +18,10 @@ type Journal struct {
 	file *os.File // a rename gave it its path; nil as long as that was not possible
 	size int64    // of the lines that are written whole
 	last int64    // position of the last of them; -1 before the file was looked through
+
+	// A replaced rank 0 may complete a checkpoint after its lines were cut off. The run then skips to it, and needs them back.
+	cut     *Lines // by all journals of this worker
+	skipped Lines  // those of them that the log lacked when it was looked through
 
 	Damaged int // lines among them that cannot be read
 }
@@ -107,10 +62,10 @@ func (j *Journal) Write(step run.Step, evaluated bool, remembered Lines) (err er
 	if err != nil {
 		return err
 	}
-	var text []byte
-	last := j.last
-	for _, l := range remembered[remembered.from(j.last+1):remembered.from(done+1)] {
-		text, last = append(text, l.text...), l.position
+	due := j.skipped.between(j.last+1, done).With(remembered.between(j.last+1, done))
+	text, last := due.Text(), j.last
+	if len(due) > 0 {
+		last = due[len(due)-1].position
 	}
 	if err := j.file.Truncate(j.size); err != nil {
 		return err
@@ -129,20 +84,28 @@ func (j *Journal) look(done int64) error {
 	}
 	read, damaged := int64(0), 0
 	j.size, j.last, j.Damaged = 0, 0, 0
+	var later Lines
 	err := eachLine(j.file, j.path, func(text []byte, rec *scoring.StepRecord) {
 		read += int64(len(text))
 		if rec == nil {
 			damaged++
 			return
 		}
-		if at := position(rec.Step, rec.Evaluation != nil); at <= done && text[len(text)-1] == '\n' {
+		switch at := position(rec.Step, rec.Evaluation != nil); {
+		case text[len(text)-1] != '\n':
+		case at <= done:
 			j.size, j.last, j.Damaged = read, max(j.last, at), damaged
+		case len(later) < maxLines:
+			later = append(later, line{at, text})
 		}
 	})
 	if err != nil {
 		j.last = -1
+		return err
 	}
-	return err
+	*j.cut = j.cut.With(later)
+	j.skipped = j.cut.between(j.last+1, done)
+	return nil
 }
 
 // ErrReplaced ends the generation of a rank 0 in whose output folder another one writes: this worker is no longer a member of the

@@ -43,7 +43,7 @@ func logged(t *testing.T, generation uint64, steps ...run.Step) (l Lines) {
 // writeLog has a new writer bring the log up to done.
 func writeLog(t *testing.T, out string, done run.Step, evaluated bool, l Lines) *Journal {
 	t.Helper()
-	j := &Journal{path: JournalFile(out)}
+	j := NewWriter(t.Context(), out, nil, "").Journal()
 	require.NoError(t, j.Write(done, evaluated, l))
 	return j
 }
@@ -112,7 +112,7 @@ func TestADamagedLineCostsThatLine(t *testing.T) {
 	_, err = ReadJournal(out)
 	require.ErrorContains(t, err, refusal)
 	require.ErrorContains(t, NewWriter(t.Context(), out, nil, "").Check(), refusal)
-	j = &Journal{path: JournalFile(out)}
+	j = NewWriter(t.Context(), out, nil, "").Journal()
 	require.ErrorContains(t, j.Write(6, false, nil), refusal)
 	require.NoError(t, j.Close())
 	after, err := os.ReadFile(JournalFile(out))
@@ -193,7 +193,7 @@ func TestAReplacedWriterLosesNoLine(t *testing.T) {
 		if done+3 < steps {
 			<-begun
 		}
-		successor := &Journal{path: JournalFile(out)}
+		successor := NewWriter(t.Context(), out, nil, "").Journal()
 		require.NoError(t, successor.Open())
 		done = <-written
 		require.Contains(t, stepsIn(t, out), done)

@@ -39,7 +39,7 @@ type kept struct {
 type saved struct {
 	path string
 	keep int
-	best int64 // the step of the best model that it names
+	best int64 // the step of the best model that it is or names
 }
 
 // copyEvery is the time between two copies of the whole step log.

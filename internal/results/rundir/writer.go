@@ -20,6 +20,7 @@ import (
 type Writer struct {
 	out  string // folder of this machine
 	kept *kept  // nil if that is the output folder
+	cut  Lines  // see Journal
 }
 
 // NewWriter returns the writer of a folder. If a store is given, that has the output, and the folder is the worker's own and empty at
@@ -68,7 +69,9 @@ func (w *Writer) Check() error {
 }
 
 // Journal returns the step log, which is not open yet.
-func (w *Writer) Journal() *Journal { return &Journal{path: JournalFile(w.out), kept: w.kept} }
+func (w *Writer) Journal() *Journal {
+	return &Journal{path: JournalFile(w.out), kept: w.kept, cut: &w.cut}
+}
 
 // Save writes a checkpoint, of which so many are kept, and returns its address. best is the step of the best model that it names.
 // Earlier best models are deleted only now, because a run that resumes from the previous checkpoint may have to deliver one.
@@ -82,6 +85,9 @@ func (w *Writer) Save(m checkpoint.Manifest, files map[string][]checkpoint.Tenso
 	}
 	if w.kept != nil {
 		w.kept.saved[checkpointsName] = saved{path, keep, best}
+		if w.kept.saved[bestName].best < best { // another rank 0 has stored a better model, and this one is deleted below
+			delete(w.kept.saved, bestName)
+		}
 	}
 	return w.Address(path), w.dropBest(before(best))
 }
