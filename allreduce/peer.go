@@ -16,6 +16,7 @@ type peer struct {
 	rank    run.Rank
 	reading chan struct{} // full while someone reads
 	hellos  chan message
+	heard   bool // a hello has come; owned by whoever fills reading
 
 	main     stream
 	returned stream // the sums of a pipelined all-reduce, which travel beside the summands of later chunks
@@ -116,7 +117,11 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 	if err != nil {
 		return err
 	}
-	l.count(func(s *Stats) { s.FramesReceived++ })
+	// A peer repeats its hello for ever if the answer is lost. A watchdog must not take that for progress.
+	if m.Kind != kindHello || !p.heard {
+		l.count(func(s *Stats) { s.FramesReceived++ })
+	}
+	p.heard = p.heard || m.Kind == kindHello
 	if stale {
 		l.recycle(p, frame)
 		return nil

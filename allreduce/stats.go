@@ -15,7 +15,7 @@ import (
 // Stats is what a ring has done since it was made.
 type Stats struct {
 	BytesSent                  int64 // frames with their headers
-	FramesSent, FramesReceived int64
+	FramesSent, FramesReceived int64 // repeated hellos do not count as received
 
 	// Busy is the time during which Ring.Busy was true, up to the end of the last collective.
 	Busy time.Duration

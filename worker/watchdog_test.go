@@ -90,25 +90,33 @@ func (l lossy) Send(ctx context.Context, to run.Rank, frame []byte) error {
 }
 
 // Frames may be lost without a trace. When all workers wait for each other they meet again.
-func TestWorkersThatWaitForEachOtherMeetAgain(t *testing.T) {
+func TestWorkersThatWaitForEachOtherMeetAgain(t *testing.T) { loseFramesAfter(t, 40) }
+
+// A worker whose hello is not answered repeats it, which is no progress.
+func TestWorkersMeetAgainAfterALostHandshake(t *testing.T) { loseFramesAfter(t, 1) }
+
+// loseFramesAfter trains with two workers. In the first generation, only so many frames of one of them arrive.
+func loseFramesAfter(t *testing.T, frames int32) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
 	r := parse(t)
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
 	var workers []<-chan outcome
 	for _, name := range []string{"w0", "w1"} {
 		cfg := c.config("run", name, r, out)
-		cfg.patience = patience{hangs: time.Minute, lost: 300 * time.Millisecond}
+		cfg.patience = patience{hangs: time.Minute} // the default wait for lost frames is longer than the pause between two hellos
 		connect, generations := cfg.Connect, 0
 		cfg.Connect = func(rc allreduce.Config) (allreduce.Transport, error) {
 			t, err := connect(rc)
 			if generations++; name == "w1" && generations == 1 {
 				left := new(atomic.Int32)
-				left.Store(40)
+				left.Store(frames)
 				t = lossy{t, left}
 			}
 			return t, err
 		}
-		workers = append(workers, start(context.Background(), cfg))
+		workers = append(workers, start(ctx, cfg))
 	}
 	requireUndisturbed(t, r, out, workers...)
 }
