@@ -297,7 +297,7 @@ func TestAnyFateIsTheSameRun(t *testing.T) {
 				carrier: (seed + seed/len(kinds)) % carriers, silent: -1, kept: seed%5 < 2,
 				random: random.Of(uint64(seed), random.Test), reached: make(chan arrival), goOn: make(chan struct{}),
 			}
-			c.create("run", r, 1)
+			c.create("run", r, 1+seed%2) // with one, the first fates may meet a worker that has not joined yet
 			for range 2 + c.random.IntN(2) {
 				c.hire(forever)
 			}

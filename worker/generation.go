@@ -78,10 +78,10 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 	} else {
 		defer func() { t.evaluated = false }() // whether rank 0 came to write it down is not known here
 	}
-	if err := t.out.returnForBest(plan.Members[0].Worker); err != nil {
+	if err := t.catchUp(); err != nil {
 		return err
 	}
-	if err := t.catchUp(); err != nil {
+	if err := t.out.returnForBest(plan.Members[0].Worker); err != nil {
 		return err
 	}
 	if rank == 0 && t.evaluationIsLost() {
