@@ -60,6 +60,9 @@ var fates = []fate{
 		return true
 	}},
 	{"the output folder cannot be written", func(c *crew, _ *hand) bool {
+		if slices.ContainsFunc(c.present(), func(w *hand) bool { return w.step == 0 }) {
+			return false // a worker that is still starting would refuse the folder
+		}
 		c.away = true
 		assert.NoError(c.t, os.Rename(c.out, c.out+".away"))
 		return assert.NoError(c.t, os.WriteFile(c.out, nil, 0o644)) // a file in its place stops root, too
