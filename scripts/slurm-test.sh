@@ -70,7 +70,7 @@ logged() { tail -n 1 "$1/steps.jsonl" | grep -o '"step":[0-9]*' | head -n 1 | cu
 reached() { [ "$(logged "$1")" -ge "$2" ]; }
 saved() { find "$1/checkpoints" -maxdepth 1 -name 'step-*' | sort | tail -n 1 | sed 's/.*step-0*//' | grep .; }
 hash_of() { grep '"parameter_hash"' "$1/result.json"; }
-files() { (cd "$1" && find . -path ./logs -prune -o -path ./coordinator -prune -o -type f ! -name 'events.*' -print | sort); }
+files() { (cd "$1" && find . -path ./logs -prune -o -path ./coordinator -prune -o -type f ! -name 'events.*' ! -name notes.json -print | sort); }
 says() { grep -q "$2" "$1" || fail "$1 does not say '$2'"; }
 same() { [ "$(hash_of "$1")" = "$(hash_of local)" ] || fail "$1 has other parameters than the local run"; }
 
