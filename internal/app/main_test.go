@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/coordinatorcmd"
+	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/internal/usererror"
 )
 
@@ -66,7 +67,7 @@ func withoutCluster() (remove func()) {
 func withoutAWSCredentials() {
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, "AWS_") {
+		if strings.HasPrefix(name, "AWS_") && !isOfTestServer(name) {
 			_ = os.Unsetenv(name)
 		}
 	}
@@ -265,4 +266,10 @@ func ExampleNewMetrix() {
 	// train
 	// version
 	// worker
+}
+
+// isOfTestServer reports whether a variable has the address or the keys of the local S3 server of scripts/store-check.sh.
+func isOfTestServer(name string) bool {
+	local := os.Getenv(buckettest.Variable) != "" && strings.HasPrefix(os.Getenv("AWS_ENDPOINT_URL"), "http://127.0.0.1:")
+	return local && (name == "AWS_ENDPOINT_URL" || name == "AWS_ACCESS_KEY_ID" || name == "AWS_SECRET_ACCESS_KEY")
 }
