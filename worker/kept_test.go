@@ -47,7 +47,7 @@ func TestTrainingGoesOnDuringUploadsToAnObjectStore(t *testing.T) {
 	require.Equal(t, result.Checkpoint, newest)
 }
 
-// Workers who join lack the earlier lines of the step log. So a generation begins to upload them before its first step, also if a
+// Workers of earlier releases join without the earlier lines of the step log. So a generation begins to upload them before its first step, also if a
 // checkpoint is due.
 func TestAGenerationUploadsTheStepLogAtOnce(t *testing.T) {
 	store, err := bucket.Open(t.Context(), buckettest.Folder(t))

@@ -92,7 +92,7 @@ func (j *Journal) look(done int64) error {
 			return
 		}
 		switch at := position(rec.Step, rec.Evaluation != nil); {
-		case text[len(text)-1] != '\n':
+		case text[len(text)-1] != '\n': // a crash has cut the line short
 		case at <= done:
 			j.size, j.last, j.Damaged = read, max(j.last, at), damaged
 		case len(later) < maxLines:

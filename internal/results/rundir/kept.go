@@ -51,7 +51,7 @@ func (k *kept) take() error {
 		return nil
 	}
 	k.taken = true
-	if k.copying != nil { // since before somebody joined who does not know all lines: another copy has to follow at once
+	if k.copying != nil { // since before somebody joined who may not know all lines: another copy has to follow at once
 		select {
 		case <-k.copying:
 			k.copying = nil
@@ -105,7 +105,7 @@ func (k *kept) owns() error {
 	return err
 }
 
-// takenPause bounds how long a new writer waits for its first copy: workers who join with it do not know the lines of
+// takenPause bounds how long a new writer waits for its first copy: workers of earlier releases who join do not know the lines of
 // before, and could not replace them if it were lost.
 const takenPause = time.Second
 

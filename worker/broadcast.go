@@ -1,0 +1,77 @@
+package worker
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+)
+
+// outline describes contents without their values.
+type outline struct {
+	Manifest checkpoint.Manifest
+	Tensors  []tensorOutline
+}
+
+type tensorOutline struct {
+	File, Name string
+	Shape      []int
+	Values     int
+}
+
+// broadcastContents gives the contents of the root to all ranks.
+func (g *generation) broadcastContents(ctx context.Context, phase string, root int, c *contents) error {
+	own := outline{Manifest: c.manifest}
+	var values [][]float32
+	for _, file := range slices.Sorted(maps.Keys(c.files)) {
+		for _, t := range c.files[file] {
+			own.Tensors = append(own.Tensors, tensorOutline{file, t.Name, t.Shape, len(t.Data)})
+			values = append(values, t.Data)
+		}
+	}
+	text, err := json.Marshal(own)
+	if err != nil {
+		return err
+	}
+	text, err = g.broadcastBytes(ctx, phase, root, text)
+	if err != nil {
+		return err
+	}
+	var sent outline
+	if err := json.Unmarshal(text, &sent); err != nil {
+		return err
+	}
+	*c = contents{sent.Manifest, map[string][]checkpoint.Tensor{}}
+	for i, t := range sent.Tensors {
+		if root != int(g.Rank) {
+			values = append(values, bulk.Make[float32](t.Values))
+		}
+		if err := g.ring.Broadcast(ctx, 0, phase, g.only(root), values[i]); err != nil {
+			return err
+		}
+		c.files[t.File] = append(c.files[t.File], checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: values[i]})
+	}
+	return nil
+}
+
+// broadcastBytes returns the bytes of the root on all ranks.
+func (g *generation) broadcastBytes(ctx context.Context, phase string, root int, own []byte) ([]byte, error) {
+	sizes, err := g.gatherSums(ctx, phase, uint64(len(own)))
+	if err != nil || sizes[root] == 0 {
+		return nil, err
+	}
+	x := make([]float32, (sizes[root]+3)/4)
+	copy(dtype.Bytes(x), own)
+	return dtype.Bytes(x)[:sizes[root]], g.ring.Broadcast(ctx, 0, phase, g.only(root), x)
+}
+
+// only says by rank that the root alone has a vector.
+func (g *generation) only(root int) []bool {
+	has := make([]bool, g.World)
+	has[root] = true
+	return has
+}
