@@ -127,9 +127,10 @@ type Set struct {
 
 	datasets []string // datasets names those that it combines; nil for a single one.
 
-	packedRest    *Split    // packedRest has the rows of a pack that are in neither split, or is nil.
-	packedColumns string    // packedColumns is packIndex.Columns.
-	packedFolders [3]string // packedFolders is what Set.folders gave for the files of a pack.
+	packedRest     *Split    // packedRest has the rows of a pack that are in neither split, or is nil.
+	packedColumns  string    // packedColumns is packIndex.Columns.
+	packedFolders  [3]string // packedFolders is what Set.folders gave for the files of a pack.
+	packedPrefixes [3]string // packedPrefixes is packIndex.prefixes.
 
 	from   *Set // whose files it shares, see HoldOut and Divide
 	pooled bool // its paths are those of the pool of from

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/earlier"
 )
 
 // openFolder opens images whose classes are in their paths: under train/ and test/ (or query/ and gallery/), or all in root, of
@@ -145,7 +146,7 @@ func (s *Set) openWhole(r Reading) error {
 		return err
 	}
 	if !r.Legacy {
-		items = s.withoutUnlabelledFolder(items)
+		items = s.withoutUnlabelledFolder(items, earlier.Of(r.Version))
 	}
 	if len(classesOf(items)) < 2 {
 		return fmt.Errorf("dataset: %s holds neither two or more class folders nor a public benchmark; "+

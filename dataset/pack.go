@@ -107,7 +107,7 @@ func (s *Set) showAllRows() error {
 	s.Rest = s.packedRest
 	s.unlabelled = unlabelledRows{} // They are not left out.
 	for k, split := range s.splits() {
-		if folder := s.packedFolders[k]; folder != "" && folder != "." {
+		if folder := s.packedPrefixes[k]; folder != "" && folder != "." {
 			split.Root = s.Root + "/" + folder
 		}
 	}
@@ -173,6 +173,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	set := &Set{
 		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections,
 		hasColumns: x.Columns != "", packedColumns: x.Columns, untrainable: x.Untrainable, packedFolders: x.Folders, datasets: x.Datasets,
+		packedPrefixes: x.prefixes(),
 	}
 	for _, folder := range x.Folders {
 		if folder != "" && !filepath.IsLocal(folder) {

@@ -104,7 +104,7 @@ func (c packContents) writeIndex(put putFile) error {
 		})
 	}
 	if err == nil && (x.Version == recordsVersion || len(c.images) >= leastRecordRows) {
-		err = x.writeRecords(put, c.splitRows(), rows.packRows(), c.byOffset(x.Folders))
+		err = x.writeRecords(put, c.splitRows(), rows.packRows(), c.byOffset(x.prefixes()))
 	}
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (c packContents) header() packIndex {
 	x := packIndex{
 		Version: encodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
 		Resampling: storeVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
-		Datasets: set.datasets, Parts: c.parts, Source: c.source,
+		Datasets: set.datasets, Parts: c.parts, Source: c.source, Rules: packRules,
 	}
 	if !c.Encoded {
 		d := c.of(x.Layout)

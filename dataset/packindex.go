@@ -41,6 +41,7 @@ type packIndex struct {
 	Source      string    `json:",omitempty"` // of a pack in parts: identifies the data and the options
 	Pieces      []int64   `json:",omitempty"` // see packPieces; a pack with that file has packRecords, too
 	PiecesSum   string    `json:",omitempty"` // its SHA-256
+	Rules       int       `json:",omitempty"` // packRules; earlier releases did not record it
 
 	rest packSplit
 }
@@ -235,4 +236,16 @@ func (w *indexWriter) write(text string, v any, open bool) {
 		b = b[:len(b)-1]
 	}
 	_, w.err = fmt.Fprintf(w.out, "%s%s", text, b)
+}
+
+// packRules is raised whenever the index of a new pack gets other rows or paths than that of a stored one.
+const packRules = 1
+
+// prefixes returns what precedes the paths of Train, Test and Rest in an index of embeddings. The rows of a table have the paths of
+// the table's own index. Others begin in the folder of their split, whatever else the pack holds.
+func (x *packIndex) prefixes() [3]string {
+	if x.Rules == 0 || x.Layout == LayoutTable {
+		return x.Folders
+	}
+	return [3]string{restSplit: x.Folders[restSplit]}
 }

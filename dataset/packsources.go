@@ -120,6 +120,9 @@ func (r opener) openRows(path string, opt PackOptions) (*Set, error) {
 		if err != nil {
 			return nil, refusal
 		}
+		if table := set.tree.labelTableIn(path); table != "" && set.Layout != LayoutTable {
+			return nil, errors.Join(fmt.Errorf("%w; to pack the images without the labels of %s, move it away", refusal, table), set.Close())
+		}
 		set.untrainable = true
 		opt.note("Warning: the pack gets all %d images and can be embedded, but not trained on. Training would say: %s", set.countRows(), usertext.Line(refusal.Error()))
 	}

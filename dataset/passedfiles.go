@@ -78,3 +78,20 @@ func absolute(file string) string {
 	abs, _ := filepath.Abs(file)
 	return cmp.Or(abs, file)
 }
+
+// labelTable matches the names of files that are meant to label images.
+var labelTable = regexp.MustCompile(`(?i)(train|label|class|anno).*\.(csv|tsv|jsonl?|parquet|txt|xlsx?|mat)$`)
+
+// labelTableIn returns such a file of a folder, or "".
+func (t fileTree) labelTableIn(dir string) string {
+	entries, _ := t.ReadDir(dir) // A table has none.
+	for _, e := range entries {
+		file := filepath.Join(dir, e.Name())
+		stem := strings.TrimSuffix(strings.TrimSuffix(file, filepath.Ext(file)), "_stats")
+		accompanies := func(extension string) bool { return t.isFile(stem + extension) }
+		if labelTable.MatchString(e.Name()) && !hidden(e.Name()) && !slices.ContainsFunc([]string{".tar", ".jpg", ".png"}, accompanies) {
+			return file
+		}
+	}
+	return ""
+}

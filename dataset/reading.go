@@ -25,6 +25,17 @@ type Reading struct {
 	// Legacy reads as the first two releases did, so that their runs keep their classes: these are the folders directly below the
 	// path, unless Layout says otherwise, and a table has no cameras, bounding boxes or super classes.
 	Legacy bool
+	// Version is that of the recipe whose rules apply, so that a run keeps its images and classes. 0 is the latest.
+	Version int
+}
+
+// GoString is part of what identifies stored packs and indexes, so its text for a given Reading never changes.
+func (r Reading) GoString() string {
+	text := fmt.Sprintf("dataset.Reading{Layout:%q, Pattern:%q, Label:%q, Legacy:%t", r.Layout, r.Pattern, r.Label, r.Legacy)
+	if r.Version != 0 {
+		text += fmt.Sprintf(", Version:%d", r.Version)
+	}
+	return text + "}"
 }
 
 // Open opens the set at path with the given layout, see Reading.Open.
@@ -58,7 +69,7 @@ type opener struct {
 
 // detects reports whether nothing is said about where the labels are.
 func (r Reading) detects() bool {
-	return r == Reading{Layout: r.Layout} && cmp.Or(r.Layout, LayoutAuto) == LayoutAuto
+	return r == Reading{Layout: r.Layout, Version: r.Version} && cmp.Or(r.Layout, LayoutAuto) == LayoutAuto
 }
 
 // within calls open with a new tree, which the set then owns.

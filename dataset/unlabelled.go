@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/earlier"
 )
 
 // noClass is Image.Class of an image without a label.
@@ -156,7 +158,7 @@ func (s *Set) isCatalogue() bool {
 
 // withoutUnlabelledFolder returns the images of a folder without splits. "unlabelled" is a class like any other, unless it lies beside a
 // catalogue: two classes or more, most of them small.
-func (s *Set) withoutUnlabelledFolder(items []item) []item {
+func (s *Set) withoutUnlabelledFolder(items []item, rules earlier.Rules) []item {
 	labelled := slices.DeleteFunc(slices.Clone(items), func(it item) bool {
 		folder, _, _ := strings.Cut(it.path, "/")
 		return isUnlabelledFolder(folder)
@@ -164,6 +166,9 @@ func (s *Set) withoutUnlabelledFolder(items []item) []item {
 	sizes := map[string]int{}
 	for _, it := range labelled {
 		sizes[it.class.name]++
+	}
+	if rules.UnlabelledIsAClass || rules.SingleImageCatalogues && len(sizes) < len(labelled) {
+		return items
 	}
 	if len(labelled) == len(items) || len(sizes) < 2 || !mostAreSmall(slices.Collect(maps.Values(sizes))) || s.listUnlabelled() == "" {
 		return items

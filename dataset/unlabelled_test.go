@@ -33,3 +33,29 @@ known/hidden.jpg,,test
 	require.NotEqual(t, set.Digest(), all.Digest(), "workers must agree on them")
 	require.Len(t, set.Train.Images, 2)
 }
+
+func TestTheFolderUnlabelledMeansWhatItDidInARecipesVersion(t *testing.T) {
+	single, double := t.TempDir(), t.TempDir()
+	writeFiles(t, single, imagesAt("a/1.ppm", "b/1.ppm", "unlabelled/1.ppm"))
+	writeFiles(t, double, imagesAt("a/1.ppm", "a/2.ppm", "b/1.ppm", "unlabelled/1.ppm"))
+	for version, classes := range map[int][2]int{5: {3, 3}, 6: {2, 3}, 7: {2, 2}, 0: {2, 2}} {
+		for k, dir := range []string{single, double} {
+			require.Len(t, opened(t, Reading{Version: version}.Open, dir).Pool().Classes, classes[k], version)
+		}
+	}
+}
+
+func TestUnlabelledImagesChangeNoPathOfAPack(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, imagesAt("train/a/1.ppm", "test/b/2.ppm", "unlabelled/3.ppm"))
+	_, paths := foundRows(t, packOfPath(t, PackOptions{Encoded: true}, dir))
+	require.Equal(t, []string{"a/1.ppm", "b/2.ppm", "unlabelled/3.ppm"}, paths)
+}
+
+func TestImagesAreNotPackedWithoutTheLabelsBesideThem(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, imagesAt("x.ppm", "y.ppm"))
+	put(t, dir, "train.csv", "image,species,weight\nx.ppm,cat,3\ny.ppm,dog,9\n")
+	_, err := Reading{}.Pack(t.Context(), filepath.Join(t.TempDir(), "pack"), []string{dir}, PackOptions{Encoded: true})
+	require.ErrorContains(t, err, "--label")
+}

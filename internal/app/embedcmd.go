@@ -201,17 +201,22 @@ func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vectors.Table) (reading dataset.Reading, recorded bool) {
 	if old == nil || old.Reading == nil || readingIsAsked(cmd) || !o.update && !isOf(old, images) {
 		reading, _ = readingFor(model, images, o.reading)
-		return reading, false
+	} else {
+		reading, recorded = indexer.Recorded(old.Reading), true
 	}
-	return indexer.Recorded(old.Reading), true
+	if old != nil && o.update {
+		reading = indexer.ForUpdate(reading, old)
+	}
+	return reading, recorded
 }
 
 // openSource opens all images.
 func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
-	if reading, recorded := o.labels(cmd, model, images, old); !recorded {
+	reading, recorded := o.labels(cmd, model, images, old)
+	if !recorded {
 		return indexer.OpenSource(images, reading)
 	}
-	source, err := indexer.ReopenSource(images, old.Reading)
+	source, err := indexer.ReopenSource(images, reading, old.Reading)
 	if r := old.Reading; err != nil && (r.Pattern != "" || r.Label != "") {
 		err = fmt.Errorf("%w; the labels were read as those of %s, and --layout auto detects them anew", err, o.out)
 	}

@@ -109,7 +109,7 @@ func (s *survey) images(r *recipe.Recipe) (facts.Images, error) {
 		found.JPEG = slices.ContainsFunc(set.Pool().Images, mayBeJPEG)
 		found.Pack = packSettings(set)
 		return found, nil
-	}, "images", found.Path, r.Data.Reading())
+	}, "images", found.Path, compat.Reading(r))
 }
 
 // mayBeJPEG reports whether the name of an image leaves that open. Images in tables and archives may have no extension.
@@ -145,7 +145,7 @@ func (s *survey) aspectRatios(r *recipe.Recipe) []float64 {
 			return nil, nil
 		}
 		return sampleAspectRatios(s.ctx, set.Pool()), nil
-	}, "aspect ratios", path, r.Data.Reading(), delivery)
+	}, "aspect ratios", path, compat.Reading(r), delivery)
 	return ratios
 }
 
@@ -203,5 +203,5 @@ func (s *survey) countClasses(r *recipe.Recipe) (classCounts, error) {
 			}
 		}
 		return counts, nil
-	}, "classes", from.Data, d.Reading(), d.Delivery(r.Seed), d.Protocol, d.Validation, r.Searches(), r.Eval.HeldOut, r.Eval.Gallery, r.Model.SearchImages, compat.Of(r))
+	}, "classes", from.Data, compat.Reading(r), d.Delivery(r.Seed), d.Protocol, d.Validation, r.Searches(), r.Eval.HeldOut, r.Eval.Gallery, r.Model.SearchImages, compat.Of(r))
 }

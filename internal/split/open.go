@@ -45,7 +45,7 @@ type opening struct {
 func (o *Opener) Whole(path string, r *recipe.Recipe) (*dataset.Set, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	key := opening{rundir.Absolute(path), r.Data.Reading(), compat.Of(r).Ungrouped}
+	key := opening{rundir.Absolute(path), compat.Reading(r), compat.Of(r).Ungrouped}
 	if set := o.sets[key]; set != nil {
 		return set, nil
 	}

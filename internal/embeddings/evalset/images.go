@@ -44,6 +44,9 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 		return nil, Images{}, errors.New("--geometry compares the test split with the training split: leave out --split all")
 	}
 	reading, division := n.Reading(data, asked)
+	if !n.Published { // The run's own images are then those that it has scored.
+		reading.Version = compat.Reading(n.Recipe).Version
+	}
 	set, err := reading.Open(data)
 	if err != nil { // perhaps for nothing but a missing split
 		if bucket.Is(data) { // Shards there may well have splits, which must not be scored as one.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
@@ -25,6 +26,14 @@ func Recorded(r *vectors.Reading) dataset.Reading {
 	return dataset.Reading{Layout: r.Layout, Pattern: r.Pattern, Label: r.Label, Legacy: r.Legacy}
 }
 
+// ForUpdate returns a reading by which the folders of an index keep their meaning.
+func ForUpdate(reading dataset.Reading, old *vectors.Table) dataset.Reading {
+	if old.Reading != nil && !inPaths(old.Reading.Found) {
+		return reading
+	}
+	return compat.KeepingLabels(reading, old.Labels)
+}
+
 // OpenSource opens all images at a path.
 func OpenSource(data string, reading dataset.Reading) (Source, error) {
 	set, err := reading.OpenImages(data)
@@ -33,8 +42,7 @@ func OpenSource(data string, reading dataset.Reading) (Source, error) {
 
 // ReopenSource is OpenSource that reads labels as those of an index were read. If the images now suggest another layout of paths than
 // the one that was detected then, it keeps that one where it can.
-func ReopenSource(data string, recorded *vectors.Reading) (Source, error) {
-	reading := Recorded(recorded)
+func ReopenSource(data string, reading dataset.Reading, recorded *vectors.Reading) (Source, error) {
 	source, err := OpenSource(data, reading)
 	if err != nil || source.Layout == recorded.Found || !inPaths(recorded.Found) {
 		return source, err

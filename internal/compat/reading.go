@@ -1,0 +1,29 @@
+package compat
+
+import (
+	"strings"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Reading returns how the run of a recipe reads its dataset: where the labels are, and by the rules of which version.
+func Reading(r *recipe.Recipe) dataset.Reading {
+	reading := r.Data.Reading()
+	if r.Version < 8 {
+		reading.Version = r.Version
+	}
+	return reading
+}
+
+// KeepingLabels returns a reading that gives the images of a stored index the labels that they have. If a folder "unlabelled" is a class
+// there, it stays one, as it was up to version 5.
+func KeepingLabels(reading dataset.Reading, labels []string) dataset.Reading {
+	for _, label := range labels {
+		folder, _, _ := strings.Cut(label, "/")
+		if strings.EqualFold(folder, "unlabelled") || strings.EqualFold(folder, "unlabeled") {
+			reading.Version = 5
+		}
+	}
+	return reading
+}
