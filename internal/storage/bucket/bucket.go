@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
-	"time"
 )
 
 // Is reports whether a path names a folder in an object store.
@@ -37,9 +36,10 @@ func Open(ctx context.Context, address string) (*Folder, error) {
 		u.Path = ""
 	}
 	others := others.All()
+	clients := clientsOf(ctx)
 	switch {
-	case u.Scheme == "s3":
-		f.store, err = openS3(ctx, u.Host, patience{tries: 5, silence: 15 * time.Second, completion: 15 * time.Minute})
+	case u.Scheme == "s3", clients.given != nil:
+		f.store, err = clients.open(ctx, u.Host)
 	case u.Scheme == "file":
 		f.store = OpenDir(u.Path)
 	case len(others) == 0:

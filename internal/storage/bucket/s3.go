@@ -34,7 +34,7 @@ type patience struct {
 // s3Store is a bucket of S3, or of another store that speaks its language.
 type s3Store struct {
 	patience
-	client *s3.Client
+	client S3
 	bucket *string
 	slow   aws.HTTPClient // for requests that may be answered late
 }
@@ -163,8 +163,17 @@ func (c *lively) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// List implements Store. What consoles make for an empty folder, an object whose name ends in a slash, is none.
+// List implements Store.
 func (s *s3Store) List(ctx context.Context, prefix string) (names []string, err error) {
+	all, err := s.entries(ctx, prefix)
+	for _, o := range all {
+		names = append(names, o.Name)
+	}
+	return names, err
+}
+
+// entries lists objects. What consoles make for an empty folder, an object whose name ends in a slash, is none.
+func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err error) {
 	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: s.bucket, Prefix: &prefix})
 	for seen := map[string]bool{"": true}; pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
@@ -178,12 +187,12 @@ func (s *s3Store) List(ctx context.Context, prefix string) (names []string, err 
 		seen[next] = true
 		for _, o := range page.Contents {
 			if name := aws.ToString(o.Key); !strings.HasSuffix(name, "/") {
-				names = append(names, name)
+				all = append(all, Listed{name, Object{Size: aws.ToInt64(o.Size), Version: aws.ToString(o.ETag)}})
 			}
 		}
 	}
-	slices.Sort(names) // Amazon's directory buckets do not
-	return names, nil
+	slices.SortFunc(all, func(a, b Listed) int { return strings.Compare(a.Name, b.Name) }) // Amazon's directory buckets do not
+	return all, nil
 }
 
 // Look implements Store.

@@ -3,6 +3,7 @@ package bucket
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"net/http"
@@ -28,37 +29,73 @@ const (
 	uploadKey = "upload" // which upload wrote it
 )
 
+// upload is an object on its way to the store.
+type upload struct {
+	name    string
+	content io.ReaderAt
+	size    int64
+	notes   map[string]string
+
+	replaces    string // the version that the object had before
+	conditional bool   // it must still have that
+}
+
+func newUpload(name string, content io.ReaderAt, size int64) *upload {
+	return &upload{name: name, content: content, size: size, notes: map[string]string{uploadKey: rand.Text()}}
+}
+
+// made reports whether an object is that of this upload.
+func (u *upload) made(o *s3.HeadObjectOutput) bool {
+	return aws.ToInt64(o.ContentLength) == u.size && o.Metadata[uploadKey] == u.notes[uploadKey]
+}
+
+const contentType = "application/octet-stream"
+
 // Write implements Store.
 func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, size int64, owner string) error {
-	notes := map[string]string{}
+	u := newUpload(name, content, size)
 	if owner != "" {
-		notes[ownerKey] = url.PathEscape(owner)
+		u.notes[ownerKey] = url.PathEscape(owner)
 	}
-	kind := aws.String("application/octet-stream")
-	if size <= leastPart {
-		_, err := s.client.PutObject(ctx, &s3.PutObjectInput{
-			Bucket: s.bucket, Key: &name, ContentType: kind, Metadata: notes, ContentLength: &size, Body: io.NewSectionReader(content, 0, size),
-		})
-		return err
+	if size > leastPart {
+		before, err := s.head(ctx, name)
+		if err != nil && !refused(err) { // The upload explains a refusal better.
+			return err
+		}
+		u.replaces = aws.ToString(before.ETag)
 	}
-	notes[uploadKey] = time.Now().UTC().Format(time.RFC3339Nano)
+	return s.write(ctx, u)
+}
+
+func (s *s3Store) write(ctx context.Context, u *upload) error {
+	if u.size <= leastPart {
+		return s.conditionally(ctx, u, func(c condition) error { return s.put(ctx, u, c) })
+	}
 	begun, err := s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
-		Bucket: s.bucket, Key: &name, ContentType: kind, Metadata: notes, ChecksumAlgorithm: s.partChecksum(),
+		Bucket: s.bucket, Key: &u.name, ContentType: aws.String(contentType), Metadata: u.notes, ChecksumAlgorithm: s.partChecksum(),
 	})
 	if err != nil {
 		return err
 	}
-	parts, err := s.send(ctx, name, begun.UploadId, content, size)
+	parts, err := s.send(ctx, u.name, begun.UploadId, u.content, u.size)
 	if err == nil {
-		err = s.complete(ctx, &s3.CompleteMultipartUploadInput{
-			Bucket: s.bucket, Key: &name, UploadId: begun.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
-		}, notes[uploadKey], size)
+		err = s.complete(ctx, u, begun.UploadId, parts)
 	}
 	if err != nil { // parts that stay are paid for
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.silence)
 		defer cancel()
-		_, _ = s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: s.bucket, Key: &name, UploadId: begun.UploadId})
+		_, _ = s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: s.bucket, Key: &u.name, UploadId: begun.UploadId})
 	}
+	return err
+}
+
+// put sends an upload in one request.
+func (s *s3Store) put(ctx context.Context, u *upload, c condition) error {
+	_, err := s.client.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: s.bucket, Key: &u.name, ContentType: aws.String(contentType), Metadata: u.notes,
+		ContentLength: &u.size, Body: io.NewSectionReader(u.content, 0, u.size),
+		IfMatch: c.ifMatch, IfNoneMatch: c.ifNoneMatch,
+	})
 	return err
 }
 
@@ -102,18 +139,32 @@ func (s *s3Store) send(ctx context.Context, name string, upload *string, content
 // complete has the store put the parts of an upload together. That can take minutes in which it says nothing, a connection may
 // break meanwhile, and who asks again is told by some that it is done when it is not, and by others that there is no such upload
 // when it is. So only the object itself counts, with the note of this upload.
-func (s *s3Store) complete(ctx context.Context, in *s3.CompleteMultipartUploadInput, upload string, size int64) error {
+//
+// Of two uploads to one name, Amazon keeps the one that began last. So the object of another upload ends the wait too.
+func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []types.CompletedPart) error {
 	ctx, cancel := context.WithTimeout(ctx, s.completion)
 	defer cancel()
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
-		_, failure := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
-		o, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: in.Bucket, Key: in.Key})
-		if err == nil && aws.ToInt64(o.ContentLength) == size {
-			if by, noted := o.Metadata[uploadKey]; by == upload || !noted && failure == nil { // not all stores keep notes
-				return nil
-			}
+	request := func(c condition) error {
+		in := &s3.CompleteMultipartUploadInput{
+			Bucket: s.bucket, Key: &u.name, UploadId: id, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
+			IfMatch: c.ifMatch, IfNoneMatch: c.ifNoneMatch,
 		}
-		if refused(failure) || refused(err) {
+		_, err := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
+		return err
+	}
+	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+		failure := s.conditionally(ctx, u, request)
+		o, err := s.head(ctx, u.name)
+		_, noted := o.Metadata[uploadKey] // not all stores keep notes
+		replaced := o.ETag != nil && *o.ETag != u.replaces
+		switch {
+		case u.made(o), failure == nil && !noted && aws.ToInt64(o.ContentLength) == u.size:
+			return nil
+		case replaced && u.conditional, errors.Is(failure, ErrChanged):
+			return ErrChanged
+		case replaced && (failure == nil || statusOf(failure) == http.StatusNotFound):
+			return nil
+		case refused(failure), refused(err):
 			return cmp.Or(failure, err)
 		}
 		select {

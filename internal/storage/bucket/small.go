@@ -15,14 +15,24 @@ func (f *Folder) ReadSmall(ctx context.Context, name string) ([]byte, error) {
 }
 
 func (f *Folder) readUpTo(ctx context.Context, name string, most int64) ([]byte, error) {
+	content, _, err := f.ReadVersion(ctx, name, most)
+	return content, err
+}
+
+// ReadVersion returns the content of an object of up to so many bytes, and its version for WriteIf.
+func (f *Folder) ReadVersion(ctx context.Context, name string, most int64) (_ []byte, version string, err error) {
 	var content bytes.Buffer
-	err := f.oneVersion(ctx, name, func(o Object) error {
+	err = f.oneVersion(ctx, name, func(o Object) error {
+		version = o.Version
 		if content.Reset(); o.Size > most {
 			return fmt.Errorf("%s has %d bytes, more than expected", f.Address(name), o.Size)
 		}
 		return f.fetch(ctx, name, o.Version, &content, 0, o.Size)
 	})
-	return content.Bytes(), err
+	if err != nil {
+		return nil, Absent, err
+	}
+	return content.Bytes(), version, nil
 }
 
 // WriteSmall makes an object of bytes, whole or not at all.

@@ -114,13 +114,19 @@ func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	type object struct{ Key string }
+	type object struct {
+		Key, ETag string
+		Size      int64
+	}
 	list := struct {
 		XMLName  xml.Name `xml:"ListBucketResult"`
 		Contents []object
 	}{}
 	for _, name := range names {
-		list.Contents = append(list.Contents, object{name})
+		o, err := s.store.Look(r.Context(), name)
+		if err == nil { // It may have been deleted meanwhile.
+			list.Contents = append(list.Contents, object{name, fmt.Sprintf(`"%x"`, o.Version), o.Size})
+		}
 	}
 	return xml.NewEncoder(w).Encode(list)
 }
