@@ -1,0 +1,173 @@
+package simstore
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/aws/smithy-go"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// Verb is a kind of request.
+type Verb string
+
+const (
+	List     Verb = "LIST"
+	Head     Verb = "HEAD"
+	Get      Verb = "GET"
+	Put      Verb = "PUT"
+	Delete   Verb = "DELETE"
+	Begin    Verb = "BEGIN" // This and the following are of multipart uploads.
+	Part     Verb = "PART"
+	Complete Verb = "COMPLETE"
+	Abort    Verb = "ABORT"
+)
+
+// Request describes one try of a client.
+type Request struct {
+	Client string
+	Verb   Verb
+	Name   string // of the object, or the prefix of a listing
+	Bytes  int64  // that are sent or asked for
+}
+
+// Changes reports whether the request writes or deletes an object.
+func (r Request) Changes() bool { return r.Verb == Put || r.Verb == Complete || r.Verb == Delete }
+
+// Client is the store as one process reaches it. It implements bucket.S3.
+type Client struct {
+	MayNotDelete bool // Its keys lack s3:DeleteObject.
+
+	store  *Store
+	name   string
+	faults faults // store.mu guards them.
+	killed atomic.Bool
+}
+
+// Client returns a new client.
+func (s *Store) Client(name string) *Client { return &Client{store: s, name: name} }
+
+// Context returns a context with which bucket.Open uses this client.
+func (c *Client) Context(ctx context.Context) context.Context { return bucket.WithClient(ctx, c) }
+
+// Fail gives this client a fault from now on.
+func (c *Client) Fail(kind Fault, d time.Duration) {
+	c.store.mu.Lock()
+	defer c.store.mu.Unlock()
+	c.faults.extend(kind, d)
+}
+
+// Kill cuts the client off for good, so that what its process does while it unwinds has no effect.
+func (c *Client) Kill() { c.killed.Store(true) }
+
+var errKilled = errors.New("the process was killed")
+
+// left is the rest of a fault.
+func (c *Client) left(kind Fault) time.Duration {
+	c.store.mu.Lock()
+	defer c.store.mu.Unlock()
+	return max(0, time.Until(c.faults[kind]), time.Until(c.store.faults[kind]))
+}
+
+// refusal is an answer of the store, in the form of Amazon's client.
+type refusal struct {
+	smithy.GenericAPIError
+	status int
+}
+
+func (r *refusal) HTTPStatusCode() int { return r.status }
+
+// do makes a request, with retries. effect runs under the store's lock, and returns the status.
+func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
+	r.Client = c.name
+	for try := 1; ; try++ {
+		status, err := c.try(ctx, r, effect)
+		if err == nil && status != http.StatusOK {
+			err = &refusal{smithy.GenericAPIError{Code: http.StatusText(status)}, status}
+		}
+		throttled := status == http.StatusTooManyRequests
+		passing := throttled || status == http.StatusServiceUnavailable || errors.Is(err, os.ErrDeadlineExceeded)
+		if !passing || try == bucket.Tries || r.Verb == Complete { // Package bucket repeats a completion itself.
+			return err
+		}
+		pause := c.store.upTo(time.Second << try)
+		if throttled {
+			pause = max(pause, time.Second)
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *Client) try(ctx context.Context, r Request, effect func() int) (status int, err error) {
+	s := c.store
+	err = sleep(ctx, c.outward(r))
+	for err == nil && c.left(Frozen) > 0 {
+		err = sleep(ctx, c.left(Frozen))
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case c.killed.Load():
+		return 0, errKilled
+	case c.left(Silent) > 0:
+		return 0, timeOut(ctx)
+	case c.left(Unavailable) > 0:
+		status = http.StatusServiceUnavailable
+	default:
+		status = s.serve(r, effect)
+	}
+	if s.Served != nil {
+		s.Served(r, status)
+	}
+	if c.left(Unanswered) > 0 {
+		return 0, timeOut(ctx)
+	}
+	return status, sleep(ctx, s.Latency/2)
+}
+
+// outward is the time until a request takes effect.
+func (c *Client) outward(r Request) time.Duration {
+	s := c.store
+	d := s.upTo(s.Latency)
+	if s.Bandwidth > 0 {
+		d += time.Duration(r.Bytes) * time.Second / time.Duration(s.Bandwidth)
+	}
+	if s.Delay != nil {
+		d += s.Delay(r)
+	}
+	if c.left(Slow) > 0 {
+		d += s.upTo(3 * time.Second)
+	}
+	return d
+}
+
+func (s *Store) serve(r Request, effect func() int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.admits(r) {
+		return s.Throttled
+	}
+	return effect()
+}
+
+func timeOut(ctx context.Context) error {
+	if err := sleep(ctx, bucket.Silence); err != nil {
+		return err
+	}
+	return os.ErrDeadlineExceeded
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

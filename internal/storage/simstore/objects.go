@@ -1,0 +1,141 @@
+package simstore
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+)
+
+type option = func(*s3.Options)
+
+// pageSize is the most names in one answer to a listing.
+const pageSize = 1000
+
+// object never changes once it is stored.
+type object struct {
+	name  string
+	data  []byte
+	notes map[string]string
+	begun int // Store.begun at the start of its upload
+	size  int64
+	etag  string // As in real stores, equal content has the same.
+}
+
+// write stores an object if the conditions hold, and returns the status.
+func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
+	old := s.objects[o.name]
+	switch {
+	case ifMatch == nil && ifNoneMatch == nil, s.Conditions == Ignored:
+	case s.Conditions == Rejected:
+		return http.StatusNotImplemented
+	case ifMatch != nil && old == nil:
+		return http.StatusNotFound
+	case ifMatch != nil && *ifMatch != old.etag, ifNoneMatch != nil && old != nil:
+		return http.StatusPreconditionFailed
+	}
+	s.written[o.name] = time.Now()
+	if old == nil {
+		at, _ := slices.BinarySearch(s.names, o.name)
+		s.names = slices.Insert(s.names, at, o.name)
+	}
+	if old == nil || !s.LastBegunWins || old.begun < o.begun {
+		o.size = int64(len(o.data))
+		o.etag = fmt.Sprintf(`"%08x%x"`, crc32.ChecksumIEEE(o.data), o.size)
+		s.objects[o.name] = o
+	}
+	return http.StatusOK
+}
+
+func (c *Client) Options() s3.Options { return s3.Options{} }
+
+func (c *Client) PutObject(ctx context.Context, in *s3.PutObjectInput, _ ...option) (*s3.PutObjectOutput, error) {
+	data := make([]byte, *in.ContentLength)
+	if _, err := io.ReadFull(in.Body, data); err != nil {
+		return nil, err
+	}
+	return &s3.PutObjectOutput{}, c.do(ctx, Request{Verb: Put, Name: *in.Key, Bytes: *in.ContentLength}, func() int {
+		c.store.begun++
+		o := &object{name: *in.Key, data: data, notes: in.Metadata, begun: c.store.begun}
+		return c.store.write(o, in.IfMatch, in.IfNoneMatch)
+	})
+}
+
+func (c *Client) HeadObject(ctx context.Context, in *s3.HeadObjectInput, _ ...option) (*s3.HeadObjectOutput, error) {
+	var out *s3.HeadObjectOutput
+	err := c.do(ctx, Request{Verb: Head, Name: *in.Key}, func() int {
+		o := c.store.objects[*in.Key]
+		if o == nil {
+			return http.StatusNotFound
+		}
+		out = &s3.HeadObjectOutput{ContentLength: &o.size, ETag: &o.etag, Metadata: o.notes}
+		return http.StatusOK
+	})
+	return out, err
+}
+
+func (c *Client) GetObject(ctx context.Context, in *s3.GetObjectInput, _ ...option) (*s3.GetObjectOutput, error) {
+	var first, last int64
+	if _, err := fmt.Sscanf(aws.ToString(in.Range), "bytes=%d-%d", &first, &last); err != nil {
+		return nil, err
+	}
+	out := &s3.GetObjectOutput{}
+	return out, c.do(ctx, Request{Verb: Get, Name: *in.Key, Bytes: last + 1 - first}, func() int {
+		o := c.store.objects[*in.Key]
+		switch {
+		case o == nil:
+			return http.StatusNotFound
+		case in.IfMatch != nil && *in.IfMatch != o.etag:
+			return http.StatusPreconditionFailed
+		case first >= o.size:
+			return http.StatusRequestedRangeNotSatisfiable
+		}
+		out.Body = io.NopCloser(bytes.NewReader(o.data[first:min(last+1, o.size)]))
+		return http.StatusOK
+	})
+}
+
+func (c *Client) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput, _ ...option) (*s3.DeleteObjectOutput, error) {
+	s := c.store
+	return &s3.DeleteObjectOutput{}, c.do(ctx, Request{Verb: Delete, Name: *in.Key}, func() int {
+		if c.MayNotDelete {
+			return http.StatusForbidden
+		}
+		if at, found := slices.BinarySearch(s.names, *in.Key); found {
+			s.names = slices.Delete(s.names, at, at+1)
+			delete(s.objects, *in.Key)
+		}
+		return http.StatusOK
+	})
+}
+
+func (c *Client) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input, _ ...option) (*s3.ListObjectsV2Output, error) {
+	s, prefix := c.store, aws.ToString(in.Prefix)
+	out := &s3.ListObjectsV2Output{}
+	return out, c.do(ctx, Request{Verb: List, Name: prefix}, func() int {
+		first, _ := slices.BinarySearch(s.names, max(prefix, aws.ToString(in.ContinuationToken)))
+		*out = s3.ListObjectsV2Output{Contents: make([]types.Object, 0, min(pageSize, len(s.names)-first))}
+		for _, name := range s.names[first:] {
+			if !strings.HasPrefix(name, prefix) {
+				break
+			}
+			o := s.objects[name]
+			if len(out.Contents) == pageSize {
+				out.IsTruncated = aws.Bool(true)
+				out.NextContinuationToken = &o.name
+				break
+			}
+			out.Contents = append(out.Contents, types.Object{Key: &o.name, Size: &o.size, ETag: &o.etag})
+		}
+		return http.StatusOK
+	})
+}

@@ -1,0 +1,165 @@
+// Package simstore is an object store in memory, for simulations in the virtual time of testing/synctest.
+//
+// It takes the place of Amazon's client, so all of package bucket runs, and no HTTP. Each simulated process has a Client:
+//
+//	store := simstore.New(simstore.Amazon(), seed)
+//	client := store.Client("task 3")
+//	folder, err := bucket.Open(client.Context(ctx), "sim://bucket/folder")
+//
+// The store is strongly consistent, and has one bucket of any name. A request takes effect at one moment between its start and its
+// answer. A client repeats failed requests as Amazon's does.
+package simstore
+
+import (
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/internal/numeric/random"
+)
+
+// Conditions says what a service does with If-Match and If-None-Match in a write.
+type Conditions int
+
+const (
+	Enforced Conditions = iota
+	Ignored
+	Rejected // with the status 501
+)
+
+// Service has the rules of a store. A limit of zero is none.
+type Service struct {
+	Reads, Writes int           // requests a second; a deletion is a write
+	NameInterval  time.Duration // the least time between two writes to one name
+	Throttled     int           // the status of a request beyond a limit
+	Conditions    Conditions
+	LastBegunWins bool // among uploads to one name; otherwise the one that is completed last
+
+	Latency   time.Duration // of a request, on average
+	Bandwidth int64         // of a request, in bytes a second
+}
+
+// Amazon is S3 before it has scaled a prefix, with versioning.
+func Amazon() Service {
+	return Service{
+		Reads: 5500, Writes: 3500, Throttled: 503, LastBegunWins: true,
+		Latency: 30 * time.Millisecond, Bandwidth: 80e6,
+	}
+}
+
+// Google is a new bucket of Cloud Storage, through its S3 interface. That has ETag conditions only for reads.
+func Google() Service {
+	return Service{
+		Reads: 5000, Writes: 1000, NameInterval: time.Second, Throttled: 429, Conditions: Ignored,
+		Latency: 30 * time.Millisecond, Bandwidth: 80e6,
+	}
+}
+
+// Store is a simulated bucket. Set its fields before the first request.
+type Store struct {
+	Service
+	// Delay, if not nil, is called as a request starts, and says how much later it reaches the store.
+	Delay func(Request) time.Duration
+	// Served, if not nil, is called after a request has reached the store. Both may be called concurrently, and may use the store.
+	Served func(r Request, status int)
+
+	mu      sync.Mutex
+	random  *random.Rand
+	faults  faults
+	objects map[string]*object
+	names   []string // of the objects, sorted
+	uploads map[string]*upload
+	begun   int                  // counts the writes that have begun
+	written map[string]time.Time // when each name was last written
+
+	second        int64 // in which reads and writes were counted
+	reads, writes int
+}
+
+// New returns an empty store. The seed decides latencies and the pauses before retries.
+func New(service Service, seed uint64) *Store {
+	return &Store{
+		Service: service, random: random.Of(seed, 0),
+		objects: map[string]*object{}, uploads: map[string]*upload{}, written: map[string]time.Time{},
+	}
+}
+
+// Fault is what goes wrong with requests for a while.
+type Fault int
+
+const (
+	Unavailable Fault = iota // They are answered with 503.
+	Silent                   // They are lost, and time out.
+	Unanswered               // They take effect, and time out.
+	Slow                     // They take up to 3 s longer.
+	Frozen                   // They wait for the end of the fault, as those of a stopped process do.
+	faultKinds
+)
+
+// faults has the end of each.
+type faults [faultKinds]time.Time
+
+func (f *faults) extend(kind Fault, d time.Duration) {
+	if d > time.Until(f[kind]) {
+		f[kind] = time.Now().Add(d)
+	}
+}
+
+// Fail gives all clients a fault from now on.
+func (s *Store) Fail(kind Fault, d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.faults.extend(kind, d)
+}
+
+// Snapshot returns all objects at one moment, by their names. The bytes must not be changed.
+func (s *Store) Snapshot() map[string][]byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := make(map[string][]byte, len(s.objects))
+	for name, o := range s.objects {
+		all[name] = o.data
+	}
+	return all
+}
+
+// Export writes all objects to a folder.
+func (s *Store) Export(dir string) error {
+	for name, data := range s.Snapshot() {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+			return err
+		}
+		if err := os.WriteFile(path, data, 0o666); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// upTo returns a random duration.
+func (s *Store) upTo(most time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Duration(s.random.Float64() * float64(most))
+}
+
+// admits counts a request against the limits.
+func (s *Store) admits(r Request) bool {
+	now := time.Now()
+	if now.Unix() != s.second {
+		s.second = now.Unix()
+		s.reads = 0
+		s.writes = 0
+	}
+	if r.Verb == Get || r.Verb == Head || r.Verb == List {
+		s.reads++
+		return s.Reads == 0 || s.reads <= s.Reads
+	}
+	s.writes++
+	if s.Writes > 0 && s.writes > s.Writes {
+		return false
+	}
+	return !r.Changes() || now.Sub(s.written[r.Name]) >= s.NameInterval
+}
