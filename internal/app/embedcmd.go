@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
-	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
 )
@@ -129,7 +129,7 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 }
 
 // updateOf says what becomes of the old index, which may be nil.
-func (o *embedOptions) updateOf(cmd *cobra.Command, e *serve.Encoder, old *vectors.Table) (*indexer.Update, error) {
+func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
 	switch {
 	case old != nil && !o.update && !o.force:
 		return &indexer.Update{Old: old, Replaces: true, Refusal: o.exists()}, nil
@@ -146,7 +146,7 @@ func (o *embedOptions) updateOf(cmd *cobra.Command, e *serve.Encoder, old *vecto
 }
 
 // deliverSource has the images of a source delivered as the model needs them, and says what one should know of them.
-func deliverSource(cmd *cobra.Command, say *printer, e *serve.Encoder, source *indexer.Source) error {
+func deliverSource(cmd *cobra.Command, say *printer, e *encoder.Encoder, source *indexer.Source) error {
 	set, err := e.Deliver(source.Set)
 	if err != nil {
 		return cli.Usage(err)

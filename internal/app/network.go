@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
@@ -78,15 +79,15 @@ func (o *encoding) devicesFlag(f *pflag.FlagSet, usual string) {
 }
 
 // newEncoder opens a network on the devices that the flags ask for, and otherwise on all.
-func (o *encoding) newEncoder(n *trained.Network) (*serve.Encoder, error) {
+func (o *encoding) newEncoder(n *trained.Network) (*encoder.Encoder, error) {
 	if o.devices == 0 {
-		return serve.NewEncoder(n, o.engine, o.threads)
+		return encoder.New(n, o.engine, o.threads)
 	}
 	all, at, err := engines.OpenCount(n.Recipe, o.engine, o.devices)
 	if err != nil {
 		return nil, err
 	}
-	return serve.EncoderOn(n, all, at, o.threads)
+	return encoder.On(n, all, at, o.threads)
 }
 
 // thresholdFlag is of the commands that say which class an image is of.
@@ -106,7 +107,7 @@ func sayPlacement(cmd *cobra.Command, at engines.Placement) {
 }
 
 // open opens a network for embedding. If its embeddings will be compared with those of an index, that is not nil.
-func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, index *vectors.Table) (*serve.Encoder, error) {
+func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, index *vectors.Table) (*encoder.Encoder, error) {
 	n, err := o.openNetwork(ctx, name)
 	if err != nil {
 		return nil, err
@@ -129,7 +130,7 @@ func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, in
 }
 
 // openIndex opens a network and, if a file is given, vectors that it has made.
-func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, file string) (*serve.Encoder, *vectors.Set, error) {
+func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, file string) (*encoder.Encoder, *vectors.Set, error) {
 	if file == "" {
 		e, err := o.open(ctx, cmd, folder, nil)
 		return e, nil, err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
@@ -119,7 +120,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 func (o *serveOptions) origin(cmd *cobra.Command, name string) serve.Origin {
 	return serve.Origin{
 		Model: name, Index: o.index, Pinned: cli.Driven(),
-		Open: func(ctx context.Context, index *vectors.Table) (*serve.Encoder, error) {
+		Open: func(ctx context.Context, index *vectors.Table) (*encoder.Encoder, error) {
 			e, err := o.open(ctx, cmd, name, index)
 			if err == nil {
 				e.Threshold, e.ThresholdSource = o.thresholdOf(e.Network)

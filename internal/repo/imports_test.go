@@ -47,6 +47,12 @@ func TestReadersDoNotLinkTheTrainer(t *testing.T) {
 	}
 }
 
+func TestTheIndexerDoesNotLinkTheServer(t *testing.T) {
+	deps := packages(t)["internal/embeddings/indexer"].deps
+	assert.NotEmpty(t, deps)
+	assert.NotContains(t, deps, "internal/embeddings/serve")
+}
+
 // Commands are flags and sentences: what computes or trains lies below them.
 func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
 	for name, p := range packages(t) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -24,7 +24,7 @@ type Progress interface {
 // indexing is an index in the making.
 type indexing struct {
 	show    Progress
-	encoder *serve.Encoder
+	encoder *encoder.Encoder
 	set     *dataset.Set
 	target  *vectors.Target
 	update  *Update // may be nil
@@ -58,11 +58,11 @@ type faintImages struct {
 
 // Write embeds all images of a set and writes the index, or this task's parts of it. Vectors that an interrupted command or the index of
 // an update has are not computed again. update may be nil.
-func Write(ctx context.Context, e *serve.Encoder, show Progress, source Source, target *vectors.Target, update *Update) error {
+func Write(ctx context.Context, e *encoder.Encoder, show Progress, source Source, target *vectors.Target, update *Update) error {
 	return newIndexing(e, show, target, update).write(ctx, source)
 }
 
-func newIndexing(e *serve.Encoder, show Progress, target *vectors.Target, update *Update) *indexing {
+func newIndexing(e *encoder.Encoder, show Progress, target *vectors.Target, update *Update) *indexing {
 	return &indexing{show: show, encoder: e, target: target, update: update, threads: e.Embedders[0].Threads, start: time.Now(), faint: map[string]faintImages{}}
 }
 
@@ -79,8 +79,8 @@ func (w *indexing) take(source Source) (err error) {
 }
 
 func (w *indexing) dropLongColumns(t *vectors.Table) {
-	for _, name := range serve.DropLongColumns(t) {
-		w.show.Line("The column %q is not stored, because it has a cell of more than %d bytes.", name, serve.MaxCell)
+	for _, name := range vectors.DropLongColumns(t) {
+		w.show.Line("The column %q is not stored, because it has a cell of more than %d bytes.", name, vectors.MaxCell)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/piecewise"
@@ -40,7 +40,7 @@ func OpenPieces(ctx context.Context, data string, reading dataset.Reading, targe
 }
 
 // Write is the function Write for pieces.
-func (p *Pieces) Write(ctx context.Context, e *serve.Encoder, show Progress, target *vectors.Target, update *Update) error {
+func (p *Pieces) Write(ctx context.Context, e *encoder.Encoder, show Progress, target *vectors.Target, update *Update) error {
 	w := newIndexing(e, show, target, update)
 	w.pieces = p
 	var err error
@@ -60,7 +60,7 @@ func (p *Pieces) Write(ctx context.Context, e *serve.Encoder, show Progress, tar
 }
 
 // plan is indexing.plan, without a look at the rows.
-func (p *Pieces) plan(e *serve.Encoder) (string, error) {
+func (p *Pieces) plan(e *encoder.Encoder) (string, error) {
 	data, err := absolute(p.source.Data)
 	r := p.source.Reading
 	r.Layout = cmp.Or(r.Layout, dataset.LayoutAuto)
@@ -69,7 +69,7 @@ func (p *Pieces) plan(e *serve.Encoder) (string, error) {
 }
 
 // vectorsID covers what decides the vectors. The scans of shards therefore survive a command that has failed to read their labels.
-func (p *Pieces) vectorsID(e *serve.Encoder) string {
+func (p *Pieces) vectorsID(e *encoder.Encoder) string {
 	return fmt.Sprintf("%q %v %t %s", e.Maker, e.Recipe.Engine.Precision, e.BatchInvariant, p.Digest())
 }
 

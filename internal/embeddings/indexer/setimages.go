@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -20,7 +20,7 @@ type setImage struct {
 func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.split, im.at, im.raw) }
 
 // listImages lists the images of a source, in the order of its table if it has one, and describes them.
-func listImages(e *serve.Encoder, source Source) ([]setImage, vectors.Table, error) {
+func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, error) {
 	set := source.Set
 	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit()}
 	if address := e.Network.Address(); bucket.Is(address) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"regexp"
 
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
@@ -96,7 +97,7 @@ var modelID = regexp.MustCompile(`:[0-9a-f]{12}$`)
 // another fit.
 func (p *pair) answersTo(id string) bool {
 	m := p.model
-	return id == modelID.FindString(m.Name) || id == exactID(m.Maker) || p.index != nil && id == weightsID(m.Maker)
+	return id == modelID.FindString(m.Name) || id == encoder.ExactID(m.Maker) || p.index != nil && id == encoder.WeightsID(m.Maker)
 }
 
 // check refuses a question that is meant for another model.

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -17,7 +18,9 @@ func TestAServerWaitsUntilModelAndIndexMatch(t *testing.T) {
 	s := newShop(t)
 	next := s.train()
 	origin := Origin{Model: s.dir + "/run", Index: s.dir + "/index.npy", Pinned: true}
-	origin.Open = func(ctx context.Context, _ *vectors.Table) (*Encoder, error) { return openEncoder(ctx, origin.Model) }
+	origin.Open = func(ctx context.Context, _ *vectors.Table) (*encoder.Encoder, error) {
+		return openEncoder(ctx, origin.Model)
+	}
 	var err error
 	s.server, err = NewServer(Config{Threads: 1, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)

@@ -1,35 +1,17 @@
 package serve
 
 import (
-	"encoding/json"
 	"slices"
-	"strings"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
 // Lines of a table that share an image are one row of an index. In a column in which they differ, its cell is a JSON array with the
 // value of each line: ["41","42"]. A filter finds the row if one of its lines passes.
 
-// valuesOf returns the value of each line in a cell, or nil if the cell is plain text.
-func valuesOf(cell string) []string {
-	var values []string
-	if !strings.HasPrefix(cell, `["`) || json.Unmarshal([]byte(cell), &values) != nil {
-		return nil
-	}
-	return values
-}
-
-// longestValue is the length of a cell's text, or of the longest of its values.
-func longestValue(cell string) int {
-	values := valuesOf(cell)
-	if values == nil {
-		return len(cell)
-	}
-	return len(slices.MaxFunc(values, func(a, b string) int { return len(a) - len(b) }))
-}
-
 // addLines records the values of the cell with a code, if it has several.
 func (c *column) addLines(code int32, cell string) {
-	values := valuesOf(cell)
+	values := vectors.ValuesOf(cell)
 	if values == nil {
 		return
 	}

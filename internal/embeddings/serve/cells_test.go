@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
@@ -38,8 +39,8 @@ func TestFilterFindsEachLineOfARow(t *testing.T) {
 func TestManyShortValuesAreNoLongCell(t *testing.T) {
 	set := catalogue(1, 4, 2, 8)
 	set.Columns = map[string][]string{
-		"sku":  {`["1"` + strings.Repeat(`,"2"`, MaxCell) + `]`},
-		"text": {`["1","` + strings.Repeat("x", MaxCell+1) + `"]`},
+		"sku":  {`["1"` + strings.Repeat(`,"2"`, vectors.MaxCell) + `]`},
+		"text": {`["1","` + strings.Repeat("x", vectors.MaxCell+1) + `"]`},
 	}
-	require.Equal(t, []string{"text"}, DropLongColumns(&set.Table))
+	require.Equal(t, []string{"text"}, vectors.DropLongColumns(&set.Table))
 }

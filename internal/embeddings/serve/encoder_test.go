@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/networks/trained"
 )
 
@@ -17,7 +18,7 @@ func TestTheFitIsPartOfAModelsID(t *testing.T) {
 		n.Published = true // only those take another fit
 		require.NoError(t, n.SetFit(fit))
 		n.Published = false
-		e, err := NewEncoder(n, "gorgonia", 1)
+		e, err := encoder.New(n, "gorgonia", 1)
 		require.NoError(t, err)
 		require.NoError(t, e.Close())
 		return &pair{model: &model{Encoder: e}}
@@ -26,7 +27,7 @@ func TestTheFitIsPartOfAModelsID(t *testing.T) {
 	require.Equal(t, "shop:"+crops.model.Maker.Network[:12], crops.model.Name, "as in earlier releases")
 	for _, server := range []*pair{crops, squeezes} {
 		for _, asked := range []*pair{crops, squeezes} {
-			for _, id := range []string{asked.model.Name, exactID(asked.model.Maker)} {
+			for _, id := range []string{asked.model.Name, encoder.ExactID(asked.model.Maker)} {
 				require.Equal(t, server == asked, server.check(&question{model: id}) == nil)
 			}
 		}

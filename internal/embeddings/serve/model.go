@@ -13,13 +13,14 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 // model is an encoder that embeds the images of many requests in batches.
 type model struct {
-	*Encoder
+	*encoder.Encoder
 	loaded time.Time
 
 	batches  int                          // how many images keep all devices and threads busy
@@ -33,7 +34,7 @@ type model struct {
 }
 
 // startModel takes an encoder over, until close.
-func startModel(e *Encoder, threads int) *model {
+func startModel(e *encoder.Encoder, threads int) *model {
 	m := &model{Encoder: e, loaded: time.Now(), batches: len(e.Embedders)*evaluate.BlockRows + threads}
 	m.decoding = semaphore.NewWeighted(int64(threads))
 	m.decoded = semaphore.NewWeighted(int64(2 * m.batches))
@@ -68,7 +69,7 @@ func (m *model) close() error {
 	m.users.Wait()
 	m.stop()
 	m.running.Wait()
-	return errors.Join(m.Encoder.Close(), engines.CloseAll(m.engines))
+	return errors.Join(m.Encoder.Close(), engines.CloseAll(m.Engines))
 }
 
 // checkUnchanged refuses a checkpoint that was replaced between the reading of its manifest and that of its weights, which would then

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
 //go:embed serve.tmpl.html
@@ -41,7 +43,7 @@ func (x *Index) pageFields() []field {
 		values := x.Columns[name]
 		distinct := map[string]bool{}
 		for row := 0; row < len(values) && len(distinct) < valuesShown; row++ {
-			several := valuesOf(values[row])
+			several := vectors.ValuesOf(values[row])
 			if several == nil {
 				distinct[values[row]] = true
 			}

@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -124,7 +125,7 @@ func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, seen versions) 
 	if seen.model == "" && s.now.Load().from.model != "" { // its name must not be taken for that of a pretrained model
 		return mismatch{fmt.Errorf("the model %s is gone", s.origin.Model)}
 	}
-	m, err := s.openModel(ctx, set, func(e *Encoder) error { return s.match(e, set) })
+	m, err := s.openModel(ctx, set, func(e *encoder.Encoder) error { return s.match(e, set) })
 	if err != nil {
 		return err
 	}
@@ -135,7 +136,7 @@ func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, seen versions) 
 }
 
 // match returns a mismatch unless a model has made an index. Without an index, clients keep the embeddings, so only the same model matches.
-func (s *Shelf) match(e *Encoder, set *vectors.Set) error {
+func (s *Shelf) match(e *encoder.Encoder, set *vectors.Set) error {
 	switch {
 	case set == nil && e.Maker != s.now.Load().model.Maker:
 		return mismatch{fmt.Errorf("%s is now the model %s, whose embeddings cannot be compared with those that clients have stored; "+

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -19,7 +20,7 @@ type Origin struct {
 	// Pinned keeps the first model for good, and does not look at its files again.
 	Pinned bool
 	// Open opens the model as it is now, for an index that may be nil.
-	Open func(ctx context.Context, index *vectors.Table) (*Encoder, error)
+	Open func(ctx context.Context, index *vectors.Table) (*encoder.Encoder, error)
 }
 
 // collection is an index and the images that it was made of. Requests may use it after it was replaced, so it is left to the garbage
@@ -30,7 +31,7 @@ type collection struct {
 	fields   func() []field // that the page offers
 }
 
-func newCollection(set *vectors.Set, e *Encoder) (*collection, error) {
+func newCollection(set *vectors.Set, e *encoder.Encoder) (*collection, error) {
 	pictures, err := OpenPictures(&set.Table)
 	if err != nil {
 		return nil, err
@@ -79,7 +80,7 @@ func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) 
 	if err != nil {
 		return nil, usererror.Mark(err)
 	}
-	m, err := s.openModel(ctx, set, func(e *Encoder) error {
+	m, err := s.openModel(ctx, set, func(e *encoder.Encoder) error {
 		if set == nil {
 			return nil
 		}
@@ -99,7 +100,7 @@ func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) 
 }
 
 // openModel opens the origin's model for an index, which may be nil, unless check refuses it.
-func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*Encoder) error) (*model, error) {
+func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*encoder.Encoder) error) (*model, error) {
 	var table *vectors.Table
 	if set != nil {
 		table = &set.Table
@@ -170,7 +171,7 @@ func (s *Shelf) borrow(ctx context.Context) (p *pair, done func()) {
 }
 
 // Serving returns what answers now: the encoder, and the table of the index or nil.
-func (s *Shelf) Serving() (*Encoder, *vectors.Table) {
+func (s *Shelf) Serving() (*encoder.Encoder, *vectors.Table) {
 	p := s.now.Load()
 	if p.index == nil {
 		return p.model.Encoder, nil

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -52,16 +53,16 @@ func newShop(t *testing.T) *shop {
 	return s
 }
 
-func openEncoder(ctx context.Context, name string) (*Encoder, error) {
+func openEncoder(ctx context.Context, name string) (*encoder.Encoder, error) {
 	n, err := trained.Open(ctx, name, nil)
 	if err != nil {
 		return nil, err
 	}
-	return NewEncoder(n, "gorgonia", 1)
+	return encoder.New(n, "gorgonia", 1)
 }
 
 // train gives the run a new best checkpoint, and returns that.
-func (s *shop) train() *Encoder {
+func (s *shop) train() *encoder.Encoder {
 	r, err := recipe.Parse("test", []byte("name: shop\ndata: {size: 16, resize: 16}\nmodel: {arch: conv4, dim: 8, width: 8}\n"), nil)
 	require.NoError(s, err)
 	n, err := r.NewNetwork()
@@ -80,7 +81,7 @@ func (s *shop) train() *Encoder {
 }
 
 // index replaces the index by one in which the image has a label.
-func (s *shop) index(e *Encoder, label string) {
+func (s *shop) index(e *encoder.Encoder, label string) {
 	x := make([]float32, e.Dim)
 	require.NoError(s, e.Embed(s.Context(), x, 1, func(_ context.Context, pixels []float32, _ int) error { return e.Prepare(pixels, s.picture) }))
 	table := vectors.Table{Maker: e.Maker, Paths: []string{"a.png"}, Labels: []string{label}, Splits: []string{""}, Contents: []vectors.Key{{1}}}
@@ -94,7 +95,9 @@ func (s *shop) index(e *Encoder, label string) {
 // serve starts a server of the folder at an address.
 func (s *shop) serve(address string, change func(*Origin)) {
 	origin := Origin{Model: address + "/run", Index: address + "/index.npy"}
-	origin.Open = func(ctx context.Context, _ *vectors.Table) (*Encoder, error) { return openEncoder(ctx, origin.Model) }
+	origin.Open = func(ctx context.Context, _ *vectors.Table) (*encoder.Encoder, error) {
+		return openEncoder(ctx, origin.Model)
+	}
 	if change != nil {
 		change(&origin)
 	}
@@ -248,7 +251,7 @@ func TestASmallIndexIsLoadedByTheNextRequestAndTheOldOneFreed(t *testing.T) {
 	e := s.train()
 	s.index(e, "first")
 	shelf, err := OpenShelf(t.Context(), Origin{Index: filepath.Join(s.dir, "index.npy"), Pinned: true,
-		Open: func(ctx context.Context, _ *vectors.Table) (*Encoder, error) { return openEncoder(ctx, e.Path) }}, 1)
+		Open: func(ctx context.Context, _ *vectors.Table) (*encoder.Encoder, error) { return openEncoder(ctx, e.Path) }}, 1)
 	require.NoError(t, err)
 	old := weak.Make(shelf.current(t.Context()).index.Set)
 	s.index(e, "second")

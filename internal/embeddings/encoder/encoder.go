@@ -1,4 +1,5 @@
-package serve
+// Package encoder opens a network for embedding images, and identifies it for indexes and clients.
+package encoder
 
 import (
 	"crypto/sha256"
@@ -19,7 +20,7 @@ import (
 type Encoder struct {
 	Path      string // of the checkpoint, or the name of the published network
 	Published bool
-	Name      string // of the run, with weightsID or exactID
+	Name      string // of the run, with WeightsID or ExactID
 	Network   *trained.Network
 	Recipe    *recipe.Recipe
 	Maker     vectors.Maker
@@ -30,43 +31,43 @@ type Encoder struct {
 	ThresholdSource *scoring.ThresholdSource
 	*trained.Encoder
 
-	engines []engine.Engine // which Close leaves open
+	Engines []engine.Engine // which Close leaves open
 }
 
-// NewEncoder opens a network for embedding, on all devices.
-func NewEncoder(n *trained.Network, engineName string, threads int) (*Encoder, error) {
+// New opens a network for embedding, on all devices.
+func New(n *trained.Network, engineName string, threads int) (*Encoder, error) {
 	all, at, err := engines.OpenAll(n.Recipe, engineName, threads)
 	if err != nil {
 		return nil, err
 	}
-	return EncoderOn(n, all, at, threads)
+	return On(n, all, at, threads)
 }
 
-// EncoderOn is NewEncoder on engines that are open.
-func EncoderOn(n *trained.Network, all []engine.Engine, at engines.Placement, threads int) (_ *Encoder, err error) {
+// On is New on engines that are open.
+func On(n *trained.Network, all []engine.Engine, at engines.Placement, threads int) (_ *Encoder, err error) {
 	r := n.Recipe
 	if _, err := os.Stat(n.Path); err == nil { // a published network has no path
 		if n.Path, err = filepath.Abs(n.Path); err != nil {
 			return nil, err
 		}
 	}
-	e := &Encoder{Path: n.Path, Published: n.Published, Network: n, Recipe: r, Threshold: n.Threshold(), Placement: at, engines: all}
+	e := &Encoder{Path: n.Path, Published: n.Published, Network: n, Recipe: r, Threshold: n.Threshold(), Placement: at, Engines: all}
 	if e.Encoder, err = n.Encoder(all, threads); err != nil {
 		return nil, err
 	}
 	e.Maker.Network, e.Maker.Preprocessing = n.Identity()
-	e.Name = n.Manifest.Run + weightsID(e.Maker)
+	e.Name = n.Manifest.Run + WeightsID(e.Maker)
 	if n.HasOtherFit() {
-		e.Name = n.Manifest.Run + exactID(e.Maker)
+		e.Name = n.Manifest.Run + ExactID(e.Maker)
 	}
 	return e, nil
 }
 
-// weightsID ends the name of a model that frames images in its own way.
-func weightsID(m vectors.Maker) string { return fmt.Sprintf(":%.12s", m.Network) }
+// WeightsID ends the name of a model that frames images in its own way.
+func WeightsID(m vectors.Maker) string { return fmt.Sprintf(":%.12s", m.Network) }
 
-// exactID also covers the preprocessing. Clients compute it from the metadata of an index (docs/guides/pgvector.md).
-func exactID(m vectors.Maker) string {
+// ExactID also covers the preprocessing. Clients compute it from the metadata of an index (docs/guides/pgvector.md).
+func ExactID(m vectors.Maker) string {
 	return fmt.Sprintf(":%.6x", sha256.Sum256([]byte(m.Network+m.Preprocessing)))
 }
 

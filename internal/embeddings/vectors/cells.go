@@ -1,0 +1,39 @@
+package vectors
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+)
+
+// ValuesOf returns the value of each line in a cell, or nil if the cell is plain text.
+func ValuesOf(cell string) []string {
+	var values []string
+	if !strings.HasPrefix(cell, `["`) || json.Unmarshal([]byte(cell), &values) != nil {
+		return nil
+	}
+	return values
+}
+
+// longestValue is the length of a cell's text, or of the longest of its values.
+func longestValue(cell string) int {
+	values := ValuesOf(cell)
+	if values == nil {
+		return len(cell)
+	}
+	return len(slices.MaxFunc(values, func(a, b string) int { return len(a) - len(b) }))
+}
+
+// MaxCell is the most bytes of a cell that an index stores. Every hit carries its cells, and longer ones are embeddings or images.
+const MaxCell = 4096
+
+// DropLongColumns removes the columns that have a cell above MaxCell, and returns their names.
+func DropLongColumns(t *Table) (dropped []string) {
+	for _, name := range t.ColumnNames() {
+		if slices.ContainsFunc(t.Columns[name], func(cell string) bool { return len(cell) > MaxCell && longestValue(cell) > MaxCell }) {
+			delete(t.Columns, name)
+			dropped = append(dropped, name)
+		}
+	}
+	return dropped
+}
