@@ -57,7 +57,9 @@ func TestPublicNamesStay(t *testing.T) {
 	}
 	var released []string
 	for _, r := range releases(t) {
-		released = append(released, lines(t, r.commit+".txt")...)
+		if r.commit != "" {
+			released = append(released, lines(t, r.commit+".txt")...)
+		}
 	}
 	for _, name := range released {
 		assert.True(t, names[name] || slices.Contains(conflicting, name), "%q was released, and programs may rely on it: "+
@@ -101,7 +103,7 @@ func behind(all map[string][]string, name string) (members []string) {
 func lines(t *testing.T, name string) []string {
 	text, err := os.ReadFile(filepath.Join("testdata", name))
 	require.NoError(t, err)
-	return strings.Split(strings.TrimSpace(string(text)), "\n")
+	return slices.Collect(strings.FieldsFuncSeq(string(text), func(r rune) bool { return r == '\n' }))
 }
 
 // exported describes the exported names of a declaration, with their types.

@@ -14,13 +14,13 @@ import (
 
 const upgradeGuide = "docs/guides/upgrading.md"
 
-// release is a row of the upgrade guide's table, which scripts/upgrade-check.sh reads too.
+// release is a row of the upgrade guide's table, which scripts/upgrade-check.sh reads too. It has no commit until it is tagged.
 type release struct{ version, commit, recipe string }
 
 // releases returns the rows, the oldest first.
 func releases(t *testing.T) (all []release) {
 	t.Helper()
-	row := regexp.MustCompile(`(?m)^\| v?(\d+\.\S+) \| ([0-9a-f]+) \| (\d+) \|$`)
+	row := regexp.MustCompile(`(?m)^\| v?(\d+\.\S+) \| ([0-9a-f]*) ?\| (\d+) \|$`)
 	for _, cells := range row.FindAllStringSubmatch(documents(t)[upgradeGuide], -1) {
 		all = append(all, release{cells[1], cells[2], cells[3]})
 	}
@@ -36,7 +36,9 @@ func TestTheChangelogTheUpgradeGuideAndThePublicNamesHaveTheSameReleases(t *test
 	require.Len(t, sections, len(all))
 	lists := []string{filepath.Join("testdata", "added.txt")}
 	for i, r := range all {
-		lists = append(lists, filepath.Join("testdata", r.commit+".txt"))
+		if r.commit != "" || i < len(all)-1 {
+			lists = append(lists, filepath.Join("testdata", r.commit+".txt"))
+		}
 		assert.True(t, strings.HasPrefix(sections[i], r.version+"\n"), "the changelog has no section for %s in its place", r.version)
 		if i == 0 {
 			continue
