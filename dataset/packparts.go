@@ -179,23 +179,16 @@ func (p partedPack) do(ctx context.Context, dir string, opt PackOptions) (traina
 			return writePart(f, func(out io.Writer) (*partIndex, error) { return p.write(ctx, part, out) })
 		},
 		Finish: func(ctx context.Context, folder *parts.Folder, m *parts.Manifest) error {
-			write := func() error { return p.finish(ctx, finishedParts{folder, m.Parts, source}) }
-			if task.Alone() {
-				return write()
-			}
-			written := func(ctx context.Context) bool { // An index of other options is refused below.
-				about, err := folder.Read(ctx, packAbout)
-				return err == nil && about.Close() == nil
-			}
-			return parts.Once{Folder: folder, Owner: fmt.Sprint("task ", task.Rank), Done: written}.Do(ctx, write)
+			return p.finish(ctx, finishedParts{folder, m.Parts, source})
 		},
+		Note: opt.note,
 		Progress: func(finished, _ int) {
 			packed(finished - shown)
 			shown = finished
 		},
 	}
 	outcome, err := job.Do(ctx, task)
-	if errors.Is(err, parts.ErrOther) {
+	if errors.Is(err, parts.ErrOther) || errors.Is(err, parts.ErrOvertaken) {
 		return false, fmt.Errorf("dataset: pack: %s holds parts of other data, of data that has changed since, or of other options; remove it or give another folder", dir)
 	}
 	var x packIndex

@@ -2,9 +2,9 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // embedOptions are the flags of metrix embed.
@@ -64,7 +65,7 @@ folder of parts (docs/guides/large.md).`,
 }
 
 func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
-	ctx := cmd.Context()
+	ctx := bucket.ShareClients(cmd.Context())
 	target, err := vectors.OpenTarget(ctx, o.out, rendezvous.Task(os.Getenv))
 	if err != nil {
 		return cli.Usage(err)
@@ -167,7 +168,14 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 	case !o.update && !o.force && target.Task.Alone():
 		return nil, o.exists()
 	}
-	old, err := target.Old(ctx)
+	read := target.Header // The task may be late, and need no more.
+	if target.Task.Alone() {
+		read = target.Old
+	}
+	old, err := read(ctx)
+	if errors.Is(err, bucket.ErrAway) {
+		return nil, err
+	}
 	if !o.update && !o.force && (err != nil || old.Plan == "") { // otherwise the other tasks of this job may have written it
 		return nil, o.exists()
 	}
@@ -225,11 +233,5 @@ func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old 
 
 // isOf reports whether an index, which may be nil, was made of the images at a path.
 func isOf(index *vectors.Table, images string) bool {
-	path, err := filepath.Abs(images)
-	if index == nil || err != nil {
-		return false
-	}
-	now, err := os.Stat(path)
-	then, gone := os.Stat(index.Data)
-	return path == index.Data || err == nil && gone == nil && os.SameFile(now, then)
+	return index != nil && bucket.SamePlace(index.Data, images)
 }

@@ -108,6 +108,7 @@ func requireSameIndex(t *testing.T, want, got string) {
 	b, err := vectors.Read(got)
 	require.NoError(t, err)
 	b.Plan = ""
+	b.Update = ""
 	require.Equal(t, a, b)
 }
 

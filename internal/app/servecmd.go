@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // serveOptions are the flags of metrix serve.
@@ -67,7 +68,7 @@ browsers prompt for it as a password. Every flag can also be set by an environme
 
 // serve answers until it is stopped by a signal. Probes are answered while the model is loaded.
 func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
-	ctx, stop, release := cli.Interrupts(cmd.Context())
+	ctx, stop, release := cli.Interrupts(bucket.ShareClients(cmd.Context()))
 	defer release()
 	if err := cli.FromEnvironment(cmd); err != nil {
 		return err

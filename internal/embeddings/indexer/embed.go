@@ -125,6 +125,13 @@ func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) er
 		}
 		return err
 	})
+	var file *dataset.FileError
+	if errors.As(err, &file) && !file.Broken && w.images[i].planned {
+		if err := w.checkVanished(i); err != nil {
+			return err
+		}
+		err = use(w.images[i]) // The share may be back already.
+	}
 	if err = cmp.Or(err, denied); w.images[i].packed || !errors.As(err, new(*dataset.FileError)) {
 		return err
 	}

@@ -43,11 +43,12 @@ type indexing struct {
 	embedded int      // images that this task has given to the network
 	missing  []string // the paths that it has left out
 
-	mu     sync.Mutex             // guards show and the following
-	unread []int                  // images that are there but cannot be read now
-	faults int                    // those of them that are not for want of permission
-	faint  map[string]faintImages // by the reason
-	broken map[int]error          // nil if broken images are named at once; in a scan, nobody knows yet whether they are rows
+	mu       sync.Mutex             // guards show and the following
+	unread   []int                  // images that are there but cannot be read now
+	faults   int                    // those of them that are not for want of permission
+	vanished map[string]bool        // the files of planned images that are gone
+	faint    map[string]faintImages // by the reason
+	broken   map[int]error          // nil if broken images are named at once; in a scan, nobody knows yet whether they are rows
 }
 
 // faintImages are images of which next to nothing is left.
@@ -75,6 +76,7 @@ func (w *indexing) take(source Source) (err error) {
 	w.remote = bucket.Is(source.Data) && source.Layout == dataset.LayoutPack
 	_, w.raw = source.Packed()
 	w.broken = nil
+	w.vanished = map[string]bool{}
 	return err
 }
 
@@ -88,6 +90,9 @@ func (w *indexing) dropLongColumns(t *vectors.Table) {
 func (w *indexing) write(ctx context.Context, source Source) error {
 	err := w.take(source)
 	if err != nil {
+		return err
+	}
+	if err := w.notePlanned(ctx); err != nil {
 		return err
 	}
 	w.dropLongColumns(&w.table)

@@ -21,13 +21,9 @@ type inParts struct {
 	rowsOf func(part int) (rows, places []int, err error)
 
 	finished bool           // this task has found all parts, and checked them
-	joined   bool           // it has made them one file
 	rows     int            // of the finished index
 	whole    *vectors.Table // its table, if that was read
 }
-
-// errPublished ends the work of a task when the file appears for which it writes parts.
-var errPublished = errors.New("another command has written the file meanwhile; repeat this one")
 
 // writeParts does this task's share, and returns when the index is complete.
 func (w *indexing) writeParts(ctx context.Context) (err error) {
@@ -43,6 +39,13 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	}
 	id := w.table.Plan
 	if w.update.keepsVectors() {
+		w.table.Update = planOfUpdate(id, &w.table)
+		if w.isLate() && w.update.Old.Update == w.table.Update {
+			return w.completeAlready(ctx, w.table.Update)
+		}
+		if err := w.loadOld(ctx); err != nil {
+			return err
+		}
 		if err := w.checkUpdate(); err != nil {
 			return err
 		}
@@ -60,14 +63,8 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 // run writes the parts of the job with an ID.
 func (p *inParts) run(ctx context.Context, id string) (err error) {
 	w := p.indexing
-	if p.restarts() {
-		if err := w.target.DeleteParts(ctx); err != nil {
-			return err
-		}
-	}
-	if p.upToDate() {
-		w.show.Line("%s is complete already.", w.target.Address)
-		return nil
+	if w.isLate() && !w.changesRows() {
+		return w.completeAlready(ctx, id)
 	}
 	if w.update != nil && w.update.Refusal != nil {
 		return usererror.Mark(w.update.Refusal)
@@ -80,10 +77,9 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 	if err := w.addOld(ctx); err != nil {
 		return err
 	}
-	job := p.job(ctx, id)
-	outcome, err := p.do(ctx, job)
-	if err := p.conclude(ctx, outcome, err); err != nil {
-		return err
+	outcome, err := p.do(ctx, id)
+	if err != nil {
+		return explainOthers(err)
 	}
 	if p.finished {
 		w.tellWritten(p.rows, p.whole)
@@ -91,47 +87,77 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 	if lost := p.total - p.rows; p.finished && lost > len(w.missing) {
 		w.show.Line("In all parts, %d images could not be read and are left out; --update tries them again.", lost)
 	}
-	if !p.finished || outcome.Written < job.Parts {
-		w.show.Line("%s is complete; this task has written %d of its %d parts.", w.target.Address, outcome.Written, job.Parts)
+	if !p.finished || outcome.Written < p.count {
+		w.show.Line("%s is complete; this task has written %d of its %d parts.", w.target.Address, outcome.Written, p.count)
 	}
 	return nil
 }
 
-// do runs the job. The task that joins scans writes all parts, since no other has the rows.
-func (p *inParts) do(ctx context.Context, job parts.Job) (parts.Outcome, error) {
-	if p.scans == nil {
-		return job.Do(ctx, p.target.Task)
+// do runs the job.
+func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
+	t := p.target
+	job := p.job(id)
+	if !t.InParts() {
+		job.ID += t.Version()
 	}
-	outcome, err := job.Do(ctx, parts.Task{})
-	outcome.Unshared = p.scans.Unshared
+	job.Parts = p.count
+	job.Write = p.writePart
+	job.Finish = p.finish
+	job.Progress = countParts(ctx, "parts written")
+	job.Anew = t.Exists && (!p.update.keepsVectors() || p.changesRows())
+	task := t.Task
+	if p.scans != nil { // The task that joins scans writes all parts, since no other has the rows.
+		task = parts.Task{}
+	}
+	outcome, err := job.Do(ctx, task)
+	if !t.InParts() || t.Exists || t.Task.Alone() {
+		return outcome, err
+	}
+	// If each task has its own output, it expects a file.
+	if err == nil && outcome.Manifest.Unshared && (p.scans == nil || p.scans.Unshared) {
+		return outcome, p.becomeFile(ctx, outcome.Manifest)
+	}
+	if err != nil {
+		if published, _ := t.Published(ctx, p.table.Plan); published { // Another task has made that file.
+			return outcome, nil
+		}
+	}
 	return outcome, err
 }
 
-// restarts reports whether one task is told to replace an index in parts, whose parts it may otherwise take for its own.
-func (p *inParts) restarts() bool {
-	t, u := p.target, p.update
-	return t.Task.Alone() && t.Exists && t.InParts() && u != nil && u.Force && u.Replaces && (u.Old == nil || u.Old.Plan == p.table.Plan)
-}
-
-// upToDate reports whether other tasks have written the index before this one started.
-func (p *inParts) upToDate() bool {
-	u := p.update
-	if p.target.Task.Alone() || !u.hasOld() || u.Old.Plan != p.table.Plan {
-		return false
+// job says where the parts with an ID go, and how they are published.
+func (w *indexing) job(id string) parts.Job {
+	t := w.target
+	job := parts.Job{Address: t.Folder, ID: id, Ext: vectors.PartExtension, Replaces: t.Manifest, Supersede: w.deletesOthers(), Note: w.show.Line}
+	if !t.InParts() {
+		job.Published = w.published()
 	}
-	return !u.keepsVectors() || vectors.Compare(u.Old, &p.table) == vectors.Changes{}
-}
-
-func (p *inParts) job(ctx context.Context, id string) parts.Job {
-	job := parts.Job{Address: p.target.Folder, ID: id, Parts: p.count, Ext: vectors.PartExtension, Write: p.writePart, Finish: p.finish}
-	switch {
-	case p.target.Exists && p.target.InParts():
-		job.Others = parts.Supersede
-	case p.deletesOthers():
-		job.Others = parts.Delete
-	}
-	job.Progress = countParts(ctx, "parts written")
 	return job
+}
+
+// published returns the Job.Published of parts that end in the index.
+func (w *indexing) published() func(context.Context) (bool, error) {
+	plan := w.table.Plan // The table is replaced while a job asks.
+	return func(ctx context.Context) (bool, error) { return w.target.Published(ctx, plan) }
+}
+
+// isLate reports whether other tasks have written the index of this plan before this one started.
+func (w *indexing) isLate() bool {
+	return !w.target.Task.Alone() && w.update.hasOld() && w.update.Old.Plan == w.table.Plan
+}
+
+// changesRows reports whether an update, whose keys were read, differs from the old index.
+func (w *indexing) changesRows() bool {
+	return w.update.keepsVectors() && vectors.Compare(w.update.Old, &w.table) != vectors.Changes{}
+}
+
+// completeAlready ends a late task of the job with an ID.
+func (w *indexing) completeAlready(ctx context.Context, id string) error {
+	if w.target.Task.Rank == 0 {
+		w.job(id).Tidy(ctx)
+	}
+	w.show.Line("%s is complete already.", w.target.Address)
+	return nil
 }
 
 // deletesOthers reports whether the unfinished parts of another index may be deleted.
@@ -139,10 +165,13 @@ func (w *indexing) deletesOthers() bool {
 	return w.update != nil && (w.update.Force || w.target.Exists) || w.target.Task.Alone() && !w.target.InParts()
 }
 
-// explainOthers adds the remedy to an error about such parts.
+// explainOthers adds the remedy to an error about another job.
 func explainOthers(err error) error {
 	if errors.Is(err, parts.ErrOther) {
 		return usererror.Mark(fmt.Errorf("%w; all tasks must see the same model and images, and --force deletes those parts", err))
+	}
+	if errors.Is(err, parts.ErrOvertaken) {
+		return fmt.Errorf("%w; that index is whole, and --update brings it up to date", err)
 	}
 	return err
 }
@@ -162,10 +191,10 @@ func countParts(ctx context.Context, what string) func(finished, total int) {
 }
 
 func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
-	if !p.target.Task.Alone() {
+	if p.target.InParts() && !p.target.Exists && !p.target.Task.Alone() { // See becomeFile.
 		changed, err := p.target.Changed(ctx)
 		if changed {
-			return errPublished
+			return fmt.Errorf("%s %w", p.target.Address, parts.ErrOvertaken)
 		}
 		if err != nil {
 			return err
@@ -190,110 +219,4 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 		}
 	}
 	return p.partial.WritePart(f, &p.table, rows, places)
-}
-
-// finish checks the parts before they become the index, and joins them if that is one file.
-func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (err error) {
-	switch {
-	case !p.target.InParts():
-		return p.join(ctx, folder, m)
-	case p.update.hasOld():
-		p.whole, err = vectors.TableOfParts(ctx, folder, m)
-	default:
-		p.rows, err = vectors.CountRows(ctx, folder, m)
-	}
-	return p.check(ctx, err)
-}
-
-// check refuses finished parts without rows, or without too many of an update's. failure is that of reading them.
-func (p *inParts) check(ctx context.Context, failure error) error {
-	if p.whole != nil {
-		p.rows = p.whole.Len()
-	}
-	switch {
-	case errors.Is(failure, vectors.ErrNoRows), failure == nil && p.rows == 0:
-		return errors.Join(fmt.Errorf("none of the %d images can be read", p.total), p.deleteEmpty(ctx))
-	case failure != nil:
-		return failure
-	}
-	p.finished = true
-	return p.update.check(p.target.Address, p.whole)
-}
-
-// deleteEmpty deletes parts without rows, so that the next command reads the images again. An old index among them stays.
-func (p *inParts) deleteEmpty(ctx context.Context) error {
-	if p.target.Exists && p.target.InParts() {
-		return nil
-	}
-	return p.target.DeleteParts(ctx)
-}
-
-// join makes one file of the parts.
-func (p *inParts) join(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (err error) {
-	p.whole, err = p.partial.AddParts(ctx, folder, m)
-	if err := p.check(ctx, err); err != nil {
-		return err
-	}
-	if p.target.Task.Alone() {
-		p.whole.Plan = "" // the file is the one that a disk would get
-	}
-	err = p.target.Publish(ctx, p.partial, *p.whole)
-	p.joined = err == nil
-	return err
-}
-
-// conclude leaves either the parts or one file, and decides whether the failure of the job is one of the command.
-func (p *inParts) conclude(ctx context.Context, outcome parts.Outcome, failure error) error {
-	t := p.target
-	switch {
-	case p.joined, p.published(ctx):
-	case failure != nil:
-		return explainOthers(failure)
-	case !t.InParts(): // the manifest is that of a command whose file is gone
-		if err := p.joinComplete(ctx, outcome.Manifest); err != nil {
-			return err
-		}
-	case outcome.Unshared && !t.Task.Alone() && !t.Exists: // each task has its own output, and expects a file
-		err := p.joinComplete(ctx, outcome.Manifest)
-		if err != nil {
-			return p.stayInParts(ctx, err)
-		}
-	case t.Exists && !p.update.hasOld() && !p.finished: // the index could not be read, and its parts may have passed for finished ones
-		_, err := t.Old(ctx)
-		return err
-	default:
-		return nil
-	}
-	if err := t.DeleteParts(ctx); err != nil {
-		p.show.Line("The parts in %s are no longer needed, and cannot be deleted: %v", t.Folder, err)
-	}
-	return nil
-}
-
-func (p *inParts) joinComplete(ctx context.Context, m *parts.Manifest) error {
-	folder, err := parts.Open(ctx, p.target.Folder)
-	if err != nil {
-		return err
-	}
-	defer folder.Close()
-	return p.join(ctx, folder, m)
-}
-
-// stayInParts accepts that parts could not be joined, if they are still an index. Some stores cannot have a file and a folder of one name.
-func (p *inParts) stayInParts(ctx context.Context, why error) error {
-	if _, err := p.target.Old(ctx); err != nil {
-		return why
-	}
-	p.show.Line("%s stays a folder of parts: %v", p.target.Address, why)
-	return nil
-}
-
-// published reports whether another task has written the file of this plan since the command began.
-func (p *inParts) published(ctx context.Context) bool {
-	changed, _ := p.target.Changed(ctx) // without an answer, the job's own outcome counts
-	if !changed {
-		return false
-	}
-	table, err := p.target.Old(ctx)
-	return err == nil && table.Plan == p.table.Plan
 }

@@ -52,6 +52,9 @@ func (p *Pieces) Write(ctx context.Context, e *encoder.Encoder, show Progress, t
 	case piecewise.Shards[*dataset.Set]:
 		return w.writeShards(ctx, pieces)
 	case piecewise.Pack[*dataset.Set]:
+		if w.isLate() { // The plan covers the contents of a pack.
+			return w.completeAlready(ctx, w.table.Plan+inPieces)
+		}
 		if e.BatchInvariant && target.Folder != "" && !update.keepsVectors() {
 			return w.writePack(ctx, pieces)
 		}
@@ -97,6 +100,9 @@ func (w *indexing) takePiece(set *dataset.Set) (err error) {
 	return w.take(source)
 }
 
+// inPieces ends the ID of a job whose parts are the pieces of a pack.
+const inPieces = " in pieces"
+
 // writePack writes a part for each piece of a pack.
 func (w *indexing) writePack(ctx context.Context, pack piecewise.Pack[*dataset.Set]) error {
 	summary := pack.Summary()
@@ -117,7 +123,7 @@ func (w *indexing) writePack(ctx context.Context, pack piecewise.Pack[*dataset.S
 		w.table.Conform(longest.ColumnNames(), summary.Boxes)
 		return w.readingOrder(), places, nil
 	}
-	if err := p.run(ctx, w.table.Plan+" in pieces"); err != nil {
+	if err := p.run(ctx, w.table.Plan+inPieces); err != nil {
 		return err
 	}
 	w.tellLeftOut()

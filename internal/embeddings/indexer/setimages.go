@@ -15,6 +15,7 @@ type setImage struct {
 	split       *dataset.Split
 	at          int
 	packed, raw bool // it is in a pack; in one of pixels
+	planned     bool // its file was there at the start
 }
 
 func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.split, im.at, im.raw) }
@@ -51,7 +52,7 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 			return nil, t, err
 		}
 		for i := range split.Images {
-			all = append(all, setImage{split, i, set.Layout == dataset.LayoutPack, raw})
+			all = append(all, setImage{split: split, at: i, packed: set.Layout == dataset.LayoutPack, raw: raw})
 		}
 	}
 	if order := set.Order(); order != nil {

@@ -23,102 +23,80 @@ import (
 
 // scans are those of all shards.
 type scans struct {
-	parts.Outcome
+	*parts.Manifest
 	folder *parts.Folder
 	bytes  []int64 // bytes are those of the vectors in each.
 }
 
-func (w *indexing) writeShards(ctx context.Context, shards piecewise.Shards[*dataset.Set]) error {
+func (w *indexing) writeShards(ctx context.Context, shards piecewise.Shards[*dataset.Set]) (err error) {
 	u, t := w.update, w.target
-	folder, err := parts.Open(ctx, t.Scans())
-	if err != nil {
-		return err
+	job := &parts.Job{
+		Address: t.Scans(), ID: w.pieces.vectorsID(w.encoder), Parts: shards.Len(), Ext: ".scan",
+		Published: w.published(), Supersede: w.deletesOthers(), Note: w.show.Line,
 	}
-	defer folder.Close()
 	switch {
-	case !t.Task.Alone() && u.hasOld() && u.Old.Plan == w.table.Plan:
-		w.show.Line("%s is complete already.", t.Address)
+	case w.isLate():
+		err = w.completeAlready(ctx, w.table.Plan)
 	case u != nil && u.Refusal != nil:
 		return usererror.Mark(u.Refusal)
 	case !w.encoder.BatchInvariant, shards.Len() < t.Task.Count && !bucket.Is(w.pieces.source.Data) && !t.HasScans():
-		err = piecewise.ErrWhole
+		err = w.writeWhole(ctx)
 	default:
-		err = w.scanAndJoin(ctx, shards, folder)
-	}
-	if err != nil && strings.HasSuffix(err.Error(), piecewise.ErrWhole.Error()) { // The error of another task arrives as text.
+		err = w.scanAndJoin(ctx, shards, job)
+		if err == nil || !strings.HasSuffix(err.Error(), piecewise.ErrWhole.Error()) { // The error of another task arrives as text.
+			return err
+		}
 		w.faint = map[string]faintImages{}
 		err = w.writeWhole(ctx)
 	}
-	if err != nil {
-		return err
+	if err == nil && t.Task.Rank == 0 {
+		job.Tidy(ctx)
 	}
-	if err := folder.Delete(ctx); err != nil {
-		w.show.Line("The parts in %s are no longer needed, and cannot be deleted: %v", t.Scans(), err)
-	}
-	return nil
+	return err
 }
 
-// scanAndJoin does this task's share, and returns when the index is complete.
-func (w *indexing) scanAndJoin(ctx context.Context, shards piecewise.Shards[*dataset.Set], folder *parts.Folder) error {
-	t := w.target
-	outcome, err := w.scanShards(ctx, shards)
+// scanAndJoin embeds the images of this task's shards, except those whose vectors an update keeps. It returns when the index is complete.
+func (w *indexing) scanAndJoin(ctx context.Context, shards piecewise.Shards[*dataset.Set], job *parts.Job) (err error) {
+	w.partial, err = w.target.Scratch(w.encoder.Maker, w.encoder.Dim)
+	if err != nil {
+		return usererror.Mark(err)
+	}
+	defer w.partial.Close()
+	kept := map[vectors.Key]bool{}
+	if w.update.keepsVectors() {
+		if err := w.loadOld(ctx); err != nil {
+			return err
+		}
+		job.ID = planOfUpdate(job.ID, w.update.Old)
+		for _, key := range w.update.Old.Contents {
+			kept[key] = true
+		}
+	}
+	job.ID += w.target.Version()
+	job.Progress = countParts(ctx, "shards embedded")
+	job.Write = func(ctx context.Context, shard int, f *os.File) error {
+		w.partial.Clear() // of a scan that was abandoned
+		return shards.Scan(ctx, shard, f, func(images *dataset.Set, out io.Writer) (map[int]error, error) {
+			return w.embedScanned(progress.With(ctx, nil), images, kept, out)
+		})
+	}
 	joined := false
-	join := func() error {
-		err := w.joinScans(ctx, shards, &scans{Outcome: outcome, folder: folder})
+	job.Finish = func(ctx context.Context, folder *parts.Folder, m *parts.Manifest) error {
+		err := w.joinScans(ctx, shards, &scans{Manifest: m, folder: folder})
 		joined = err == nil
 		return err
 	}
-	switch {
-	case err != nil:
-	case t.Task.Alone():
-		err = join()
-	default:
-		err = parts.Once{Folder: folder, Mark: parts.AfterJob, Owner: fmt.Sprint("task ", t.Task.Rank), Done: w.completed}.Do(ctx, join)
-	}
-	if err != nil && !w.completed(ctx) { // Otherwise another task has deleted the scans.
+	outcome, err := job.Do(ctx, w.target.Task)
+	if err != nil {
 		return explainOthers(err)
 	}
 	if !joined {
 		w.tellLeftOut()
 	}
 	if !joined || outcome.Written < shards.Len() {
-		w.show.Line("%s is complete; this task has embedded %d of the %d shards.", t.Address, outcome.Written, shards.Len())
+		w.show.Line("%s is complete; this task has embedded %d of the %d shards.", w.target.Address, outcome.Written, shards.Len())
 	}
 	return nil
-}
-
-// completed reports whether another task has written the index since the command began.
-func (w *indexing) completed(ctx context.Context) bool {
-	return !w.target.Task.Alone() && w.target.NewPlan(ctx) == w.table.Plan
-}
-
-// scanShards embeds the images of this task's shards, except those whose vectors an update keeps.
-func (w *indexing) scanShards(ctx context.Context, shards piecewise.Shards[*dataset.Set]) (_ parts.Outcome, err error) {
-	w.partial, err = w.target.Scratch(w.encoder.Maker, w.encoder.Dim)
-	if err != nil {
-		return parts.Outcome{}, usererror.Mark(err)
-	}
-	defer w.partial.Close()
-	job := parts.Job{Address: w.target.Scans(), ID: w.pieces.vectorsID(w.encoder), Parts: shards.Len(), Ext: ".scan", Progress: countParts(ctx, "shards embedded")}
-	kept := map[vectors.Key]bool{}
-	if w.update.keepsVectors() {
-		job.ID = planOfUpdate(job.ID, w.update.Old)
-		for _, key := range w.update.Old.Contents {
-			kept[key] = true
-		}
-	}
-	if w.deletesOthers() {
-		job.Others = parts.Delete
-	}
-	job.Write = func(ctx context.Context, shard int, f *os.File) error {
-		if w.completed(ctx) {
-			return errPublished
-		}
-		return shards.Scan(ctx, shard, f, func(images *dataset.Set, out io.Writer) (map[int]error, error) {
-			return w.embedScanned(progress.With(ctx, nil), images, kept, out)
-		})
-	}
-	return job.Do(ctx, w.target.Task)
 }
 
 // embedScanned is a piecewise.Visitor that writes the vectors of the images that are not kept.

@@ -1,6 +1,7 @@
 package indexer
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -13,7 +14,7 @@ import (
 
 // Update is a file of embeddings that is brought up to date, or replaced.
 type Update struct {
-	Old   *vectors.Table // of the file; nil if it is replaced and has none
+	Old   *vectors.Table // of the file; nil if it is replaced and has none. It has no rows until a task needs them.
 	Force bool           // any number of images may be removed or relabelled, and unfinished parts of another index be deleted
 	// Refusal, if not nil, is the answer to a task whose index exists, unless that is the very index which the task would write.
 	Refusal error
@@ -26,6 +27,22 @@ type Update struct {
 func (u *Update) hasOld() bool { return u != nil && u.Old != nil }
 
 func (u *Update) keepsVectors() bool { return u != nil && !u.Replaces }
+
+// loadOld reads the rows of the old index.
+func (w *indexing) loadOld(ctx context.Context) (err error) {
+	u := w.update
+	if !u.hasOld() || u.Old.Len() > 0 {
+		return nil
+	}
+	u.Old, err = w.target.Old(ctx)
+	switch {
+	case u.Replaces: // It may be damaged.
+		return ctx.Err()
+	case err == nil:
+		err = w.encoder.Check(w.target.Address, u.Old) // It may have been replaced since its header was read.
+	}
+	return usererror.Mark(err)
+}
 
 // tell says what has changed. Of a file that is replaced, that is only what a user may not expect.
 func (u *Update) tell(show Progress, t *vectors.Table) {

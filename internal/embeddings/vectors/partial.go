@@ -24,11 +24,12 @@ import (
 // and, once synced, the machine. One process at a time may make a file, which disk.Claim ensures; its goroutines may add
 // rows at once. Where there are no locks, Finish notices rows that another process has overwritten.
 type Partial struct {
-	path string
-	kind format
-	dim  int
-	file *os.File
-	id   [sha256.Size]byte // starts the file
+	path  string
+	maker Maker
+	kind  format
+	dim   int
+	file  *os.File
+	id    [sha256.Size]byte // starts the file
 
 	nameless bool // see Target.Scratch
 
@@ -55,7 +56,7 @@ func Begin(path string, m Maker, dim int) (*Partial, error) {
 func newPartial(path string, m Maker, dim int) (*Partial, error) {
 	kind, err := formatOf(path)
 	id := sha256.Sum256(fmt.Appendln(nil, "metrix partial", Format, m, dim))
-	return &Partial{path: path, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
+	return &Partial{path: path, maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
 }
 
 func (p *Partial) name() string { return p.path + ".partial" }
@@ -172,8 +173,11 @@ func (p *Partial) AddDrained(in io.Reader, size int64) error {
 
 // AddOld is Add of the rows of the index that p will replace, a few at a time. added is told how many it has gone through.
 func (p *Partial) AddOld(ctx context.Context, added func(rows int)) error {
-	_, err := p.addAll(added, func(visit visitor) (*Set, error) { return readAt(ctx, p.path, visit) })
-	return err
+	old, err := p.addAll(added, func(visit visitor) (*Set, error) { return readAt(ctx, p.path, visit) })
+	if err != nil {
+		return err
+	}
+	return p.maker.Check(p.path, old.Maker) // Another command may have replaced the index.
 }
 
 // addAll is Add of the rows that read visits, and returns their table.

@@ -109,6 +109,15 @@ func manifestAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	return folder.Manifest(ctx)
 }
 
+func currentAt(ctx context.Context, address string) (*parts.Manifest, error) {
+	folder, err := parts.Open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer folder.Close()
+	return folder.Current(ctx)
+}
+
 // readFolder reads an index in parts. It begins again if an update deletes them meanwhile.
 func readFolder(ctx context.Context, address string, visit visitor) (*Set, error) {
 	folder, err := parts.Open(ctx, address)

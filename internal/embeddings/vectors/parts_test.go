@@ -50,7 +50,7 @@ func TestAnObjectThatChangedMeanwhileIsNotOverwritten(t *testing.T) {
 	target, p := sampleAt(t, "file://"+filepath.ToSlash(object))
 	require.False(t, target.Exists)
 	write(t, object, x, nil, nil)
-	require.ErrorContains(t, target.Publish(t.Context(), p, sample()), "another command has written")
+	require.ErrorIs(t, target.Publish(t.Context(), p, sample()), parts.ErrOvertaken)
 	other, err := Read(target.Address)
 	require.NoError(t, err)
 	require.Equal(t, 1, other.Len())

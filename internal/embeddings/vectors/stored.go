@@ -39,6 +39,13 @@ func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
 		if !errors.Is(failure, fs.ErrNotExist) {
 			return s, failure
 		}
+		s, failure = readFile(ctx, address, visit) // The parts may have become a file just now.
+		if failure == nil {
+			return s, nil
+		}
+	}
+	if isDir(asideOf(address)) {
+		return readFolder(ctx, asideOf(address), visit)
 	}
 	for _, suffix := range []string{stagedSuffix, scansSuffix} {
 		_, failure := manifestAt(ctx, address+suffix)

@@ -1,7 +1,6 @@
 package vectors
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -31,11 +30,13 @@ type Target struct {
 	// and empty if one task writes a file on a disk, through a Partial.
 	Folder string
 
+	// Manifest is that of the index in parts which was there at first, or nil.
+	Manifest *parts.Manifest
+
 	release func()         // nil unless the file is claimed
 	store   *bucket.Folder // nil on a disk
 	name    string         // of the object in store
 	version string         // that the file had at first; empty if there was none
-	id      string         // that its parts had at first; empty if they were not complete
 }
 
 // OpenTarget finds what is at a path or an address. A task that works alone keeps other commands from writing that path, until Close.
@@ -73,10 +74,7 @@ func (t *Target) survey(ctx context.Context) (err error) {
 	if t.Exists || path.Ext(t.Address) != PartExtension {
 		return nil
 	}
-	m, err := manifestAt(ctx, t.Address)
-	if err == nil {
-		t.id = m.ID
-	}
+	t.Manifest, err = manifestAt(ctx, t.Address)
 	switch {
 	case err == nil, errors.Is(err, parts.ErrUnfinished):
 		t.Folder = t.Address
@@ -119,31 +117,33 @@ func (t *Target) Changed(ctx context.Context) (bool, error) {
 	return err == nil && version != t.version, err
 }
 
-// NewPlan returns Table.Plan of an index that was completed since OpenTarget. It is empty if there is none, or if that cannot be told.
-func (t *Target) NewPlan(ctx context.Context) string {
-	if changed, _ := t.Changed(ctx); changed {
-		table, _ := t.Old(ctx)
-		return cmp.Or(table, &Table{}).Plan
+// Published reports whether the index of a plan was completed since OpenTarget. The error is a parts.ErrOvertaken if another one was.
+func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
+	now := *t
+	changed, err := t.Changed(ctx)
+	if changed {
+		now.Manifest = nil
+	} else if err == nil && t.InParts() {
+		now.Manifest, err = currentAt(ctx, t.Address)
+		changed = !now.Manifest.Same(t.Manifest)
 	}
-	if !t.InParts() {
-		return ""
+	if !changed || err != nil {
+		return false, err
 	}
-	folder, err := parts.Open(ctx, t.Address)
-	if err != nil {
-		return ""
+	header, err := now.Header(ctx)
+	if err == nil && header.Plan != plan {
+		err = fmt.Errorf("%s %w", t.Address, parts.ErrOvertaken)
 	}
-	defer folder.Close()
-	m, err := folder.Manifest(ctx)
-	if err != nil || m.ID == t.id {
-		return ""
+	return err == nil, err
+}
+
+// Version identifies the index that was there at first, and is empty if there was none. The ID of temporary parts includes it, so that no
+// later job has their names.
+func (t *Target) Version() string {
+	if t.Manifest != nil {
+		return t.Manifest.ID + t.Manifest.Commit
 	}
-	for _, name := range slices.Backward(m.Parts) { // The last is the smallest.
-		part, err := readPart(ctx, folder, name, skipVectors)
-		if part != nil || err != nil {
-			return cmp.Or(part, &Set{}).Plan
-		}
-	}
-	return ""
+	return t.version
 }
 
 // Scans is the folder in which the embeddings of shards wait for their rows.
@@ -186,27 +186,23 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 		}
 		changed, err := t.Changed(ctx)
 		if changed {
-			return fmt.Errorf("another command has written %s meanwhile; the embeddings are kept in %s, so repeat this one", t.Address, t.Folder)
+			return fmt.Errorf("%s %w", t.Address, parts.ErrOvertaken)
 		}
 		return err
 	}
 	switch {
 	case t.store != nil:
-		folder, err := parts.Open(ctx, t.store.Address(""))
-		if err != nil {
-			return err
-		}
-		defer folder.Close()
-		return folder.Write(ctx, t.name, fill)
+		_, version, _ := strings.Cut(t.version, " ")
+		return parts.UploadIf(ctx, t.store, t.name, version, fill)
 	case t.InParts():
 		return t.replaceFolder(fill)
 	}
 	return disk.Write(t.Address, func(f *os.File) error { return errors.Join(fill(f), f.Sync()) })
 }
 
-// replaceFolder puts a file in the place of the folder of parts. The name is free only between two renames.
+// replaceFolder puts a file in the place of the folder of parts. Between two renames, readers find the parts at asideOf.
 func (t *Target) replaceFolder(fill func(*os.File) error) error {
-	aside := filepath.Join(filepath.Dir(t.Address), disk.Discarded+filepath.Base(t.Address))
+	aside := asideOf(t.Address)
 	if err := os.RemoveAll(aside); err != nil {
 		return err
 	}
@@ -219,20 +215,12 @@ func (t *Target) replaceFolder(fill func(*os.File) error) error {
 	if err != nil {
 		return err
 	}
-	return os.RemoveAll(aside)
+	_ = os.RemoveAll(aside) // What stays is hidden, and the index is complete.
+	return nil
 }
 
-// DeleteParts deletes the parts, once the file is there.
-func (t *Target) DeleteParts(ctx context.Context) error {
-	if t.store == nil && !isDir(t.Folder) {
-		return nil
-	}
-	folder, err := parts.Open(ctx, t.Folder)
-	if err != nil {
-		return err
-	}
-	defer folder.Close()
-	return folder.Delete(ctx)
+func asideOf(address string) string {
+	return filepath.Join(filepath.Dir(address), disk.Discarded+filepath.Base(address))
 }
 
 // Close lets other commands write the file.

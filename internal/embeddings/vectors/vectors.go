@@ -80,6 +80,8 @@ type Table struct {
 	Fit string `json:"fit,omitempty"`
 	// Plan identifies the model and the images of an index that tasks have written, so that a late task knows that its work is done.
 	Plan string `json:"plan,omitempty"`
+	// Update extends Plan by the contents of the images, if an update has written the index.
+	Update string `json:"update,omitempty"`
 	// Order names the column of a part that has each row's place in the whole index. It is empty in a table that was read.
 	Order string `json:"order,omitempty"`
 
@@ -187,6 +189,7 @@ func read(path, name string, visit visitor) (*Set, error) {
 	if s.Order != "" { // it is one part, or another program has joined the parts
 		s.takeOrder()
 		s.Plan = ""
+		s.Update = ""
 	}
 	return s, nil
 }

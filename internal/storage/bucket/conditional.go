@@ -47,10 +47,13 @@ func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, versi
 	return f.PutIf(ctx, name, bytes.NewReader(content), int64(len(content)), version)
 }
 
+// ProbePrefix begins the name of the object that HasConditionalWrites writes and deletes.
+const ProbePrefix = ".probe-"
+
 // HasConditionalWrites reports whether the store is seen to enforce both conditions of PutIf. Many accept and ignore them.
 func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
 	store, isS3 := f.store.(*s3Store)
-	name := ".probe-" + rand.Text()
+	name := ProbePrefix + rand.Text()
 	if !isS3 || f.WriteSmall(ctx, name, nil) != nil {
 		return false
 	}

@@ -24,7 +24,14 @@ func Open(path string) (*os.File, int64, error) {
 		return nil, 0, &fs.PathError{Op: "open", Path: path, Err: errNotPlain}
 	}
 	f, err := os.Open(path)
-	return f, info.Size(), err
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err = f.Stat() // The file may have been replaced just now.
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, info.Size(), nil
 }
 
 // unfinished begins the name of a file that Write has not finished; it ends in .tmp.
@@ -65,8 +72,11 @@ func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err erro
 	if err := errors.Join(fill(f), f.Close()); err != nil {
 		return err
 	}
-	return replace(os.Rename, f.Name(), path)
+	return Replace(f.Name(), path)
 }
+
+// Replace renames a file over another, which readers may have open.
+func Replace(from, to string) error { return replace(os.Rename, from, to) }
 
 // replaceTries bounds the renames of replace, whose pauses add up to 2.5 s.
 const replaceTries = 9

@@ -18,19 +18,24 @@
 //	manifest, err := folder.Manifest(ctx)
 //	file, err := folder.Read(ctx, manifest.Parts[0])
 //
-// The tasks share nothing but the folder, and learn everything from its listing:
+// The tasks share nothing but the folder. pyarrow, Spark and Hive ignore the names that begin with an underscore.
 //
-//	part-00003-of-00064-ID.parquet    a finished part; it appears whole or not at all
-//	_begun-00004-of-00064-ID.1        an empty mark: task 1 has begun this part
-//	_manifest.json                    the result is complete
+//	part-00003-of-00064-PLAN.parquet    a finished part; it appears whole or not at all
+//	_begun-00004-of-00064-PLAN.1        a mark, which task 1 renews while it writes this part
+//	_commit-PLAN.RANDOM                 an intent: a task is about to write the manifest
+//	_manifest.json                      names the parts of the complete result
 //
-// Task r of n writes the parts r, r+n, r+2n and so on, and skips the finished ones. Then it gives the others a moment, and goes on to
-// parts that nobody has begun. At last it repeats parts that were begun long ago. Whoever finds all parts writes the manifest.
-// So Do returns nil only if the result is complete, also if the other tasks have died, start later or write elsewhere.
+// PLAN is a hash of Job.ID and of the manifest that the job replaces, its base. So no later result has the names of an earlier one, even if
+// the data changes back, and a deletion that arrives late hits nothing.
 //
-// Marks are no locks. Two tasks may write the same part, which wastes time and does no harm. A kill costs the part in progress.
-// Every name has a hash of Job.ID, so parts of another model or of other data are never taken for those of this job.
-// pyarrow, Spark and Hive ignore the names that begin with an underscore.
+// # Invariants
 //
-// With several tasks, a part costs one listing, one mark and its own file.
+//  1. A complete result stays readable until another complete one replaces it. Parts are immutable, and one atomic write of the manifest
+//     publishes them, provided that the base is still current (commit.go).
+//  2. Deletion follows publishing, and takes only the plans that can no longer be published. In doubt, garbage stays and is named.
+//     A failed cleanup fails no job (tidy.go).
+//  3. Do returns nil only if the result of this very job was published. A task whose job has lost to another one says so (job.go).
+//  4. Timers decide only who works (turn.go). Marks are no locks: the other invariants hold even if all tasks do everything.
+//
+// With several tasks, a part costs one listing, its own file, and three small requests for each beat of its mark.
 package parts

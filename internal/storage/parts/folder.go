@@ -18,6 +18,8 @@ import (
 type Folder struct {
 	address string
 	store   *bucket.Folder // store is nil on a disk.
+
+	guard func(context.Context) error // guard, if not nil, can refuse a file of Write once it is filled.
 }
 
 // Open opens a folder, which need not exist. Close must be called.
@@ -65,14 +67,20 @@ func (f *Folder) list(ctx context.Context) ([]string, error) {
 
 // Write makes a file of what fill writes, whole or not at all, and so that it outlasts a power cut. fill may seek, and must not close the file.
 func (f *Folder) Write(ctx context.Context, name string, fill func(*os.File) error) error {
+	guarded := func(file *os.File) error {
+		if err := fill(file); err != nil || f.guard == nil {
+			return err
+		}
+		return f.guard(ctx)
+	}
 	if f.store != nil {
-		return f.upload(ctx, name, fill)
+		return upload(guarded, func(file *os.File, size int64) error { return f.store.PutFrom(ctx, name, file, size) })
 	}
 	if err := os.MkdirAll(f.address, 0o777); err != nil {
 		return err
 	}
 	err := disk.Write(f.Address(name), func(file *os.File) error {
-		if err := fill(file); err != nil {
+		if err := guarded(file); err != nil {
 			return err
 		}
 		return file.Sync()
@@ -84,11 +92,8 @@ func (f *Folder) Write(ctx context.Context, name string, fill func(*os.File) err
 	return nil
 }
 
-// upload fills a file without a name, of which a kill leaves nothing.
-func (f *Folder) upload(ctx context.Context, name string, fill func(*os.File) error) error {
-	if err := os.MkdirAll(bucket.Cache(), 0o777); err != nil {
-		return err
-	}
+// upload fills a file without a name, of which a kill leaves nothing, and sends it.
+func upload(fill func(*os.File) error, send func(file *os.File, size int64) error) error {
 	file, err := os.CreateTemp(bucket.Cache(), "part")
 	if err != nil {
 		return err
@@ -104,18 +109,7 @@ func (f *Folder) upload(ctx context.Context, name string, fill func(*os.File) er
 	if err != nil {
 		return err
 	}
-	return f.store.PutFrom(ctx, name, file, info.Size())
-}
-
-// touch makes an empty file.
-func (f *Folder) touch(ctx context.Context, name string) error {
-	if f.store != nil {
-		return f.store.WriteSmall(ctx, name, nil)
-	}
-	if err := os.MkdirAll(f.address, 0o777); err != nil {
-		return err
-	}
-	return os.WriteFile(f.Address(name), nil, 0o666)
+	return send(file, info.Size())
 }
 
 // deleters is the number of objects that are deleted at a time.

@@ -3,16 +3,12 @@ package parts
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // Job is a result in parts. All its tasks must give the same ID, Parts and Ext.
@@ -22,58 +18,63 @@ type Job struct {
 	Parts   int    // from 1 to MaxParts
 	Ext     string // of the parts' names: a dot, and lower-case letters or digits
 
-	// Write writes one part. It may seek, and must not close the file.
+	// Write writes one part. It may seek, and must not close the file. Its context ends if another task delivers the part.
 	Write func(ctx context.Context, part int, f *os.File) error
-	// Finish, if not nil, is called when all parts are there, before the manifest is written. It may write the files that Beside names.
-	// Several tasks may call it, also at once.
+	// Finish, if not nil, is called when all parts are there, before the manifest is written. It may set Manifest.About, and write the
+	// files that Beside names. One task calls it, and another only if that one seems dead. The tasks that wait get its error as text.
 	Finish func(ctx context.Context, f *Folder, m *Manifest) error
 	Beside []string
 
-	Others   Others                    // what becomes of the files of a job with another ID
-	Progress func(finished, total int) // may be nil; it is told of the parts of all tasks
-	Patience time.Duration             // for other tasks to begin their parts; 0 means 5 s
+	// Published, if not nil, makes the parts temporary. Finish then publishes the result elsewhere, and the folder gets no manifest.
+	// Published reports whether a task has done that. Its error is an ErrOvertaken if another result has appeared there.
+	Published func(context.Context) (bool, error)
+
+	Replaces  *Manifest // the result that the job may replace, or nil
+	Anew      bool      // it does so even if that has the same ID
+	Supersede bool      // unfinished parts of other jobs are deleted at the end, and are no reason to refuse
+
+	Progress func(finished, total int)        // may be nil; it is told of the parts of all tasks
+	Note     func(format string, args ...any) // may be nil; it is told what a user should know
+	Patience time.Duration                    // for other tasks to begin their parts; 0 means 5 s
 }
 
-// Others says what a job does with the files of another one in its folder.
-type Others int
-
-const (
-	Refuse    Others = iota // fail with an ErrOther
-	Delete                  // delete them first
-	Supersede               // delete them at the end, so that a complete result stays readable until then
+// The errors of a job that meets one with another ID. The caller adds the remedy.
+var (
+	ErrOther     = errors.New("holds parts of another model, of other options or of data that has changed")
+	ErrOvertaken = errors.New("was written meanwhile by a task or command with another model, other options or other data")
 )
-
-// ErrOther is in the error of a job whose folder holds parts with another ID. The caller adds the remedy.
-var ErrOther = errors.New("holds parts of another model, of other options or of data that has changed")
 
 // Outcome says what one task has done for a complete result.
 type Outcome struct {
 	Manifest *Manifest
-	Written  int  // parts that this task has written
-	Unshared bool // this task has written the manifest, and has seen no sign of another task
+	Written  int // parts that this task has written
 }
-
-const (
-	defaultPatience = 5 * time.Second
-	firstPause      = 20 * time.Millisecond // between two listings of a task that waits
-	longestPause    = time.Second
-)
 
 // work is a job in the hands of one task.
 type work struct {
 	Job
-	turn    turn
+	turn    *turn
 	plan    plan
 	folder  *Folder
+	base    *Manifest // must still be current when the job is published; nil if there must be none
+	first   *state    // of the folder when the task began
 	outcome Outcome
-	shared  bool // another task has left a mark
+
+	recent []string // the files that the task has written since it last found the job unpublished
+	warned bool     // of a live job with another ID
 }
 
-// Do writes parts until the result is complete. A task waits for others only as long as the package's comment says.
+func (j Job) hash() string { return hashOf(j.Ext + " " + j.ID) }
+
+func (j Job) note(format string, args ...any) {
+	if j.Note != nil {
+		j.Note(format, args...)
+	}
+}
+
+// Do writes parts until the result is published, also if the other tasks have died, start later or write elsewhere.
 func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
-	sum := sha256.Sum256([]byte(j.Ext + " " + j.ID))
-	w := &work{Job: j, plan: plan{fmt.Sprintf("%.8x", sum[:]), j.Parts}}
-	w.turn = turn{Task: t, patience: cmp.Or(j.Patience, defaultPatience), start: time.Now()}
+	w := &work{Job: j, plan: plan{j.hash(), j.Parts}, turn: newTurn(t, cmp.Or(j.Patience, defaultPatience), time.Now())}
 	if _, ok := parseEntry(w.plan.part(0, j.Ext)); !ok {
 		return Outcome{}, fmt.Errorf("%s cannot have %d parts of the kind %q; the limit is %d", j.Address, j.Parts, j.Ext, MaxParts)
 	}
@@ -86,193 +87,133 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	}
 	defer folder.Close()
 	w.folder = folder
-	w.outcome.Manifest = &Manifest{Format: manifestFormat, ID: w.plan.hash}
-	for i := range j.Parts {
-		w.outcome.Manifest.Parts = append(w.outcome.Manifest.Parts, w.plan.part(i, j.Ext))
-	}
-	s, err := w.enter(ctx)
-	if err != nil {
+	if err := w.choosePlan(ctx); err != nil {
 		return Outcome{}, err
 	}
-	err = w.complete(ctx, s)
-	if err != nil && !w.overtaken(ctx, err) {
-		return w.outcome, err
-	}
-	return w.outcome, w.tidy(ctx)
-}
-
-func (w *work) look(ctx context.Context) (*state, error) {
-	names, err := w.folder.list(ctx)
-	if err != nil {
-		return nil, err
-	}
-	s := w.plan.stateOf(names)
-	for rank := range s.ranks {
-		w.shared = w.shared || rank != w.turn.Rank
-	}
-	return s, nil
-}
-
-// enter deals with what is in the folder already.
-func (w *work) enter(ctx context.Context) (*state, error) {
-	s, err := w.look(ctx)
-	if err != nil {
-		return nil, err
-	}
-	begun := s.manifest || s.missing < w.Parts || len(s.foreign) > 0 // otherwise even the files of Beside are somebody else's
-	for _, name := range s.rest {
-		if !strings.HasPrefix(name, ".") && !(begun && slices.Contains(w.Beside, name)) {
-			return nil, fmt.Errorf("%s already exists and holds other files, such as %s; remove it or give another folder", w.Address, name)
-		}
-	}
-	if len(s.foreign) == 0 || w.Others == Supersede {
-		return s, nil
-	}
-	done, err := w.done(ctx, s)
+	w.first, err = w.look(ctx)
 	switch {
-	case done || err != nil: // the task that wrote the manifest has not tidied yet
-		return s, err
-	case w.Others == Refuse:
-		return nil, fmt.Errorf("%s %w", w.Address, ErrOther)
-	}
-	s.manifest = false
-	return s, w.folder.unpublish(ctx, slices.Concat(w.Beside, s.foreign))
-}
-
-// done reports whether the result is complete.
-func (w *work) done(ctx context.Context, s *state) (bool, error) {
-	if s.missing > 0 || !s.manifest {
-		return false, nil
-	}
-	m, err := w.folder.readManifest(ctx)
-	if errors.Is(err, fs.ErrNotExist) { // a task has deleted that of another job
-		return false, nil
-	}
-	return err == nil && m.plan() == w.plan, err
-}
-
-// complete writes parts and waits, until there is a manifest. Each round writes a part, or brings the end of a bounded wait nearer.
-func (w *work) complete(ctx context.Context, s *state) error {
-	var allFinished time.Time
-	for pause, wrote := firstPause, false; ; {
-		if w.Progress != nil {
-			w.Progress(w.Parts-s.missing, w.Parts)
-		}
-		done, err := w.done(ctx, s)
-		if done || err != nil {
-			return err
-		}
-		part := 0
-		if s.missing > 0 {
-			part, wrote = w.turn.next(s, time.Now())
-		} else if wrote || w.turn.Alone() || waited(&allFinished, time.Now(), w.turn.patience) { // the writer of the last part goes first
-			return w.finish(ctx)
-		}
-		if wrote {
-			err = w.write(ctx, part)
-		} else {
-			err = sleep(ctx, pause)
-			pause = min(2*pause, longestPause)
-		}
-		if err != nil {
-			return err
-		}
-		if !w.turn.Alone() {
-			s, err = w.lookAgain(ctx, s)
-		}
-		if err != nil {
-			return err
-		}
-		if wrote {
-			s.finish(part)
-		}
-	}
-}
-
-// lookAgain is look that refuses to go on beside another job, or if finished parts are gone. Two jobs that delete each other's parts would never end.
-func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
-	s, err := w.look(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if w.Others == Refuse && len(s.foreign) > 0 && s.missing > 0 { // tasks that start together can see other data
-		return nil, fmt.Errorf("%s %w", w.Address, ErrOther)
-	}
-	for part, finished := range before.finished {
-		if finished && !s.finished[part] {
-			return nil, fmt.Errorf("another command has deleted parts of %s; repeat this one when no other writes there", w.Address)
-		}
-	}
-	return s, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
-
-func (w *work) write(ctx context.Context, part int) error {
-	err := ctx.Err()
-	if err == nil && !w.turn.Alone() {
-		err = w.folder.touch(ctx, w.plan.mark(part, w.turn.Rank))
+	case err != nil:
+	case !w.repairs() || w.first.missing > 0:
+		err = w.complete(ctx)
+	case t.Rank == 0:
+		j.Tidy(ctx)
 	}
 	if err != nil {
+		err = w.leave(ctx, err)
+	}
+	return w.outcome, err
+}
+
+// choosePlan decides the base, and with it the names of the parts.
+func (w *work) choosePlan(ctx context.Context) (err error) {
+	if w.Published == nil {
+		w.base, err = w.folder.Current(ctx)
+	}
+	replaces := w.base.Same(w.Replaces)
+	switch {
+	case err != nil:
 		return err
+	case w.base == nil:
+	case w.base.isOf(w.Job) && !(replaces && w.Anew):
+		w.plan = w.base.plan()
+	case !replaces:
+		return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
+	case w.base.Job != "" || w.base.ID == w.plan.hash: // Otherwise an update of an earlier release continues under its names.
+		w.plan.hash = hashOf(w.plan.hash + w.base.ID + w.base.Commit)
 	}
-	start := time.Now()
-	err = w.folder.Write(ctx, w.outcome.Manifest.Parts[part], func(f *os.File) error { return w.Write(ctx, part, f) })
-	if err != nil {
-		return err
+	m := &Manifest{Format: manifestFormat, ID: w.plan.hash, Job: w.hash()}
+	for i := range w.Parts {
+		m.Parts = append(m.Parts, w.plan.part(i, w.Ext))
 	}
-	w.turn.longest = max(w.turn.longest, time.Since(start))
-	w.outcome.Written++
+	w.outcome.Manifest = m
 	return nil
 }
 
-func (w *work) finish(ctx context.Context) error {
-	s, err := w.look(ctx)
+// repairs reports whether the job was published before the task began. It then writes only parts that somebody has removed.
+func (w *work) repairs() bool { return w.base != nil && w.base.plan() == w.plan }
+
+// errPublished ends the work of a task once another has published the job.
+var errPublished = errors.New("another task has published the result")
+
+// checkOpen returns nil while the job can be published, errPublished once it is, and an ErrOvertaken if another job has won.
+func (w *work) checkOpen(ctx context.Context) error {
+	if w.Published != nil {
+		published, err := w.Published(ctx)
+		if published {
+			return errPublished
+		}
+		return err
+	}
+	m, err := w.folder.reread(ctx, w.base)
+	switch {
+	case err != nil, m.Same(w.base):
+		return err
+	case m != nil && m.isOf(w.Job):
+		return errPublished
+	}
+	return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
+}
+
+func isClosed(err error) bool { return errors.Is(err, errPublished) || errors.Is(err, ErrOvertaken) }
+
+// leave returns the error of a task that has not published the job. Whatever has failed, it is nil if another task has.
+func (w *work) leave(ctx context.Context, failure error) error {
+	closed := failure
+	if !errors.Is(failure, errPublished) {
+		closed = w.checkOpen(ctx)
+	}
+	if !isClosed(closed) {
+		return failure
+	}
+	w.tidyRecent(ctx)
+	if errors.Is(closed, errPublished) {
+		return nil
+	}
+	return closed
+}
+
+// look lists the folder of a job that is still open. The check follows the listing, which therefore shows nothing of a cleanup, nor any
+// job that replaces this one.
+func (w *work) look(ctx context.Context) (*state, error) {
+	start := time.Now()
+	files, err := w.folder.entries(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if s.missing > 0 {
-		return w.folder.unfinished(s)
+	if err := w.checkOpen(ctx); err != nil {
+		return nil, err
 	}
-	done, err := w.done(ctx, s)
-	if done || err != nil {
-		return err
+	w.recent = nil
+	s := w.plan.stateOf(files)
+	if err := w.readMarks(ctx, s); err != nil {
+		return nil, err
 	}
-	if w.Finish != nil {
-		if err := w.Finish(ctx, w.folder, w.outcome.Manifest); err != nil {
-			return err
+	w.turn.observe(s, start, time.Now())
+	return s, nil
+}
+
+// checkFiles refuses a folder that a user has for something else.
+func (w *work) checkFiles(s *state) error {
+	begun := w.base != nil || s.missing < w.Parts || len(s.others) > 0 // otherwise even the files of Beside are somebody else's
+	for _, name := range s.rest {
+		hidden := strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
+		if !hidden && !(begun && slices.Contains(w.Beside, name)) {
+			return fmt.Errorf("%s already exists and holds other files, such as %s; remove it or give another folder", w.Address, name)
 		}
 	}
-	w.outcome.Unshared = !w.shared
-	return w.folder.writeManifest(ctx, w.outcome.Manifest)
+	return nil
 }
 
-// overtaken reports whether a write has failed because another task has completed the result, and has deleted the temporary file.
-func (w *work) overtaken(ctx context.Context, failure error) bool {
-	if !isGone(failure) {
-		return false
+// checkOthers refuses the parts of other jobs, or warns if they grow.
+func (w *work) checkOthers(s *state) error {
+	for hash, parts := range s.others {
+		switch {
+		case parts > 0 && !w.Supersede && w.base == nil && s.missing > 0:
+			return fmt.Errorf("%s %w", w.Address, ErrOther)
+		case parts > w.first.others[hash] && !w.warned:
+			w.warned = true
+			w.note("Warning: another task or command writes %s with another model, other options or other data. The first to finish wins.", w.Address)
+		}
 	}
-	s, err := w.look(ctx)
-	if err != nil {
-		return false
-	}
-	done, _ := w.done(ctx, s) // the first error is the one to report
-	return done
-}
-
-// tidy deletes the marks, the parts of other jobs, and the temporary files of killed tasks.
-func (w *work) tidy(ctx context.Context) error {
-	s, err := w.look(ctx)
-	if err != nil {
-		return err
-	}
-	temporary := slices.DeleteFunc(s.rest, func(name string) bool { return !disk.Unfinished(name) })
-	return w.folder.Remove(ctx, slices.Concat(s.foreign, s.marks, temporary)...)
+	return nil
 }

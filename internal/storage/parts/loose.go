@@ -2,7 +2,7 @@ package parts
 
 import (
 	"context"
-	"os"
+	"syscall"
 )
 
 // Names lists the files of a folder, for a caller whose files have no manifest.
@@ -12,7 +12,7 @@ func (f *Folder) Names(ctx context.Context) ([]string, error) { return f.list(ct
 func (f *Folder) Discard(ctx context.Context, names []string) error {
 	err := f.Remove(ctx, names...)
 	if f.store == nil && len(names) > 0 {
-		_ = os.Remove(f.address) // it fails if other files are left
+		_ = syscall.Rmdir(f.address) // it fails if other files are left
 	}
 	return err
 }

@@ -1,17 +1,17 @@
 package parts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // manifestFormat is the version of the manifests that this package writes, and the newest that it reads.
@@ -23,45 +23,74 @@ const manifestBytes = 80 * MaxParts
 // Manifest describes a complete result.
 type Manifest struct {
 	Format int      `json:"format"`
-	ID     string   `json:"id"`    // the hash of Job.ID that is in the names
+	ID     string   `json:"id"`    // the hash of the plan, which is in the names
 	Parts  []string `json:"parts"` // the files, in order
+
+	// Earlier releases neither write nor need the following.
+	Job      string          `json:"job,omitempty"`      // the hash of Job.ID
+	Commit   string          `json:"commit,omitempty"`   // random, if the manifest has replaced another
+	Obsolete []string        `json:"obsolete,omitempty"` // the plans that this one has replaced or beaten
+	About    json.RawMessage `json:"about,omitempty"`    // what a late task must know of the result
+
+	// Unshared says that this task finishes the job, and has seen no sign of another one.
+	Unshared bool `json:"-"`
+
+	version string // of its file
 }
 
 func (m *Manifest) plan() plan { return plan{m.ID, len(m.Parts)} }
+
+func (m *Manifest) isOf(j Job) bool {
+	return cmp.Or(m.Job, m.ID) == j.hash() && len(m.Parts) == j.Parts
+}
+
+// Same reports whether two manifests are of one commit, or are both nil.
+func (m *Manifest) Same(other *Manifest) bool {
+	if m == nil || other == nil {
+		return m == other
+	}
+	return m.ID == other.ID && m.Commit == other.Commit
+}
 
 // ErrUnfinished is in the error of a result that lacks parts or its manifest.
 var ErrUnfinished = errors.New("unfinished")
 
 // Manifest returns the manifest of a complete result. The error is an fs.ErrNotExist if no result was begun in the folder,
 // and an ErrUnfinished that names the missing parts if one was.
+// With an ErrUnfinished, it also returns a manifest whose parts were removed, so that a job can replace it.
 func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
-	names, err := f.list(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if !slices.Contains(names, ManifestName) {
-		for _, name := range names {
-			if e, ok := parseEntry(name); ok {
-				return nil, f.unfinished(e.stateOf(names))
-			}
+	var m *Manifest
+	for tries := 10; ; tries-- { // Each further try follows a commit.
+		files, err := f.entries(ctx)
+		if err != nil {
+			return nil, err
 		}
-		return nil, &fs.PathError{Op: "open", Path: f.Address(ManifestName), Err: fs.ErrNotExist}
+		if !slices.ContainsFunc(files, func(file bucket.Listed) bool { return file.Name == ManifestName }) {
+			return nil, f.withoutManifest(files)
+		}
+		before := m
+		m, err = f.Current(ctx)
+		if m == nil {
+			return nil, cmp.Or(err, f.withoutManifest(nil))
+		}
+		s := m.plan().stateOf(files)
+		if s.missing == 0 {
+			return m, nil
+		}
+		if m.Same(before) || tries == 1 {
+			return m, f.unfinished(s)
+		}
 	}
-	m, err := f.readManifest(ctx)
-	if err != nil {
-		return nil, err
+}
+
+// withoutManifest is the error of a folder with these files.
+func (f *Folder) withoutManifest(files []bucket.Listed) error {
+	for _, file := range slices.Backward(files) { // Parts come after marks.
+		if e, _ := parseEntry(file.Name); e.parts > 0 {
+			return f.unfinished(e.stateOf(files))
+		}
 	}
-	if m.plan().stateOf(names).missing == 0 {
-		return m, nil
-	}
-	names, err = f.list(ctx) // the manifest may be newer than the first listing
-	if err != nil {
-		return nil, err
-	}
-	if s := m.plan().stateOf(names); s.missing > 0 {
-		return nil, f.unfinished(s)
-	}
-	return m, nil
+	return &fs.PathError{Op: "open", Path: f.Address(ManifestName), Err: fs.ErrNotExist}
 }
 
 func (f *Folder) unfinished(s *state) error {
@@ -95,8 +124,12 @@ func missingRanges(finished []bool) string {
 	return strings.Join(ranges, ", ")
 }
 
-func (f *Folder) readManifest(ctx context.Context) (*Manifest, error) {
-	text, err := f.ReadAll(ctx, ManifestName, manifestBytes)
+// Current returns the manifest without a look at its parts, or nil if there is none.
+func (f *Folder) Current(ctx context.Context) (*Manifest, error) {
+	text, version, err := f.readVersion(ctx, ManifestName, manifestBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +137,19 @@ func (f *Folder) readManifest(ctx context.Context) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", f.Address(ManifestName), err)
 	}
+	m.version = version
 	return m, nil
+}
+
+// reread is Current that does not download a known manifest again. That may be nil.
+func (f *Folder) reread(ctx context.Context, known *Manifest) (*Manifest, error) {
+	if known != nil && known.version != "" {
+		o, err := f.look(ctx, ManifestName)
+		if err == nil && o.Version == known.version {
+			return known, nil
+		}
+	}
+	return f.Current(ctx)
 }
 
 var errDamaged = errors.New("is damaged; remove this file, and repeat the command that wrote it")
@@ -120,44 +165,9 @@ func parseManifest(text []byte) (*Manifest, error) {
 	}
 	for i, name := range m.Parts {
 		e, ok := parseEntry(name)
-		if !ok || e != (entry{plan: m.plan(), index: i}) {
+		if !ok || e != (entry{plan: m.plan(), kind: partFile, index: i}) {
 			return nil, errDamaged
 		}
 	}
 	return m, nil
-}
-
-func (f *Folder) writeManifest(ctx context.Context, m *Manifest) error {
-	return f.Write(ctx, ManifestName, func(file *os.File) error {
-		out := json.NewEncoder(file)
-		out.SetIndent("", " ")
-		return out.Encode(m)
-	})
-}
-
-// unpublish deletes the manifest, and then other files.
-func (f *Folder) unpublish(ctx context.Context, names []string) error {
-	if err := f.Remove(ctx, ManifestName); err != nil {
-		return err
-	}
-	return f.Remove(ctx, names...)
-}
-
-// Delete deletes the manifest, the parts and the marks, and on a disk the folder if nothing else is in it.
-func (f *Folder) Delete(ctx context.Context) error {
-	names, err := f.list(ctx)
-	if err != nil {
-		return err
-	}
-	names = slices.DeleteFunc(names, func(name string) bool {
-		_, ok := parseEntry(name)
-		return !ok && !disk.Unfinished(name) && name != AfterJob
-	})
-	if err := f.unpublish(ctx, names); err != nil {
-		return err
-	}
-	if f.store == nil {
-		_ = os.Remove(f.address) // other files keep it
-	}
-	return nil
 }

@@ -1,9 +1,13 @@
 package parts
 
 import (
+	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // ManifestName is the file that makes a result complete.
@@ -14,73 +18,103 @@ const MaxParts = 1_000_000
 
 // plan is what the names of one job's files have in common.
 type plan struct {
-	hash  string // of the job's ID
+	hash  string
 	parts int
 }
 
+func hashOf(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
+
+// kind begins the name of a plan's file.
+type kind string
+
+const (
+	partFile   kind = "part"
+	markFile   kind = "_begun"
+	intentFile kind = "_commit"
+	draftFile  kind = ".new" // a part that is being written to a disk
+)
+
 func (p plan) part(i int, ext string) string {
-	return fmt.Sprintf("part-%05d-of-%05d-%s%s", i, p.parts, p.hash, ext)
+	return fmt.Sprintf("%s-%05d-of-%05d-%s%s", partFile, i, p.parts, p.hash, ext)
 }
 
-func (p plan) mark(i, rank int) string {
-	return fmt.Sprintf("_begun-%05d-of-%05d-%s.%d", i, p.parts, p.hash, rank)
+// mark names that of a step. The steps of a job are its parts, and then its finish.
+func (p plan) mark(step, rank int) string {
+	return fmt.Sprintf("%s-%05d-of-%05d-%s.%d", markFile, step, p.parts, p.hash, rank)
 }
 
-// entry is the name of a part or of a mark.
+func (p plan) newIntent() string { return fmt.Sprintf("%s-%s.%s", intentFile, p.hash, rand.Text()) }
+func (p plan) newDraft() string  { return fmt.Sprintf("%s-%s.%s.tmp", draftFile, p.hash, rand.Text()) }
+
+// entry is the parsed name of a plan's file. Intents and drafts have only a kind and a hash.
 type entry struct {
 	plan
+	kind  kind
 	index int
-	mark  bool
 	rank  int // of the task that has left a mark
 }
 
-var entryName = regexp.MustCompile(`^(?:part|(_begun))-(\d{5,7})-of-(\d{5,7})-([0-9a-f]{16})\.([0-9a-z]{1,16})$`)
-
-// parseEntry reports whether a name is that of a part or of a mark.
+// parseEntry reports whether a name is that of a plan's file.
 func parseEntry(name string) (entry, bool) {
-	m := entryName.FindStringSubmatch(name)
-	if m == nil {
+	const digits = "0123456789"
+	first, rest, _ := strings.Cut(name, "-")
+	e := entry{kind: kind(first)}
+	if e.kind == partFile || e.kind == markFile {
+		var index, count string
+		index, rest, _ = strings.Cut(rest, "-of-")
+		count, rest, _ = strings.Cut(rest, "-")
+		if !consistsOf(index, digits, 5, 7) || !consistsOf(count, digits, 5, 7) {
+			return entry{}, false
+		}
+		e.index, _ = strconv.Atoi(index)
+		e.parts, _ = strconv.Atoi(count)
+	}
+	e.hash, rest, _ = strings.Cut(rest, ".")
+	ok := false
+	switch e.kind {
+	case partFile:
+		ok = e.index < e.parts && consistsOf(rest, digits+"abcdefghijklmnopqrstuvwxyz", 1, 16)
+	case markFile:
+		ok = e.index <= e.parts && consistsOf(rest, digits, 1, 16)
+		e.rank, _ = strconv.Atoi(rest)
+	case intentFile, draftFile:
+		ok = !strings.Contains(rest, "/")
+	}
+	if !ok || e.parts > MaxParts || !consistsOf(e.hash, digits+"abcdef", 16, 16) {
 		return entry{}, false
 	}
-	e := entry{plan: plan{hash: m[4]}, mark: m[1] != ""}
-	e.index, _ = strconv.Atoi(m[2]) // the pattern admits only numbers
-	e.parts, _ = strconv.Atoi(m[3])
-	var err error
-	if e.mark {
-		e.rank, err = strconv.Atoi(m[5])
-	}
-	return e, err == nil && e.index < e.parts && e.parts <= MaxParts
+	return e, true
+}
+
+func consistsOf(text, letters string, least, most int) bool {
+	return least <= len(text) && len(text) <= most && strings.TrimLeft(text, letters) == ""
 }
 
 // state is what a listing says of one plan.
 type state struct {
 	finished []bool
 	missing  int
-	begun    map[int][]int // the ranks that have marked a part
-	ranks    map[int]bool  // that have marked any
-	marks    []string
-	foreign  []string // parts and marks of other plans
-	manifest bool     // of any plan
-	rest     []string
+	marks    []mark
+	others   map[string]int // the number of parts of every other plan that has files, by its hash
+	rest     []string       // the files of no plan
 }
 
-func (p plan) stateOf(names []string) *state {
-	s := &state{finished: make([]bool, p.parts), missing: p.parts, begun: map[int][]int{}, ranks: map[int]bool{}}
-	for _, name := range names {
-		e, ok := parseEntry(name)
+func (p plan) stateOf(files []bucket.Listed) *state {
+	s := &state{finished: make([]bool, p.parts), missing: p.parts, others: map[string]int{}}
+	for _, file := range files {
+		e, ok := parseEntry(file.Name)
 		switch {
-		case name == ManifestName:
-			s.manifest = true
 		case !ok:
-			s.rest = append(s.rest, name)
-		case e.plan != p:
-			s.foreign = append(s.foreign, name)
-		case e.mark:
-			s.begun[e.index] = append(s.begun[e.index], e.rank)
-			s.ranks[e.rank] = true
-			s.marks = append(s.marks, name)
-		default:
+			s.rest = append(s.rest, file.Name)
+		case e.plan == p && e.kind == partFile:
 			s.finish(e.index)
+		case e.plan == p:
+			s.marks = append(s.marks, mark{Listed: file, step: e.index, rank: e.rank})
+		case e.hash == p.hash:
+		case e.kind == partFile:
+			s.others[e.hash]++
+		default:
+			s.others[e.hash] += 0
 		}
 	}
 	return s
@@ -91,4 +125,12 @@ func (s *state) finish(part int) {
 		s.finished[part] = true
 		s.missing--
 	}
+}
+
+// due reports whether a step can and must be done.
+func (s *state) due(step int) bool {
+	if step == len(s.finished) {
+		return s.missing == 0
+	}
+	return !s.finished[step]
 }

@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// Once lets one of several processes do some work that all need, such as writing an index that holds all rows in memory. That process
+// Once lets one of several processes do some work that all need, such as hashing the images of a shared disk. That process
 // rewrites a mark in their folder, and the others wait as long as the mark changes. It is no lock, so the work must bear being done twice.
 //
 // The mark has the owner, and on a second line its state, or failedState and its error.
 type Once struct {
 	Folder *Folder
-	Mark   string // Mark is the name of the file. With "", it is a temporary one, which a Job deletes with its own marks.
+	Mark   string // Mark is the name of the file.
 	Owner  string // Owner names this process, such as "task 3".
 	// Done reports whether the work has been done.
 	Done func(context.Context) bool
@@ -29,11 +29,7 @@ type Once struct {
 	Seen  func(state string) // Seen, if not nil, is told the state of the process for which this one waits.
 }
 
-// AfterJob is the Mark of work that follows a Job in its folder. The tasks that end the job later leave it alone, and Folder.Delete deletes it.
-const AfterJob = ".once"
-
 const (
-	onceMark    = ".new-once.tmp"
 	failedState = "failed: "
 	settling    = 200 * time.Millisecond // Processes that mark at once have all done so after this time.
 	missedBeats = 6                      // After so many, an owner counts as dead.
@@ -41,7 +37,6 @@ const (
 
 // Do calls work, unless another process does it first. It returns the error of a process that it has waited for, as text.
 func (o Once) Do(ctx context.Context, work func() error) error {
-	o.Mark = cmp.Or(o.Mark, onceMark)
 	o.Beat = cmp.Or(o.Beat, 5*time.Second)
 	if o.State == nil {
 		o.State = func() string { return time.Now().String() }
@@ -88,7 +83,7 @@ func (o Once) await(ctx context.Context) (own bool, err error) {
 		case owner == "" || owner == o.Owner || failed || time.Since(since) > missedBeats*o.Beat:
 			err := o.mark(ctx, o.State())
 			marked = err == nil
-			if !marked && (!isGone(err) || time.Since(since) > 2*missedBeats*o.Beat) { // A task that ends a job deletes temporary files.
+			if !marked && (!isGone(err) || time.Since(since) > 2*missedBeats*o.Beat) { // A cleanup may take its temporary file.
 				return false, err
 			}
 		case o.Seen != nil:

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -32,7 +30,7 @@ func TestOneProcessDoesTheWorkOfAll(t *testing.T) {
 				var done atomic.Bool
 				ended := make(chan error)
 				process := func(owner string) {
-					once := Once{Folder: folder, Owner: owner, State: c.state, Done: func(context.Context) bool { return done.Load() }}
+					once := Once{Folder: folder, Mark: "mark", Owner: owner, State: c.state, Done: func(context.Context) bool { return done.Load() }}
 					ended <- once.Do(t.Context(), func() error {
 						works.Add(1)
 						<-time.After(40 * time.Second)
@@ -51,17 +49,4 @@ func TestOneProcessDoesTheWorkOfAll(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestALateTaskLeavesTheMarkOfWorkAfterItsJob(t *testing.T) {
-	folder := &Folder{address: filepath.Join(t.TempDir(), "parts")}
-	job := Job{Address: folder.address, Parts: 1, Ext: ".x", Write: func(context.Context, int, *os.File) error { return nil }}
-	once := Once{Folder: folder, Mark: AfterJob, Owner: "task 0", Done: func(context.Context) bool { return false }}
-	require.NoError(t, once.Do(t.Context(), func() error {
-		_, err := job.Do(t.Context(), Task{})
-		return err
-	}))
-	require.FileExists(t, folder.Address(AfterJob))
-	require.NoError(t, folder.Delete(t.Context()))
-	require.NoDirExists(t, folder.address)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 )
 
@@ -94,7 +95,7 @@ func TestTasksTakeTheirPartsByRank(t *testing.T) {
 					assert.NoError(t, sleep(t.Context(), time.Duration(rank)*time.Second)) // the first has done its share by then
 					outcome, err := j.Do(t.Context(), Task{rank, count})
 					assert.NoError(t, err)
-					assert.False(t, outcome.Unshared)
+					assert.False(t, outcome.Manifest.Unshared)
 				})
 			}
 			tasks.Wait()
@@ -111,7 +112,7 @@ func TestATaskWithItsOwnFolderWritesEverything(t *testing.T) {
 			outcome, err := j.Do(t.Context(), task)
 			require.NoError(t, err)
 			require.Equal(t, 6, outcome.Written)
-			require.True(t, outcome.Unshared)
+			require.True(t, outcome.Manifest.Unshared)
 			requireComplete(t, j)
 		})
 	}
@@ -133,7 +134,7 @@ func TestAKillCostsOnePart(t *testing.T) {
 			outcome, err := j.Do(t.Context(), heir)
 			require.NoError(t, err)
 			require.Equal(t, 4, outcome.Written)
-			require.Equal(t, heir.Rank == 1, outcome.Unshared)
+			require.Equal(t, heir.Rank == 1, outcome.Manifest.Unshared)
 			requireComplete(t, j)
 
 			outcome, err = j.Do(t.Context(), heir)
@@ -150,13 +151,15 @@ func TestPartsOfAnotherJobAreNeverMixedIn(t *testing.T) {
 		b := jobAt(address, "b", 3)
 		_, err = b.Do(t.Context(), Task{})
 		require.ErrorIs(t, err, ErrOther)
-		b.Others = Delete
-		_, err = b.Do(t.Context(), Task{})
+		b.Supersede = true
+		first, err := b.Do(t.Context(), Task{})
 		require.NoError(t, err)
 		requireComplete(t, b)
 
 		c := jobAt(address, "c", 2)
-		c.Others = Supersede
+		_, err = c.Do(t.Context(), Task{})
+		require.ErrorIs(t, err, ErrOvertaken)
+		c.Replaces = first.Manifest
 		_, err = killedAt(c, 1).Do(t.Context(), Task{})
 		require.ErrorIs(t, err, errKilled)
 		old, err := contents(t, address)
@@ -209,7 +212,7 @@ func TestASlowTaskMayBeOvertaken(t *testing.T) {
 func TestTasksThatSeeOtherDataAreRefused(t *testing.T) {
 	j := jobAt(t.TempDir(), "a", 4)
 	j.Write = func(context.Context, int, *os.File) error {
-		return os.WriteFile(filepath.Join(j.Address, plan{"0123456789abcdef", 4}.mark(1, 1)), nil, 0o666)
+		return os.WriteFile(filepath.Join(j.Address, plan{"0123456789abcdef", 4}.part(1, ".txt")), nil, 0o666)
 	}
 	outcome, err := j.Do(t.Context(), Task{0, 2})
 	require.ErrorIs(t, err, ErrOther)
@@ -218,7 +221,7 @@ func TestTasksThatSeeOtherDataAreRefused(t *testing.T) {
 
 func TestAFolderWithOtherFilesIsLeftAlone(t *testing.T) {
 	j := jobAt(t.TempDir(), "a", 2)
-	j.Others, j.Beside = Delete, []string{"list"}
+	j.Supersede, j.Beside = true, []string{"list"}
 	require.NoError(t, os.WriteFile(filepath.Join(j.Address, "list"), nil, 0o666))
 	_, err := j.Do(t.Context(), Task{})
 	require.ErrorContains(t, err, "holds other files, such as list")
@@ -233,8 +236,8 @@ func FuzzManifest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		require.Zero(t, m.plan().stateOf(m.Parts).missing)
-		for _, name := range m.Parts {
+		for i, name := range m.Parts {
+			require.True(t, m.plan().stateOf([]bucket.Listed{{Name: name}}).finished[i])
 			require.Equal(t, filepath.Base(name), name)
 		}
 	})

@@ -3,6 +3,8 @@ package parts
 import (
 	"slices"
 	"time"
+
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // Task is one of the processes that run a job. The zero Task works alone.
@@ -17,84 +19,170 @@ const Unknown = -1
 // Alone reports whether the launcher has started no other task.
 func (t Task) Alone() bool { return t.Count == 0 || t.Count == 1 }
 
-// turn chooses the parts of one task. The time arrives as data.
+const (
+	defaultPatience = 5 * time.Second
+	deadPatiences   = 4 // A task whose mark has not changed for so many counts as dead.
+
+	firstPause   = 20 * time.Millisecond // between two listings of a task that waits
+	longestPause = time.Second
+
+	// A live task may hang in a read. Its part gets one more writer after so many times the longest part, and at least that time.
+	hungFactor = 10
+	hungTime   = 10 * time.Minute
+)
+
+// action is what a task does next about a step.
+type action int
+
+const (
+	wait     action = iota
+	take            // mark it, and do it
+	bid             // mark it, and see who else does
+	proceed         // do it
+	withdraw        // empty the mark
+)
+
+// turn chooses the steps of one task. The time arrives as data.
+//
+// Task r of n takes the parts r, r+n, r+2n and so on. Then it gives the others a moment, and bids for any step that no live task has
+// marked. It proceeds once a listing shows only its own mark. Of several bidders, all but the lowest rank withdraw.
 type turn struct {
 	Task
 	patience time.Duration
 	longest  time.Duration // that a part has taken this task
+	idle     int           // pauses since the task has last worked
 	start    time.Time
-	// shareDone is when the task first found nothing of its own to do, and allBegun when it first found every part begun.
-	shareDone, allBegun time.Time
-	tries               int // tries is the least number of tasks that had begun a missing part at allBegun.
+
+	shareDone time.Time // when the task first found nothing of its own to do
+	bidAt     time.Time // zero unless it is bidding
+	bidFor    int
+
+	pulses  map[string]pulse // by the name of the mark
+	live    map[int][]pulse  // of the other tasks, by the step
+	highest int              // rank in a mark
 }
 
-// next returns the part to write now, or false if the task should wait for the others. Some part must be missing.
-func (t *turn) next(s *state, now time.Time) (int, bool) {
-	if t.Alone() {
-		return slices.Index(s.finished, false), true
-	}
-	count, counted := t.count(s, now)
-	var free, taken []int
-	for part, finished := range s.finished {
-		ranks := s.begun[part]
-		switch {
-		case finished:
-		case slices.Contains(ranks, t.Rank), len(ranks) == 0 && part%count == t.Rank%count:
-			return part, true
-		case len(ranks) == 0:
-			free = append(free, part)
-		default:
-			taken = append(taken, part)
+// pulse is what a task has seen of a mark. The times are of its own clock.
+type pulse struct {
+	mark
+	appeared, changed time.Time
+}
+
+func newTurn(t Task, patience time.Duration, now time.Time) *turn {
+	return &turn{Task: t, patience: patience, start: now, highest: t.Rank}
+}
+
+// observe notes who is alive, by a listing that was made between two times.
+func (t *turn) observe(s *state, start, end time.Time) {
+	before := t.pulses
+	t.pulses = map[string]pulse{}
+	t.live = map[int][]pulse{}
+	for _, m := range s.marks {
+		t.highest = max(t.highest, m.rank)
+		if m.rank == t.Rank || m.Size != beatBytes || !s.due(m.step) {
+			continue
+		}
+		p, known := before[m.Name]
+		if !known {
+			p.appeared = end
+		}
+		if p.mark != m {
+			p.mark = m
+			p.changed = end
+		}
+		t.pulses[m.Name] = p
+		if start.Sub(p.changed) < deadPatiences*t.patience {
+			t.live[m.step] = append(t.live[m.step], p)
 		}
 	}
-	switch {
-	case !counted:
-		return 0, false
-	case len(free) > 0:
-		return t.fromEnd(free), waited(&t.shareDone, now, t.patience)
-	}
-	return t.repeat(s, taken, now)
 }
 
-// repeat chooses among the parts that others have begun, once those seem dead. Tasks that would choose the same part wait for different
-// times, and begin to wait anew when they see that another has taken it.
-func (t *turn) repeat(s *state, taken []int, now time.Time) (int, bool) {
-	const mostRounds = 8
-	tries := len(s.begun[taken[0]])
-	for _, part := range taken {
-		tries = min(tries, len(s.begun[part]))
+// rivals returns the ranks of the other tasks that hold a step.
+func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
+	live := t.live[step]
+	for _, p := range live {
+		hung := s.missing > 0 && t.longest > 0 && now.Sub(p.appeared) > max(hungTime, hungFactor*t.longest)
+		if !hung || len(live) > 1 {
+			ranks = append(ranks, p.rank)
+		}
 	}
-	if tries > t.tries {
-		t.tries = tries
-		t.allBegun = now
+	return ranks
+}
+
+// next says what to do now.
+func (t *turn) next(s *state, now time.Time) (action, int) {
+	switch {
+	case t.Alone() && s.missing == 0:
+		return proceed, len(s.finished)
+	case t.Alone():
+		return proceed, slices.Index(s.finished, false)
+	case !t.bidAt.IsZero():
+		return t.settleBid(s, now), t.bidFor
 	}
-	taken = slices.DeleteFunc(taken, func(part int) bool { return len(s.begun[part]) > tries })
-	round := time.Duration(min(t.Rank/len(taken), mostRounds))
-	return t.fromEnd(taken), waited(&t.allBegun, now, max(t.patience, 2*t.longest)+round*t.patience/4)
+	count, counted := t.count(now)
+	var free []int
+	for step := range len(s.finished) + 1 {
+		switch {
+		case !s.due(step) || len(t.rivals(s, step, now)) > 0:
+		case s.missing > 0 && step%count == t.Rank%count:
+			t.idle = 0
+			return take, step
+		default:
+			free = append(free, step)
+		}
+	}
+	if counted && t.shareDone.IsZero() {
+		t.shareDone = now
+	}
+	early := s.missing > 0 && (!counted || now.Sub(t.shareDone) < t.patience)
+	if early || len(free) == 0 {
+		return wait, 0
+	}
+	t.idle = 0
+	t.bidAt = now
+	t.bidFor = free[len(free)-1-t.Rank%len(free)] // Its owner would reach it late, and other ranks choose other steps.
+	return bid, t.bidFor
+}
+
+// settleBid waits a while for higher ranks to withdraw. One that stays has proceeded before it could see this bid.
+func (t *turn) settleBid(s *state, now time.Time) action {
+	rivals := t.rivals(s, t.bidFor, now)
+	if len(rivals) > 0 && slices.Min(rivals) > t.Rank && now.Sub(t.bidAt) < t.patience {
+		return wait
+	}
+	t.bidAt = time.Time{}
+	switch {
+	case !s.due(t.bidFor):
+		return wait
+	case len(rivals) > 0:
+		return withdraw
+	}
+	return proceed
 }
 
 // count is the number of tasks. While the others of an unknown number may still be starting, it is so large that a share has one part.
-func (t *turn) count(s *state, now time.Time) (count int, counted bool) {
-	if t.Count != Unknown {
+func (t *turn) count(now time.Time) (count int, counted bool) {
+	switch {
+	case t.Count != Unknown:
 		return t.Count, true
-	}
-	if now.Sub(t.start) < t.patience {
+	case now.Sub(t.start) < t.patience:
 		return MaxParts, false
 	}
-	count = t.Rank + 1
-	for rank := range s.ranks {
-		count = max(count, rank+1)
-	}
-	return count, true
+	return t.highest + 1, true
 }
 
-// fromEnd chooses a part that its owner would reach late, and that tasks of other ranks do not choose.
-func (t *turn) fromEnd(parts []int) int { return parts[len(parts)-1-t.Rank%len(parts)] }
-
-// waited reports whether a time has passed since the first call with this clock.
-func waited(since *time.Time, now time.Time, wait time.Duration) bool {
-	if since.IsZero() {
-		*since = now
+// pause is the time until the next listing. It grows with the rank, so that a thousand idle tasks stay within a store's limits.
+func (t *turn) pause() time.Duration {
+	const eagerRanks, mostFactor = 16, 8
+	t.idle++
+	pause := min(firstPause<<min(t.idle, 10), longestPause)
+	if t.Rank >= eagerRanks && t.bidAt.IsZero() {
+		pause = longestPause * time.Duration(min(1+t.Rank/(2*eagerRanks), mostFactor))
 	}
-	return now.Sub(*since) >= wait
+	return jittered(pause, uint64(t.Rank), uint64(t.idle))
+}
+
+// jittered returns between half of a pause and all of it, so that tasks fall out of step.
+func jittered(pause time.Duration, seeds ...uint64) time.Duration {
+	return time.Duration(float64(pause) * random.Of(0, 0, seeds...).Range(0.5, 1))
 }

@@ -34,6 +34,8 @@ type Request struct {
 	Verb   Verb
 	Name   string // of the object, or the prefix of a listing
 	Bytes  int64  // that are sent or asked for
+
+	from *Client
 }
 
 // Changes reports whether the request writes or deletes an object.
@@ -51,6 +53,8 @@ type Client struct {
 
 // Client returns a new client.
 func (s *Store) Client(name string) *Client { return &Client{store: s, name: name} }
+
+func (c *Client) String() string { return c.name }
 
 // Context returns a context with which bucket.Open uses this client.
 func (c *Client) Context(ctx context.Context) context.Context { return bucket.WithClient(ctx, c) }
@@ -85,6 +89,7 @@ func (r *refusal) HTTPStatusCode() int { return r.status }
 // do makes a request, with retries. effect runs under the store's lock, and returns the status.
 func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 	r.Client = c.name
+	r.from = c
 	for try := 1; ; try++ {
 		status, err := c.try(ctx, r, effect)
 		if err == nil && status != http.StatusOK {

@@ -1,0 +1,81 @@
+package indexer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
+)
+
+// finish checks the parts before they become the index, and joins them if that is one file.
+func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (err error) {
+	if err := p.loadOld(ctx); err != nil {
+		return err
+	}
+	switch {
+	case !p.target.InParts():
+		p.whole, err = p.partial.AddParts(ctx, folder, m)
+	case p.update.hasOld():
+		p.whole, err = vectors.TableOfParts(ctx, folder, m)
+	default:
+		p.rows, err = vectors.CountRows(ctx, folder, m)
+	}
+	if p.whole != nil {
+		p.rows = p.whole.Len()
+	}
+	switch {
+	case errors.Is(err, vectors.ErrNoRows), err == nil && p.rows == 0:
+		// No task would publish these parts. Without them, the next command reads the images again.
+		return errors.Join(fmt.Errorf("none of the %d images can be read", p.total), folder.Discard(ctx, m.Parts))
+	case err != nil:
+		return err
+	}
+	if err := p.update.check(p.target.Address, p.whole); err != nil {
+		return err
+	}
+	p.finished = true
+	if p.target.InParts() {
+		m.About, err = vectors.HeaderOf(ctx, folder, m.Parts[0])
+		return err
+	}
+	if p.target.Task.Alone() { // The file is the one that a disk would get.
+		p.whole.Plan = ""
+		p.whole.Update = ""
+	}
+	return p.target.Publish(ctx, p.partial, *p.whole)
+}
+
+// becomeFile replaces a new index in parts by one file. Some stores cannot have a file and a folder of one name, and the parts then stay.
+func (p *inParts) becomeFile(ctx context.Context, m *parts.Manifest) error {
+	t := p.target
+	folder, err := parts.Open(ctx, t.Folder)
+	if err != nil {
+		return err
+	}
+	defer folder.Close()
+	whole, err := p.partial.AddParts(ctx, folder, m)
+	if err == nil {
+		err = t.Publish(ctx, p.partial, *whole)
+	}
+	if err != nil {
+		if published, _ := t.Published(ctx, p.table.Plan); !published {
+			return err
+		}
+		p.show.Line("%s stays a folder of parts: %v", t.Address, err)
+		return nil
+	}
+	if !bucket.Is(t.Address) {
+		return nil
+	}
+	err = folder.Remove(ctx, parts.ManifestName)
+	if err == nil {
+		err = folder.Remove(ctx, m.Parts...)
+	}
+	if err != nil {
+		p.show.Line("The parts in %s are no longer needed, and cannot be deleted: %v", t.Folder, err)
+	}
+	return nil
+}

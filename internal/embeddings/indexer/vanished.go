@@ -1,0 +1,62 @@
+package indexer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// An image may be deleted while a catalogue is embedded, and is then left out. If many vanish, a share is away, and the task fails before
+// it publishes their part. The first image that is missed decides this by its neighbours, so it does not matter where in a part that is.
+
+// neighbours is the number of images on each side that are looked at.
+const neighbours = 128
+
+// isGone reports whether the file of an image is out of reach, and not for want of permission.
+func (im setImage) isGone() bool {
+	_, _, _, err := archive.Holder(im.split.File(im.at))
+	return err != nil && !errors.Is(err, fs.ErrPermission)
+}
+
+// notePlanned notes the images whose files are there at the start. A table may name others.
+func (w *indexing) notePlanned(ctx context.Context) error {
+	if w.scans != nil || w.set.Layout == dataset.LayoutPack {
+		return nil
+	}
+	return parallel.Each(ctx, lookers, len(w.images), func(i int) error {
+		im := &w.images[i]
+		im.planned = !im.isGone()
+		if !im.planned && inPaths(w.set.Layout) { // It was listed, so it has vanished already, unless it is a dangling link.
+			_, err := os.Lstat(im.split.File(im.at))
+			im.planned = err != nil
+		}
+		return nil
+	})
+}
+
+// checkVanished fails if the planned image i, which cannot be read, is one of many that have vanished.
+func (w *indexing) checkVanished(i int) error {
+	const few = 2
+	near := w.images[max(0, i-neighbours):min(i+neighbours, len(w.images))]
+	gone := map[string]bool{} // The boxes of a photograph share its file.
+	for _, im := range near {
+		if im.planned && im.isGone() {
+			gone[im.split.File(im.at)] = true
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.Copy(w.vanished, gone)
+	if len(gone) <= max(few, min(maxFaults, len(near)/10)) && len(w.vanished) <= max(maxFaults, len(w.images)/100) {
+		return nil
+	}
+	return fmt.Errorf("at least %d images have vanished since the command began, such as %s; check the disk or the share, and repeat the command",
+		len(w.vanished), w.images[i].split.File(w.images[i].at))
+}

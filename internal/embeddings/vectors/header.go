@@ -1,0 +1,99 @@
+package vectors
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
+)
+
+// Header returns the table of the index that exists, without its rows. It reads the manifest, or a few kilobytes of a file.
+func (t *Target) Header(ctx context.Context) (*Table, error) {
+	var header Table
+	text, err := t.headerText(ctx)
+	if errors.Is(err, bucket.ErrAway) {
+		return nil, err
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &header)
+	}
+	isPart := t.Manifest == nil && header.Order != ""
+	if err == nil && header.Format == Format && header.Network != "" && !isPart {
+		return &header, nil
+	}
+	whole, err := t.Old(ctx) // Another program or release has written it, or it is damaged.
+	if err != nil {
+		return nil, err
+	}
+	return new(whole.withoutRows()), nil
+}
+
+func (t *Target) headerText(ctx context.Context) ([]byte, error) {
+	address, name := path.Split(t.Address)
+	if m := t.Manifest; m != nil {
+		if m.About != nil {
+			return m.About, nil
+		}
+		address, name = t.Address, m.Parts[0]
+	}
+	folder, err := parts.Open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer folder.Close()
+	return HeaderOf(ctx, folder, name)
+}
+
+// HeaderOf returns the JSON of a file's table without its rows.
+func HeaderOf(ctx context.Context, folder *parts.Folder, name string) ([]byte, error) {
+	file, err := folder.Read(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	if path.Ext(name) == PartExtension {
+		return headerOfParquet(file, file.Size())
+	}
+	return headerOfNumPy(file)
+}
+
+func headerOfParquet(f io.ReaderAt, size int64) (text []byte, err error) {
+	defer func() { // The module panics on some damaged files.
+		if wrong := recover(); wrong != nil {
+			err = fmt.Errorf("%v", wrong)
+		}
+	}()
+	file, err := parquet.OpenFile(f, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	if err != nil {
+		return nil, err
+	}
+	about, _ := file.Lookup(parquetKey)
+	return []byte(about), nil
+}
+
+// headerOfNumPy cuts the JSON before its first column. A string cannot contain that key, because its quotes would be escaped.
+func headerOfNumPy(f io.ReaderAt) ([]byte, error) {
+	const mostBytes = 16 << 10
+	vectors, err := readArray(f, 0)
+	if err != nil {
+		return nil, err
+	}
+	table, err := readArray(f, vectors.start+vectors.width*vectors.rows*vectors.dim)
+	if err != nil {
+		return nil, err
+	}
+	text := make([]byte, min(table.rows, mostBytes))
+	if _, err := f.ReadAt(text, table.start); err != nil {
+		return nil, err
+	}
+	text, _, _ = bytes.Cut(text, []byte(`,"paths":[`))
+	return append(text, '}'), nil
+}

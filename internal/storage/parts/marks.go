@@ -1,0 +1,112 @@
+package parts
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/usererror"
+)
+
+// mark is a task's file for a step. Its size tells its meaning, so that a listing is enough:
+//
+//	empty        the task has left the step
+//	a beat       it works on the step, as long as the file changes
+//	longer       its finish has failed; after a beat follow byUser or byOther, and the error
+type mark struct {
+	bucket.Listed
+	step, rank int
+}
+
+const (
+	beatBytes    = 16
+	beatInterval = 3 * time.Second // Some stores take one write a second to a name.
+	byUser       = "!"             // The error is one that the user must fix.
+	byOther      = " "
+)
+
+func newBeat() string { return rand.Text()[:beatBytes] }
+
+func (w *work) mark(ctx context.Context, step int, content string) error {
+	name := w.plan.mark(step, w.turn.Rank)
+	w.recent = append(w.recent, name)
+	return w.folder.put(ctx, name, content)
+}
+
+// beat renews the mark of a step and calls check, until stop is called.
+func (w *work) beat(ctx context.Context, step int, check func(context.Context)) (stop func()) {
+	if w.turn.Alone() {
+		return func() {}
+	}
+	name := w.plan.mark(step, w.turn.Rank)
+	w.recent = append(w.recent, name)
+	ctx, cancel := context.WithCancel(ctx)
+	var heart sync.WaitGroup
+	heart.Go(func() {
+		for sleep(ctx, beatInterval) == nil {
+			_ = w.folder.put(ctx, name, newBeat()) // Without it, another task repeats the step.
+			check(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		heart.Wait()
+	}
+}
+
+// giveUp leaves a step to the others. They are given the error of a finish, since each would otherwise repeat it in turn.
+func (w *work) giveUp(ctx context.Context, step int, why error) {
+	if w.turn.Alone() {
+		return
+	}
+	content := ""
+	switch {
+	case step < w.Parts, ctx.Err() != nil, errors.Is(why, bucket.ErrAway):
+	case usererror.Is(why):
+		content = newBeat() + byUser + why.Error()
+	default:
+		content = newBeat() + byOther + why.Error()
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), beatInterval)
+	defer cancel()
+	_ = w.mark(ctx, step, content) // Without it, the others wait until this task seems dead.
+}
+
+// failureOfFinish returns the error of a finish that has failed since this task began.
+func (w *work) failureOfFinish(ctx context.Context, s *state) error {
+	const mostBytes = 1 << 20
+	for _, m := range s.marks {
+		if m.Size <= beatBytes || slices.Contains(w.first.marks, m) {
+			continue
+		}
+		text, _, err := w.folder.readVersion(ctx, m.Name, mostBytes)
+		if err != nil || len(text) <= beatBytes { // Its task has started again.
+			continue
+		}
+		err = fmt.Errorf("task %d has failed: %s", m.rank, text[beatBytes+1:])
+		if text[beatBytes] == byUser[0] {
+			return usererror.Mark(err)
+		}
+		return err
+	}
+	return nil
+}
+
+// readMarks finds the sizes and versions that a listing lacks, for the steps that are not done.
+func (w *work) readMarks(ctx context.Context, s *state) (err error) {
+	for i, m := range s.marks {
+		if m.Version != "" || m.step < w.Parts && s.finished[m.step] {
+			continue
+		}
+		s.marks[i].Object, err = w.folder.look(ctx, m.Name)
+		if err != nil && !isGone(err) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package parts
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+)
+
+// complete does steps and waits. It returns nil once this task has published the job.
+func (w *work) complete(ctx context.Context) error {
+	s := w.first
+	if err := w.checkFiles(s); err != nil {
+		return err
+	}
+	for {
+		if w.Progress != nil {
+			w.Progress(w.Parts-s.missing, w.Parts)
+		}
+		if err := w.checkOthers(s); err != nil {
+			return err
+		}
+		if err := w.failureOfFinish(ctx, s); err != nil {
+			return err
+		}
+		var err error
+		switch action, step := w.turn.next(s, time.Now()); {
+		case action == wait:
+			err = sleep(ctx, w.turn.pause())
+		case action == bid:
+			err = w.mark(ctx, step, newBeat())
+		case action == withdraw:
+			err = w.mark(ctx, step, "")
+		case step == w.Parts:
+			return w.finish(ctx)
+		default:
+			err = w.write(ctx, step, action == take)
+			s.finish(step)
+		}
+		if err == nil && !w.turn.Alone() {
+			s, err = w.lookAgain(ctx, s)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// lookAgain is look that fails if finished parts are gone, so that the work ends.
+func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
+	s, err := w.look(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for part, finished := range before.finished {
+		if !finished || s.finished[part] {
+			continue
+		}
+		if !w.folder.has(ctx, w.plan.part(part, w.Ext)) { // A network file system may list from its cache.
+			return nil, fmt.Errorf("another task or command has deleted parts of %s; repeat this one when no other writes there", w.Address)
+		}
+		s.finish(part)
+	}
+	return s, nil
+}
+
+// write returns nil once a part is there, whoever has written it.
+func (w *work) write(ctx context.Context, part int, unmarked bool) error {
+	err := ctx.Err()
+	if err == nil && unmarked {
+		err = w.mark(ctx, part, newBeat())
+	}
+	if err != nil {
+		return err
+	}
+	name, start := w.plan.part(part, w.Ext), time.Now()
+	w.recent = append(w.recent, name)
+	writing, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := w.beat(ctx, part, func(ctx context.Context) {
+		if w.folder.has(ctx, name) || isClosed(w.checkOpen(ctx)) {
+			cancel()
+		}
+	})
+	err = w.folder.create(writing, name, w.plan.newDraft(), func(f *os.File) error {
+		if err := w.Write(writing, part, f); err != nil {
+			return err
+		}
+		w.outcome.Written++
+		return nil
+	})
+	stop()
+	if err != nil && !w.folder.has(ctx, name) {
+		w.giveUp(ctx, part, err)
+		return err
+	}
+	w.turn.longest = max(w.turn.longest, time.Since(start))
+	return nil
+}
+
+// finish publishes the job, and then tidies.
+func (w *work) finish(ctx context.Context) error {
+	s, err := w.look(ctx)
+	if err != nil {
+		return err
+	}
+	if s.missing > 0 {
+		return w.folder.unfinished(s)
+	}
+	m := w.outcome.Manifest
+	m.Obsolete = slices.Sorted(maps.Keys(s.others))
+	m.Unshared = !slices.ContainsFunc(s.marks, func(k mark) bool { return k.rank != w.turn.Rank })
+	stop := w.beat(ctx, w.Parts, func(context.Context) {})
+	err = w.publish(ctx, m)
+	stop()
+	if err != nil {
+		m.Unshared = false
+		w.giveUp(ctx, w.Parts, err)
+		return err
+	}
+	w.tidy(ctx, w.folder, m)
+	return nil
+}
+
+func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
+	switch {
+	case w.repairs():
+		m.About = w.base.About
+	case w.Finish != nil:
+		guarded := *w.folder
+		guarded.guard = w.checkOpen
+		err = w.Finish(ctx, &guarded, m)
+	}
+	if err != nil || w.Published != nil {
+		return err
+	}
+	if w.base != nil {
+		m.Commit = rand.Text()
+	}
+	return w.folder.commit(ctx, w.base, m)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,56 @@
+package simstore
+
+import (
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/internal/numeric/random"
+)
+
+// AnyService returns Amazon, Google, or a store that rejects conditions, by turns.
+func AnyService(seed uint64) Service {
+	old := Amazon()
+	old.Conditions = Rejected
+	return []Service{Amazon(), Google(), old}[seed%3]
+}
+
+// Disturb strikes clients just as they make a request, with the odds of 1 in odds(request), until calm is called. It takes Store.Delay.
+// A client is killed, or is stopped or has a fault for up to some time. Or the whole store has that fault.
+func (s *Store) Disturb(trace *Trace, seed uint64, longest time.Duration, odds func(Request) int) (calm func()) {
+	var mu sync.Mutex
+	dice, calmed := random.Of(seed, 0, 1), false
+	s.Delay = func(r Request) time.Duration {
+		mu.Lock()
+		defer mu.Unlock()
+		if calmed || dice.IntN(odds(r)) > 0 {
+			return 0
+		}
+		fault := Fault(dice.IntN(int(Frozen)))
+		d := time.Duration(dice.Float64() * float64(longest))
+		victim, fail := r.Client, r.from.Fail
+		switch dice.IntN(10) {
+		case 0, 1:
+			trace.Printf("%s is killed before %s %s", victim, r.Verb, r.Name)
+			r.from.Kill()
+			return 0
+		case 2:
+			victim, fail = "the store", s.Fail
+		case 3, 4:
+		default:
+			fault = Frozen
+		}
+		trace.Printf("%s is %v for %.0f s before %s %s", victim, fault, d.Seconds(), r.Verb, r.Name)
+		fail(fault, d)
+		return 0
+	}
+	return func() {
+		mu.Lock()
+		calmed = true
+		mu.Unlock()
+		<-time.After(longest)
+	}
+}
+
+func (f Fault) String() string {
+	return [faultKinds]string{"unavailable", "silent", "unanswered", "slow", "frozen"}[f]
+}
