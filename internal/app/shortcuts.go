@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/job"
 )
 
 // shortcutFlags adds the flags that other trainers have for keys of a recipe. They are overrides, in their place among those of --set.
@@ -19,7 +20,7 @@ func shortcutFlags(f *pflag.FlagSet, set *[]string) {
 		if err := cli.Positive(&epochs)(text); err != nil {
 			return err
 		}
-		*set = append(*set, "train.steps=0", "train.epochs="+strconv.Itoa(epochs))
+		*set = append(*set, job.Epochs(epochs)...)
 		return nil
 	})
 }

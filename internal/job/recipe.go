@@ -113,10 +113,11 @@ func (p *preparation) sayNotes(notes []string) {
 }
 
 func (p *preparation) settings() []string {
+	set := FlagsAsBegun(p.Set, p.Begun)
 	if p.Workers == 0 {
-		return p.Set
+		return set
 	}
-	return append(slices.Clone(p.Set), "workers="+strconv.Itoa(p.Workers))
+	return append(slices.Clone(set), "workers="+strconv.Itoa(p.Workers))
 }
 
 // Agree makes sure that a task was given the recipe that the leading task has prepared, and finds its images.

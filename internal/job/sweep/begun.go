@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -32,6 +33,9 @@ func earlierRecipe(out string) *recipe.Recipe {
 // withBegunVersion returns the grid with the version that the runs in its folder have, and reports whether that is an earlier one.
 func (o Grid) withBegunVersion() (_ Grid, earlier bool) {
 	entries, _ := os.ReadDir(o.Out) // a new sweep has none
+	for _, e := range entries {
+		o.Set = job.FlagsAsBegun(o.Set, earlierRecipe(filepath.Join(o.Out, e.Name())))
+	}
 	for _, e := range entries {
 		old := earlierRecipe(filepath.Join(o.Out, e.Name()))
 		if old == nil {
