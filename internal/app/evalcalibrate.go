@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -40,7 +39,7 @@ func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibrat
 }
 
 // store gives a model the threshold of a calibration, and writes the report of its run again.
-func (r *indexReport) store(ctx context.Context, cmd *cobra.Command, n *trained.Network, c scoring.Calibration) error {
+func (o *evalOptions) store(ctx context.Context, cmd *cobra.Command, r *indexReport, n *trained.Network, c scoring.Calibration) error {
 	if err := n.StoreThreshold(ctx, c); err != nil {
 		return fmt.Errorf("the calibrated threshold, %.4f, cannot be stored: %w; pass it to search or serve as --threshold", c.Errors.Threshold, err)
 	}
@@ -53,7 +52,7 @@ func (r *indexReport) store(ctx context.Context, cmd *cobra.Command, n *trained.
 	if c.Errors.Accepted.Share() > evaluate.MostAccepted {
 		text := fmt.Sprintf(`the stored threshold accepts %v %s, so do not rely on the answer "unknown"`, c.Errors.Accepted, r.impostors())
 		warn(cmd, "Warning: "+text+".")
-		cli.Announce("warning", text)
+		o.announce("warning", text)
 	}
 	return nil
 }

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job"
@@ -45,6 +43,8 @@ type evalOptions struct {
 	mAP, nmi, geometry, json bool
 	rerank, calibrate        bool
 	verbose                  bool
+
+	facts [][2]string // that were announced
 }
 
 func newEval() *cobra.Command {
@@ -135,21 +135,6 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 		return errors.New("--calibrate needs --index, because a threshold holds only for the index that is searched")
 	}
 	return nil
-}
-
-// evaluateOnce leaves the work to another task of srun, if that has the same command.
-func (o *evalOptions) evaluateOnce(cmd *cobra.Command) error {
-	tasks, err := rendezvous.Detect(os.Getenv, 0)
-	if err != nil || tasks.Terminal {
-		return o.evaluate(cmd)
-	}
-	runs, done := tasks.Once(cmd.Context(), ".", os.Args[1:])
-	if !runs {
-		warn(cmd, fmt.Sprintf("Task %d leaves this evaluation to another task of srun.", tasks.Rank))
-		return nil
-	}
-	defer done()
-	return o.evaluate(cmd)
 }
 
 func (o *evalOptions) evaluate(cmd *cobra.Command) error {

@@ -96,7 +96,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		var c scoring.Calibration
 		c, refused = o.calibration(&r, rows)
 		if refused == nil {
-			if err := r.store(ctx, cmd, n, c); err != nil {
+			if err := o.store(ctx, cmd, &r, n, c); err != nil {
 				return err
 			}
 			rows.threshold, rows.source = n.Threshold(), n.ThresholdSource()
@@ -121,7 +121,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		r.Errors = rows.searches.Effect(*rows.threshold)
 	}
 	if text, err := json.Marshal(r); err == nil { // printJSON reports the error
-		cli.Announce("scores", string(text))
+		o.announce("scores", string(text))
 	}
 	if o.json {
 		return cmp.Or(printJSON(cmd.OutOrStdout(), r), cli.Usage(refused))

@@ -2,63 +2,129 @@ package rendezvous
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
+	"strings"
+	"sync"
 	"time"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// skew is how much later than another a task of srun may start.
-const skew = 5 * time.Second
+const (
+	skew        = 5 * time.Second  // how much later than another a task of srun may start
+	onceSilence = 30 * time.Second // after which a task counts as dead
+	oncePoll    = 200 * time.Millisecond
+)
 
-// Once lets one task of srun run a command that all were given. Tasks with the same command leave their ranks in a hidden folder
-// below dir, and the lowest rank runs it, and calls done afterwards. A task that sees no lower rank in time runs the command too,
-// so nothing is left undone if tasks have their own arguments, or do not share dir.
-func (j Job) Once(ctx context.Context, dir string, command []string) (runs bool, done func()) {
-	if j.Launcher != Slurm || j.Size < 2 {
-		return true, func() {}
-	}
+// SharesCommands reports whether Once can leave a command to another task.
+func (j Job) SharesCommands() bool { return j.Launcher == Slurm && j.Size > 1 && !j.Terminal }
+
+// Once lets one task of srun run a command that all were given. It returns what run has returned in that task, or else calls run itself and
+// returns nil. A run that returns nil answers nobody.
+//
+// Each call keeps a request alive in a hidden folder below dir. The lowest rank runs the command, and answers each request on its own, so
+// that no later call finds an old answer. A task that sees no live lower rank runs the command too. So every task gets a result, also if
+// tasks die, have their own arguments, or do not share dir.
+func (j Job) Once(ctx context.Context, dir string, command []string, run func() []byte) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", j.ID, command))
-	folder := filepath.Join(dir, fmt.Sprintf(".metrix-once-%.8x", sum[:]))
-	if os.MkdirAll(folder, 0o777) != nil || os.WriteFile(filepath.Join(folder, strconv.Itoa(j.Rank)), nil, 0o666) != nil {
-		return true, func() {}
-	}
+	r := request{rank: j.Rank, folder: filepath.Join(dir, fmt.Sprintf(".metrix-once-%.8x", sum[:]))}
+	r.path = filepath.Join(r.folder, fmt.Sprintf("%d.%s", j.Rank, rand.Text()))
+	defer r.keepAlive(ctx)()
 	deadline := time.Now().Add(skew)
-	if j.Rank > 0 && await(ctx, deadline, func() bool { return j.yields(folder) }) {
-		return false, nil
+	if answer := r.awaitAnswer(ctx, deadline); answer != nil {
+		return answer
 	}
-	return true, func() {
-		await(ctx, deadline, func() bool {
-			ranks, _ := os.ReadDir(folder) // the deadline ends the wait
-			return len(ranks) >= j.Size
-		})
-		_ = os.RemoveAll(folder) // it has only empty files
-	}
-}
-
-// yields reports whether a lower rank is in the folder, or has removed it after running the command.
-func (j Job) yields(folder string) bool {
-	ranks, err := os.ReadDir(folder)
-	return os.IsNotExist(err) || slices.ContainsFunc(ranks, func(e os.DirEntry) bool {
-		rank, err := strconv.Atoi(e.Name())
-		return err == nil && rank < j.Rank
-	})
-}
-
-// await reports whether something happens before a deadline.
-func await(ctx context.Context, deadline time.Time, happened func() bool) bool {
-	for !happened() {
-		if !time.Now().Before(deadline) {
-			return false
+	answer := run()
+	answered := map[string]bool{}
+	poll(ctx, oncePoll, func() bool {
+		_, higher := r.others()
+		for _, path := range higher {
+			_, unanswered := os.Stat(path + answerSuffix) // An earlier call may have answered it.
+			if answer != nil && !answered[path] && unanswered != nil {
+				answered[path] = disk.WriteFile(path+answerSuffix, answer) == nil
+			}
 		}
+		return len(answered) >= j.Size-1-j.Rank || time.Now().After(deadline)
+	})
+	return nil
+}
+
+const answerSuffix = ".answer"
+
+// request is the file of one call of Once. Whatever fails with it, the task runs the command itself.
+type request struct {
+	rank         int
+	folder, path string
+}
+
+// keepAlive rewrites the request until withdraw is called.
+func (r request) keepAlive(ctx context.Context) (withdraw func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var heart sync.WaitGroup
+	heart.Go(func() {
+		poll(ctx, time.Second, func() bool {
+			_ = os.MkdirAll(r.folder, 0o777)
+			_ = os.WriteFile(r.path, []byte(rand.Text()), 0o666)
+			return false
+		})
+	})
+	return func() {
+		cancel()
+		heart.Wait()
+		for _, path := range []string{r.path, r.path + answerSuffix, r.folder} {
+			_ = os.Remove(path) // The last task removes the folder.
+		}
+	}
+}
+
+// others returns the paths of the requests of lower and of higher ranks.
+func (r request) others() (lower, higher []string) {
+	entries, _ := os.ReadDir(r.folder)
+	for _, e := range entries {
+		number, _, _ := strings.Cut(e.Name(), ".")
+		rank, err := strconv.Atoi(number)
+		switch path := filepath.Join(r.folder, e.Name()); {
+		case err != nil, strings.HasSuffix(path, answerSuffix):
+		case rank < r.rank:
+			lower = append(lower, path)
+		case rank > r.rank:
+			higher = append(higher, path)
+		}
+	}
+	return lower, higher
+}
+
+// awaitAnswer returns nil if no lower rank appears before a deadline, or none is alive any more.
+func (r request) awaitAnswer(ctx context.Context, deadline time.Time) (answer []byte) {
+	beats, changed := map[string]string{}, time.Now()
+	poll(ctx, oncePoll, func() bool {
+		lower, _ := r.others()
+		for i := 0; i < len(lower) && time.Since(changed) > skew; i++ {
+			beat, _ := os.ReadFile(lower[i])
+			if string(beat) != beats[lower[i]] {
+				beats[lower[i]] = string(beat)
+				changed = time.Now()
+			}
+		}
+		answer, _ = os.ReadFile(r.path + answerSuffix)
+		lowest := r.rank == 0 || len(lower) == 0 && time.Now().After(deadline)
+		return answer != nil || lowest || time.Since(changed) > onceSilence
+	})
+	return answer
+}
+
+// poll calls done until it reports true, or ctx ends.
+func poll(ctx context.Context, pause time.Duration, done func() bool) {
+	for !done() {
 		select {
 		case <-ctx.Done():
-			return false
-		case <-time.After(50 * time.Millisecond):
+			return
+		case <-time.After(pause):
 		}
 	}
-	return true
 }
