@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/simstore"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -193,6 +195,56 @@ func TestSimulatedCleanupFailsNoJob(t *testing.T) {
 		require.Equal(w.t, 4, w.begun)
 		w.requireOnly(w.job("b", 2))
 	})
+}
+
+// Without conditional writes, a late manifest arrives between another task's commit and its cleanup.
+func TestSimulatedLateCommitKeepsItsParts(t *testing.T) {
+	simulate(t, simstore.Google(), 1, func(w *world) {
+		w.store.Delay = func(r simstore.Request) time.Duration {
+			switch {
+			case r.Client == "late" && r.Changes() && r.Name == ManifestName:
+				return time.Minute
+			case r.Client == "early" && r.Verb == simstore.Delete:
+				return 2 * time.Minute
+			}
+			return 0
+		}
+		w.start(w.store.Client("late"), w.job("a", 1), Task{}, 0)
+		w.start(w.store.Client("early"), w.job("b", 1), Task{}, 10*time.Second)
+		w.tasks.Wait()
+		require.Len(w.t, w.published, 2)
+	})
+}
+
+// A repair publishes the same parts again. Its cleanup must not hit the repetition of an update that it has beaten.
+func TestSimulatedRepairIsACommitOfItsOwn(t *testing.T) {
+	simulate(t, simstore.Amazon(), 1, func(w *world) {
+		w.run(w.job("a", 1), 1, 0)
+		w.run(killedAt(w.job("b", 2), 1), 1, 0)
+		removed := w.manifest.Parts
+		w.manifest = nil
+		folder, err := Open(w.store.Client("user").Context(w.t.Context()), simulatedAddress)
+		require.NoError(w.t, err)
+		require.NoError(w.t, folder.Remove(w.t.Context(), removed...))
+		w.store.Delay = func(r simstore.Request) time.Duration {
+			if r.Client == "repair" && r.Verb == simstore.Delete && !isIntent(r.Name) {
+				return time.Minute
+			}
+			return 0
+		}
+		w.start(w.store.Client("repair"), w.job("a", 1), Task{}, 0)
+		w.start(w.store.Client("update"), w.job("b", 2), Task{}, 10*time.Second)
+		w.tasks.Wait()
+		w.requireOnly(w.job("b", 2))
+	})
+}
+
+func TestARivalThatStoppedBeforeItsRenameCannotCommit(t *testing.T) {
+	folder := &Folder{address: t.TempDir()}
+	intent := folder.Address(plan{hashOf("rival"), 1}.newIntent())
+	require.NoError(t, os.WriteFile(intent, nil, 0o666))
+	require.NoError(t, folder.commit(t.Context(), nil, &Manifest{ID: hashOf("winner")}))
+	require.ErrorIs(t, disk.Replace(intent, folder.Address(ManifestName)), fs.ErrNotExist)
 }
 
 // A disk cannot be simulated, so these commits race in real time.
