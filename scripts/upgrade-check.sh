@@ -1,16 +1,22 @@
 #!/usr/bin/env bash
-# Replaces the coordinators of an earlier version by those of this one while a run goes on (TestRollingUpgrade). FROM is
-# the earlier commit, by default the last release in the upgrade guide's table.
+# Repeats the command lines of earlier releases on their files (upgrade-commands.sh). Then it replaces the coordinators of the last one while
+# a run goes on (TestRollingUpgrade). FROM lists the commits, by default the last two in the upgrade guide's table.
 set -eu
 cd "$(dirname "$0")/.."
-from=${FROM:-$(awk '$2 ~ /^v?[0-9]+\./ && $4 ~ /^[0-9a-f]+$/ { commit = $4 } END { print commit }' docs/guides/upgrading.md)}
-git cat-file -e "$from^{commit}" 2>/dev/null || {
-    echo "upgrade-check: this clone has no commit $from; 'git fetch --unshallow' gets all" >&2
-    exit 1
-}
-echo "upgrade-check: from $from"
+commits=${FROM:-$(awk '$2 ~ /^v?[0-9]+\./ && $4 ~ /^[0-9a-f]+$/ { print $4 }' docs/guides/upgrading.md | tail -n 2)}
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-git archive "$from" | tar -x -C "$tmp"
-(cd "$tmp" && go build -o bin/ ./cmd/coordinator ./cmd/worker)
-METRIX_EARLIER=$tmp/bin go test -count=1 -v -run TestRollingUpgrade ./internal/app
+go build -o "$tmp/bin/" ./cmd/metrix
+for from in $commits; do
+    git cat-file -e "$from^{commit}" 2>/dev/null || {
+        echo "upgrade-check: this clone has no commit $from; 'git fetch --unshallow' gets all" >&2
+        exit 1
+    }
+    echo "upgrade-check: from $from"
+    mkdir -p "$tmp/$from"
+    git archive "$from" | tar -x -C "$tmp/$from"
+    go build -C "$tmp/$from" -o bin/ ./cmd/metrix
+    scripts/upgrade-commands.sh "$tmp/$from/bin/metrix" "$tmp/bin/metrix"
+done
+go build -C "$tmp/$from" -o bin/ ./cmd/coordinator ./cmd/worker
+METRIX_EARLIER=$tmp/$from/bin go test -count=1 -v -run TestRollingUpgrade ./internal/app
