@@ -95,6 +95,7 @@ fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 	@FUZZTIME=$(FUZZTIME) scripts/fuzz.sh $(PKG)
 
 chaos: ## train runs whose workers, tasks, servers, connections and disks suffer FAULTS random faults (default 300); all must give the same result
+	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -run Simulated ./internal/storage/parts ./internal/embeddings/indexer
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
 	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/app
 	@METRIX_CHAOS_FAULTS=all $(GO) test -race -count=1 -timeout 0 -run SurvivesAWorker ./worker
@@ -154,7 +155,7 @@ kube-test: ## train on the cluster of the kubectl context CONTEXT while pods and
 	@scripts/kube-test-kill.sh $(CONTEXT)
 	@scripts/kube-test.sh $(CONTEXT)
 
-upgrade-check: ## replace the coordinators of the previous release (or of the commit FROM) by these while a run goes on
+upgrade-check: ## repeat the commands of the last two releases (or of the commits FROM) on their files, and replace coordinators while a run goes on
 	@scripts/upgrade-check.sh
 
 images: ## build the container images with docker or buildah; IMAGES="coordinator worker worker-gpu"; CUDA=12 or 13
