@@ -182,6 +182,21 @@ func TestSimulatedLateTaskOfAnUpdateReadsOnlyTheManifest(t *testing.T) {
 	})
 }
 
+func TestSimulatedUpdatesNeedNoPermissionToDelete(t *testing.T) {
+	for _, address := range []string{"sim://bucket/v.npy", "sim://bucket/v.parquet"} {
+		synctest.Test(t, func(t *testing.T) {
+			c, store := newCatalogue(t, 2), simstore.New(simstore.Amazon(), 1)
+			client := store.Client("")
+			client.MayNotDelete = true
+			for _, tasks := range []int{2, 1, 2} {
+				c.add()
+				require.NoError(t, c.update(client.Context(t.Context()), c.list(), address, parts.Task{Count: tasks}))
+				require.Equal(t, c.images, rowsNow(t, store, address))
+			}
+		})
+	}
+}
+
 // The images vanish near the end of the first part, which must not stay without them.
 func TestSimulatedTaskWhoseImagesVanishPublishesNoPart(t *testing.T) {
 	for _, vanished := range []int{2, 30} {

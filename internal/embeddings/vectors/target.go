@@ -188,6 +188,9 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 		if changed {
 			return fmt.Errorf("%s %w", t.Address, parts.ErrOvertaken)
 		}
+		if err == nil && t.InParts() { // An update may have replaced the parts.
+			_, err = t.Published(ctx, table.Plan)
+		}
 		return err
 	}
 	switch {
