@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
 // Several datasets become one set in which nothing of one meets anything of another. Classes and paths begin with the name of their
@@ -24,12 +26,12 @@ func (s *Split) Dataset(i int) string {
 // combination collects the rows of several sets.
 type combination struct {
 	set    *Set
-	splits map[string][]item // splits has the items by their part, with those of Rest under "rest" and "unlabelled".
-	rows   map[string]pass   // rows has their sources likewise.
+	splits map[string][]rows.Row // splits has the items by their part, with those of Rest under "rest" and "unlabelled".
+	rows   map[string]pass       // rows has their sources likewise.
 
-	last    item // last has the highest numbers that the datasets so far have.
-	supers  bool // Some dataset has super classes.
-	queries bool // Some dataset tells queries from a gallery.
+	last    rows.Row // last has the highest numbers that the datasets so far have.
+	supers  bool     // Some dataset has super classes.
+	queries bool     // Some dataset tells queries from a gallery.
 }
 
 // The places of the rows of neither split in a combination.
@@ -40,35 +42,36 @@ const (
 
 // combine makes one set of some whole ones. It reads their files, and they must stay open.
 func combine(names []string, sets []*Set, note func(format string, args ...any)) (*Set, error) {
-	c := &combination{splits: map[string][]item{}, rows: map[string]pass{}}
-	c.set = &Set{Name: strings.Join(names, "+"), Layout: LayoutTable, Halved: true, datasets: names, withColumns: true}
+	c := &combination{splits: map[string][]rows.Row{}, rows: map[string]pass{}}
+	c.set = &Set{Name: strings.Join(names, "+"), Layout: LayoutTable, Halved: true, datasets: names}
 	for _, s := range sets {
 		c.set.Halved = c.set.Halved && s.Halved
 		c.queries = c.queries || s.Test.QueryImages > 0
 		c.supers = c.supers || slices.ContainsFunc(s.Train.Images, func(im Image) bool { return im.Super > 0 })
 	}
 	for k, s := range sets {
-		layout := cmp.Or(s.packedAs, s.Layout)
 		switch {
+		case s.IsBenchmark() && len(s.ClassesInBoth()) > 0:
+			return nil, fmt.Errorf("%s: %s", names[k], s.leak())
 		case s.Halved && !c.set.Halved:
 			note("%s has no test split, so all its images are trained on", names[k])
 		case c.queries && s.Test.QueryImages == 0 && s.testsKnownClasses():
 			return nil, fmt.Errorf("the test images of %s are searched among its training images, and another dataset has a gallery of its own; give %[1]s a query and a gallery split too", names[k])
 		}
-		if IsBenchmark(layout) {
+		if s.IsBenchmark() {
 			note("the images of %s are turned as their EXIF data say, unlike in published results; data.exif_rotation=off keeps all images as they are stored", names[k])
 		}
 		c.add(k, names[k], s)
 	}
 	origin := &union{}
-	c.set.Train = c.split(origin, partTrain, partVal)
-	c.set.Train.validation = len(classesOf(c.splits[partVal]))
-	c.set.Test = c.split(origin, partQuery, partGallery, partTest)
-	c.set.Test.QueryImages = len(c.splits[partQuery])
+	c.set.Train = c.split(origin, rows.PartTrain, rows.PartVal)
+	c.set.Train.validation = len(rows.ClassesOf(c.splits[rows.PartVal]))
+	c.set.Test = c.split(origin, rows.PartQuery, rows.PartGallery, rows.PartTest)
+	c.set.Test.QueryImages = len(c.splits[rows.PartQuery])
 	c.set.Rest = c.split(origin, partUnlabelled, partRest)
 	c.set.Rest.trainable = len(c.splits[partUnlabelled])
 	for _, it := range slices.Concat(c.splits[partUnlabelled], c.splits[partRest]) {
-		c.set.Rest.parts = append(c.set.Rest.parts, it.part)
+		c.set.Rest.parts = append(c.set.Rest.parts, it.Part)
 	}
 	return c.set, nil
 }
@@ -77,9 +80,9 @@ func combine(names []string, sets []*Set, note func(format string, args ...any))
 func (s *Set) testsKnownClasses() bool {
 	trained := map[string]bool{}
 	for _, name := range s.Train.Classes {
-		trained[canonical(name)] = true
+		trained[rows.Canonical(name)] = true
 	}
-	return slices.ContainsFunc(s.Test.Classes, func(name string) bool { return trained[canonical(name)] })
+	return slices.ContainsFunc(s.Test.Classes, func(name string) bool { return trained[rows.Canonical(name)] })
 }
 
 // add adds the rows of dataset k.
@@ -88,29 +91,36 @@ func (c *combination) add(k int, name string, s *Set) {
 	after := func(offset, n int) int { return min(n, 1) * (offset + n) } // 0 stays 0
 	folders := map[*Split]string{}
 	for i, folder := range s.folders() {
-		folders[s.splits()[i]] = cmp.Or(folder, []string{partTrain, partTest, ""}[i]) // The splits of an older pack can have the same paths.
+		folders[s.splits()[i]] = cmp.Or(folder, []string{rows.PartTrain, rows.PartTest, ""}[i]) // The splits of an older pack can have the same paths.
+	}
+	listed := 0
+	for _, row := range s.rows() {
+		listed = max(listed, row.line())
+	}
+	for _, text := range s.warnings {
+		c.set.warnings = append(c.set.warnings, name+": "+text)
 	}
 	for place, row := range s.rows() {
 		im := row.image()
-		it := item{
-			path: path.Join(name, folders[row.split], im.Path), box: im.Box, cells: row.cells(), part: s.Part(row.split, row.index),
-			camera: after(first.camera, im.Camera), group: after(first.group, im.Group), episode: first.episode + 1 + im.Episode,
-			row: first.row + cmp.Or(row.line(), s.listed+place+1),
+		it := rows.Row{
+			Path: path.Join(name, folders[row.split], im.Path), Box: im.Box, Cells: row.cells(), Part: s.Part(row.split, row.index),
+			Camera: after(first.Camera, im.Camera), Group: after(first.Group, im.Group), Episode: first.Episode + 1 + im.Episode,
+			Line: first.Line + cmp.Or(row.line(), listed+place+1),
 		}
 		if c.supers {
-			it.super = first.super + 1 + im.Super
+			it.Super = first.Super + 1 + im.Super
 		}
-		parts := c.partsOf(s, row, it.part)
+		parts := c.partsOf(s, row, it.Part)
 		if row.label() != "" {
-			it.class = class{name: name + "/" + row.label(), number: classNumber(k, parts[0] == partVal, row.split == s.Test, im.Class)}
+			it.Class = rows.Class{Name: name + "/" + row.label(), Number: classNumber(k, parts[0] == rows.PartVal, row.split == s.Test, im.Class)}
 		}
 		for _, part := range parts {
 			c.splits[part] = append(c.splits[part], it)
 			c.rows[part] = append(c.rows[part], row)
 		}
-		c.last = item{
-			camera: max(c.last.camera, it.camera), group: max(c.last.group, it.group), super: max(c.last.super, it.super),
-			episode: max(c.last.episode, it.episode), row: max(c.last.row, it.row),
+		c.last = rows.Row{
+			Camera: max(c.last.Camera, it.Camera), Group: max(c.last.Group, it.Group), Super: max(c.last.Super, it.Super),
+			Episode: max(c.last.Episode, it.Episode), Line: max(c.last.Line, it.Line),
 		}
 	}
 	c.set.corrected = append(c.set.corrected, slices.DeleteFunc(slices.Clone(s.corrected), func(name string) bool { return name == "WebP" })...)
@@ -137,16 +147,16 @@ func (c *combination) partsOf(s *Set, row imageRef, part string) []string {
 	case row.split == s.Rest:
 		return []string{partRest}
 	case s.Halved && !c.set.Halved:
-		return []string{partTrain}
-	case part == partTest && c.queries:
-		return []string{partQuery, partGallery}
+		return []string{rows.PartTrain}
+	case part == rows.PartTest && c.queries:
+		return []string{rows.PartQuery, rows.PartGallery}
 	}
 	return []string{part}
 }
 
 // split makes one of the rows of some parts.
 func (c *combination) split(origin *union, parts ...string) *Split {
-	var items []item
+	var items []rows.Row
 	first := len(origin.rows)
 	for _, part := range parts {
 		items = append(items, c.splits[part]...)
@@ -156,4 +166,23 @@ func (c *combination) split(origin *union, parts ...string) *Split {
 	s.origin = origin
 	s.numbers = span(len(origin.rows))[first:]
 	return s
+}
+
+// twinParts returns the part of each test image of a combined set, which is test for one that is both a query and in the gallery.
+// It is nil for other sets.
+func (s *Set) twinParts() []string {
+	if s.datasets == nil {
+		return nil
+	}
+	parts := make([]string, len(s.Test.Images))
+	first := map[Image]int{}
+	for i, im := range s.Test.Images {
+		parts[i] = s.Part(s.Test, i)
+		if twin, seen := first[im]; seen {
+			parts[twin] = rows.PartTest
+			parts[i] = rows.PartTest
+		}
+		first[im] = i
+	}
+	return parts
 }

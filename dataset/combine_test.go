@@ -106,7 +106,7 @@ func TestWhatMayBeSeveralDatasetsIsNamed(t *testing.T) {
 	for archives, want := range map[string]string{
 		"a/000.tar a/001.tar b/000.tar":          "DIR/a DIR/b PACK",
 		"campus.tar station.tar":                 "DIR/campus.tar DIR/station.tar PACK",
-		"campus-000.tar campus-001.tar yard.tar": "put each into a folder",
+		"campus-000.tar campus-001.tar yard-000.tar": "put each into a folder",
 		"shop-train-000.tar shop-test-000.tar":   "",
 		"train/000.tar train/001.tar test/0.tar": "",
 	} {

@@ -6,13 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/event"
 )
 
 // notComparable begins the notes on a copy of a benchmark that differs from the published one.
 const notComparable = event.NotComparable
 
-// noteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored.
+// NoteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored.
 func (s *Set) noteDifferences() {
 	layout := cmp.Or(s.packedAs, s.Layout)
 	published, err := PublishedCounts(layout)
@@ -42,7 +43,7 @@ func (s *Set) onlyBorrows(layout string) bool {
 		return !strings.Contains(strings.ToLower(s.Name), "market")
 	}
 	var generated manifest
-	text, err := s.tree.ReadFile(filepath.Join(s.Root, synthManifest), maxTableLine)
+	text, err := s.tree.ReadFile(filepath.Join(s.Root, synthManifest), rows.MaxTableLine)
 	return err == nil && json.Unmarshal(text, &generated) == nil && generated.Config.Kind == SynthCharacters
 }
 

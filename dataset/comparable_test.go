@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 func TestAWrongCopyOfABenchmarkIsNotComparableInAnyFormat(t *testing.T) {
@@ -33,10 +35,10 @@ func TestADatasetThatBorrowsALayoutIsNoCopy(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, Synth(t.Context(), filepath.Join(dir, "demo"), SynthConfig{Kind: SynthCharacters, Classes: 2, Images: 2, Side: 16}))
 	require.Empty(t, opened(t, Reading{}.Open, dir, "demo").Notes())
-	for _, folder := range []string{marketTrain, marketQuery, marketGallery} {
+	for _, folder := range []string{layouts.MarketTrain, layouts.MarketQuery, layouts.MarketGallery} {
 		put(t, dir, "DukeMTMC-reID/"+folder+"/0001_c1_f1.jpg", "")
 	}
 	require.Empty(t, opened(t, Reading{}.Open, dir, "DukeMTMC-reID").Notes())
-	require.NoError(t, os.Rename(filepath.Join(dir, "DukeMTMC-reID"), filepath.Join(dir, marketFolder)))
-	require.Contains(t, opened(t, Reading{}.Open, dir, marketFolder).LeftOut(), notComparable)
+	require.NoError(t, os.Rename(filepath.Join(dir, "DukeMTMC-reID"), filepath.Join(dir, layouts.MarketFolder)))
+	require.Contains(t, opened(t, Reading{}.Open, dir, layouts.MarketFolder).LeftOut(), notComparable)
 }

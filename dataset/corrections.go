@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
 // Corrections names what this version reads otherwise than the first release did, for this set: its pixels, or which images
@@ -28,7 +29,7 @@ func (s *Set) holdsWebP() bool {
 	if slices.ContainsFunc(s.Train.Images, named) || slices.ContainsFunc(s.Test.Images, named) {
 		return true
 	}
-	return slices.ContainsFunc(sampleOf(maxSampled, s.Train, s.Test).inOrder(), func(im imageRef) bool {
+	return slices.ContainsFunc(sampleOf(packfile.MaxSampled, s.Train, s.Test).inOrder(), func(im imageRef) bool {
 		tree, _ := im.split.source().(fileTree)
 		if entry, known := tree.known(im.split.File(im.index)); known {
 			return entry.WebP

@@ -1,31 +1,33 @@
 package dataset
 
 import (
-	"bufio"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"image"
-	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
 // The layouts that Open understands.
 const (
-	LayoutAuto     = "auto"
-	LayoutSOP      = "sop"      // Stanford Online Products
-	LayoutCUB      = "cub"      // CUB-200-2011
-	LayoutCars     = "cars"     // Cars196
-	LayoutInShop   = "inshop"   // In-Shop Clothes Retrieval, of DeepFashion
-	LayoutMarket   = "market"   // Market-1501, for person re-identification
-	LayoutOmniglot = "omniglot" // with its one-shot runs
-	LayoutFolder   = "folder"   // one folder per class
-	LayoutNested   = "nested"   // the same, with classes in folders of folders
-	LayoutNames    = "names"    // classes are in the names of files, see Reading.Pattern
-	LayoutPack     = "pack"     // made by Pack
-	LayoutTable    = "table"    // labels are listed: in a CSV, JSON Lines or Parquet file, or in files beside the images
+	LayoutAuto     = layouts.Auto
+	LayoutSOP      = layouts.SOP      // Stanford Online Products
+	LayoutCUB      = layouts.CUB      // CUB-200-2011
+	LayoutCars     = layouts.Cars     // Cars196
+	LayoutInShop   = layouts.InShop   // In-Shop Clothes Retrieval, of DeepFashion
+	LayoutMarket   = layouts.Market   // Market-1501, for person re-identification
+	LayoutOmniglot = layouts.Omniglot // with its one-shot runs
+	LayoutFolder   = layouts.Folder   // one folder per class
+	LayoutNested   = layouts.Nested   // the same, with classes in folders of folders
+	LayoutNames    = layouts.Names    // classes are in the names of files, see Reading.Pattern
+	LayoutPack     = layouts.Pack     // made by Pack
+	LayoutTable    = layouts.Table    // labels are listed: in a CSV, JSON Lines or Parquet file, or in files beside the images
 )
 
 // Image is one image of a split.
@@ -46,9 +48,6 @@ type Image struct {
 	Box image.Rectangle `json:",omitzero"`
 }
 
-// annotated reports whether an image has more than a path and classes.
-func (im Image) annotated() bool { return im.Camera > 0 || im.Episode > 0 || !im.Box.Empty() }
-
 // Split is one half of a set. It is not changed after Open and is safe for concurrent use.
 type Split struct {
 	Root    string   // folder that image paths start from
@@ -62,7 +61,7 @@ type Split struct {
 	validation int // how many of the classes, the last ones, choose the best network
 	partless   int // how many of the images, the last ones, have no split in a table whose other rows have one
 
-	cells []*otherCells // of each image, see Columns; nil if none has any
+	cells []*rows.Cells // of each image, see Columns; nil if none has any
 	lines []int         // of each image in its table or shards, from 1; nil if they were not recorded
 
 	parts     []string // of each image of a Rest that Open has set aside
@@ -99,36 +98,24 @@ type Set struct {
 	Unread []string
 
 	// Denied are the folders that the user may not read, relative to Root. Only OpenImages goes on without them.
-	Denied  []string
-	lenient bool // it does, and without training images
+	Denied []string
 
-	tree      fileTree // in which it was found
-	passed    []string // files that may hold labels, while it is listed
-	packedAs  string   // the layout of the files, if it is a pack
-	corrected []string // see Corrections
-	ambiguity string   // a note on a second way to read the classes
-	notes     []string // what else one should know of it, each a sentence without its full stop
+	tree      fileTree     // in which it was found
+	packedAs  string       // the layout of the files, if it is a pack
+	corrected []string     // see Corrections
+	notes     phrase.Notes // what else one should know of it
+	warnings  []string     // those of the notes that its pack keeps
 
-	labelFiles   string         // labelFiles is the extension of the label files that gave the classes, if any did.
-	splitsInJSON bool           // The *.json files gave the splits.
-	morePassed   map[string]int // morePassed counts the files that passed no longer names, by their extension.
-	withoutImage int            // withoutImage counts the rows of Parquet files whose image is null.
-
-	unlabelled unlabelledRows
-	aside      []asideRows // aside has the rows of files that are in neither split.
-
-	reading     Reading // reading and path are what opened it; the path is empty if Reading did not.
-	path        string
-	listed      int  // listed counts the rows that have a line number.
-	oneTable    bool // A single table lists all rows.
-	hasColumns  bool // A table or the pack has other columns.
-	withColumns bool // They were read, and so were the line numbers.
-	untrainable bool // Open refuses what it was made from.
+	aside        *Split // aside has the rows that a run neither trains on with a label nor scores, or is nil.
+	unlabelled   unlabelledRows
+	refusal      error // refusal says why Open does not return it.
+	forEmbedding bool  // OpenImages has returned it.
+	oneTable     bool  // A single table lists all rows.
+	// readCells gives the splits their other cells and their order. It is nil once they have them.
+	readCells func(splits []*Split) error
 
 	datasets []string // datasets names those that it combines; nil for a single one.
 
-	packedRest     *Split    // packedRest has the rows of a pack that are in neither split, or is nil.
-	packedColumns  string    // packedColumns is packIndex.Columns.
 	packedFolders  [3]string // packedFolders is what Set.folders gave for the files of a pack.
 	packedPrefixes [3]string // packedPrefixes is packIndex.prefixes.
 
@@ -185,31 +172,7 @@ func (s *Set) Digest() string {
 	if s.pooled {
 		pool = s.from.Digest()
 	}
-	return digestOf(pool, s.Train.splitRows(nil), s.Test.splitRows(nil))
-}
-
-// digestOf is Set.Digest. pool is that of the set from whose pool the splits were drawn, or "".
-func digestOf(pool string, splits ...splitRows) string {
-	sum := sha256.New()
-	h := bufio.NewWriter(sum)
-	if pool != "" {
-		fmt.Fprintln(h, pool)
-	}
-	for _, split := range splits {
-		fmt.Fprintln(h, split.rowCount, split.classCount, split.queries)
-		for im := range split.rows {
-			if pool != "" { // The paths of a pool begin otherwise in a pack.
-				im.Path = path.Base(im.Path)
-			}
-			line := append(strconv.AppendInt(h.AvailableBuffer(), int64(im.Class), 10), ' ')
-			_, _ = h.Write(append(append(line, im.Path...), '\n'))
-			if im.annotated() {
-				fmt.Fprintln(h, im.Camera, im.Episode, im.Box)
-			}
-		}
-	}
-	_ = h.Flush() // A hash takes everything.
-	return hex.EncodeToString(sum.Sum(nil)[:8])
+	return packfile.DigestOf(pool, s.Train.splitRows(nil), s.Test.splitRows(nil))
 }
 
 // ClassDigest identifies the classes of a split by their names. Checkpoints have that of the classes that their network
@@ -222,10 +185,32 @@ func (s *Split) ClassDigest() string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// baseName names a set after its folder, also where path is "." or ends in "..".
-func baseName(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		path = abs
+// Part names the part of the set to which image i of one of its splits belongs: train, val, test, query or gallery, or ""
+// if the set has no parts.
+func (s *Set) Part(split *Split, i int) string {
+	switch {
+	case split.parts != nil:
+		return split.parts[i]
+	case i >= len(split.Images)-split.partless:
+		return ""
+	case split == s.Train && split.validates(split.Images[i].Class):
+		return rows.PartVal
+	case split == s.Train:
+		return rows.PartTrain
+	case i < split.QueryImages:
+		return rows.PartQuery
+	case split.QueryImages > 0:
+		return rows.PartGallery
+	case split == s.Test && len(s.Train.Images) > 0:
+		return rows.PartTest
 	}
-	return filepath.Base(path)
+	return ""
 }
+
+// validates reports whether a class is for validation.
+func (s *Split) validates(class int) bool { return class >= len(s.Classes)-s.validation }
+
+// Validates reports whether a set has classes for validation.
+func (s *Set) Validates() bool { return s.Train.validation > 0 }
+
+func (im Image) annotated() bool { return packfile.Image(im).Annotated() }

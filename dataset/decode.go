@@ -117,7 +117,7 @@ func (d *decoder) decode(data []byte) (img *image.RGBA, err error) {
 	return codec.Upright(fit(img, d.delivery.Store), orientation), nil // rotated last, for the fewest pixels
 }
 
-// decodeBox is decode of a part of an image; of all of it if the box is empty.
+// packfile.DecodeBox is decode of a part of an image; of all of it if the box is empty.
 func (d decoder) decodeBox(data []byte, box image.Rectangle) (*image.RGBA, error) {
 	if box.Empty() {
 		return d.decode(data)

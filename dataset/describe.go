@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -69,7 +72,7 @@ func (s Spread) ends() string {
 // images writes counts of images in each class.
 func (s Spread) images() string {
 	if s.Min == s.Max {
-		return count(s.Min, "image", "images") + " a class"
+		return phrase.Count(s.Min, "image", "images") + " a class"
 	}
 	return fmt.Sprintf("%s images a class, %.2f on average", s.ends(), s.Mean)
 }
@@ -149,9 +152,7 @@ func countSupers(splits ...*Split) int {
 	return len(supers)
 }
 
-const maxSampled = 512
-
-// measure returns the bytes of each image, and the width and height of at most maxSampled of each split.
+// measure returns the bytes of each image, and the width and height of at most packfile.MaxSampled of each split.
 func measure(ctx context.Context, images pass) ([]check, error) {
 	files := make([]check, len(images))
 	measured := progress.Begin(ctx, "files measured", len(files))
@@ -159,7 +160,7 @@ func measure(ctx context.Context, images pass) ([]check, error) {
 		defer measured(1)
 		s, i := images[k].split, images[k].index
 		files[k].bytes = s.source().size(s, i)
-		every := (len(s.Images) + maxSampled - 1) / maxSampled
+		every := (len(s.Images) + packfile.MaxSampled - 1) / packfile.MaxSampled
 		if i%every == 0 {
 			_, files[k].size = s.source().header(s, i)
 		}
@@ -215,11 +216,11 @@ func (t fileTree) fileSize(file string) int64 {
 func (i *Info) String() string {
 	var b, findings strings.Builder
 	fmt.Fprintf(&b, "%s (%s layout, %s)\n", i.Name, i.Layout, i.Root)
-	list(&findings, i.Unread, unreadImage, unreadImages)
+	list(&findings, i.Unread, layouts.UnreadImage, layouts.UnreadImages)
 	describeNotes(&findings, i.Notes)
 	if hasNoLabels(i.Train.Names, i.Test.Names) {
 		all := i.Train.plus(i.Test.Contents)
-		return fmt.Sprintf("%swithout labels: %s, %s\n%s", &b, count(all.Images, "image", "images"), byteCount(all.Bytes), &findings)
+		return fmt.Sprintf("%swithout labels: %s, %s\n%s", &b, phrase.Count(all.Images, "image", "images"), phrase.ByteCount(all.Bytes), &findings)
 	}
 	if i.Halved {
 		i.whole().describe(&b, noSplits)
@@ -245,21 +246,21 @@ func (i *Info) whole() *SplitInfo {
 }
 
 func (s *SplitInfo) describe(b *strings.Builder, name string) {
-	fmt.Fprintf(b, "%-6s %s", name+":", count(s.Classes, "class", "classes"))
+	fmt.Fprintf(b, "%-6s %s", name+":", phrase.Count(s.Classes, "class", "classes"))
 	if s.Supers > 1 {
 		fmt.Fprintf(b, " of %d super classes", s.Supers)
 	}
-	fmt.Fprintf(b, ", %s, %s\n", count(s.Images, "image", "images"), byteCount(s.Bytes))
+	fmt.Fprintf(b, ", %s, %s\n", phrase.Count(s.Images, "image", "images"), phrase.ByteCount(s.Bytes))
 	if s.Validation > 0 {
-		fmt.Fprintf(b, "  %s for validation, which %s the best model\n", count(s.Validation, "class is", "classes are"), word(s.Validation, "chooses", "choose"))
+		fmt.Fprintf(b, "  %s for validation, which %s the best model\n", phrase.Count(s.Validation, "class is", "classes are"), phrase.Word(s.Validation, "chooses", "choose"))
 	}
-	fmt.Fprintf(b, "  %s %s\n", word(len(s.Names), "class", "classes"), usertext.Line(firstOf(s.Names)))
+	fmt.Fprintf(b, "  %s %s\n", phrase.Word(len(s.Names), "class", "classes"), usertext.Line(phrase.FirstOf(s.Names)))
 	describeQueries(b, s.Query, s.Gallery)
 	if s.Missing > 0 {
-		fmt.Fprintf(b, "  %s missing; `metrix data verify` names %s\n", count(s.Missing, "file is", "files are"), word(s.Missing, "it", "them"))
+		fmt.Fprintf(b, "  %s missing; `metrix data verify` names %s\n", phrase.Count(s.Missing, "file is", "files are"), phrase.Word(s.Missing, "it", "them"))
 	}
 	if s.Sampled > 0 {
-		fmt.Fprintf(b, "  %s pixels wide, %s high (%s sampled)\n", s.Width.ends(), s.Height.ends(), count(s.Sampled, "image", "images"))
+		fmt.Fprintf(b, "  %s pixels wide, %s high (%s sampled)\n", s.Width.ends(), s.Height.ends(), phrase.Count(s.Sampled, "image", "images"))
 	}
 	fmt.Fprintf(b, "  %s:\n", s.PerClass.images())
 	most := 1
@@ -268,6 +269,22 @@ func (s *SplitInfo) describe(b *strings.Builder, name string) {
 	}
 	for _, bin := range s.Histogram {
 		bar := strings.Repeat("#", max(1, 40*bin.Classes/most))
-		fmt.Fprintf(b, "  %5d %-7s %5d %-7s %s\n", bin.Images, word(bin.Images, "image:", "images:"), bin.Classes, word(bin.Classes, "class", "classes"), bar)
+		fmt.Fprintf(b, "  %5d %-7s %5d %-7s %s\n", bin.Images, phrase.Word(bin.Images, "image:", "images:"), bin.Classes, phrase.Word(bin.Classes, "class", "classes"), bar)
 	}
+}
+
+// queryCounts returns how much the queries and the gallery hold, or nil where the split is not divided.
+func (s *Split) queryCounts() (query, gallery *Count) {
+	if s.QueryImages == 0 {
+		return nil, nil
+	}
+	return countImages(s.Images[:s.QueryImages]), countImages(s.Images[s.QueryImages:])
+}
+
+func countImages(images []Image) *Count {
+	classes := map[int]bool{}
+	for _, im := range images {
+		classes[im.Class] = true
+	}
+	return &Count{Images: len(images), Classes: len(classes)}
 }

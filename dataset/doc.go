@@ -28,15 +28,16 @@
 //
 // # Rows
 //
-// Images without a label or a split, and the other columns of a table, are kept beside the splits. Pack, Verify and Set.Table go through
-// one list of all rows (rows.go). A large pack is written in parts, by any number of tasks (packparts.go).
+// The packages below internal list the rows of a dataset and give them their roles; Open and OpenImages are views of these (views.go).
+// Images without a label or a split are kept beside the splits. Pack, Verify and Set.Table go through one list of all rows (rows.go).
+// A large pack is written in parts, by any number of tasks (packparts.go).
 // A pack can also combine several datasets (combine.go).
 //
 // # Sources
 //
 // A split reads its images from a source (source.go): a pack, or the file tree, in which a path may lead into a zip, tar or
 // Parquet file. So every layout works inside an archive, and a new storage format is a file of internal/storage/archive.
-// Several archives are opened as one merged folder (merged.go), unless they are WebDataset shards (webdataset.go). Whatever reads
+// Several archives are opened as one merged folder, unless they are WebDataset shards. Whatever reads
 // all images does so through a pass (pass.go), which follows the order of Parquet files.
 //
 // # Delivery

@@ -7,6 +7,7 @@ import (
 	"image/color"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
 // Images can be decoded as their format says and still lose what they show. Their pixels decide the bits of a run, so they are
@@ -87,7 +88,7 @@ func faintNotes(s *Split, name string, checks []check) (notes []string) {
 			}
 		}
 		if len(paths) > 0 {
-			notes = append(notes, fmt.Sprintf("%s of %s (%s) %s read as %s", count(len(paths), "image", "images"), name, firstOf(paths), word(len(paths), "is", "are"), why))
+			notes = append(notes, fmt.Sprintf("%s of %s (%s) %s read as %s", phrase.Count(len(paths), "image", "images"), name, phrase.FirstOf(paths), phrase.Word(len(paths), "is", "are"), why))
 		}
 	}
 	return notes

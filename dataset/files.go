@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/archive"
@@ -210,8 +211,8 @@ func short(sum []byte) uint64 { return max(1, binary.BigEndian.Uint64(sum)>>16) 
 
 // Mended reports whether the file can be used by now. Of a pack it says only whether it is there.
 func (e *FileError) Mended() bool {
-	if name := filepath.Base(e.File); name == packPixels || name == packAbout {
-		return bucket.Is(e.File) || fileTree{}.isFile(e.File)
+	if name := filepath.Base(e.File); name == packfile.ImagesFile || name == packfile.AboutFile {
+		return bucket.Is(e.File) || fileTree{}.IsFile(e.File)
 	}
 	_, err := (&Split{Images: []Image{{Path: e.File}}}).Decode(0)
 	return err == nil

@@ -41,7 +41,8 @@ func TestOpenFolderTrainAndTest(t *testing.T) {
 	_, err = Open(dir, LayoutFolder)
 	require.ErrorContains(t, err, "test holds no folder with images")
 	require.NoError(t, os.Remove(filepath.Join(dir, "test")))
-	_, err = Open(dir, LayoutFolder)
+	require.True(t, opened(t, Reading{}.Open, dir).Halved)
+	_, err = Reading{Version: 7}.Open(dir)
 	require.ErrorContains(t, err, "test is missing")
 }
 

@@ -14,6 +14,8 @@ import (
 	"github.com/parquet-go/parquet-go/compress"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/usertext"
@@ -34,7 +36,7 @@ func (im randomImage) file() string { return im.key + ".ppm" }
 func randomDataset(rng *random.Rand) []randomImage {
 	labels := shuffled(rng, awkwardLabels)[:4+rng.IntN(4)]
 	slices.Sort(labels)
-	parts := [][]string{{""}, {partTrain, partTest}, {partTrain, partVal, partTest}, {partTrain, partQuery, partGallery}}[rng.IntN(4)]
+	parts := [][]string{{""}, {rows.PartTrain, rows.PartTest}, {rows.PartTrain, rows.PartVal, rows.PartTest}, {rows.PartTrain, rows.PartQuery, rows.PartGallery}}[rng.IntN(4)]
 	var images []randomImage
 	for _, part := range parts {
 		for _, label := range labels {
@@ -67,7 +69,7 @@ func asFolder(t *testing.T, _ *random.Rand, dir string, images []randomImage) st
 }
 
 func asTable(t *testing.T, _ *random.Rand, dir string, images []randomImage) string {
-	rows := [][]string{{columnPath, columnLabel, columnSplit}}
+	rows := [][]string{{columns.Path, columns.Label, columns.Split}}
 	for _, im := range images {
 		put(t, dir, im.file(), im.data)
 		rows = append(rows, []string{im.file(), disk.Text(im.label), im.part})

@@ -1,6 +1,10 @@
 package dataset
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+)
 
 // HoldOut returns a set that is tested on a share of its own training classes, which it does not train on, so that
 // nothing is chosen by the test classes of s. The classes held out are spread evenly over the order of all; of a set
@@ -9,7 +13,7 @@ func (s *Set) HoldOut(share float64) (*Set, error) {
 	held := func(class int) bool { return int(float64(class+1)*share) > int(float64(class)*share) }
 	if s.Validates() {
 		if share > 0 {
-			return nil, fmt.Errorf("dataset: data.validation is %g, but %s has %s: set data.validation to 0", share, s.Root, count(s.Train.validation, "class for validation", "classes for validation"))
+			return nil, fmt.Errorf("dataset: data.validation is %g, but %s has %s: set data.validation to 0", share, s.Root, phrase.Count(s.Train.validation, "class for validation", "classes for validation"))
 		}
 		held = s.Train.validates
 	}

@@ -28,12 +28,6 @@ func TestLabelsThatAreNotUTF8StayApartInJSON(t *testing.T) {
 	require.ErrorContains(t, err, "another label with this very text")
 }
 
-func TestJSONOfPython(t *testing.T) {
-	cells, err := parseObject([]byte(`{"a": "\udcb0\udcfc", "b": "\ud800 \ud83e\udd7e \\udcb0", "c": -Infinity, "d": "NaN \" NaN", "e": NaN}`))
-	require.NoError(t, err)
-	require.Equal(t, map[string]string{"a": "%B0%FC", "b": `%uD800 🥾 \udcb0`, "c": "", "d": `NaN " NaN`, "e": ""}, cells)
-}
-
 func TestLabelsThatBecomeOneClassAreNamed(t *testing.T) {
 	for want, files := range map[string]fileMap{
 		`["a  b" "a b"]`:       imagesAt("a b/1.ppm", "a  b/2.ppm", "\u00ad/3.ppm", "\u200b/4.ppm"),

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 // fixture makes a small set in a published layout and returns its folder.
@@ -84,7 +86,7 @@ func TestInShopTellsQueriesFromTheGallery(t *testing.T) {
 	require.Equal(t, test.Queries(), test.Gallery())
 	require.Less(t, 13, test.Queries())
 	require.Less(t, test.Queries(), len(test.Images))
-	index, err := os.ReadFile(filepath.Join(dir, "Eval", inShopIndex))
+	index, err := os.ReadFile(filepath.Join(dir, "Eval", layouts.InShopIndex))
 	require.NoError(t, err)
 	status := map[string]string{}
 	for line := range strings.Lines(string(index)) {
@@ -120,7 +122,7 @@ func TestInShopTellsQueriesFromTheGallery(t *testing.T) {
 
 	// Img/ left out: img/ beside Eval/, or beside the index
 	require.NoError(t, os.Rename(filepath.Join(dir, "Img", "img"), filepath.Join(dir, "img")))
-	require.NoError(t, os.Rename(filepath.Join(dir, "Eval", inShopIndex), filepath.Join(dir, inShopIndex)))
+	require.NoError(t, os.Rename(filepath.Join(dir, "Eval", layouts.InShopIndex), filepath.Join(dir, layouts.InShopIndex)))
 	set, err = Open(dir, LayoutAuto)
 	require.NoError(t, err)
 	require.Equal(t, dir, set.Test.Root)
@@ -176,21 +178,21 @@ func TestCUBIndexErrorsNameTheLine(t *testing.T) {
 		"two classes":    {"1 a.jpg", "1 1\n1 2", "", "image_class_labels.txt:2: image id 1 is a duplicate"},
 		"more words":     {"1 a.jpg", "1 1 1", "", `image_class_labels.txt:1: "1" follows the class id`},
 		"no class":       {"1 a.jpg\n2 b.jpg", "1 1", "", "do not list the same images"},
-		"one class":      {"1 a.jpg\n2 b.jpg", "1 1\n2 1", "", "has 1 classes; it needs at least 2"},
+		"one class":      {"1 a.jpg\n2 b.jpg", "1 1\n2 1", "", "has 1 class; it needs at least 2"},
 		"broken classes": {"1 a.jpg\n2 b.jpg", "1 1\n2 2", "one", `classes.txt:1: the class id is "one"`},
 	} {
 		dir := t.TempDir()
-		write(t, dir, cubImages, c.images)
-		write(t, dir, cubLabels, c.labels)
+		write(t, dir, layouts.CUBImages, c.images)
+		write(t, dir, layouts.CUBLabels, c.labels)
 		if c.classes != "" {
-			write(t, dir, cubClasses, c.classes)
+			write(t, dir, layouts.CUBClasses, c.classes)
 		}
 		_, err := Open(dir, LayoutAuto)
 		require.ErrorContains(t, err, c.want, name)
 	}
 	dir := t.TempDir() // without names of classes their ids are the names
-	write(t, dir, cubImages, "7 b/x y.jpg\r\n9 a/1.jpg\r\n")
-	write(t, dir, cubLabels, "9 4\r\n7 3\r\n")
+	write(t, dir, layouts.CUBImages, "7 b/x y.jpg\r\n9 a/1.jpg\r\n")
+	write(t, dir, layouts.CUBLabels, "9 4\r\n7 3\r\n")
 	set, err := Open(dir, LayoutCUB)
 	require.NoError(t, err)
 	require.Equal(t, []string{"3"}, set.Train.Classes)
@@ -202,54 +204,30 @@ func TestCUBIndexErrorsNameTheLine(t *testing.T) {
 func TestInShopIndexErrorsNameTheLine(t *testing.T) {
 	good := "img/A/B/id_1/1.jpg id_1 train\nimg/A/B/id_2/1.jpg id_2 query\nimg/A/B/id_2/2.jpg id_2 gallery\n"
 	for want, index := range map[string]string{
-		`:1: the number of images is "many"`:                                "many\n" + inShopHeader + "\n" + good,
-		`:1: the first line is "3 4"`:                                       "3 4\n" + inShopHeader + "\n" + good,
+		`:1: the number of images is "many"`:                                "many\n" + layouts.InShopHeader + "\n" + good,
+		`:1: the first line is "3 4"`:                                       "3 4\n" + layouts.InShopHeader + "\n" + good,
 		`:2: the second line is "img/A/B/id_1/1.jpg id_1 train"`:            "3\n" + good,
-		"lists 3 images and says that it lists 4":                           "4\n" + inShopHeader + "\n" + good,
-		":6: image \"img/A/B/id_1/1.jpg\" is a duplicate":                   "4\n" + inShopHeader + "\n" + good + "img/A/B/id_1/1.jpg id_1 train",
-		`:3: the evaluation status is "test"; it must be train, query, gal`: "1\n" + inShopHeader + "\nimg/a id test",
-		":3: the line has 2 words":                                          "1\n" + inShopHeader + "\nimg/a id",
-		`:3: the image name is "a/b"; it must begin with img/`:              "1\n" + inShopHeader + "\na/b id train",
-		":3: path \"img/../../b\" leads out of the dataset":                 "1\n" + inShopHeader + "\nimg/../../b id train",
-		"lists no image as query":                                           "1\n" + inShopHeader + "\nimg/a id train",
+		"lists 3 images and says that it lists 4":                           "4\n" + layouts.InShopHeader + "\n" + good,
+		":6: image \"img/A/B/id_1/1.jpg\" is a duplicate":                   "4\n" + layouts.InShopHeader + "\n" + good + "img/A/B/id_1/1.jpg id_1 train",
+		`:3: the evaluation status is "test"; it must be train, query, gal`: "1\n" + layouts.InShopHeader + "\nimg/a id test",
+		":3: the line has 2 words":                                          "1\n" + layouts.InShopHeader + "\nimg/a id",
+		`:3: the image name is "a/b"; it must begin with img/`:              "1\n" + layouts.InShopHeader + "\na/b id train",
+		":3: path \"img/../../b\" leads out of the dataset":                 "1\n" + layouts.InShopHeader + "\nimg/../../b id train",
+		"lists no image as query":                                           "1\n" + layouts.InShopHeader + "\nimg/a id train",
 	} {
 		dir := t.TempDir()
-		write(t, dir, "Eval/"+inShopIndex, index)
+		write(t, dir, "Eval/"+layouts.InShopIndex, index)
 		write(t, dir, "Img/img/README", "")
 		_, err := Open(dir, LayoutAuto)
 		require.ErrorContains(t, err, want)
 	}
 }
 
-func TestCarsIndexErrorsNameTheAnnotation(t *testing.T) {
-	list := func(annotations ...map[string]any) any { return annotations }
-	for want, v := range map[string]any{
-		"it has no struct array named annotations; it is not an ind":         1.0,
-		"annotation 1: relative_im_path: the path is missing":                list(map[string]any{"class": 1.0}),
-		"annotation 1: class is <nil>; it must be a whole number of 1 or ":   list(map[string]any{"relative_im_path": "a"}),
-		"annotation 2: class is 0":                                           list(map[string]any{"relative_im_path": "a", "class": 1.0}, map[string]any{"relative_im_path": "b", "class": 0.0}),
-		"annotation 1: class is 1.5":                                         list(map[string]any{"relative_im_path": "a", "class": 1.5}),
-		`annotation 1: relative_im_path: path "/a" leads out of the dataset`: list(map[string]any{"relative_im_path": "/a", "class": 1.0}),
-		`annotation 2: image "a" is annotation 1 already`:                    list(map[string]any{"relative_im_path": "a", "class": 1.0}, map[string]any{"relative_im_path": "a", "class": 2.0}),
-	} {
-		_, err := carsItems(map[string]any{"annotations": v}, "relative_im_path", "", nil)
-		require.ErrorContains(t, err, want)
-	}
-	dir := t.TempDir()
-	write(t, dir, carsIndex, "not MATLAB")
-	_, err := Open(dir, LayoutAuto)
-	require.ErrorContains(t, err, carsIndex+": it is damaged")
-	require.NoError(t, os.Remove(filepath.Join(dir, carsIndex)))
-	write(t, dir, "car_ims/000001.jpg", "")
-	_, err = Open(dir, LayoutAuto)
-	require.ErrorContains(t, err, "cars_annos.mat is missing, and")
-}
-
 func TestCarsIndex(t *testing.T) {
 	dir := t.TempDir()
 	index, err := os.ReadFile("internal/matfile/testdata/compressed.mat")
 	require.NoError(t, err)
-	write(t, dir, carsIndex, string(index))
+	write(t, dir, layouts.CarsIndex, string(index))
 	set, err := Open(dir, LayoutAuto)
 	require.NoError(t, err)
 	require.Equal(t, LayoutCars, set.Layout)
@@ -285,28 +263,10 @@ func TestCarsWithoutTheIndex(t *testing.T) {
 
 func TestAutoRefusesToChoose(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir, "a/"+sopTrain, "")
-	write(t, dir, "b/"+carsIndex, "")
+	write(t, dir, "a/"+layouts.SOPTrain, "")
+	write(t, dir, "b/"+layouts.CarsIndex, "")
 	_, err := Open(dir, LayoutAuto)
 	require.ErrorContains(t, err, "holds more than one dataset (a and b); give one of them")
-}
-
-func FuzzInShop(f *testing.F) {
-	f.Add([]byte("2\n" + inShopHeader + "\nimg/A/B/id_1/1.jpg id_1 train\nimg/A/B/id_2/1.jpg  id_2 query\n"))
-	f.Add([]byte("\ufeff1\r\n" + inShopHeader + "\r\nimg/../x id train"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		dir := t.TempDir()
-		write(t, dir, inShopIndex, string(data))
-		items, err := fileTree{}.parseInShop(filepath.Join(dir, inShopIndex))
-		if err != nil {
-			return
-		}
-		s := newSplit("root", items)
-		for i, im := range s.Images {
-			require.True(t, strings.HasPrefix(s.File(i), "root"))
-			require.Less(t, im.Class, len(s.Classes))
-		}
-	})
 }
 
 // Copies of Cars196 hold folders in folders of the same name; one is sorted by the split for classification as well.
@@ -331,4 +291,15 @@ func TestCopiesOfCars196(t *testing.T) {
 	require.NoError(t, err)
 	require.FileExists(t, set.Test.File(0))
 	require.Equal(t, "cars_test/cars_test/00001.jpg", set.Train.Images[1].Path)
+}
+
+func TestCarsWithoutAnIndexAreRefused(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, layouts.CarsIndex, "not MATLAB")
+	_, err := Open(dir, LayoutAuto)
+	require.ErrorContains(t, err, layouts.CarsIndex+": it is damaged")
+	require.NoError(t, os.Remove(filepath.Join(dir, layouts.CarsIndex)))
+	write(t, dir, "car_ims/000001.jpg", "")
+	_, err = Open(dir, LayoutAuto)
+	require.ErrorContains(t, err, "cars_annos.mat is missing, and")
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 func TestSeveralArchivesAreReadLikeTheirFolder(t *testing.T) {
@@ -62,7 +64,7 @@ func TestSeveralArchivesAreReadLikeTheirFolder(t *testing.T) {
 			writeArchives(t, dir, c.archives)
 			writeFiles(t, dir, c.loose)
 			set := opened(t, Reading{}.Open, dir)
-			require.Equal(t, c.want, listing(set), set.LeftOut())
+			require.Equal(t, c.want, imagesOf(set), set.LeftOut())
 			require.Contains(t, set.LeftOut(), c.note)
 			require.Equal(t, c.note == "", set.LeftOut() == "", set.LeftOut())
 			require.Empty(t, set.Corrections())
@@ -95,7 +97,8 @@ func TestArchivesThatCannotBeMergedAreRefused(t *testing.T) {
 			"b.zip": with(imagesAt("y/2.ppm"), "labels.csv", "path,label\ny/2.ppm,b\n")},
 		"a file and a folder have one name":  {"part1.zip": imagesAt("a/1.ppm", "b"), "part2.zip": imagesAt("b/2.ppm")},
 		"has no training split":              {"learn.zip": imagesAt("a/1.ppm", "b/2.ppm"), "test.zip": imagesAt("a/3.ppm", "b/4.ppm")},
-		"2 archives are read as if unpacked": {"shard-000.tar": imagesAt("1.ppm"), "shard-001.tar": imagesAt("2.ppm")},
+		"2 archives are read as if unpacked": {"part1.zip": imagesAt("1.ppm"), "part2.zip": imagesAt("2.ppm")},
+		"no image with a label":              {"shard-000.tar": imagesAt("1.ppm"), "shard-001.tar": imagesAt("2.ppm")},
 	} {
 		dir := t.TempDir()
 		writeArchives(t, dir, archives)
@@ -113,7 +116,7 @@ func TestABenchmarkInSeveralArchives(t *testing.T) {
 		if filepath.Dir(name) == "." {
 			archive = "index.zip"
 		}
-		archives[archive] = with(archives[archive], sopFolder+"/"+name, content)
+		archives[archive] = with(archives[archive], layouts.SOPFolder+"/"+name, content)
 	}
 	dir := t.TempDir()
 	writeArchives(t, dir, archives)

@@ -1,11 +1,11 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"image"
 	"io/fs"
 	"os"
@@ -14,61 +14,31 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/metrixml/metrix/dataset/internal/choice"
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/raster"
+	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// A pack is a folder. packPixels has all images, those for training first, with nothing between them, and packAbout is a JSON object
-// that describes them. The index is checked whole when a pack is opened; each image is compared with its checksum when it is read.
-//
-// An encoded pack has the original files, sorted by class, and lists them in packList. A raw pack has height rows of width R, G, B bytes
-// for each image, in the order of the list, which is in packAbout.
-//
-// A pack of recordsVersion lists its images in packRecords, and can have rows of neither split. packColumns is there if the rows have
-// other cells or an order. Only OpenImages reads it, so a pack of any version can have one.
-const (
-	packPixels  = "images.pack"
-	packAbout   = "pack.json"
-	packList    = "images.json.gz"
-	packRecords = "images.records"
-	packColumns = "columns.records"
-	packPieces  = "pieces.records"
-)
-
 // isPack reports whether a folder has files of a pack, also of an old or incomplete one.
 func isPack(dir string) bool {
 	pixels, err := fs.Glob(os.DirFS(dir), "*.pack")
 	begun, _ := fs.Glob(os.DirFS(dir), "_begun-*-of-*") // These marks of package parts precede the first part.
-	return err == nil && len(pixels)+len(begun) > 0 || fileTree{}.isFile(filepath.Join(dir, packAbout))
+	return err == nil && len(pixels)+len(begun) > 0 || fileTree{}.IsFile(filepath.Join(dir, packfile.AboutFile))
 }
-
-// packVersion is raised whenever other programs would misread a pack. Those of version 0 do not say which.
-//
-//	0    lossy WebP files were decoded with too little contrast, and rotated ones not always rotated
-//	1    classes for validation have a number of their own; before, their folder was called val
-//	2    images have cameras, episodes or bounding boxes; a pack without these is of version 1
-//	3    encoded packs
-//	4    packs of both kinds that have further rows, such as those without a label, or that are in parts (packparts.go)
-const packVersion, encodedVersion, recordsVersion = 4, 3, 4
-
-// storeVersion is raised whenever fit would give other pixels.
-const storeVersion = 1
-
-// maxPackImages is the most images that Pack takes. An open pack needs about 200 bytes of memory for each.
-const maxPackImages = 100_000_000
-
-// checksum is the CRC-32C, whose polynomial processors compute.
-func checksum(pix []byte) uint32 { return crc32.Checksum(pix, crc32.MakeTable(crc32.Castagnoli)) }
 
 // pack is the source of an encoded pack.
 type pack struct {
 	packFile
-	images   []stored // those for training first
-	combined bool     // of several datasets
+	images   []packfile.Stored // those for training first
+	combined bool              // of several datasets
 }
 
 // rawPack is the source of a raw one.
@@ -82,43 +52,24 @@ type rawPack struct {
 // images of a raw pack are delivered as they were packed (see Set.With), and their paths are those of the files
 // they came from, which are not needed any more. The index is read and checked; pixels are read
 // when they are used. Close releases the files.
-func OpenPack(path string) (*Set, error) { return openPack(path, false) }
+func OpenPack(path string) (*Set, error) { return openPack(path, trainingView) }
 
-// openPack opens a pack as OpenImages does if all is set, and otherwise as Open does.
-func openPack(path string, all bool) (*Set, error) {
+func openPack(path string, v viewer) (*Set, error) {
 	set, err := openPackFiles(path)
 	if err != nil {
 		return nil, err
 	}
-	if !all && set.untrainable {
-		err = fmt.Errorf("dataset: %s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
-	} else if all {
-		err = set.showAllRows()
-	}
-	if err != nil {
+	if err := v.ofSet(set); err != nil {
 		return nil, errors.Join(err, set.Close())
 	}
 	return set, nil
 }
 
-// showAllRows gives a pack its Rest and its columns, and to each split the folder that its files had.
-func (s *Set) showAllRows() error {
-	err := s.readColumns()
-	s.Rest = s.packedRest
-	s.unlabelled = unlabelledRows{} // They are not left out.
-	for k, split := range s.splits() {
-		if folder := s.packedPrefixes[k]; folder != "" && folder != "." {
-			split.Root = s.Root + "/" + folder
-		}
-	}
-	return err
-}
-
 func openPackFiles(path string) (*Set, error) {
-	if err := checkFolder(path); err != nil && !bucket.Is(path) {
+	if err := choice.CheckFolder(path); err != nil && !bucket.Is(path) {
 		return nil, err
 	}
-	for _, name := range []string{packAbout, packPixels, packList, packRecords} {
+	for _, name := range []string{packfile.AboutFile, packfile.ImagesFile, packfile.ListFile, packfile.RecordsFile} {
 		if file := filepath.Join(path, name); disk.IsLFSPointer(disk.Head(file)) {
 			return nil, fmt.Errorf("dataset: %w", disk.CheckPlain(file))
 		}
@@ -135,7 +86,7 @@ func openPackFiles(path string) (*Set, error) {
 		return nil, fmt.Errorf("dataset: %w", err)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("dataset: %s is not a pack, or an old or incomplete one; a pack is a folder with %s and %s, made by `metrix data pack`", path, packAbout, packPixels)
+		return nil, fmt.Errorf("dataset: %s is not a pack, or an old or incomplete one; a pack is a folder with %s and %s, made by `metrix data pack`", path, packfile.AboutFile, packfile.ImagesFile)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dataset: open pack %s: %w", path, err)
@@ -159,12 +110,11 @@ func whyNoPack(path string, missing error) error {
 	if !bucket.Is(path) {
 		return missing
 	}
-	folder := &shardFolder{address: path}
-	shards, _, _ := folder.listBucket(ctx) // Without a listing there are none.
-	_ = folder.Close()                     // nothing was written
-	if len(shards) == 0 {
-		return missing
+	shards, err := Reading{}.findShards(ctx, path)
+	if shards == nil {
+		return cmp.Or(err, missing)
 	}
+	_ = shards.Close() // Nothing was written.
 	return fmt.Errorf("%s %w; run `metrix data pack %s PACK`", path, errShardsInBucket, usertext.Quote(path))
 }
 
@@ -172,15 +122,25 @@ func whyNoPack(path string, missing error) error {
 func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	set := &Set{
 		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections,
-		hasColumns: x.Columns != "", packedColumns: x.Columns, untrainable: x.Untrainable, packedFolders: x.Folders, datasets: x.Datasets,
-		packedPrefixes: x.prefixes(),
+		warnings: x.Warnings, packedFolders: x.Folders, datasets: x.Datasets,
+		packedPrefixes: x.Prefixes(),
 	}
+	if x.Untrainable {
+		set.refusal = fmt.Errorf("dataset: %s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
+	}
+	if x.Columns != "" {
+		set.readCells = packedCells{path, x.Columns}.read
+	}
+	for _, text := range x.Warnings {
+		set.note("when it was packed: %s", text)
+	}
+	set.note("%s", x.Copies)
 	for _, folder := range x.Folders {
 		if folder != "" && !filepath.IsLocal(folder) {
-			return nil, fmt.Errorf("the folder %q leads out of the dataset", clip(folder))
+			return nil, fmt.Errorf("the folder %q leads out of the dataset", phrase.Clip(folder))
 		}
 	}
-	p := &pack{packFile: src, combined: x.Datasets != nil, images: make([]stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))}
+	p := &pack{packFile: src, combined: x.Datasets != nil, images: make([]packfile.Stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))}
 	origin := x.source(p)
 	end := int64(0)
 	var splits [3]*Split
@@ -193,13 +153,13 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		s.origin = origin
 		s.decoder.delivery = x.delivery()
 		for i, pixels := range listed.stored {
-			if x.Version < encodedVersion {
-				pixels.offset, pixels.length = end, 0
+			if x.Version < packfile.EncodedVersion {
+				pixels.Offset, pixels.Length = end, 0
 			}
-			if pixels.offset < 0 || pixels.bytes() > size-pixels.offset {
-				return nil, fmt.Errorf("%s has %d bytes, too few for its images", packPixels, size)
+			if pixels.Offset < 0 || pixels.Bytes() > size-pixels.Offset {
+				return nil, fmt.Errorf("%s has %d bytes, too few for its images", packfile.ImagesFile, size)
 			}
-			end = max(end, pixels.offset+pixels.bytes())
+			end = max(end, pixels.Offset+pixels.Bytes())
 			s.numbers[i] = len(p.images)
 			p.images = append(p.images, pixels)
 		}
@@ -213,7 +173,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		set.takeRest(splits[2])
 	}
 	if x.Datasets != nil {
-		set.note("the pack combines %s, and searches each test set in its own gallery", firstOf(x.Datasets))
+		set.note("the pack combines %s, and searches each test set in its own gallery", phrase.FirstOf(x.Datasets))
 	}
 	if x.Version == 0 {
 		set.asReleased(x.Layout)
@@ -223,14 +183,14 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 
 // source returns that of some images of the pack.
 func (x *packIndex) source(p *pack) source {
-	if x.encoded() {
+	if x.Encoded() {
 		return p
 	}
 	return &rawPack{pack: p, first: x.Version == 0}
 }
 
-// checkPackedPath is checkPath for which a backslash is part of a name.
-func checkPackedPath(name string) error { return checkPath(strings.ReplaceAll(name, `\`, "_")) }
+// checkPackedPath is rows.CheckPath for which a backslash is part of a name.
+func checkPackedPath(name string) error { return rows.CheckPath(strings.ReplaceAll(name, `\`, "_")) }
 
 // open checks a split of an index, and makes room for the numbers of its images.
 func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
@@ -244,7 +204,7 @@ func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 	}
 	for i, im := range s.Images {
 		if im.Class < 0 || im.Class >= len(s.Classes) {
-			return nil, fmt.Errorf("image %q has %dx%d pixels and class %d of %d", im.Path, x.stored[i].width, x.stored[i].height, im.Class, len(s.Classes))
+			return nil, fmt.Errorf("image %q has %dx%d pixels and class %d of %d", im.Path, x.stored[i].Width, x.stored[i].Height, im.Class, len(s.Classes))
 		}
 		if err := checkPackedPath(im.Path); err != nil {
 			return nil, err
@@ -255,15 +215,15 @@ func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 
 // takeRest gives a pack its rows of neither split, and counts those without a label.
 func (s *Set) takeRest(rest *Split) {
-	s.packedRest = rest
-	s.unlabelled = unlabelledRows{forTraining: rest.trainable, offered: true, inFolder: labelsInPaths(s.packedAs)}
+	s.aside = rest
+	s.unlabelled = unlabelledRows{forTraining: rest.trainable, inFolder: layouts.LabelsInPaths(s.packedAs)}
 	for _, im := range rest.Images {
 		if rest.Classes[im.Class] == "" {
 			s.unlabelled.count++
 		}
 	}
 	if n := len(rest.Images) - s.unlabelled.count; n > 0 {
-		s.note("%s left out without a split", count(n, "image is", "images are"))
+		s.note("%s left out without a split", phrase.Count(n, "image is", "images are"))
 	}
 }
 
@@ -271,8 +231,8 @@ func (s *Set) takeRest(rest *Split) {
 func (s *Set) asReleased(layout string) {
 	train := s.Train.Images
 	folder := func(i int) string { return strings.Split(train[i].Path, "/")[0] }
-	if last := len(train) - 1; layout == LayoutFolder && folder(0) == partTrain && folder(last) == partVal {
-		s.Train.validation = len(s.Train.Classes) - train[slices.IndexFunc(train, func(im Image) bool { return strings.HasPrefix(im.Path, partVal+"/") })].Class
+	if last := len(train) - 1; layout == LayoutFolder && folder(0) == rows.PartTrain && folder(last) == rows.PartVal {
+		s.Train.validation = len(s.Train.Classes) - train[slices.IndexFunc(train, func(im Image) bool { return strings.HasPrefix(im.Path, rows.PartVal+"/") })].Class
 	}
 	washed := 0
 	for _, split := range []*Split{s.Train, s.Test} {
@@ -283,7 +243,7 @@ func (s *Set) asReleased(layout string) {
 		}
 	}
 	if washed > 0 {
-		s.note("%s is of a version that stored lossy WebP images with too little contrast (%s); pack the files again, unless you resume a run that began with it", s.Root, count(washed, "image", "images"))
+		s.note("%s is of a version that stored lossy WebP images with too little contrast (%s); pack the files again, unless you resume a run that began with it", s.Root, phrase.Count(washed, "image", "images"))
 	}
 }
 
@@ -295,11 +255,11 @@ func (p *rawPack) view(s *Split, i int, use func(raster.Pixels)) error {
 	}
 	defer p.buffers.Put(buf)
 	im := p.images[s.numbers[i]]
-	*buf = raster.Grow(*buf, int(im.bytes()))
+	*buf = raster.Grow(*buf, int(im.Bytes()))
 	if err := p.fill(*buf, s, i); err != nil {
 		return err
 	}
-	use(raster.Pixels{Pix: *buf, Stride: 3 * int(im.width), Step: 3, W: int(im.width), H: int(im.height)})
+	use(raster.Pixels{Pix: *buf, Stride: 3 * int(im.Width), Step: 3, W: int(im.Width), H: int(im.Height)})
 	return nil
 }
 
@@ -309,8 +269,8 @@ var errDamaged = errors.New("its pixels are damaged; copy the pack again, or pac
 func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 	im := p.images[s.numbers[i]]
 	if remote := s.remote(); remote != nil {
-		err = remote.Read(dst, im.offset, im.matches)
-	} else if _, err = p.ReadAt(dst, im.offset); err == nil && !im.matches(dst) {
+		err = remote.Read(dst, im.Offset, im.Matches)
+	} else if _, err = p.ReadAt(dst, im.Offset); err == nil && !im.Matches(dst) {
 		err = errDamaged
 	}
 	if err != nil {
@@ -319,7 +279,7 @@ func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 	return nil
 }
 
-func (p *pack) size(s *Split, i int) int64 { return p.images[s.numbers[i]].bytes() }
+func (p *pack) size(s *Split, i int) int64 { return p.images[s.numbers[i]].Bytes() }
 
 func (p *pack) read(s *Split, i int) ([]byte, error) {
 	data := make([]byte, p.size(s, i))
@@ -327,7 +287,7 @@ func (p *pack) read(s *Split, i int) ([]byte, error) {
 }
 
 func (p *pack) sum(s *Split, i int) (sum [sha256.Size]byte, err error) {
-	if sum = p.images[s.numbers[i]].sha256; sum == [sha256.Size]byte{} {
+	if sum = p.images[s.numbers[i]].SHA256; sum == [sha256.Size]byte{} {
 		err = errDamaged
 	}
 	return sum, err
@@ -335,5 +295,5 @@ func (p *pack) sum(s *Split, i int) (sum [sha256.Size]byte, err error) {
 
 func (p *pack) header(s *Split, i int) (string, image.Point) {
 	im := p.images[s.numbers[i]]
-	return "", image.Pt(int(im.width), int(im.height))
+	return "", image.Pt(int(im.Width), int(im.Height))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
@@ -158,7 +159,7 @@ func TestPackIsAFunctionOfTheFiles(t *testing.T) {
 			Progress: func(done, total int) { calls++; require.Equal(t, calls, done); require.Equal(t, 24, total) }})
 		require.NoError(t, err)
 		require.Equal(t, 24, calls)
-		for i, name := range []string{packPixels, packAbout} {
+		for i, name := range []string{packfile.ImagesFile, packfile.AboutFile} {
 			b, err := os.ReadFile(filepath.Join(dir, name))
 			require.NoError(t, err)
 			if threads == 0 {
@@ -200,7 +201,7 @@ func TestPackIsWrittenWholeOrNotAtAll(t *testing.T) {
 func TestVerifyAndDescribeAPack(t *testing.T) {
 	set := photos(t)
 	_, dir := packOf(t, set, Delivery{Store: 20})
-	file := filepath.Join(dir, packPixels)
+	file := filepath.Join(dir, packfile.ImagesFile)
 	b, err := os.ReadFile(file)
 	require.NoError(t, err)
 	b[len(b)-7]++
@@ -226,7 +227,7 @@ func TestVerifyAndDescribeAPack(t *testing.T) {
 
 func TestShortenedWhileOpen(t *testing.T) {
 	packed, dir := packOf(t, photos(t), Delivery{})
-	require.NoError(t, os.Truncate(filepath.Join(dir, packPixels), 100))
+	require.NoError(t, os.Truncate(filepath.Join(dir, packfile.ImagesFile), 100))
 	tr := plain(8, 8)
 	err := packed.Train.Cache(0).Train(make([]float32, 3*64), 11, &tr, random.Of(1, random.Test))
 	require.ErrorContains(t, err, "image 11: EOF")
@@ -237,10 +238,10 @@ func TestShortenedWhileOpen(t *testing.T) {
 // smallIndex is a valid index of two images of 2x1 pixels.
 func smallIndex() *packIndex {
 	split := func(path string) packSplit {
-		im := packed{Image: Image{Path: path}, Width: 2, Height: 1, CRC: checksum(make([]byte, 6)), SHA256: path}
+		im := packed{Image: Image{Path: path}, Width: 2, Height: 1, CRC: packfile.Checksum(make([]byte, 6)), SHA256: path}
 		return packSplit{Classes: []string{"a"}, Images: []packed{im}}
 	}
-	x := &packIndex{Name: "n", Decoder: DecoderGo, Resampling: storeVersion, Train: split("a/1.jpg"), Test: split("a/2.jpg")}
+	x := &packIndex{Header: packfile.Header{Name: "n", Decoder: DecoderGo, Resampling: packfile.StoreVersion}, Train: split("a/1.jpg"), Test: split("a/2.jpg")}
 	set := Set{Train: &Split{Images: []Image{x.Train.Images[0].Image}, Classes: x.Train.Classes}, Test: &Split{Images: []Image{x.Test.Images[0].Image}, Classes: x.Test.Classes}}
 	x.Digest = set.Digest()
 	return x
@@ -249,8 +250,8 @@ func smallIndex() *packIndex {
 // openBytes opens a pack with the given index and so many bytes of pixels.
 func openBytes(t *testing.T, index []byte, pixels int) (*Set, error) {
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, packAbout), index, 0o644))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, packPixels), make([]byte, pixels), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, packfile.AboutFile), index, 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, packfile.ImagesFile), make([]byte, pixels), 0o644))
 	return OpenPack(dir)
 }
 
@@ -298,7 +299,7 @@ func TestPackRefusesHostileFiles(t *testing.T) {
 
 // A copy that is not complete, or a pack of another version, is told from a folder that never was one.
 func TestPartsOfAPackAreNamed(t *testing.T) {
-	for _, name := range []string{packAbout, packPixels, "train.pack"} {
+	for _, name := range []string{packfile.AboutFile, packfile.ImagesFile, "train.pack"} {
 		dir := t.TempDir()
 		write(t, dir, name, "{}")
 		_, err := Open(dir, LayoutAuto)
@@ -347,8 +348,8 @@ func TestPackOfTheFirstRelease(t *testing.T) {
 
 func TestPackOfANewerVersion(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir, packAbout, `{"Version": 99}`)
-	write(t, dir, packPixels, "")
+	write(t, dir, packfile.AboutFile, `{"Version": 99}`)
+	write(t, dir, packfile.ImagesFile, "")
 	_, err := Open(dir, LayoutAuto)
 	require.ErrorContains(t, err, "was written by a newer metrix")
 	require.NotContains(t, err.Error(), "again")

@@ -3,33 +3,30 @@ package dataset
 import (
 	"cmp"
 	"compress/gzip"
-	"crypto/sha256"
+	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"runtime"
 	"slices"
 	"unicode/utf8"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/piecewise"
 )
 
 // packContents is what the index of a pack says: the rows of a set, and where each is stored.
 type packContents struct {
 	PackOptions
-	set         *Set     // set is whole.
-	images      []stored // images has an entry for each row. That of an unusable one is zero.
-	corrections []string // see Set.Corrections
+	set         *Set              // set is whole.
+	images      []packfile.Stored // images has an entry for each row. That of an unusable one is zero.
+	corrections []string          // see Set.Corrections
 
 	parts  []int64 // parts and source are those of packIndex.
 	source string
 }
-
-// putFile makes a file of a pack.
-type putFile func(name string, write func(io.Writer) error) error
 
 // exceedsSplits reports whether a whole set has more than the images of its two splits.
 func (s *Set) exceedsSplits() bool {
@@ -38,12 +35,12 @@ func (s *Set) exceedsSplits() bool {
 
 // mayOmit reports whether a pack does without an unusable image. Otherwise a run on the pack would differ from one on the files.
 func (c packContents) mayOmit(s *Split) bool {
-	return s == c.set.Rest || c.set.untrainable || c.SkipBroken
+	return s == c.set.Rest || c.set.refusal != nil || c.SkipBroken
 }
 
 // usable returns the contents without the unusable rows, and says which those are.
 func (c packContents) usable() (packContents, error) {
-	unusable := func(im stored) bool { return im.width == 0 }
+	unusable := func(im packfile.Stored) bool { return im.Width == 0 }
 	first := slices.IndexFunc(c.images, unusable)
 	if first < 0 {
 		return c, nil
@@ -62,20 +59,18 @@ func (c packContents) usable() (packContents, error) {
 	before := len(c.images)
 	c.set = &set
 	c.images = slices.DeleteFunc(slices.Clone(c.images), unusable)
-	c.noteUnusable(before-len(c.images), example.image().Path)
+	omitted := packfile.NoteUnusable(before-len(c.images), example.image().Path)
+	set.warnings = append(slices.Clip(set.warnings), omitted)
+	c.tell(omitted)
 	if len(c.images) == 0 {
 		return c, fmt.Errorf("none of its images can be read, such as %s", example.split.File(example.index))
 	}
 	return c, nil
 }
 
-func (c packContents) noteUnusable(rows int, example string) {
-	c.note("%s left out, such as %s", count(rows, "missing or corrupt image is", "missing or corrupt images are"), example)
-}
-
 // writeIndex writes the files of the index, in the lowest version that will do, so that earlier releases read it. The last file makes
 // the pack complete.
-func (c packContents) writeIndex(put putFile) error {
+func (c packContents) writeIndex(put packfile.PutFile) error {
 	c, err := c.usable()
 	if err != nil {
 		return err
@@ -85,40 +80,51 @@ func (c packContents) writeIndex(put putFile) error {
 	c.set = &set
 	x := c.header()
 	rows := set.rows()
-	if set.exceedsSplits() || x.Version == recordsVersion {
+	var summary piecewise.Summary
+	var copies packfile.CopyCounter
+	for _, k := range set.byLine() {
+		packfile.Summarize(&summary, packfile.Image(rows[k].image()), rows[k].cells())
+		copies.Add(c.images[k], rows[k].image().Box, rows[k].label())
+	}
+	x.Copies, err = copies.Note(context.Background())
+	if err != nil {
+		return err
+	}
+	c.tell(x.Copies)
+	if set.exceedsSplits() || x.Version == packfile.RecordsVersion {
 		for k, folder := range set.folders() {
 			x.Folders[k] = disk.Text(folder)
 		}
 		if slices.ContainsFunc(rows, func(row imageRef) bool { return row.line() > 0 || row.cells() != nil }) {
-			err = x.writeColumns(put, rows.packRows())
+			err = x.WriteColumns(put, rows.packRows())
 		}
 	}
 	switch {
 	case err != nil:
-	case x.Version < encodedVersion:
-		return put(packAbout, func(out io.Writer) error { return c.list(out, x) })
-	case x.Version == encodedVersion:
-		err = put(packList, func(out io.Writer) error {
+	case x.Version < packfile.EncodedVersion:
+		return put(packfile.AboutFile, func(out io.Writer) error { return c.list(out, x) })
+	case x.Version == packfile.EncodedVersion:
+		err = put(packfile.ListFile, func(out io.Writer) error {
 			z := gzip.NewWriter(out)
 			return errors.Join(c.list(z, x), z.Close())
 		})
 	}
-	if err == nil && (x.Version == recordsVersion || len(c.images) >= leastRecordRows) {
-		err = x.writeRecords(put, c.splitRows(), rows.packRows(), c.byOffset(x.prefixes()))
+	if err == nil && (x.Version == packfile.RecordsVersion || len(c.images) >= leastRecordRows) {
+		err = x.WriteRecords(put, c.splitRows(), summary, c.byOffset(x.Prefixes()))
 	}
 	if err != nil {
 		return err
 	}
-	return x.writeAbout(put)
+	return x.WriteAbout(put)
 }
 
 // header returns the index without the images.
-func (c packContents) header() packIndex {
+func (c packContents) header() packfile.Header {
 	set := c.set
-	x := packIndex{
-		Version: encodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
-		Resampling: storeVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
-		Datasets: set.datasets, Parts: c.parts, Source: c.source, Rules: packRules,
+	x := packfile.Header{
+		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
+		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
+		Datasets: set.datasets, Parts: c.parts, Source: c.source, Rules: packfile.Rules, Warnings: set.warnings,
 	}
 	if !c.Encoded {
 		d := c.of(x.Layout)
@@ -128,45 +134,23 @@ func (c packContents) header() packIndex {
 		}
 	}
 	if len(set.Rest.Images) > 0 || x.Untrainable || x.Parts != nil || x.Datasets != nil {
-		x.Version = recordsVersion
+		x.Version = packfile.RecordsVersion
 		x.Raw = !c.Encoded
 	}
 	return x
 }
 
-// writeColumns writes packColumns, and records its sum.
-func (x *packIndex) writeColumns(put putFile, rows iter.Seq[packRow]) error {
-	h := sha256.New()
-	err := put(packColumns, func(out io.Writer) error { return encodeColumns(io.MultiWriter(out, h), rows) })
-	x.Columns = hex.EncodeToString(h.Sum(nil))
-	return err
-}
-
-// writeRecords writes packRecords and packPieces. rows are those of all splits in turn.
-func (x *packIndex) writeRecords(put putFile, splits [3]splitRows, rows, byOffset iter.Seq[packRow]) error {
-	err := put(packRecords, func(out io.Writer) error { return encodeRecords(out, splits) })
-	if err != nil {
-		return err
-	}
-	return put(packPieces, func(out io.Writer) error { return x.encodePieces(out, summaryOf(rows, x.Columns != ""), byOffset) })
-}
-
-// writeAbout writes packAbout, which makes the pack complete.
-func (x *packIndex) writeAbout(put putFile) error {
-	return put(packAbout, func(out io.Writer) error { return json.NewEncoder(out).Encode(x) })
-}
-
 // list writes an index in JSON, with the images of both splits.
-func (c packContents) list(out io.Writer, x packIndex) error {
+func (c packContents) list(out io.Writer, x packfile.Header) error {
 	index, images := &indexWriter{out: out}, c.images
 	index.write("", x, true)
 	for k, s := range []*Split{c.set.Train, c.set.Test} {
 		index.write([]string{`,"Train":`, `,"Test":`}[k], packSplit{Classes: s.Classes, Validation: s.validation, QueryImages: s.QueryImages, Count: len(s.Images)}, true)
 		index.write(`,"Images":[`, nil, false)
 		for i, im := range images[:len(s.Images)] {
-			entry := packed{Image: s.Images[i], Width: int(im.width), Height: int(im.height), CRC: im.crc, SHA256: hex.EncodeToString(im.sha256[:])}
+			entry := packed{Image: s.Images[i], Width: int(im.Width), Height: int(im.Height), CRC: im.CRC, SHA256: hex.EncodeToString(im.SHA256[:])}
 			if c.Encoded {
-				entry.Offset, entry.Bytes = im.offset, im.length
+				entry.Offset, entry.Bytes = im.Offset, im.Length
 			}
 			index.write(","[:min(i, 1)], entry, false)
 		}

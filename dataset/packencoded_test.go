@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 )
 
@@ -25,7 +26,7 @@ func TestEncodedPackServesEveryDelivery(t *testing.T) {
 		local, remote := filepath.Join(t.TempDir(), "pack"), buckettest.Folder(t)
 		require.NoError(t, Pack(t.Context(), local, files, PackOptions{Encoded: true}))
 		require.NoError(t, Pack(t.Context(), remote, opened(t, OpenPack, local), PackOptions{Encoded: true}))
-		require.Equal(t, size, fileTree{}.fileSize(filepath.Join(local, packPixels)))
+		require.Equal(t, size, fileTree{}.fileSize(filepath.Join(local, packfile.ImagesFile)))
 		for _, from := range []string{local, remote} {
 			packed, err := OpenPack(from)
 			require.NoError(t, err)
@@ -36,10 +37,10 @@ func TestEncodedPackServesEveryDelivery(t *testing.T) {
 			require.NoError(t, err)
 			requireSameDelivery(t, want, got)
 			stored := packed.Train.pack().images
-			require.True(t, slices.IsSortedFunc(slices.Concat(packed.Train.ByClass()...), func(a, b int) int { return cmp.Compare(stored[a].offset, stored[b].offset) }))
+			require.True(t, slices.IsSortedFunc(slices.Concat(packed.Train.ByClass()...), func(a, b int) int { return cmp.Compare(stored[a].Offset, stored[b].Offset) }))
 			require.NoError(t, packed.Close())
 		}
-		for _, name := range []string{packPixels, packList} {
+		for _, name := range []string{packfile.ImagesFile, packfile.ListFile} {
 			file := filepath.Join(local, name)
 			require.NoError(t, os.Truncate(file, fileTree{}.fileSize(file)-1))
 			_, err := OpenPack(local)

@@ -8,5 +8,5 @@ func (s *Split) Extent(i int) (offset, length int64) {
 		return 0, 0
 	}
 	im := &p.images[s.numbers[i]]
-	return im.offset, im.bytes()
+	return im.Offset, im.Bytes()
 }

@@ -12,41 +12,19 @@ import (
 	"io"
 	"slices"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/internal/progress"
 )
 
 // The index of a pack is written and read as a stream: its text is never in memory as a whole.
 
-// packIndex says what a pack holds and how it was made.
+// packIndex is a header with the images of the three splits.
 type packIndex struct {
-	Version        int // packVersion
-	Name           string
-	Digest         string // see Set.Digest
-	Layout         string // of the files
-	Store          int    // see Delivery, as the other two
-	Decoder        string
-	ExifRotation   string
-	DecoderVersion string    // for information only
-	Resampling     int       // storeVersion
-	Corrections    []string  `json:",omitempty"` // see Set.Corrections
-	Halved         bool      `json:",omitempty"` // see Set.Halved; earlier releases did not record it
-	Train, Test    packSplit `json:",omitzero"`
-
-	Columns     string    `json:",omitempty"` // the SHA-256 of packColumns, if the pack has that file
-	Folders     [3]string `json:",omitzero"`  // see Set.folders
-	Raw         bool      `json:",omitempty"` // of recordsVersion; the others say it by their number
-	Untrainable bool      `json:",omitempty"` // only OpenImages opens it
-	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: packPixels has them
-	Datasets    []string  `json:",omitempty"` // the names of those that it combines
-	Source      string    `json:",omitempty"` // of a pack in parts: identifies the data and the options
-	Pieces      []int64   `json:",omitempty"` // see packPieces; a pack with that file has packRecords, too
-	PiecesSum   string    `json:",omitempty"` // its SHA-256
-	Rules       int       `json:",omitempty"` // packRules; earlier releases did not record it
-
-	rest packSplit
+	packfile.Header
+	Train, Test packSplit `json:",omitzero"`
+	rest        packSplit
 }
-
-func (x *packIndex) encoded() bool { return x.Version >= encodedVersion && !x.Raw }
 
 type packSplit struct {
 	Classes     []string
@@ -56,7 +34,7 @@ type packSplit struct {
 	Images      []packed `json:",omitzero"`  // a reader fills the next two instead
 
 	images []Image
-	stored []stored
+	stored []packfile.Stored
 
 	partless, trainable int // as in Split, like the parts
 	parts               []string
@@ -72,19 +50,6 @@ type packed struct {
 	Bytes         int32  `json:",omitempty"`
 }
 
-// stored is what an open pack keeps of the pixels of an image.
-type stored struct {
-	offset        int64
-	width, height int32
-	length        int32 // of the file, in an encoded pack
-	crc           uint32
-	sha256        [sha256.Size]byte // zeros if the index has none
-}
-
-func (s stored) bytes() int64 { return cmp.Or(int64(s.length), 3*int64(s.width)*int64(s.height)) }
-
-func (s stored) matches(data []byte) bool { return checksum(data) == s.crc }
-
 func (x *packIndex) delivery() Delivery {
 	return Delivery{Store: x.Store, Decoder: x.Decoder, ExifRotation: x.ExifRotation}
 }
@@ -92,13 +57,13 @@ func (x *packIndex) delivery() Delivery {
 // readPackIndex reads what can be said of a pack without its pixels.
 func readPackIndex(dir string) (*packIndex, error) {
 	x := &packIndex{}
-	err := x.read(dir, packAbout)
+	err := x.read(dir, packfile.AboutFile)
 	switch {
 	case err != nil:
-	case x.Version == recordsVersion || x.Pieces != nil:
-		err = readRecords(dir, packRecords, "", x.decodeRecords)
-	case x.Version == encodedVersion:
-		err = x.read(dir, packList)
+	case x.Version == packfile.RecordsVersion || x.Pieces != nil:
+		err = readRecords(dir, packfile.RecordsFile, "", x.decodeRecords)
+	case x.Version == packfile.EncodedVersion:
+		err = x.read(dir, packfile.ListFile)
 	}
 	return x, err
 }
@@ -113,7 +78,7 @@ func (x *packIndex) read(dir, name string) error {
 	defer src.Close() //nolint:errcheck // nothing was written
 	in := &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
 	var text io.Reader = bufio.NewReaderSize(in, 1<<20)
-	if name == packList {
+	if name == packfile.ListFile {
 		if z, err := gzip.NewReader(text); err == nil { // otherwise it is no JSON either
 			size *= maxExpansion
 			text = io.LimitReader(z, size)
@@ -130,13 +95,13 @@ func (x *packIndex) read(dir, name string) error {
 	switch {
 	case in.err != nil:
 		return in.err
-	case x.Version > packVersion:
-		return fmt.Errorf("it was written by a newer metrix (its version is %d, and this program reads up to %d); it is not damaged, so open it with that metrix", x.Version, packVersion)
+	case x.Version > packfile.Version:
+		return fmt.Errorf("it was written by a newer metrix (its version is %d, and this program reads up to %d); it is not damaged, so open it with that metrix", x.Version, packfile.Version)
 	case err != nil:
 		return fmt.Errorf("%s is damaged: %w; copy it again, or pack the files again", name, err)
-	case x.Resampling != storeVersion:
+	case x.Resampling != packfile.StoreVersion:
 		return fmt.Errorf("its images were resized by version %d of the filter, and this program has version %d; pack the files again",
-			x.Resampling, storeVersion)
+			x.Resampling, packfile.StoreVersion)
 	}
 	return x.delivery().Validate()
 }
@@ -205,11 +170,11 @@ func (s *packSplit) decode(d *json.Decoder, size int64) error {
 				return err
 			}
 			if min(im.Width, im.Height) < 1 || max(im.Width, im.Height) > 1<<24 {
-				return fmt.Errorf("image %q has %dx%d pixels", clip(im.Path), im.Width, im.Height)
+				return fmt.Errorf("image %q has %dx%d pixels", phrase.Clip(im.Path), im.Width, im.Height)
 			}
-			pixels := stored{offset: im.Offset, length: max(0, im.Bytes), width: int32(im.Width), height: int32(im.Height), crc: im.CRC}
+			pixels := packfile.Stored{Offset: im.Offset, Length: max(0, im.Bytes), Width: int32(im.Width), Height: int32(im.Height), CRC: im.CRC}
 			if sum, err := hex.DecodeString(im.SHA256); err == nil && len(sum) == sha256.Size {
-				pixels.sha256 = [sha256.Size]byte(sum)
+				pixels.SHA256 = [sha256.Size]byte(sum)
 			}
 			s.images, s.stored = append(s.images, im.Image), append(s.stored, pixels)
 			return nil
@@ -236,16 +201,4 @@ func (w *indexWriter) write(text string, v any, open bool) {
 		b = b[:len(b)-1]
 	}
 	_, w.err = fmt.Fprintf(w.out, "%s%s", text, b)
-}
-
-// packRules is raised whenever the index of a new pack gets other rows or paths than that of a stored one.
-const packRules = 1
-
-// prefixes returns what precedes the paths of Train, Test and Rest in an index of embeddings. The rows of a table have the paths of
-// the table's own index. Others begin in the folder of their split, whatever else the pack holds.
-func (x *packIndex) prefixes() [3]string {
-	if x.Rules == 0 || x.Layout == LayoutTable {
-		return x.Folders
-	}
-	return [3]string{restSplit: x.Folders[restSplit]}
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
 var packImages = flag.Int("pack-images", 100_000, "images of BenchmarkOpenLargePack")
@@ -41,10 +43,10 @@ func writeBlackPack(t testing.TB, dir string, images int) {
 	for i := range split.Images {
 		split.Images[i] = Image{Path: fmt.Sprintf("products/%d/%d.jpg", i/10, i), Class: i / 10}
 	}
-	entry := packed{Width: 1, Height: 1, CRC: checksum(make([]byte, 3)), SHA256: hexSum(nil)}
-	require.NoError(t, writeSynced(filepath.Join(dir, packAbout), func(out io.Writer) error {
+	entry := packed{Width: 1, Height: 1, CRC: packfile.Checksum(make([]byte, 3)), SHA256: hexSum(nil)}
+	require.NoError(t, writeSynced(filepath.Join(dir, packfile.AboutFile), func(out io.Writer) error {
 		index := &indexWriter{out: out}
-		index.write("", packIndex{Version: 1, Resampling: storeVersion, Digest: (&Set{Train: split, Test: split}).Digest()}, true)
+		index.write("", packIndex{Header: packfile.Header{Version: 1, Resampling: packfile.StoreVersion, Digest: (&Set{Train: split, Test: split}).Digest()}}, true)
 		for _, name := range []string{`,"Train":`, `,"Test":`} {
 			index.write(name, packSplit{Classes: split.Classes, Count: len(split.Images)}, true)
 			separator := `,"Images":[`
@@ -57,5 +59,5 @@ func writeBlackPack(t testing.TB, dir string, images int) {
 		index.write("}", nil, false)
 		return index.err
 	}))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, packPixels), make([]byte, 3*images), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, packfile.ImagesFile), make([]byte, 3*images), 0o644))
 }

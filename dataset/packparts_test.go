@@ -1,13 +1,10 @@
 package dataset
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +14,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 )
@@ -208,23 +204,4 @@ func TestTruncatedShardIsNamed(t *testing.T) {
 		err := packInParts(t.Context(), Reading{}, filepath.Join(t.TempDir(), "pack"), source, PackOptions{Encoded: true})
 		require.ErrorContains(t, err, "003.tar: it is truncated or damaged")
 	}
-}
-
-func FuzzPart(f *testing.F) {
-	f.Add([]byte("\x00\x02\x02\x0a1.ppm\x02x\x00\x00"))
-	f.Add([]byte("\x00\x02\x02\x00\x02x\x00\x02\x02\x02i\x00\x02\x0alabel\x00\x00\x02\x0alabel\x02\x02a\x00\x00\x00"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		part := slices.Concat(streamOf(t, data), make([]byte, 8))
-		x, err := decodePart(bytes.NewReader(part), int64(len(part)))
-		if err != nil || x.listing == nil {
-			return
-		}
-		for _, name := range []string{"0.tar", "0.parquet"} {
-			file := put(t, t.TempDir(), name, "")
-			set, err := opener{listings: map[string]*archive.Listing{file: x.listing}}.openRows(file, PackOptions{})
-			if err == nil {
-				require.NoError(t, encodeColumns(io.Discard, set.rows().packRows()))
-			}
-		}
-	})
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
 func piecesOf(t *testing.T, dir string) *piecewisePack {
@@ -25,7 +27,7 @@ func requirePiecesHaveAllRows(t *testing.T, dir string) {
 	}
 	var want []string
 	whole := opened(t, Reading{}.OpenImages, dir)
-	for _, row := range pick(whole.rows(), whole.rows().byLine()) {
+	for _, row := range pick(whole.rows(), whole.byLine()) {
 		want = append(want, describe(whole, row))
 	}
 	pieces := piecesOf(t, dir)
@@ -51,16 +53,16 @@ func TestALargerPackHasRecordsBesideTheListOfEarlierReleases(t *testing.T) {
 	requirePiecesHaveAllRows(t, dir)
 
 	var earlier packIndex
-	require.NoError(t, earlier.read(dir, packList))
-	require.Equal(t, encodedVersion, earlier.Version)
-	require.NoError(t, os.Remove(filepath.Join(dir, packList)))
+	require.NoError(t, earlier.read(dir, packfile.ListFile))
+	require.Equal(t, packfile.EncodedVersion, earlier.Version)
+	require.NoError(t, os.Remove(filepath.Join(dir, packfile.ListFile)))
 	require.Equal(t, earlier.Train.images, opened(t, OpenPack, dir).Train.Images)
 
-	intact := filesIn(t, dir)[packPieces]
-	put(t, dir, packPieces, intact[:len(intact)-1]+"x")
+	intact := filesIn(t, dir)[packfile.PiecesFile]
+	put(t, dir, packfile.PiecesFile, intact[:len(intact)-1]+"x")
 	pieces := piecesOf(t, dir)
 	_, _, err := pieces.Read(pieces.Len() - 1)
-	require.ErrorContains(t, err, packPieces+" is damaged")
+	require.ErrorContains(t, err, packfile.PiecesFile+" is damaged")
 }
 
 func TestSamplesWithoutLabelsKeepTheirKeysAndCaptions(t *testing.T) {
@@ -79,7 +81,7 @@ func TestSamplesWithoutLabelsKeepTheirKeysAndCaptions(t *testing.T) {
 func FuzzPackPieces(f *testing.F) {
 	f.Add([]byte("\x02\x00\x00\x00\x00" + "\x02\x00\x02p\x02a\x00\x00\x00\x00\x00\x00\x02\x02\x06\x00" + strings.Repeat("s", 32) + "\x00\x00"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		p, r := &piecewisePack{packIndex: &packIndex{Version: recordsVersion}, imageBytes: 3}, stream(t, data)
+		p, r := &piecewisePack{packIndex: &packIndex{Header: packfile.Header{Version: packfile.RecordsVersion}}, imageBytes: 3}, stream(t, data)
 		p.decodeSummary(r)
 		set, places := p.decodePiece(r)
 		for i := 0; i < len(places) && r.OK(); i++ {

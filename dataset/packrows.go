@@ -5,62 +5,44 @@ import (
 	"iter"
 	"path"
 	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
-// The places of the splits in an array of all three.
-const (
-	trainSplit = iota
-	testSplit
-	restSplit
-)
-
-// packRow is a row as the index files of a pack take it: from a set in memory, or from an external sort (shardsort.go).
-type packRow struct {
-	Image
-	label, part string
-	line        int // line is that of imageRef.
-	place       int // place counts the rows of the pack with earlier lines.
-	cells       *otherCells
-	stored      stored
+// packfile.Row returns what the split knows of a row, without its cells.
+func (r imageRef) packRow() packfile.Row {
+	return packfile.Row{Image: packfile.Image(r.image()), Part: element(r.split.parts, r.index), Line: r.line()}
 }
 
-// splitRows is a split as packRecords and Set.Digest take it.
-type splitRows struct {
-	classes iter.Seq[string]
-	rows    iter.Seq[packRow]
-
-	classCount, rowCount                     int
-	validation, queries, partless, trainable int // These are the fields of Split.
+func (r imageRef) withCells() packfile.Row {
+	row := r.packRow()
+	row.Cells = packfile.EncodeCells(r.cells())
+	return row
 }
 
-// packRow returns what the split knows of a row.
-func (r imageRef) packRow() packRow {
-	return packRow{Image: r.image(), part: element(r.split.parts, r.index), line: r.line(), cells: r.cells()}
+func (p pass) packRows() iter.Seq[packfile.Row] {
+	return mapped(slices.Values(p), imageRef.withCells)
 }
 
-func (p pass) packRows() iter.Seq[packRow] {
-	return mapped(slices.Values(p), imageRef.packRow)
-}
-
-// splitRows returns the split with its stored images, which may be nil.
-func (s *Split) splitRows(images []stored) splitRows {
-	rows := func(yield func(packRow) bool) {
+// packfile.SplitRows returns the split with its stored images, which may be nil.
+func (s *Split) splitRows(images []packfile.Stored) packfile.SplitRows {
+	rows := func(yield func(packfile.Row) bool) {
 		for i := range s.Images {
 			row := imageRef{s, i}.packRow()
-			row.stored = element(images, i)
+			row.Stored = element(images, i)
 			if !yield(row) {
 				return
 			}
 		}
 	}
-	return splitRows{
-		classes: slices.Values(s.Classes), rows: rows, classCount: len(s.Classes), rowCount: len(s.Images),
-		validation: s.validation, queries: s.QueryImages, partless: s.partless, trainable: s.trainable,
+	return packfile.SplitRows{
+		Classes: slices.Values(s.Classes), Rows: rows, ClassCount: len(s.Classes), RowCount: len(s.Images),
+		Validation: s.validation, Queries: s.QueryImages, Partless: s.partless, Trainable: s.trainable,
 	}
 }
 
-// splitRows returns Train, Test and Rest.
-func (c packContents) splitRows() (all [3]splitRows) {
+// packfile.SplitRows returns Train, Test and Rest.
+func (c packContents) splitRows() (all [3]packfile.SplitRows) {
 	images := c.images
 	for k, s := range c.set.splits() {
 		all[k] = s.splitRows(images)
@@ -69,21 +51,25 @@ func (c packContents) splitRows() (all [3]splitRows) {
 	return all
 }
 
-// byOffset returns the rows as packPieces has them: in the order of their images, with paths that begin at the folders of the splits.
-func (c packContents) byOffset(folders [3]string) iter.Seq[packRow] {
+// byOffset returns the rows as packfile.PiecesFile has them: in the order of their images, with paths that begin at the folders of the splits.
+func (c packContents) byOffset(folders [3]string) iter.Seq[packfile.Row] {
 	rows, splits := c.set.rows(), c.set.splits()
-	byLine := rows.byLine()
-	places := span(len(rows))
-	slices.SortStableFunc(places, func(a, b int) int { return cmp.Compare(c.images[byLine[a]].offset, c.images[byLine[b]].offset) })
-	return mapped(slices.Values(places), func(place int) packRow {
+	byLine := c.set.byLine()
+	twins := c.set.twinParts()
+	places := span(len(byLine))
+	slices.SortStableFunc(places, func(a, b int) int { return cmp.Compare(c.images[byLine[a]].Offset, c.images[byLine[b]].Offset) })
+	return mapped(slices.Values(places), func(place int) packfile.Row {
 		ref := rows[byLine[place]]
-		row := ref.packRow()
+		row := ref.withCells()
 		row.Path = path.Join(folders[slices.Index(splits, ref.split)], row.Path)
-		row.label = ref.label()
-		row.place = place
-		row.stored = c.images[byLine[place]]
+		row.Label = ref.label()
+		row.Place = place
+		row.Stored = c.images[byLine[place]]
 		if ref.split != c.set.Rest {
-			row.part = c.set.Part(ref.split, ref.index)
+			row.Part = c.set.Part(ref.split, ref.index)
+		}
+		if ref.split == c.set.Test && twins != nil {
+			row.Part = twins[ref.index]
 		}
 		return row
 	})

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"sort"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -69,7 +70,7 @@ func (s *Split) Ahead(list func() []int) {
 	var spans []bucket.Span
 	for _, i := range list() {
 		im := &s.pack().images[s.numbers[i]]
-		spans = append(spans, bucket.Span{Offset: im.offset, Length: im.bytes(), Valid: im.matches})
+		spans = append(spans, bucket.Span{Offset: im.Offset, Length: im.Bytes(), Valid: im.Matches})
 	}
 	r.Ahead(spans)
 }
@@ -117,7 +118,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	if err := empty(); err != nil { // another command may have been faster
 		return err
 	}
-	if err := to.PutFrom(ctx, packPixels, w, w.size); err != nil {
+	if err := to.PutFrom(ctx, packfile.ImagesFile, w, w.size); err != nil {
 		return err
 	}
 	for _, name := range w.indexFiles {
@@ -128,19 +129,19 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	return nil
 }
 
-// ReadAt reads packPixels from the original images, after write has laid it out. It is safe for concurrent use.
+// ReadAt reads packfile.ImagesFile from the original images, after write has laid it out. It is safe for concurrent use.
 func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 	for n < len(dst) {
 		at := offset + int64(n)
 		if at >= w.size {
 			return n, io.EOF
 		}
-		image := w.order[sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].offset > at })-1]
+		image := w.order[sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at })-1]
 		data, err := w.reload(image)
 		if err != nil {
 			return n, err
 		}
-		n += copy(dst[n:], data[at-w.images[image].offset:])
+		n += copy(dst[n:], data[at-w.images[image].Offset:])
 	}
 	return n, nil
 }
@@ -161,7 +162,7 @@ func (w *packWriter) reload(image int) (data []byte, err error) {
 	default:
 		data, _, err = w.load(image)
 	}
-	if err != nil || !w.images[image].matches(data) {
+	if err != nil || !w.images[image].Matches(data) {
 		return nil, cmp.Or(err, fmt.Errorf("dataset: %s has changed while it was packed; repeat the command", s.File(i)))
 	}
 	w.recent[w.reloads.Add(1)%uint32(len(w.recent))].Store(&reloaded{image, data})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 )
@@ -27,7 +28,7 @@ func TestPackInAnObjectStore(t *testing.T) {
 		require.Equal(t, files.Digest(), packed.Digest())
 		require.NoError(t, packed.Close())
 
-		kept, err := filepath.Glob(filepath.Join(bucket.Cache(), "objects", "*", packPixels))
+		kept, err := filepath.Glob(filepath.Join(bucket.Cache(), "objects", "*", packfile.ImagesFile))
 		require.NoError(t, err)
 		require.Len(t, kept, 1)
 		for _, file := range kept {

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/usertext"
@@ -38,26 +41,25 @@ func (r Reading) pack(ctx context.Context, dir string, sources []string, opt Pac
 	source := sources[0]
 	shards, err := r.findShards(ctx, source)
 	if err != nil {
-		return false, fmt.Errorf("dataset: pack: %w", err)
+		return false, err
 	}
 	defer shards.Close()
 	switch {
 	case shards == nil:
-	case opt.Encoded && (inParts || bucket.Is(source) || shards.bytes() > mostWholeShardBytes):
-		return shards.inShards(r, opt).do(ctx, dir, opt)
+	case opt.Encoded && (inParts || bucket.Is(source) || listing.TotalBytes(shards.Shards) > mostWholeShardBytes):
+		return r.inShards(shards, opt).do(ctx, dir, opt)
 	case bucket.Is(source):
 		return false, fmt.Errorf("dataset: pack: shards in a bucket cannot become a raw pack at once; run `metrix data pack %s PACK`, and make the raw pack of that one", usertext.Quote(source))
 	}
 
-	set, err := opener{Reading: r}.openRows(source, opt)
+	o := r.onDisk(true)
+	set, err := r.open(source, o, packingView)
 	if err != nil {
 		return false, err
 	}
 	defer set.Close()
-	if text := set.Faint(); text != "" {
-		opt.note("%s", text)
-	}
-	contents, err := opt.contents(set)
+	opt.tell(set.Faint())
+	contents, err := opt.contentsOf(set, o, source)
 	if err != nil {
 		return false, err
 	}
@@ -69,16 +71,16 @@ func (r Reading) pack(ctx context.Context, dir string, sources []string, opt Pac
 
 // packSeveral packs the combination of some datasets, always in parts.
 func (r Reading) packSeveral(ctx context.Context, dir string, sources []string, opt PackOptions) (trainable bool, err error) {
-	names, err := datasetNames(sources)
+	names, err := choice.DatasetNames(sources)
 	if len(sources) == 0 {
 		err = errors.New("no dataset is given")
 	}
-	if err = cmp.Or(checkSeparate(sources), err); err != nil {
+	if err = cmp.Or(choice.CheckSeparate(sources), err); err != nil {
 		return false, fmt.Errorf("dataset: pack: %w", err)
 	}
 	var sets []*Set
 	for k, source := range sources {
-		set, err := opener{Reading: r, keepsCells: true}.within(opener.openSet, source)
+		set, err := r.open(source, r.onDisk(true), trainingView)
 		if err != nil {
 			return false, err
 		}
@@ -103,31 +105,32 @@ func (r Reading) packSeveral(ctx context.Context, dir string, sources []string, 
 	return contents.writeInRanges(ctx, dir)
 }
 
-// leftOutOfAPack is LeftOut without the rows that have no label.
+// leftOutOfAPack is LeftOut without what concerns only a run.
 func (s *Set) leftOutOfAPack() string {
 	told := *s
 	told.unlabelled = unlabelledRows{}
+	told.forEmbedding = true
 	return told.LeftOut()
 }
 
-// openRows opens a set with its columns, for training if it can, and says what one should know of it.
-func (r opener) openRows(path string, opt PackOptions) (*Set, error) {
-	r.keepsCells = true
-	set, refusal := r.within(opener.openSet, path)
-	if refusal != nil {
-		var err error
-		set, err = r.within(opener.openImages, path)
-		if err != nil {
-			return nil, refusal
-		}
-		if table := set.tree.labelTableIn(path); table != "" && set.Layout != LayoutTable {
-			return nil, errors.Join(fmt.Errorf("%w; to pack the images without the labels of %s, move it away", refusal, table), set.Close())
-		}
-		set.untrainable = true
-		opt.note("Warning: the pack gets all %d images and can be embedded, but not trained on. Training would say: %s", set.countRows(), usertext.Line(refusal.Error()))
+// contentsOf is contents of a set that was read at a path, and says what one should know of it.
+func (opt PackOptions) contentsOf(set *Set, o layouts.Reader, path string) (packContents, error) {
+	if err := opt.admit(set.refusal, set.Layout, set.countRows(), o, path); err != nil {
+		return packContents{}, err
 	}
-	if text := set.leftOutOfAPack(); text != "" {
-		opt.note("%s", text)
+	opt.tell(set.leftOutOfAPack())
+	opt.tell(set.leak())
+	return opt.contents(set)
+}
+
+// admit warns of images that a run refuses. It fails if labels lie beside them that their pack would lack.
+func (opt PackOptions) admit(refusal error, layout string, images int, o layouts.Reader, path string) error {
+	if refusal == nil {
+		return nil
 	}
-	return set, nil
+	if table := o.LabelTableIn(path); table != "" && layout != LayoutTable {
+		return fmt.Errorf("%w; to pack the images without the labels of %s, move it away", refusal, table)
+	}
+	opt.note("Warning: the pack gets all %d images and can be embedded, but not trained on. Training would say: %s", images, usertext.Line(refusal.Error()))
+	return nil
 }

@@ -33,7 +33,7 @@ func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
 		if err != nil {
 			return err
 		}
-		offset := end.Add(entry.bytes()) - entry.bytes()
+		offset := end.Add(entry.Bytes()) - entry.Bytes()
 		w.images[image] = entry
 		w.spool.offsets[image] = offset
 		w.countLoaded()

@@ -14,12 +14,16 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // PackOptions say how Pack makes a pack.
@@ -43,6 +47,13 @@ type PackOptions struct {
 func (opt PackOptions) note(format string, args ...any) {
 	if opt.Note != nil {
 		opt.Note(fmt.Sprintf(format, args...))
+	}
+}
+
+// tell passes on some notes as one line, unless that is empty.
+func (opt PackOptions) tell(notes ...string) {
+	if text := strings.Join(notes, "; "); text != "" {
+		opt.note("%s", usertext.Line(text))
 	}
 }
 
@@ -77,10 +88,6 @@ func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
 	return contents.writeWhole(ctx, dir)
 }
 
-func errTooManyImages(root string, images int) error {
-	return fmt.Errorf("dataset: pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", root, images, maxPackImages)
-}
-
 // contents returns those of the pack of a set, whose images are yet to be stored.
 func (opt PackOptions) contents(set *Set) (packContents, error) {
 	if from, packed := set.Packed(); packed {
@@ -93,8 +100,8 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 	if err != nil {
 		return packContents{}, err
 	}
-	if n := set.countRows(); n > maxPackImages {
-		return packContents{}, errTooManyImages(set.Root, n)
+	if n := set.countRows(); n > packfile.MaxImages {
+		return packContents{}, packfile.TooManyImages(set.Root, n)
 	}
 	return packContents{PackOptions: opt, set: set}, nil
 }
@@ -108,8 +115,8 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("dataset: pack: %s already exists; remove it or give another folder", dir)
 	}
-	err := writeFolder(dir, func(temp string) error {
-		err := writeSynced(filepath.Join(temp, packPixels), func(out io.Writer) error { return w.write(ctx, out, temp) })
+	err := listing.WriteFolder(dir, func(temp string) error {
+		err := writeSynced(filepath.Join(temp, packfile.ImagesFile), func(out io.Writer) error { return w.write(ctx, out, temp) })
 		return cmp.Or(err, w.spool.remove(), disk.Sync(temp))
 	})
 	if err != nil {
@@ -122,6 +129,7 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 type packWriter struct {
 	packContents
 	rows       pass
+	present    []bool   // present says which rows had their files when the parts were planned. It may be nil.
 	indexFiles []string // indexFiles are the files of the index, in the order in which they were written.
 
 	order []int // in which they are stored; boxes of one file share its bytes
@@ -136,25 +144,28 @@ type packWriter struct {
 }
 
 func newPackWriter(c packContents, rows pass) *packWriter {
-	c.images = make([]stored, len(rows))
+	c.images = make([]packfile.Stored, len(rows))
 	return &packWriter{packContents: c, rows: rows}
 }
 
 // load returns the bytes that are stored for an image, and its entry without the offset. Both are empty if the image is left out.
-func (w *packWriter) load(image int) ([]byte, stored, error) {
+func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 	s, i := w.rows[image].split, w.rows[image].index
 	img, data, err := s.decodeFile(i, nil)
+	if errors.Is(err, fs.ErrNotExist) && element(w.present, image) {
+		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", s.File(i))
+	}
 	if Unusable(err) && w.mayOmit(s) {
-		return nil, stored{}, nil
+		return nil, packfile.Stored{}, nil
 	}
 	if err != nil {
-		return nil, stored{}, err
+		return nil, packfile.Stored{}, err
 	}
-	im := stored{width: int32(img.Rect.Dx()), height: int32(img.Rect.Dy()), length: int32(len(data)), sha256: sha256.Sum256(data)}
+	im := packfile.Stored{Width: int32(img.Rect.Dx()), Height: int32(img.Rect.Dy()), Length: int32(len(data)), SHA256: sha256.Sum256(data)}
 	if !w.Encoded {
-		data, im.length = packedPixels(img), 0
+		data, im.Length = packedPixels(img), 0
 	}
-	im.crc = checksum(data)
+	im.CRC = packfile.Checksum(data)
 	return data, im, nil
 }
 
@@ -171,7 +182,7 @@ func (w *packWriter) countLoaded() {
 // fetch returns the bytes that are stored for an image, from the spool or else by loading it.
 func (w *packWriter) fetch(image int) (data []byte, err error) {
 	if w.spool != nil {
-		return w.spool.read(image, w.images[image].bytes())
+		return w.spool.read(image, w.images[image].Bytes())
 	}
 	data, w.images[image], err = w.load(image)
 	if err == nil {
@@ -180,7 +191,7 @@ func (w *packWriter) fetch(image int) (data []byte, err error) {
 	return data, err
 }
 
-// write writes packPixels to out, and the index to the folder dir. It may leave a spool there, which the caller removes.
+// write writes packfile.ImagesFile to out, and the index to the folder dir. It may leave a spool there, which the caller removes.
 func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error {
 	err := w.fillSpool(ctx, dir)
 	if err == nil {
@@ -226,15 +237,15 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 		})
 		for k := 0; k < len(part) && err == nil; k++ {
 			im, shared := &w.images[part[k]], false
-			if im.width == 0 {
+			if im.Width == 0 {
 				continue
 			}
-			if im.offset, shared = boxed[im.sha256]; !shared {
-				im.offset, w.size, w.order = w.size, w.size+im.bytes(), append(w.order, part[k])
+			if im.Offset, shared = boxed[im.SHA256]; !shared {
+				im.Offset, w.size, w.order = w.size, w.size+im.Bytes(), append(w.order, part[k])
 				_, err = out.Write(data[k])
 			}
 			if w.Encoded && !w.rows[part[k]].image().Box.Empty() {
-				boxed[im.sha256] = im.offset
+				boxed[im.SHA256] = im.Offset
 			}
 		}
 		if err != nil {

@@ -9,12 +9,15 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
 // repository writes Parquet files with two classes, whose images are named after the number of their file.
 func repository(t *testing.T, readme string, files ...string) string {
 	dir := t.TempDir()
-	put(t, dir, hubReadme, readme)
+	put(t, dir, choice.HubReadme, readme)
 	for n, file := range files {
 		image := hubImage{[]byte(tinyImage(file)), fmt.Sprint(n)}
 		writeParquet(t, filepath.Join(dir, file), []hubRow{{image, "a"}, {image, "b"}})
@@ -71,22 +74,10 @@ func TestConfigurationsAndSplitsOfTheHub(t *testing.T) {
 				return
 			}
 			set := opened(t, Reading{}.Open, dir)
-			require.Equal(t, c.want, listing(set))
+			require.Equal(t, c.want, imagesOf(set))
 			require.Contains(t, set.LeftOut(), c.note)
 		})
 	}
-}
-
-func FuzzHubConfigs(f *testing.F) {
-	f.Add(fmt.Sprintf(twoConfigs, "  default: true\n"), "lowres/a/0.parquet")
-	f.Fuzz(func(t *testing.T, readme, file string) {
-		configs, _ := parseHubConfigs([]byte(readme))
-		for _, c := range configs {
-			require.LessOrEqual(t, len(c.choose([]shard{{path: file}})), 1)
-		}
-		Reading{}.splitIn(file)
-		partitionsIn(file)
-	})
 }
 
 func TestATableBesideParquetFilesDoesNotHideThem(t *testing.T) {
@@ -94,7 +85,7 @@ func TestATableBesideParquetFilesDoesNotHideThem(t *testing.T) {
 	put(t, dir, "labels.csv", "id,name\n0,a\n1,b\n")
 	for _, r := range []Reading{{}, {Label: "label"}} {
 		set := opened(t, r.Open, dir)
-		require.Equal(t, "-:a:0 -:b:0", listing(set))
+		require.Equal(t, "-:a:0 -:b:0", imagesOf(set))
 		require.Equal(t, "any labels in labels.csv are not used", strings.Split(set.LeftOut(), ";")[0])
 	}
 }
@@ -107,7 +98,7 @@ func TestHivePartitionsAreColumns(t *testing.T) {
 	for _, folder := range []string{"label=train/split=test", "label=train/split=train", "label=test%20tube/split=train", "label=__HIVE_DEFAULT_PARTITION__/split=train"} {
 		writeParquet(t, filepath.Join(dir, folder, "part-0.parquet"), []row{{[]byte(tinyImage(folder))}})
 	}
-	require.Equal(t, "train:test tube:image train:train:image test:train:image", listing(opened(t, Reading{}.Open, dir)))
+	require.Equal(t, "train:test tube:image train:train:image test:train:image", imagesOf(opened(t, Reading{}.Open, dir)))
 }
 
 func TestTheImageColumnIsNamedIfThereIsDoubt(t *testing.T) {
@@ -146,7 +137,7 @@ func TestRowsWithoutAnImageAreLeftOut(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "00000.parquet")
 		writeParquet(t, file, []row{{nil, 0}, {[]byte(tinyImage("")), 1}, {nil, 2}, {[]byte(tinyImage("")), 3}}, parquet.DataPageVersion(version))
 		set := opened(t, Reading{}.Open, file)
-		require.Equal(t, "-:1:image -:3:image", listing(set))
+		require.Equal(t, "-:1:image -:3:image", imagesOf(set))
 		require.Equal(t, "3/image", set.Test.Images[0].Path)
 		require.Contains(t, set.LeftOut(), "2 rows are left out, in which the image is null")
 	}
@@ -187,7 +178,7 @@ func TestLargeZstdPagesArePackedThroughASpool(t *testing.T) {
 			require.NoError(t, os.RemoveAll(dir))
 		}
 		require.Equal(t, packs[0].names(), packs[1].names())
-		require.True(t, packs[0][packPixels] == packs[1][packPixels] && packs[0][packAbout] == packs[1][packAbout])
+		require.True(t, packs[0][packfile.ImagesFile] == packs[1][packfile.ImagesFile] && packs[0][packfile.AboutFile] == packs[1][packfile.AboutFile])
 	}
 }
 

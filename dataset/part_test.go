@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 // setParts returns the classes of each part of a set.
@@ -116,7 +118,7 @@ func TestLabelsThatLookAlike(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"Gr\u00fcn 1", "caf\u0065\u0301", "gr\u00fcn 1"}, set.Train.Classes)
 	require.Equal(t, []string{"x"}, set.Test.Classes)
-	require.Equal(t, []string{alike}, set.Corrections())
+	require.Equal(t, []string{layouts.Alike}, set.Corrections())
 
 	write(t, dir, "train/gr\u00fcn/1.jpg", "")
 	write(t, dir, "test/gru\u0308n/1.jpg", "")

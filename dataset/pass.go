@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
@@ -29,14 +30,11 @@ func everyImage(splits ...*Split) pass {
 	return p
 }
 
-// sampleStride spaces at most n of some images evenly.
-func sampleStride(images, n int) int { return images/n + 1 }
-
 // sampleOf returns the pass over at most n evenly spaced images of each split.
 func sampleOf(n int, splits ...*Split) pass {
 	var p pass
 	for _, s := range splits {
-		for i := 0; i < len(s.Images); i += sampleStride(len(s.Images), n) {
+		for i := 0; i < len(s.Images); i += packfile.SampleStride(len(s.Images), n) {
 			p = append(p, imageRef{s, i})
 		}
 	}

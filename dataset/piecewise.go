@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -21,10 +22,10 @@ func (r Reading) Piecewise(ctx context.Context, path string) (io.Closer, error) 
 		return nil, nil
 	}
 	var x packIndex
-	if info, err := os.Stat(filepath.Join(path, packAbout)); err == nil && info.Size() > maxHeaderBytes {
+	if info, err := os.Stat(filepath.Join(path, packfile.AboutFile)); err == nil && info.Size() > maxHeaderBytes {
 		return nil, nil
 	}
-	err := x.read(path, packAbout)
+	err := x.read(path, packfile.AboutFile)
 	switch {
 	case err == nil:
 		return x.openPieces(path)
@@ -34,14 +35,11 @@ func (r Reading) Piecewise(ctx context.Context, path string) (io.Closer, error) 
 		return nil, nil
 	}
 	folder, err := r.findShards(ctx, path)
-	if err != nil {
-		return nil, fmt.Errorf("dataset: %w", err)
-	}
 	if folder == nil {
-		return nil, nil
+		return nil, err
 	}
 	return scannedShards{folder, r}, nil
 }
 
-// maxHeaderBytes is the size above which packAbout lists the images itself.
+// maxHeaderBytes is the size above which packfile.AboutFile lists the images itself.
 const maxHeaderBytes = 16 << 20

@@ -4,6 +4,8 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
 // Pool returns the images of both splits as one, those of Train first. Classes whose names look alike are one. Broken images are
@@ -25,16 +27,16 @@ func (s *Set) Pool() *Split {
 	for _, split := range []*Split{s.Train, s.Test} {
 		classes := make([]int, len(split.Classes))
 		for c, name := range split.Classes {
-			n, ok := numbers[canonical(name)]
+			n, ok := numbers[rows.Canonical(name)]
 			if !ok {
 				n, pool.Classes = len(pool.Classes), append(pool.Classes, name)
-				numbers[canonical(name)] = n
+				numbers[rows.Canonical(name)] = n
 			}
 			classes[c] = n
 		}
 		below, _ := filepath.Rel(pool.Root, split.Root) // both begin alike
 		if split.numbers != nil {                       // the splits of a pack can have the same paths
-			below = map[bool]string{true: partTrain, false: partTest}[split == s.Train]
+			below = map[bool]string{true: rows.PartTrain, false: rows.PartTest}[split == s.Train]
 		}
 		for _, im := range split.Images {
 			im.Class, im.Path = classes[im.Class], path.Join(filepath.ToSlash(below), im.Path)

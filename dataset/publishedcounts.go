@@ -1,8 +1,11 @@
 package dataset
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
 // Count is a number of images and of the classes they have.
@@ -83,4 +86,15 @@ func (p Published) Differences(set *Set) []string {
 	}
 	compare("test", Count{len(set.Test.Images), len(set.Test.Classes)}, p.Test)
 	return out
+}
+
+// IsBenchmark reports whether the set, or the source of a pack, has the layout of such a set. Its test classes must then be new.
+func (s *Set) IsBenchmark() bool { return IsBenchmark(cmp.Or(s.packedAs, s.Layout)) }
+
+// leak says which classes a benchmark has in both splits, if any.
+func (s *Set) leak() string {
+	if !s.IsBenchmark() || len(s.ClassesInBoth()) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("it has classes in both splits (%s), and training refuses that in this layout; give different identities different names", phrase.FirstOf(s.ClassesInBoth()))
 }

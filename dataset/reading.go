@@ -2,15 +2,19 @@ package dataset
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"path/filepath"
+	"io/fs"
 	"slices"
 	"strings"
-	"sync/atomic"
 
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/earlier"
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
 // Reading says where the labels of a set are. The zero Reading detects it.
@@ -51,204 +55,106 @@ func OpenImages(path, layout string) (*Set, error) { return Reading{Layout: layo
 // object store as a pack. A zip or tar archive is opened like a folder, and a folder of archives or Parquet files as one set.
 // Open reads the indexes and folder listings, not the images: Verify does that.
 func (r Reading) Open(path string) (*Set, error) {
-	return opener{Reading: r}.within(opener.openSet, path)
+	return r.OpenListed(path, nil)
 }
 
-// opener opens one set.
-type opener struct {
-	Reading
-	tree       fileTree
-	merged     bool              // The tree is a merged view of archives, in which further archives are not opened.
-	keepsCells bool              // keepsCells says that the other columns of tables are read, see Split.Columns.
-	partitions map[string]string // partitions are the Hive partitions of the Parquet file that is being read.
-	numbers    *tableNumbers     // numbers continues the numbering of earlier shards, or is nil.
-
-	listings map[string]*archive.Listing // listings stand in for the shards at some paths.
-	indexes  []byte                      // indexes is a Set.Listing, or nil.
-}
-
-// detects reports whether nothing is said about where the labels are.
-func (r Reading) detects() bool {
-	return r == Reading{Layout: r.Layout, Version: r.Version} && cmp.Or(r.Layout, LayoutAuto) == LayoutAuto
-}
-
-// within calls open with a new tree, which the set then owns.
-func (r opener) within(open func(opener, string) (*Set, error), path string) (*Set, error) {
-	t := fileTree{Tree: new(archive.Tree), hashes: new(atomic.Pointer[filehash.Table])}
-	wantsTable := r.Layout == LayoutTable
-	if wantsTable { // a table is always found where there is one
-		r.Layout = LayoutAuto
-	}
-	r.tree = t
-	if r.indexes != nil {
-		t.Adopt(r.indexes, stampOf)
-	}
-	for file, listing := range r.listings {
-		if err := t.Show(file, listing); err != nil {
-			return nil, err
-		}
-	}
-	set, err := open(r, path)
-	if err != nil {
-		return nil, cmp.Or(err, t.Close())
-	}
-	if set.Layout != LayoutPack {
-		set.tree = t
-		set.reading = r.Reading
-		set.path = path
-		set.withColumns = r.keepsCells
-	}
-	if wantsTable && set.Layout != LayoutTable && set.Layout != LayoutPack {
-		err = fmt.Errorf("dataset: %s has the layout %s, and no table of labels; give the table's file, or leave the layout out", path, set.Layout)
-		return nil, cmp.Or(err, set.Close())
-	}
-	for _, split := range set.splits() {
-		if split.origin == nil {
-			split.origin = t
-		}
-	}
-	if r.keepsCells {
-		set.readSampleCells(set.splits()...)
-	}
-	err = set.checkLabels()
-	if err != nil {
-		return nil, cmp.Or(err, set.Close())
-	}
-	if r.listings == nil { // Whoever opens the pack is told of the differences.
-		set.noteDifferences()
-		set.noteSlowReads(t)
-	}
-	return set, nil
-}
-
-// noteSlowReads says if the images are stored in a way that makes reading them out of order slow.
-func (s *Set) noteSlowReads(t fileTree) {
-	codec := t.SlowCodec()
-	if codec != "" {
-		s.note("the Parquet files use %s with large pages, and training decompresses a page for each image; `metrix data pack` makes that unnecessary", codec)
-	}
-	if file, inside, _, _ := archive.Holder(s.anyFile()); inside != "" && archive.IsGzip(file) {
-		s.note("gzip has no random access, so every process decompresses %s to a temporary file; `metrix data pack` makes that unnecessary", filepath.Base(file))
-	}
-}
-
-func (s *Set) anyFile() string {
-	if s.Test == nil || len(s.Test.Images) == 0 {
-		return ""
-	}
-	return s.Test.File(0)
-}
-
-// openAny is openImages if all is set, and otherwise openSet.
-func (r opener) openAny(path string, all bool) (*Set, error) {
-	if all {
-		return r.openImages(path)
-	}
-	return r.openSet(path)
-}
-
-func (r opener) openSet(path string) (*Set, error) {
-	set, err := r.open(path, false)
-	if set == nil && err == nil {
-		return r.openFolder(path, false)
-	}
-	if err == nil && len(set.Train.Images) == 0 {
-		return nil, fmt.Errorf("dataset: %s has no training images; unpack them beside the others", set.Root)
+// OpenImages opens the images at path for uses that need no classes: whatever Open opens, images of a table
+// without a label too, and all images of a folder, in whatever order they lie. They are all in the test split, with the classes that
+// Open finds, or else with the first folder below path that they lie in, "" if there is none. If the folder is a set with
+// splits, they are Open's, and Set.Rest has the other images. Folders that the user may not read are left out (Set.Denied).
+// Tar or Parquet shards in an object store are first copied to this machine, unless the layout is LayoutPack.
+func (r Reading) OpenImages(path string) (*Set, error) {
+	set, err := r.open(path, r.onDisk(true), imagesView)
+	if errors.Is(err, errShardsInBucket) && r.Layout != LayoutPack {
+		return r.openCopies(path)
 	}
 	return set, err
 }
 
-// open opens a table, a pack, shards or a published set; it returns nil for any other folder. all is that of openTable.
-func (r opener) open(path string, all bool) (*Set, error) {
-	if archive.IsParquet(path) && r.tree.storesImages(path) {
-		return r.openShards(path, []string{path}, all)
+// Listing returns what opening the set has read of its tar files, for Reading.OpenListed in another process. It is nil if there are none.
+func (s *Set) Listing() []byte { return s.tree.Indexes(stampOf) }
+
+// OpenListed is Open that takes the members of tar files from a Set.Listing, which may be nil. It reads the headers only of those files that
+// the listing lacks, that have changed since, or that are copies.
+func (r Reading) OpenListed(path string, listing []byte) (*Set, error) {
+	o := r.onDisk(false)
+	if listing != nil {
+		o.Adopt(listing, stampOf)
 	}
-	if r.tree.isTable(path) {
-		return r.openTable(path, all)
-	}
-	if bucket.Is(path) {
-		return r.openBucket(path, all)
-	}
-	if _, inside, _, _ := archive.Holder(path); inside != "" {
-		if _, err := r.tree.ReadDir(path); err != nil {
-			return nil, fmt.Errorf("dataset: %w", err)
-		}
-	} else if err := checkFolder(path); err != nil {
-		return nil, err
-	}
-	layout := cmp.Or(r.Layout, LayoutAuto)
-	switch {
-	case !slices.Contains(Layouts(), layout):
-		return nil, fmt.Errorf("dataset: unknown layout %q; use %s", layout, strings.Join(Layouts(), ", "))
-	case layout == LayoutPack, isPack(path):
-		return openPack(path, all) // a recipe names the layout of the files, and a pack delivers them alike
-	case r.Pattern != "" && layout != LayoutAuto && layout != LayoutNames:
-		return nil, fmt.Errorf("dataset: a pattern reads classes from file names, which the layout %s does not; leave out one of them", layout)
-	}
-	table := r.tree.tableIn(path)
-	switch shards := r.shardsIn(path); {
-	case len(shards) == 1 && !archive.IsParquet(shards[0]) && table == "":
-		return r.openOnlyArchive(path, shards[0], all)
-	case len(shards) > 0:
-		return r.openShards(path, shards, all)
-	case r.Label != "" && table != "":
-		return r.openTable(table, all)
-	case r.Label != "", r.Pattern != "", labelsInPaths(layout):
-		return nil, nil
-	}
-	l, root, err := r.tree.find(path, layout)
-	if l == nil || r.Legacy && layout == LayoutAuto && (l.Name == LayoutMarket || l.Name == LayoutOmniglot) {
-		return nil, err
-	}
-	return l.Open(root)
+	return r.open(path, o, trainingView)
 }
 
-// newLabeller returns how the classes of some images are read: as r says, or else in the likeliest way. other is a second way that
-// fits them, or nil.
-func (r Reading) newLabeller(paths []string) (l, other *labeller, err error) {
-	top, nested := &labeller{layout: LayoutFolder}, &labeller{layout: LayoutNested}
-	switch {
-	case r.Pattern != "":
-		l = &labeller{layout: LayoutNames}
-		l.pattern, err = parsePattern(r.Pattern)
-		return l, nil, err
-	case r.Layout == LayoutNames:
-		return cmp.Or(namesOf(paths), &labeller{layout: LayoutNames, pattern: nameAndNumber}), nil, nil
-	case r.Layout == LayoutNested:
-		return nested, nil, nil
-	case r.Layout == LayoutFolder:
-		return top, nil, nil
+func stampOf(info fs.FileInfo) string { return fmt.Sprint(markOf(info)) }
+
+// in returns what reads the datasets of a tree, with or without their other columns.
+func (r Reading) in(tree listing.FS, cells bool) layouts.Reader {
+	names := columns.Naming{Label: r.Label, Rules: earlier.Of(r.Version, r.Legacy)}
+	tree.EarlierText = names.UntypedText
+	o := layouts.Reader{FS: tree, Layout: r.Layout, Pattern: r.Pattern, Naming: names, KeepsCells: cells, Registered: registered()}
+	if r.Layout == "" || r.Layout == LayoutTable { // A table is always found where there is one.
+		o.Layout = LayoutAuto
 	}
-	classes, inner := top.classes(paths), 0
-	for name, own := range classes {
-		if holdsFolders(name, own) {
-			inner += len(own)
+	return o
+}
+
+func (r Reading) onDisk(cells bool) layouts.Reader {
+	return r.in(listing.FS{Tree: new(archive.Tree)}, cells)
+}
+
+// open returns a view of the pack or the files at a path. The set owns the opener's tree.
+func (r Reading) open(path string, o layouts.Reader, v viewer) (set *Set, err error) {
+	isTable := o.IsTable(path)
+	if !isTable && !bucket.Is(path) {
+		err = r.check(path, o)
+	}
+	switch {
+	case err != nil:
+	case !isTable && (bucket.Is(path) || r.Layout == LayoutPack || isPack(path)): // A recipe names the layout of the files, and a pack delivers them alike.
+		set, err = openPack(path, v)
+	default:
+		set, err = r.openFiles(path, o, v)
+	}
+	if err != nil {
+		return nil, cmp.Or(err, o.Close())
+	}
+	if err := set.checkLabels(); err != nil {
+		return nil, cmp.Or(err, set.Close())
+	}
+	set.noteDifferences()
+	set.noteSlowReads(o.FS)
+	return set, nil
+}
+
+// check refuses a path that is neither a folder nor an archive, and a reading that is impossible.
+func (r Reading) check(path string, o layouts.Reader) error {
+	if err := choice.CheckFolder(path); err != nil && !o.InArchive(path) {
+		return err
+	}
+	switch {
+	case !slices.Contains(Layouts(), o.Layout):
+		return fmt.Errorf("dataset: unknown layout %q; use %s", o.Layout, strings.Join(Layouts(), ", "))
+	case r.Pattern != "" && o.Layout != LayoutAuto && o.Layout != LayoutNames && !isPack(path):
+		return fmt.Errorf("dataset: a pattern reads classes from file names, which the layout %s does not; leave out one of them", o.Layout)
+	}
+	return nil
+}
+
+func (r Reading) openFiles(path string, o layouts.Reader, v viewer) (*Set, error) {
+	d, err := o.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range added.All() {
+		if l.Name == d.Layout {
+			return openRegistered(l, d.Root, o, v)
 		}
 	}
-	l = top
-	if inner > 0 {
-		other = nested
+	divided, err := v.ofFiles(d)
+	if err != nil {
+		return nil, err
 	}
-	if r.Legacy {
-		return l, other, nil
+	if r.Layout == LayoutTable && divided.Layout != LayoutTable {
+		return nil, fmt.Errorf("dataset: %s has the layout %s, and no table of labels; give the table's file, or leave the layout out", path, divided.Layout)
 	}
-	if leaves := nested.classes(paths); 2*inner > len(paths) && 2*len(leaves) <= len(paths) {
-		l, other, classes = nested, top, leaves
-	}
-	names := namesOf(paths)
-	switch {
-	case names == nil:
-	case len(classes) < 2:
-		return names, nil, nil
-	case len(names.classes(paths)) < 2*len(classes): // the names only repeat the folders
-		l.named = names.pattern == identityAndCamera
-	case names.pattern == identityAndCamera || names.likeProducts(paths):
-		return names, l, nil
-	case other == nil:
-		other = names
-	}
-	if other == top && len(top.classes(paths)) < 2 {
-		other = nil
-	}
-	return l, other, nil
+	return newSet(divided, o, path)
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 // tree makes empty files. In a name, {a,b} stands for both.
@@ -100,15 +102,15 @@ func TestFoldersOfQueriesAndGallery(t *testing.T) {
 	}
 	dir := tree(t, "{query,gallery}/{c,d}/1.jpg")
 	_, err := Open(dir, LayoutAuto)
-	require.ErrorContains(t, err, "train is missing")
+	require.ErrorContains(t, err, "no training images")
 	set, err := OpenImages(dir, LayoutAuto)
 	require.NoError(t, err)
 	require.Equal(t, 2, set.Test.QueryImages)
 }
 
 func TestMarketHasCamerasAndNoJunk(t *testing.T) {
-	dir := tree(t, marketFolder+"/{bounding_box_train/0002_c1s1_000451_03,query/0001_c2s1_000301_00,gt_bbox/0001_c1s1_001051_00}.jpg "+
-		marketFolder+"/bounding_box_test/{-1_c1,0000_c1,0001_c1,0001_c2}s1_000401_03.jpg")
+	dir := tree(t, layouts.MarketFolder+"/{bounding_box_train/0002_c1s1_000451_03,query/0001_c2s1_000301_00,gt_bbox/0001_c1s1_001051_00}.jpg "+
+		layouts.MarketFolder+"/bounding_box_test/{-1_c1,0000_c1,0001_c1,0001_c2}s1_000401_03.jpg")
 	set, err := Open(dir, LayoutAuto)
 	require.NoError(t, err)
 	require.Equal(t, LayoutMarket, set.Layout)
@@ -124,7 +126,7 @@ func TestMarketHasCamerasAndNoJunk(t *testing.T) {
 func TestOmniglotRunsAreEpisodes(t *testing.T) {
 	dir := tree(t, "images_background_small1/{Greek,Latin}/character01/{1,2}.png all_runs/run{01,02}/{test/item01,training/class02}.png")
 	for _, run := range []string{"run01", "run02"} {
-		write(t, dir, "all_runs/"+run+"/"+omniglotAnswers, fmt.Sprintf("%s/test/item01.png %[1]s/training/class02.png\r\n", run))
+		write(t, dir, "all_runs/"+run+"/"+layouts.OmniglotAnswers, fmt.Sprintf("%s/test/item01.png %[1]s/training/class02.png\r\n", run))
 	}
 	set, err := Open(dir, LayoutAuto)
 	require.NoError(t, err)
@@ -137,9 +139,9 @@ func TestOmniglotRunsAreEpisodes(t *testing.T) {
 
 	_, err = Open(filepath.Join(dir, "all_runs"), LayoutAuto)
 	require.ErrorContains(t, err, "has no training images")
-	write(t, dir, "all_runs/run02/"+omniglotAnswers, "../x.png y.png\n")
+	write(t, dir, "all_runs/run02/"+layouts.OmniglotAnswers, "../x.png y.png\n")
 	_, err = Open(dir, LayoutAuto)
-	require.ErrorContains(t, err, omniglotAnswers+":1")
+	require.ErrorContains(t, err, layouts.OmniglotAnswers+":1")
 }
 
 func TestTablesOfOthers(t *testing.T) {
@@ -239,30 +241,4 @@ func TestThePoolOfAPackKeepsImagesApart(t *testing.T) {
 	}
 	require.Equal(t, digest(set, 2, 3), digest(packed, 2, 3))
 	require.NotEqual(t, digest(set, 2, 3), digest(set, 2))
-}
-
-func FuzzLabeller(f *testing.F) {
-	f.Add("", "a/x_1.jpg\na/x_2.jpg\nb/c/y_1.jpg\n0002_c1.jpg")
-	f.Add(`^(?P<camera>\d)(?P<label>.)?/`, "1a/x.jpg\n2/y.jpg")
-	f.Fuzz(func(t *testing.T, pattern, list string) {
-		paths := strings.Split(list, "\n")
-		l, other, err := Reading{Pattern: pattern}.newLabeller(paths)
-		if err != nil {
-			return
-		}
-		items, left := l.label(".", paths)
-		require.LessOrEqual(t, len(items)+len(left), len(paths))
-		if other != nil {
-			require.NotEqual(t, l.describe(paths), other.describe(paths))
-		}
-	})
-}
-
-func FuzzOmniglotAnswer(f *testing.F) {
-	f.Add("run01/test/item01.png run01/training/class08.png")
-	f.Fuzz(func(t *testing.T, line string) {
-		if query, answer, err := parseAnswer(line); err == nil {
-			require.True(t, filepath.IsLocal(query) && filepath.IsLocal(answer))
-		}
-	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/record"
 	"github.com/metrixml/metrix/internal/usertext"
@@ -284,7 +285,7 @@ func TestDamagedRecordsOfAPackAreNamed(t *testing.T) {
 		return packOfPath(t, PackOptions{Encoded: true}, writeTableSamples(t, t.TempDir(), "t.csv", append(randomSamples(random.Of(seed, random.Test)), sample{name: "u.ppm", sizes: []string{""}})))
 	}
 	pack, other := packAt(1), filesIn(t, packAt(2))
-	for _, name := range []string{packRecords, packColumns} {
+	for _, name := range []string{packfile.RecordsFile, packfile.ColumnsFile} {
 		intact := filesIn(t, pack)[name]
 		for _, content := range []string{intact[:len(intact)-1], other[name]} {
 			put(t, pack, name, content)
@@ -324,14 +325,14 @@ func FuzzPackRecords(f *testing.F) {
 	oneImage := "\x02\x02a\x02\x00\x00\x00\x00\x02p" + strings.Repeat("\x00", 10) + "\x02\x02\x06\x00" + strings.Repeat("s", 32)
 	f.Add([]byte(oneImage+oneImage+"\x00\x00\x00\x00\x00\x00"), []byte("\x02\x02\x02\x02n\x02\x02v\x04\x00"))
 	f.Fuzz(func(t *testing.T, images, columns []byte) {
-		x := &packIndex{Version: recordsVersion}
+		x := &packIndex{Header: packfile.Header{Version: packfile.RecordsVersion}}
 		x.decodeRecords(stream(t, images))
 		x.Digest = (&Set{Train: &Split{Images: x.Train.images, Classes: x.Train.Classes}, Test: &Split{Images: x.Test.images, Classes: x.Test.Classes}}).Digest()
 		set, err := x.open("pack", nil, 3)
 		if err != nil {
 			return
 		}
-		set.Rest = set.packedRest
+		set.Rest = set.aside
 		decodeColumns(stream(t, columns), set.splits())
 		require.Len(t, set.Order(), len(set.rows()))
 		for _, row := range set.rows() {

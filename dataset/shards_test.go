@@ -14,9 +14,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
 // downloads unpacks what testdata/downloads.py wrote.
@@ -61,7 +62,7 @@ func sequence(t *testing.T, set *Set) (all []string) {
 			require.NoError(t, err)
 			img, err := s.Decode(i)
 			require.NoError(t, err)
-			all = append(all, fmt.Sprintln(set.Part(s, i), im.Class, sum, checksum(img.Pix)))
+			all = append(all, fmt.Sprintln(set.Part(s, i), im.Class, sum, packfile.Checksum(img.Pix)))
 		}
 	}
 	return all
@@ -162,7 +163,7 @@ func TestLabelFilesAreUsedOrNamed(t *testing.T) {
 		{"cls", "0 0 1 1", "", "a b", "any labels in a/w.cls"},
 		{"txt", "p q p q", "", "a b", "any labels in a/w.txt"},
 		{"txt", "p q p q", "txt", "p q", "those of the *.txt files"},
-		{"json", `{"class":7.0} {"class":8} {"class":9} {}`, "", "7 8 9", "1 image is left out without a label"},
+		{"json", `{"class":7.0} {"class":8} {"class":9} {}`, "", "7 8 9", "1 row has no label"},
 		{"json", `{"text":1} {"text":2} {"text":3} {"text":4}`, "", "a b", "any labels in a/w.json"},
 		{"json", `{"k":1} {"k":2} {"k":1} {"k":2}`, "k", "1 2", "those of the *.json files"},
 		{"json", `{"label":1} { { {`, "", "a b", "x.json: \"{\" is not a JSON object"},
@@ -192,15 +193,4 @@ func TestAnArchiveThatChangesDuringARun(t *testing.T) {
 	require.NoError(t, os.Rename(dir+"/same/v2/test/0.parquet", dir+"/same/snappy/train/0.parquet"))
 	_, err = set.Train.Decode(0)
 	require.ErrorIs(t, err, errChanged)
-}
-
-func FuzzJSONLabels(f *testing.F) {
-	f.Add(`{"file_name": "a.jpg"}` + "\n\n" + `{"file_name": "b.jpg", "label": 7.0, "bbox": [0, 0, 5, 5]}`)
-	f.Fuzz(func(t *testing.T, text string) {
-		items, _, _ := Reading{}.parseJSONLines(strings.NewReader(text), "t", &tableNumbers{})
-		a, _ := Reading{}.parseAnnotation([]byte(text), ".json")
-		for _, it := range append(items, item{class: class{name: a.label}}) {
-			require.True(t, utf8.ValidString(it.class.name) && len(it.class.name) <= maxTableCell)
-		}
-	})
 }

@@ -13,106 +13,94 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/storage/piecewise"
 )
 
-// scannedShards implements piecewise.Shards. A scan has the form of a part of a pack (packshards.go), with the visitor's bytes in place of
+// scannedShards implements piecewise.Shards. A scan has the form of a part of a pack, with the visitor's bytes in place of
 // the images.
 type scannedShards struct {
-	*shardFolder
+	*packfile.ShardFolder
 	reading Reading
 }
 
 // scannedImages is the number of images that a visitor gets at a time, which keeps several GPUs busy.
 const scannedImages = 4096
 
-func (s scannedShards) Len() int { return len(s.shards) }
+func (s scannedShards) Len() int { return len(s.Shards) }
 
 func (s scannedShards) Digest() string {
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, s.shards, s.notes, s.others)))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, s.Shards, s.Notes, s.Others)))
 }
 
 func (s scannedShards) Scan(ctx context.Context, shard int, f *os.File, visit piecewise.Visitor[*Set]) error {
-	return writePart(f, func(file io.Writer) (*partIndex, error) {
-		written := &countingWriter{}
+	return packfile.WritePart(f, func(file io.Writer) (*packfile.PartIndex, error) {
+		written := &packfile.CountingWriter{}
 		out := io.MultiWriter(file, written)
-		x, err := s.scan(ctx, shard, scannedImages, func(x *partIndex, names []string, files [][]byte) error {
+		x, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, scannedImages, func(x *packfile.PartIndex, names []string, files [][]byte) error {
 			held := &heldFiles{files: files, sums: make([][sha256.Size]byte, len(files))}
 			parallel.For(runtime.GOMAXPROCS(0), len(files), func(_, i int) { held.sums[i] = sha256.Sum256(files[i]) })
-			images := &Split{Root: s.address, Classes: []string{""}, origin: held}
+			images := &Split{Root: s.Address, Classes: []string{""}, origin: held}
 			for i, name := range names {
-				images.Images = append(images.Images, Image{Path: s.shards[shard].name + "/" + cmp.Or(name, strconv.Itoa(len(x.images)+i))})
+				images.Images = append(images.Images, Image{Path: s.Shards[shard].Name + "/" + cmp.Or(name, strconv.Itoa(len(x.Images)+i))})
 			}
-			faults, err := visit(&Set{Root: s.address, Layout: LayoutTable, Train: &Split{Root: s.address, origin: held}, Test: images}, out)
+			faults, err := visit(&Set{Root: s.Address, Layout: LayoutTable, Train: &Split{Root: s.Address, origin: held}, Test: images}, out)
 			for i, sum := range held.sums {
 				if faults[i] != nil {
-					x.faults[len(x.images)] = faults[i].Error()
+					x.Faults[len(x.Images)] = faults[i].Error()
 				}
-				x.images = append(x.images, stored{sha256: sum})
+				x.Images = append(x.Images, packfile.Stored{SHA256: sum})
 			}
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
-		if table := x.listing.Table(); table != nil && s.decidesPixels(table) {
+		if table := x.Listing.Table(); table != nil && s.Reader.DecidesPixels(table) {
 			return nil, piecewise.ErrWhole
 		}
-		x.bytes = written.bytes
+		x.Bytes = written.Bytes
 		return x, nil
 	})
 }
 
-// decidesPixels reports whether a Parquet file has bounding boxes, or is of a benchmark.
-func (s scannedShards) decidesPixels(table *archive.Table) bool {
-	r, _ := s.reading.asBenchmark(table)
-	return r.Layout != LayoutTable || len(r.findColumns(table.Columns).box) > 0
-}
-
 func (s scannedShards) Open(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (set *Set, written []int64, err error) {
-	scans, written, err := finishedParts{folder: folder, names: m.Parts}.readAll(ctx)
+	scans, written, err := packfile.FinishedParts{Folder: folder, Names: m.Parts}.ReadAll(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	err = s.inSkeleton(ctx, func(dir string) error {
-		set, err = opener{Reading: s.reading, keepsCells: true, listings: s.listings(dir, scans)}.within(opener.openImages, filepath.Join(dir, s.single))
-		if err != nil {
-			return err
-		}
-		defer set.tree.Close()
-		auto := Delivery{ExifRotation: RotationAuto}
-		if auto.of(set.Layout) != auto.of(LayoutTable) || summaryOf(set.rows().packRows(), false).Boxes {
-			return piecewise.ErrWhole
-		}
-		rename := strings.NewReplacer(dir, s.address).Replace
-		for _, split := range set.splits() {
-			split.origin = sumsOf(split, scans)
-			split.Root = rename(split.Root)
-		}
-		set.Root = rename(set.Root)
-		set.ambiguity = rename(set.ambiguity)
-		for i, note := range set.notes {
-			set.notes[i] = rename(note)
-		}
-		return nil
-	})
-	return set, written, err
+	set, err = s.reading.openListings(s.ShardFolder, scans, imagesView)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer set.tree.Close()
+	auto := Delivery{ExifRotation: RotationAuto}
+	if auto.of(set.Layout) != auto.of(LayoutTable) || slices.ContainsFunc(set.rows(), func(r imageRef) bool { return !r.image().Box.Empty() }) {
+		return nil, nil, piecewise.ErrWhole
+	}
+	for _, split := range set.splits() {
+		split.origin = sumsOf(split, scans)
+		split.Root = s.Told(split.Root)
+	}
+	set.Root = s.Told(set.Root)
+	for i, note := range set.notes {
+		set.notes[i].Text = s.Told(note.Text)
+	}
+	return set, written, nil
 }
 
 // sumsOf follows the references of a split.
-func sumsOf(s *Split, scans []*partIndex) *heldFiles {
+func sumsOf(s *Split, scans []*packfile.PartIndex) *heldFiles {
 	held := &heldFiles{sums: make([][sha256.Size]byte, len(s.Images)), faults: map[int]error{}}
 	for i := range s.Images {
 		im, err := imageRef{s, i}.follow(scans)
 		if err != nil {
 			held.faults[i] = err
 		}
-		held.sums[i] = im.sha256
+		held.sums[i] = im.SHA256
 	}
 	return held
 }
@@ -145,3 +133,24 @@ func (h *heldFiles) header(_ *Split, i int) (string, image.Point) {
 }
 
 func (*heldFiles) Close() error { return nil }
+
+// openCopies is OpenImages for shards in a bucket, which it copies to this machine if they fit its cache.
+func (r Reading) openCopies(address string) (*Set, error) {
+	ctx := context.Background()
+	f, err := r.findShards(ctx, address)
+	if f == nil {
+		return nil, cmp.Or(err, fmt.Errorf("dataset: %s holds no shards in the layout %q", address, r.Layout))
+	}
+	defer f.Close()
+	copies, err := f.CopyToCache(ctx, slices.Concat(f.Shards, f.Notes), f.Others)
+	if err != nil {
+		return nil, fmt.Errorf("dataset: %w", err)
+	}
+	set, err := r.OpenImages(filepath.Join(copies, f.Single))
+	if err != nil {
+		return nil, fmt.Errorf("%w; that is this machine's copy of %s", err, address)
+	}
+	set.notes.Join(f.Files.Notes...)
+	set.note("the shards are read from copies in %s; a pack needs none, and its tasks each read only their share", copies)
+	return set, nil
+}

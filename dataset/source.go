@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/filehash"
@@ -38,7 +39,7 @@ func (s *Split) source() source { return cmp.Or[source](s.origin, fileTree{}) }
 
 // fileTree finds images by their paths, which may lead into archives. Unlike a pack, it has no checksums: Files watches it for changes.
 type fileTree struct {
-	*archive.Tree
+	listing.FS
 	// hashes is shared by the copies of a set, and may be nil. Its table, once it has one, gets every file that is read, and answers in
 	// place of the file if it can.
 	hashes *atomic.Pointer[filehash.Table]
@@ -142,15 +143,4 @@ func readHeader(file io.Reader) (format string, size image.Point) {
 		size, _ = kind.Size(in) // zero if it is damaged
 	}
 	return format, size
-}
-
-// head returns the first bytes of a file, enough to tell its kind; none if it cannot be read.
-func (t fileTree) head(file string) []byte {
-	f, _, err := t.Open(file)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	head, _ := bufio.NewReaderSize(f, 512).Peek(512) // a shorter file has fewer
-	return head
 }

@@ -13,12 +13,12 @@ import (
 	"path/filepath"
 	"runtime"
 
+	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/synth/product"
 	"github.com/metrixml/metrix/dataset/internal/synth/script"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // SynthConfig says what Synth makes. The same config gives the same set.
@@ -107,7 +107,7 @@ func Synth(ctx context.Context, dir string, cfg SynthConfig) error {
 	if there, err := holds(dir, m); there || err != nil {
 		return err
 	}
-	err := writeFolder(dir, func(temp string) error { return writeSynth(ctx, temp, m) })
+	err := listing.WriteFolder(dir, func(temp string) error { return writeSynth(ctx, temp, m) })
 	if err == nil {
 		return nil
 	}
@@ -138,24 +138,6 @@ func holds(dir string, m manifest) (bool, error) {
 			"remove it or give another folder", dir, old.Config, old.Version)
 	}
 	return true, nil
-}
-
-// writeFolder makes dir whole or not at all: write fills a hidden folder beside it, which then gets its name.
-func writeFolder(dir string, write func(temp string) error) error {
-	parent := filepath.Dir(filepath.Clean(dir))
-	if err := os.MkdirAll(parent, 0o777); err != nil {
-		return err
-	}
-	temp, err := disk.MkdirTemp(parent, "."+baseName(dir)+"-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(temp)
-	if err := write(temp); err != nil {
-		return err
-	}
-	_ = os.Remove(dir) // an empty folder may be in the way; anything else stays and makes the rename fail
-	return os.Rename(temp, dir)
 }
 
 // synthImage is one image to be drawn.

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/image/draw"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 var tiny = SynthConfig{Classes: 13, TestClasses: 3, Images: 4, Side: 32, Seed: 7}
@@ -41,7 +43,7 @@ func TestSynthIsAFunctionOfItsConfig(t *testing.T) {
 	first := contents(t, a)
 	require.Equal(t, first, contents(t, b))
 	require.NotEqual(t, first, contents(t, c))
-	require.True(t, strings.HasPrefix(first[sopTrain], sopHeader+"\n1 1 1 vase_final/000001_0.JPG\n2 1 1 vase_final/000001_1.JPG\n"))
+	require.True(t, strings.HasPrefix(first[layouts.SOPTrain], layouts.SOPHeader+"\n1 1 1 vase_final/000001_0.JPG\n2 1 1 vase_final/000001_1.JPG\n"))
 
 	set, err := Open(a, LayoutAuto)
 	require.NoError(t, err)
@@ -72,7 +74,7 @@ func TestSynthDrawsCharacters(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, set.Train.Classes, 3)
 	require.Len(t, set.Test.Classes, 5)
-	require.Contains(t, contents(t, dir)[sopTrain], "\n1 1 1 character_final/000001_0.JPG\n")
+	require.Contains(t, contents(t, dir)[layouts.SOPTrain], "\n1 1 1 character_final/000001_0.JPG\n")
 	cfg.Layout, cfg.TestClasses = LayoutCUB, 0
 	require.ErrorContains(t, cfg.Validate(), "needs layout sop")
 	cfg.Kind = "faces"
@@ -84,9 +86,9 @@ func TestSynthKeepsWhatIsThereAndRefusesOthers(t *testing.T) {
 	set := filepath.Join(dir, "set")
 	require.NoError(t, os.Mkdir(set, 0o755)) // an empty folder is as good as none
 	require.NoError(t, Synth(t.Context(), set, tiny))
-	require.NoError(t, os.Remove(filepath.Join(set, sopTrain)))
+	require.NoError(t, os.Remove(filepath.Join(set, layouts.SOPTrain)))
 	require.NoError(t, Synth(t.Context(), set, tiny))
-	require.NoFileExists(t, filepath.Join(set, sopTrain), "the set is there; nothing is to be drawn")
+	require.NoFileExists(t, filepath.Join(set, layouts.SOPTrain), "the set is there; nothing is to be drawn")
 	more := tiny
 	more.Images++
 	require.ErrorContains(t, Synth(t.Context(), set, more), "holds another synthetic dataset")

@@ -6,6 +6,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/synth/product"
 )
 
@@ -36,7 +37,7 @@ func placeSOP(im synthImage, _ int) string {
 }
 
 func indexSOP(cfg SynthConfig, images []synthImage) map[string][]byte {
-	train, test := bytes.NewBufferString(sopHeader+"\n"), bytes.NewBufferString(sopHeader+"\n")
+	train, test := bytes.NewBufferString(layouts.SOPHeader+"\n"), bytes.NewBufferString(layouts.SOPHeader+"\n")
 	for i, im := range images {
 		b := train
 		if im.class > cfg.Classes {
@@ -44,7 +45,7 @@ func indexSOP(cfg SynthConfig, images []synthImage) map[string][]byte {
 		}
 		fmt.Fprintf(b, "%d %d %d %s\n", i+1, im.class, im.super, im.path)
 	}
-	return map[string][]byte{sopTrain: train.Bytes(), sopTest: test.Bytes()}
+	return map[string][]byte{layouts.SOPTrain: train.Bytes(), layouts.SOPTest: test.Bytes()}
 }
 
 // titleOf names a class after its kind, "Vase_13".
@@ -71,14 +72,14 @@ func indexCUB(cfg SynthConfig, images []synthImage) map[string][]byte {
 		fmt.Fprintf(&classes, "%d %s\n", class, cubClass(class))
 	}
 	return map[string][]byte{
-		cubImages: paths.Bytes(), cubLabels: labels.Bytes(), cubClasses: classes.Bytes(),
+		layouts.CUBImages: paths.Bytes(), layouts.CUBLabels: labels.Bytes(), layouts.CUBClasses: classes.Bytes(),
 		"train_test_split.txt": parts.Bytes(), "bounding_boxes.txt": boxes.Bytes(),
 	}
 }
 
 // placeCars sorts images into one folder per class, so that no index is needed.
 func placeCars(im synthImage, i int) string {
-	return fmt.Sprintf("%s/%03d %s/%06d.jpg", carsFolder, im.class, strings.ReplaceAll(titleOf(im.class), "_", " "), i+1)
+	return fmt.Sprintf("%s/%03d %s/%06d.jpg", layouts.CarsFolder, im.class, strings.ReplaceAll(titleOf(im.class), "_", " "), i+1)
 }
 
 func indexCars(SynthConfig, []synthImage) map[string][]byte { return map[string][]byte{} }
@@ -87,19 +88,19 @@ func inShopItem(class int) string { return fmt.Sprintf("id_%08d", class) }
 
 func placeInShop(im synthImage, _ int) string {
 	kind, _, _ := strings.Cut(titleOf(im.class), "_")
-	return path.Join("Img", inShopImages, "WOMEN", kind, inShopItem(im.class), fmt.Sprintf("%02d_%d_front.jpg", im.view/4+1, im.view%4+1))
+	return path.Join("Img", layouts.InShopImages, "WOMEN", kind, inShopItem(im.class), fmt.Sprintf("%02d_%d_front.jpg", im.view/4+1, im.view%4+1))
 }
 
 // indexInShop makes the first view of a test class, and every other one after it, a query.
 func indexInShop(cfg SynthConfig, images []synthImage) map[string][]byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%d\n%s\n", len(images), inShopHeader)
+	fmt.Fprintf(&b, "%d\n%s\n", len(images), layouts.InShopHeader)
 	for _, im := range images {
 		status := "train"
 		if im.class > cfg.Classes {
-			status = inShopParts()[1+im.view%2]
+			status = layouts.InShopParts()[1+im.view%2]
 		}
 		fmt.Fprintf(&b, "%-70s %s %s\n", strings.TrimPrefix(im.path, "Img/"), inShopItem(im.class), status)
 	}
-	return map[string][]byte{"Eval/" + inShopIndex: b.Bytes()}
+	return map[string][]byte{"Eval/" + layouts.InShopIndex: b.Bytes()}
 }

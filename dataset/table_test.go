@@ -57,15 +57,15 @@ func TestTableRefusesWithASentence(t *testing.T) {
 		"what,label":  `no column "path", nor file_name or image: its first line has what, label`,
 		"path,label":  "lists 0 images, and none has a label",
 		"path\na.jpg": `has no column "label": its columns are path; name the one with the class with --label`,
-		"path,label,split\na,x,train\nb,y,test\nc,z,":                   "1 images, such as \"c\", have no split",
+		"path,label,split\na,x,train\nb,y,test\nc,z,":                   "before version 8",
 		"path,label,split\na,x,train\nb,y,none":                         `list.csv:3: the split is "none"; it must be train, val, test, query or gallery`,
 		"path,label,split\na,x,train\nb,y,query":                        "query and gallery must occur together",
-		"path,label,split\na,x,train\nb,y,query\nc,y,gallery\nd,y,test": "write query or gallery in place of test",
+		"path,label,split\na,x,train\nb,y,query\nc,y,gallery\nd,y,test": "before version 8",
 		"path,label\na,x\na,y":                                          `image "a" is a duplicate`,
 		"path,label\n,x":                                                "list.csv:2: the path is missing",
 		"path,label\na,x,y":                                             "list.csv:2: the line has 3 cells, and the header names 2",
 	} {
-		_, err := Open(writeTable(t, t.TempDir(), text), LayoutAuto)
+		_, err := Reading{Version: 7}.Open(writeTable(t, t.TempDir(), text))
 		require.ErrorContains(t, err, want)
 	}
 }
@@ -128,23 +128,6 @@ func TestOpenImagesInAnyOrder(t *testing.T) {
 	require.ErrorContains(t, err, "holds no image in a supported format")
 	_, err = OpenImages(dir, LayoutSOP)
 	require.ErrorContains(t, err, "holds no Ebay_train.txt")
-}
-
-func FuzzTable(f *testing.F) {
-	f.Add("path,label,split\na/b.jpg,x,train\n/c.jpg,\"y\",test\n../d,y,test\n")
-	f.Fuzz(func(t *testing.T, text string) {
-		items, _, err := Reading{}.parseTable(strings.NewReader(text), "t", &tableNumbers{})
-		if err != nil {
-			return
-		}
-		set := &Set{Root: fileTree{}.commonFolder(items, "/base")}
-		if set.deal("", items) == nil {
-			require.Equal(t, len(items), len(set.Train.Images)+len(set.Test.Images))
-		}
-		for _, it := range items {
-			require.False(t, strings.HasPrefix(it.path, "/") || strings.HasPrefix(it.path, "../"), it.path)
-		}
-	})
 }
 
 // Names that are not UTF-8 survive tables and packs, and a table of a set leaves out what cannot be used.

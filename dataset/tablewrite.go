@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -70,20 +71,20 @@ func newTableHeader(rows pass) *tableHeader {
 	some := func(has func(Image) bool) bool {
 		return slices.ContainsFunc(rows, func(row imageRef) bool { return has(row.image()) })
 	}
-	read := Reading{Label: columnLabel}.findColumns(slices.Concat([]string{columnPath, columnLabel}, others))
-	h.addOwn(columnPath, columnLabel, columnSplit)
+	read := columns.Naming{Label: columns.Label}.Find(slices.Concat([]string{columns.Path, columns.Label}, others), columns.NoColumn)
+	h.addOwn(columns.Path, columns.Label, columns.Split)
 	if some(func(im Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {
-		h.addOwn(columnCamera)
-		h.addOwn(boxColumns[0].names[:]...)
+		h.addOwn(columns.Camera)
+		h.addOwn(columns.BoxColumns[0].Names[:]...)
 	}
 	if some(func(im Image) bool { return im.Group > 0 }) {
-		h.addOwn(columnGroup)
+		h.addOwn(columns.Group)
 	}
-	if some(func(im Image) bool { return im.Super > 0 }) && !read.has(columnSuper) {
-		h.addOwn(columnSuper)
+	if some(func(im Image) bool { return im.Super > 0 }) && !read.Has(columns.Super) {
+		h.addOwn(columns.Super)
 	}
 	for place, name := range others {
-		h.addOther(name, slices.Contains(read.box, 2+place), others)
+		h.addOther(name, slices.Contains(read.Box, 2+place), others)
 	}
 	return h
 }
@@ -93,10 +94,10 @@ func otherNamesOf(rows pass) (names []string) {
 	var last []string
 	for _, row := range rows {
 		cells := row.cells()
-		if cells == nil || slices.Equal(cells.names, last) {
+		if cells == nil || slices.Equal(cells.Names, last) {
 			continue
 		}
-		last = cells.names
+		last = cells.Names
 		for _, name := range last {
 			if !slices.Contains(names, name) {
 				names = append(names, name)
@@ -116,9 +117,9 @@ func (h *tableHeader) addOwn(names ...string) {
 // addOther adds one of the other columns. The text of cameras and groups takes the place of their numbers. A column that a reader would
 // mistake for one of the table's own, or for a box, gets the suffix _1.
 func (h *tableHeader) addOther(name string, isBox bool, others []string) {
-	key := columnKey(name)
+	key := columns.Key(name)
 	place, taken := h.own[key]
-	if taken && (key == columnCamera || key == columnGroup) && h.names[place] == key {
+	if taken && (key == columns.Camera || key == columns.Group) && h.names[place] == key {
 		h.names[place] = name
 		h.others[name] = place
 		return
@@ -126,8 +127,8 @@ func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 	written := name
 	for mistaken := taken || isBox; mistaken; {
 		written += "_1"
-		_, taken = h.own[columnKey(written)]
-		mistaken = taken || slices.Contains(others, written) || slices.Contains(boxColumns[0].names[:], columnKey(written))
+		_, taken = h.own[columns.Key(written)]
+		mistaken = taken || slices.Contains(others, written) || slices.Contains(columns.BoxColumns[0].Names[:], columns.Key(written))
 	}
 	h.others[name] = len(h.names)
 	h.names = append(h.names, written)
@@ -138,14 +139,14 @@ func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 	im := row.image()
 	line := make([]string, len(h.names))
 	copy(line, []string{file, disk.Text(row.label()), part})
-	for name, number := range map[string]int{columnCamera: im.Camera, columnGroup: im.Group, columnSuper: im.Super} {
+	for name, number := range map[string]int{columns.Camera: im.Camera, columns.Group: im.Group, columns.Super: im.Super} {
 		if place, has := h.own[name]; has && number > 0 {
 			line[place] = strconv.Itoa(number)
 		}
 	}
 	for k, v := range []int{im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y} {
 		if !im.Box.Empty() {
-			line[h.own[boxColumns[0].names[k]]] = strconv.Itoa(v)
+			line[h.own[columns.BoxColumns[0].Names[k]]] = strconv.Itoa(v)
 		}
 	}
 	cells := row.cells()
@@ -153,8 +154,8 @@ func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 		return [][]string{line}
 	}
 	var lines [][]string
-	for _, values := range cells.lines() {
-		for k, name := range cells.names {
+	for _, values := range cells.Lines() {
+		for k, name := range cells.Names {
 			line[h.others[name]] = values[k]
 		}
 		lines = append(lines, slices.Clone(line))

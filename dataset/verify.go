@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -38,6 +40,7 @@ type Report struct {
 	Published   string   `json:"published,omitempty"`
 	Differences []string `json:"differences"`
 
+	benchmark  bool // Set.IsBenchmark
 	halved     bool // Set.Halved
 	unlabelled bool // No image has a label.
 }
@@ -82,7 +85,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	}
 	r := &Report{
 		Name: set.Name, Root: set.Root, Layout: set.Layout, Unread: append([]string{}, set.Unread...), Notes: append(set.remarks(), set.similarLabels()...),
-		ClassesInBoth: inText(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved,
+		ClassesInBoth: inText(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved, benchmark: set.IsBenchmark(),
 		unlabelled: hasNoLabels(set.Train.Classes, set.Test.Classes),
 	}
 	if as != "" {
@@ -95,6 +98,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == counts }) // Differences says the same.
 	}
 	var sums []string // of contents, in the order of the first file
+	twins := set.twinParts()
 	bySum := map[string][]FileRef{}
 	all, err := checkImages(ctx, set.rows())
 	if err != nil {
@@ -116,7 +120,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		r.Notes = slices.Concat(r.Notes, faintNotes(s, where, checks), boxNotes(s, where, checks))
 		for i, im := range s.Images {
 			sum := checks[i].sum
-			if sum == "" {
+			if sum == "" || s == set.Test && i < s.QueryImages && element(twins, i) == rows.PartTest {
 				continue
 			}
 			if bySum[sum] == nil {
@@ -142,7 +146,9 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 }
 
 // Leaks reports whether a benchmark, whose test classes must be new, has classes in both splits. In other sets these are known classes.
-func (r *Report) Leaks() bool { return len(r.ClassesInBoth) > 0 && IsBenchmark(r.Layout) }
+func (r *Report) Leaks() bool {
+	return len(r.ClassesInBoth) > 0 && (r.benchmark || IsBenchmark(r.Layout))
+}
 
 func (s *SplitReport) usable() bool { return len(s.Missing) == 0 && len(s.Unreadable) == 0 }
 
@@ -218,7 +224,7 @@ func (s *Set) ClassesInBoth() []string {
 	both := map[string]bool{}
 	for bit, classes := range [][]string{s.Train.Classes[:len(s.Train.Classes)-s.Train.validation], s.Train.Classes[len(s.Train.Classes)-s.Train.validation:], s.Test.Classes} {
 		for _, name := range classes {
-			seen := canonical(name)
+			seen := rows.Canonical(name)
 			if parts[seen] |= 1 << bit; parts[seen] != 1<<bit {
 				both[name] = true
 			}
@@ -243,4 +249,25 @@ func duplicates(sums []string, bySum map[string][]FileRef) []Duplicate {
 		out = append(out, g)
 	}
 	return out
+}
+
+// mostlyOutside reports whether less than half of a box lies in an image, whichever way its EXIF data rotate it.
+func mostlyOutside(box image.Rectangle, size image.Point) bool {
+	inside := func(w, h int) int { part := box.Intersect(image.Rect(0, 0, w, h)); return part.Dx() * part.Dy() }
+	return 2*max(inside(size.X, size.Y), inside(size.Y, size.X)) < box.Dx()*box.Dy()
+}
+
+// boxNotes counts the boxes of a split that lie mostly outside their images.
+func boxNotes(s *Split, name string, checks []check) []string {
+	var paths []string
+	for i, c := range checks {
+		if c.size.X > 0 && mostlyOutside(s.Images[i].Box, c.size) {
+			paths = append(paths, s.Images[i].Path)
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("in %s of %s (%s), the bounding box lies mostly outside the image; if the images were resized, scale the boxes, too",
+		phrase.Count(len(paths), "image", "images"), name, phrase.FirstOf(paths))}
 }

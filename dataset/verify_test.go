@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -22,8 +24,8 @@ func flawedSet(t *testing.T) *Set {
 		img.SetGray(0, 0, color.Gray{v})
 		return string(pngBytes(t, img))
 	}
-	write(t, dir, sopTrain, sopHeader+"\n1 7 1 a/1.png\n2 7 1 a/2.png\n3 7 1 a/3.png\n4 8 1 a/4.png\n5 9 2 a/5.png\n6 9 2 a/6.png\n")
-	write(t, dir, sopTest, sopHeader+"\n7 7 1 b/7.png\n8 30 1 b/8.png\n9 30 1 b/9.png\n")
+	write(t, dir, layouts.SOPTrain, layouts.SOPHeader+"\n1 7 1 a/1.png\n2 7 1 a/2.png\n3 7 1 a/3.png\n4 8 1 a/4.png\n5 9 2 a/5.png\n6 9 2 a/6.png\n")
+	write(t, dir, layouts.SOPTest, layouts.SOPHeader+"\n7 7 1 b/7.png\n8 30 1 b/8.png\n9 30 1 b/9.png\n")
 	for name, data := range map[string]string{"a/1.png": shade(1), "a/2.png": shade(1), "a/3.png": shade(3),
 		"a/4.png": shade(4), "a/5.png": "not an image", "b/7.png": shade(3), "b/8.png": shade(8),
 		"b/9.png": shade(9)[:40]} {

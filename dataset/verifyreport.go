@@ -5,17 +5,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // maxNamed is how many things of a kind the text of a report names; the JSON names all.
 const maxNamed = 20
-
-// What Set.Unread is called.
-const (
-	unreadImage  = "image is left out, since its format is not supported; convert it to JPEG or PNG"
-	unreadImages = "images are left out, since their format is not supported; convert them to JPEG or PNG"
-)
 
 // String returns the report as text.
 func (r *Report) String() string {
@@ -48,10 +44,10 @@ func (r *Report) String() string {
 	all = all.plus(r.Rest)
 	var remedies []string
 	if n := len(all.Missing); n > 0 {
-		remedies = append(remedies, "restore or leave out "+count(n, "missing file", "missing files"))
+		remedies = append(remedies, "restore or leave out "+phrase.Count(n, "missing file", "missing files"))
 	}
 	if n := len(all.Unreadable); n > 0 {
-		remedies = append(remedies, "replace or leave out "+count(n, "unreadable file", "unreadable files"))
+		remedies = append(remedies, "replace or leave out "+phrase.Count(n, "unreadable file", "unreadable files"))
 	}
 	if r.Leaks() {
 		remedies = append(remedies, "move the images of each class to one split")
@@ -62,7 +58,7 @@ func (r *Report) String() string {
 // findings lists what belongs to no single split.
 func (r *Report) findings() string {
 	var b strings.Builder
-	list(&b, r.Unread, unreadImage, unreadImages)
+	list(&b, r.Unread, layouts.UnreadImage, layouts.UnreadImages)
 	if r.Leaks() {
 		list(&b, r.ClassesInBoth, "class in both splits; a test class must not be trained on", "classes in both splits; a test class must not be trained on")
 	} else {
@@ -96,8 +92,8 @@ func (s *SplitReport) plus(t SplitReport) SplitReport {
 }
 
 func (s *SplitReport) describe(b *strings.Builder, name string) {
-	fmt.Fprintf(b, "%-6s %s, %s, %s; %s\n", name+":", count(s.Classes, "class", "classes"), count(s.Images, "image", "images"),
-		byteCount(s.Bytes), s.PerClass.images())
+	fmt.Fprintf(b, "%-6s %s, %s, %s; %s\n", name+":", phrase.Count(s.Classes, "class", "classes"), phrase.Count(s.Images, "image", "images"),
+		phrase.ByteCount(s.Bytes), s.PerClass.images())
 	describeQueries(b, s.Query, s.Gallery)
 	s.describeFaults(b)
 }
@@ -107,7 +103,7 @@ const restName = "those without a label or a split"
 
 func (s *SplitReport) describeRest(b *strings.Builder) {
 	if s.Images > 0 {
-		fmt.Fprintf(b, "without a label or a split: %s, %s\n", count(s.Images, "image", "images"), byteCount(s.Bytes))
+		fmt.Fprintf(b, "without a label or a split: %s, %s\n", phrase.Count(s.Images, "image", "images"), phrase.ByteCount(s.Bytes))
 		s.describeFaults(b)
 	}
 }
@@ -147,22 +143,9 @@ func (r *Report) describeDuplicates(b *strings.Builder) {
 // describeQueries says how a split is divided for the test, if it is.
 func describeQueries(b *strings.Builder, query, gallery *Count) {
 	if query != nil && gallery != nil {
-		fmt.Fprintf(b, "  %s of %s, %s of %s in the gallery\n", count(query.Images, "query", "queries"), count(query.Classes, "class", "classes"),
-			count(gallery.Images, "image", "images"), count(gallery.Classes, "class", "classes"))
+		fmt.Fprintf(b, "  %s of %s, %s of %s in the gallery\n", phrase.Count(query.Images, "query", "queries"), phrase.Count(query.Classes, "class", "classes"),
+			phrase.Count(gallery.Images, "image", "images"), phrase.Count(gallery.Classes, "class", "classes"))
 	}
-}
-
-// count writes n with the word for one thing or for several.
-func count(n int, one, several string) string {
-	return fmt.Sprintf("%d %s", n, word(n, one, several))
-}
-
-// word chooses the word for one thing or for several.
-func word(n int, one, several string) string {
-	if n == 1 {
-		return one
-	}
-	return several
 }
 
 func describeNotes(b *strings.Builder, notes []string) {
@@ -176,24 +159,12 @@ func list(b *strings.Builder, items []string, one, several string) {
 	if len(items) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "  %s:\n", count(len(items), one, several))
+	fmt.Fprintf(b, "  %s:\n", phrase.Count(len(items), one, several))
 	for i, item := range items {
 		if i == maxNamed {
 			fmt.Fprintf(b, "    and %d more, which the JSON report names\n", len(items)-i)
 			break
 		}
 		fmt.Fprintf(b, "    %s\n", usertext.Line(item))
-	}
-}
-
-// byteCount writes n in KiB, MiB or GiB.
-func byteCount(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	default:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 )
 
 // samples returns images with these names, each followed by a blank and the class for its .cls file.
@@ -14,7 +17,7 @@ func samples(named ...string) fileMap {
 	files := fileMap{}
 	for _, sample := range named {
 		at := strings.LastIndex(sample, " ")
-		key, _ := cutKey(sample[:at])
+		key, _ := formats.CutKey(sample[:at])
 		files[sample[:at]] = tinyImage(sample)
 		files[key+".cls"] = sample[at+1:]
 	}
@@ -39,9 +42,9 @@ func TestWebDatasetSamples(t *testing.T) {
 			dir := t.TempDir()
 			writeArchives(t, dir, map[string]fileMap{"shard-000.tar": c.files, "shard-001.tar": {"empty.txt": ""}})
 			set := opened(t, Reading{}.Open, dir)
-			require.Equal(t, c.want, listing(set))
+			require.Equal(t, c.want, imagesOf(set))
 			require.Contains(t, set.LeftOut(), c.note)
-			require.Equal(t, c.want, listing(opened(t, Reading{Label: "cls"}.Open, dir, "shard-000.tar")))
+			require.Equal(t, c.want, imagesOf(opened(t, Reading{Label: "cls"}.Open, dir, "shard-000.tar")))
 		})
 	}
 }
@@ -60,30 +63,31 @@ func TestJSONLabelFilesGiveSplitsCamerasAndGroups(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "shard.tar")
 		writeTar(t, file, files)
 		set := opened(t, Reading{}.Open, file)
-		require.Equal(t, "train:0:0.jpg train:1:1.jpg test:2:2.jpg test:3:3.jpg", listing(set))
+		require.Equal(t, "train:0:0.jpg train:1:1.jpg test:2:2.jpg test:3:3.jpg", imagesOf(set))
 		require.Equal(t, Image{Path: "3.jpg", Class: 1, Camera: 2, Group: 2}, set.Test.Images[1])
-		require.Contains(t, set.LeftOut(), "give the splits, cameras, groups; in the *.json files, bbox is not used")
+		require.Contains(t, set.LeftOut(), "bbox is not used; the *.json files give the splits, cameras, groups")
 
 		files["0.json"] = `{"label": 0, "split": "restval"}`
 		writeTar(t, file, files)
 		set = opened(t, Reading{}.Open, file)
-		require.True(t, set.Halved)
-		require.Contains(t, set.LeftOut(), "the key split is not used")
+		require.Equal(t, "train:1:1.jpg test:2:2.jpg test:3:3.jpg", imagesOf(set))
+		require.Contains(t, set.LeftOut(), `"restval"`)
+		require.True(t, opened(t, Reading{Version: 7}.Open, file).Halved)
 	}
 }
 
 func TestClassNamesOfCLIPBenchmark(t *testing.T) {
 	dir := t.TempDir()
 	writeTar(t, filepath.Join(dir, "test/0.tar"), samples("s3.jpg 2", "s4.jpg 10"))
-	put(t, dir, classNamesFile, "a\r\nb\r\ncrane\r\nd\r\ne\r\nf\r\ng\r\nh\r\ni\r\nj\r\ncrane\r\n")
-	require.Equal(t, "-:10 crane:s4.jpg -:2 crane:s3.jpg", listing(opened(t, Reading{}.Open, dir)))
+	put(t, dir, layouts.ClassNamesFile, "a\r\nb\r\ncrane\r\nd\r\ne\r\nf\r\ng\r\nh\r\ni\r\nj\r\ncrane\r\n")
+	require.Equal(t, "-:10 crane:s4.jpg -:2 crane:s3.jpg", imagesOf(opened(t, Reading{}.Open, dir)))
 
 	writeTar(t, filepath.Join(dir, "train/0.tar"), samples("s1.jpg 0", "s2.jpg 1"))
 	named := opened(t, Reading{}.Open, dir)
-	require.Equal(t, "train:0 a:s1.jpg train:1 b:s2.jpg test:10 crane:s4.jpg test:2 crane:s3.jpg", listing(named))
+	require.Equal(t, "train:0 a:s1.jpg train:1 b:s2.jpg test:10 crane:s4.jpg test:2 crane:s3.jpg", imagesOf(named))
 	require.NotContains(t, named.LeftOut(), "not used")
 
-	put(t, dir, classNamesFile, "too\nfew\n")
+	put(t, dir, layouts.ClassNamesFile, "too\nfew\n")
 	numbered := opened(t, Reading{}.Open, dir)
 	require.Contains(t, numbered.LeftOut(), "any labels in classnames.txt are not used")
 	require.Equal(t, numbered.Digest(), named.Digest())

@@ -111,8 +111,8 @@ func imagesAt(paths ...string) fileMap {
 	return files
 }
 
-// listing returns the part, class and file name of each image. The part is - in a dataset without splits.
-func listing(set *Set) string {
+// imagesOf returns the part, class and file name of each image. The part is - in a dataset without splits.
+func imagesOf(set *Set) string {
 	var all []string
 	for _, s := range []*Split{set.Train, set.Test} {
 		for i, im := range s.Images {

@@ -26,8 +26,8 @@ func (r *Recipe) NewSampler(train *dataset.Split) (*sampler.Sampler, error) {
 	if r.Semi.Labelled == 1 {
 		unlabelled := withoutLabel(train)
 		if len(unlabelled) < cfg.Unlabelled {
-			return nil, fmt.Errorf("semi.unlabelled is %d, but the data has %d training images without a label; give a table with at least as many "+
-				"(a pack has none), or hide labels with semi.labelled", cfg.Unlabelled, len(unlabelled))
+			return nil, fmt.Errorf("semi.unlabelled is %d, but the data has %d training images without a label; add at least as many, "+
+				"or hide labels with semi.labelled", cfg.Unlabelled, len(unlabelled))
 		}
 		return sampler.New(cfg, train.ByClass(), unlabelled)
 	}

@@ -2,7 +2,8 @@
 
     python3 bench/large/million.py FOLDER [--images N] [--release METRIX]
 
-FOLDER must be new, and needs 5 GB. The tasks read WebDataset shards and their pack from a bucket (store.py) without a cache,
+FOLDER must be new, and needs 10 GB. The shards have the layout of img2dataset, with a JSON and a text file for each image.
+The tasks read them and their pack from a bucket (store.py) without a cache,
 and write to the disk. --release is the program of b7d18421, with which opening a pack is compared.
 """
 
@@ -10,6 +11,7 @@ import argparse
 import json
 import os
 import random
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -33,6 +35,24 @@ def member(name: str, content: bytes) -> bytes:
     return header.ljust(tarfile.BLOCKSIZE, b"\0") + content + bytes(-len(content) % tarfile.BLOCKSIZE)
 
 
+def describe(key: str, label: int, noise: random.Random) -> dict[str, object]:
+    """Returns the JSON file of a sample, as img2dataset writes it."""
+    return {
+        "label": label,
+        "caption": noise.randbytes(30).hex(),
+        "url": "https://example.com/" + noise.randbytes(30).hex(),
+        "key": key,
+        "status": "success",
+        "error_message": None,
+        "width": 16,
+        "height": 16,
+        "original_width": 640,
+        "original_height": 480,
+        "exif": "{}",
+        "sha256": noise.randbytes(32).hex(),
+    }
+
+
 def generate(work: Path, images: int) -> None:
     """Writes the shards, and two folders with the first of them. The images of a class are in different shards."""
     noise, each = random.Random(1), images // SHARDS
@@ -44,7 +64,9 @@ def generate(work: Path, images: int) -> None:
             for i in range(each):
                 key = f"{shard * each + i:09}"
                 out.write(member(key + ".ppm", PPM + noise.randbytes(3 * 16 * 16)))
-                out.write(member(key + ".cls", b"%d" % (shard // PER_CLASS * each + i)))
+                about = describe(key, shard // PER_CLASS * each + i, noise)
+                out.write(member(key + ".json", json.dumps(about, indent=4).encode()))
+                out.write(member(key + ".txt", str(about["caption"]).encode()))
             out.write(bytes(2 * tarfile.BLOCKSIZE))
         for count in SMALL, MEDIUM:
             if shard < count:
@@ -130,6 +152,27 @@ class Bench:
         self.job(command)
         return before + begun() - parts
 
+    def last_task(self, pack: Path) -> float:
+        """Returns the CPU seconds of a task that finds all parts of a pack, and writes its index."""
+        for name in "pack.json", "_manifest.json":
+            (pack / name).unlink()
+        source = "s3://bench/" + pack.name.replace("pack", "shards")
+        _, status, use = os.wait4(self.start([METRIX, "data", "pack", source, pack], "last").pid, 0)
+        if status or "written 0 of" not in (self.work / "last.log").read_text():
+            sys.exit(f"the parts of {pack} were not merged; see the logs in {self.work}")
+        return use.ru_utime + use.ru_stime
+
+    def merging(self, images: int) -> None:
+        """Measures what the tasks of `data pack` do not share. Adds an empty shard to the medium folder."""
+        seconds = self.last_task(self.work / f"pack{SHARDS}")
+        row("`data pack`: CPU time that is not shared, ms for 1 000 images", "30", 1e6 * seconds / images)
+        pack = self.work / f"pack{MEDIUM}"
+        command: list[object] = ["data", "pack", f"s3://bench/shards{MEDIUM}", pack]
+        usual = self.job(command)[-1]
+        shutil.rmtree(pack)
+        (self.work / f"shards{MEDIUM}/{MEDIUM:05}.tar").write_bytes(bytes(tarfile.RECORDSIZE))
+        row("`data pack`: memory with one empty shard, as a multiple", "1.1", self.job(command)[-1] / usual, 2)
+
     def plans(self, shards: int, images: int) -> None:
         def plan(*words: object) -> dict:
             command = [METRIX, "train", *words, "--data", self.work / f"pack{shards}", "--dry-run", "--json"]
@@ -183,6 +226,7 @@ def main() -> None:
 
     print("| | goal | result |\n|---|---|---|")
     bench.stage("`data pack`", "shards{}", "pack{}", lambda source, result: ["data", "pack", source, result])
+    bench.merging(args.images)
     bench.stage("`embed` of the pack", "pack{}", "of-pack{}.parquet", embed)
     bench.stage("`embed` of the shards", "shards{}", "of-shards{}.parquet", embed)
     row("opening the pack, CPU s", "", bench.opening(METRIX, work / f"pack{SHARDS}"), 2)
@@ -191,7 +235,6 @@ def main() -> None:
         share = bench.opening(METRIX, work / f"pack{SMALL}") / bench.opening(args.release, work / "released")
         row("opening a tenth of it, % of the CPU time of b7d18421", "25", 100 * share)
     bench.in_flight()
-    run(log, METRIX, "data", "pack", work / f"shards{MEDIUM}", work / f"pack{MEDIUM}")
     for shards in MEDIUM, SHARDS:
         bench.plans(shards, args.images // SHARDS * shards)
 

@@ -82,7 +82,7 @@ class Handler(BaseHTTPRequestHandler):
             self.answer(403, "<Error><Code>AccessDenied</Code></Error>")
         elif not name:
             files = sorted(file.relative_to(folder) for file in folder.glob(prefix + "*"))
-            keys = "".join(f"<Contents><Key>{file}</Key></Contents>" for file in files)
+            keys = "".join(self.listed(file) for file in files)
             self.answer(200, f"<ListBucketResult>{keys}</ListBucketResult>")
         elif (folder / name).is_file():
             self.send_object(name)
@@ -90,6 +90,10 @@ class Handler(BaseHTTPRequestHandler):
             self.answer(404, "<Error><Code>NoSuchKey</Code></Error>")
 
     do_HEAD = do_GET
+
+    def listed(self, file: Path) -> str:
+        about = (self.server.folder / file).stat()
+        return f'<Contents><Key>{file}</Key><Size>{about.st_size}</Size><ETag>"{about.st_mtime_ns}"</ETag></Contents>'
 
     def send_object(self, name: str) -> None:
         path = self.server.folder / name

@@ -88,12 +88,12 @@ func TestAudit(t *testing.T) {
 	}
 
 	for want, args := range map[string][]string{
-		"contains an audit":                 append(args, folder),
-		`"out" not set`:                     args[:6:6],
-		"it must be a whole number of 1":    append(args, w.dir+"/x", "--worst", "0"),
-		"nowhere does not exist":            {"audit", "nowhere", "--checkpoint", network, "--out", w.dir + "/x"},
-		"holds no checkpoint":               {"audit", data, "--checkpoint", folder, "--out", w.dir + "/x"},
-		"images for training and 0 for tes": {"audit", writeFile(t, "path,label,split\na.jpg,a,train"), "--checkpoint", network, "--out", w.dir + "/x"},
+		"contains an audit":              append(args, folder),
+		`"out" not set`:                  args[:6:6],
+		"it must be a whole number of 1": append(args, w.dir+"/x", "--worst", "0"),
+		"nowhere does not exist":         {"audit", "nowhere", "--checkpoint", network, "--out", w.dir + "/x"},
+		"holds no checkpoint":            {"audit", data, "--checkpoint", folder, "--out", w.dir + "/x"},
+		"it needs at least 2":            {"audit", writeFile(t, "path,label,split\na.jpg,a,train"), "--checkpoint", network, "--out", w.dir + "/x"},
 	} {
 		_, _, code, err := execute(NewMetrix(), args...)
 		require.ErrorContains(t, err, want)

@@ -32,6 +32,8 @@ type Options struct {
 
 	SingleImageCatalogues bool // a head search leaves them out if any class has a second labelled image
 	KeepsRefutedThreshold bool // a run delivers the threshold of validation, whatever its test shows
+
+	ChecksOnlyTheTest bool // a validation split need not give a score, and the pack of a benchmark may have classes in both splits
 }
 
 // Of returns the options of a recipe.
@@ -48,6 +50,7 @@ func Of(r *recipe.Recipe) Options {
 		ClippedByteScale:      r.Version < 6,
 		NoCatalogues:          legacy || r.Version < 6,
 		SingleImageCatalogues: r.Version < 7, KeepsRefutedThreshold: r.Version < 7,
+		ChecksOnlyTheTest: r.Version < 8,
 	}
 }
 

@@ -87,6 +87,22 @@ func TestFoldersOfInternalImportDownwards(t *testing.T) {
 	}
 }
 
+// Data flows one way: from a listing through the choice of files, a format, the schema and the roles to a set or a pack.
+func TestReadingADatasetFlowsOneWay(t *testing.T) {
+	all := packages(t)
+	later := []string{"dataset"}
+	for _, stage := range []string{"packfile", "layouts", "roles", "schema", "formats", "choice", "listing", "columns", "rows"} {
+		stage = "dataset/internal/" + stage
+		require.Contains(t, all, stage)
+		for _, dep := range all[stage].deps {
+			assert.NotContains(t, later, dep, "%s links it", stage)
+		}
+		later = append(later, stage)
+	}
+	assert.NotContains(t, all["dataset/internal/roles"].deps, "dataset/internal/listing", "roles follow from counts alone")
+	assert.NotContains(t, all["dataset/internal/formats"].deps, "dataset/internal/choice", "a format reads the file that it is given")
+}
+
 // mayImportUpwards reports whether a package of internal/job may link one of internal/cluster: those that execute jobs start processes.
 func mayImportUpwards(name, dep string) bool {
 	return below(name, "internal/job/local", "internal/job/sweep") && below(dep, "internal/cluster")

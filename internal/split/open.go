@@ -139,6 +139,9 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 		}
 	}
 	plan, err := draw(set, r)
+	if err == nil {
+		err = plan.checkOthers()
+	}
 	if err != nil || compat.Of(r).Ungrouped {
 		return plan, err
 	}

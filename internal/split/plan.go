@@ -98,7 +98,7 @@ func (p *Plan) draw() error {
 	switch {
 	case asked == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
 		p.Test, p.Protocol, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
-	case p.Protocol != recipe.ProtocolNew && (halves || dataset.IsBenchmark(set.Layout)):
+	case p.Protocol != recipe.ProtocolNew && (halves || isBenchmark(set, r)):
 		return shared(set)
 	case halves, !set.Halved && (asked == recipe.ProtocolAuto || asked == p.Protocol):
 		p.Given = true
@@ -116,7 +116,7 @@ func (p *Plan) draw() error {
 	if p.Given {
 		p.Final, p.Test.given = p.Test.Train, true
 	}
-	if err := p.scorable(); err != nil && !halves {
+	if err := p.checkTest(); err != nil {
 		return err
 	}
 	p.OwnValidation = len(validation) > 0
@@ -177,28 +177,6 @@ func (p *Plan) learnable(set *dataset.Set) error {
 	return nil
 }
 
-// scorable refuses a given test split on which every model scores the same: its gallery has one class, or no query has a match.
-func (p *Plan) scorable() error {
-	if !p.Given {
-		return nil
-	}
-	remedy := strings.Join(append([]string{"label it, or remove it so that images are held out"}, p.set.Notes()...), "; ")
-	ofClass := map[int][]int{} // the gallery
-	for _, i := range p.Test.Gallery {
-		ofClass[p.Pool.Images[i].Class] = append(ofClass[p.Pool.Images[i].Class], i)
-	}
-	if len(ofClass) < 2 {
-		return fmt.Errorf("the test split of %s has a single class, so it gives no score; %s", p.set.Root, remedy)
-	}
-	for _, q := range p.Test.Queries {
-		query := p.Pool.Images[q]
-		if slices.ContainsFunc(ofClass[query.Class], func(g int) bool { return g != q && (query.Camera == 0 || p.Pool.Images[g].Camera != query.Camera) }) {
-			return nil
-		}
-	}
-	return fmt.Errorf("no image of the test split of %s has another of its class to find (with cameras, from another camera), so it gives no score; %s", p.set.Root, remedy)
-}
-
 // Notes are those of the set, and a warning if its splits are not kept.
 func (p *Plan) Notes() []string {
 	notes := p.Described().Notes()
@@ -255,7 +233,7 @@ func Separate(set *dataset.Set) error {
 
 func shared(set *dataset.Set) error {
 	both, advice := set.ClassesInBoth(), ""
-	if !dataset.IsBenchmark(set.Layout) {
+	if !set.IsBenchmark() {
 		advice = ", or use --protocol auto to test with new images of seen classes"
 	}
 	return fmt.Errorf("%s has classes in both splits (%d, such as %s): classes for testing must not be used in training, so move "+

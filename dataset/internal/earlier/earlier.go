@@ -4,17 +4,50 @@ package earlier
 
 // Rules are the ways in which a dataset is read as an earlier release did. For the latest version, all are false.
 type Rules struct {
-	// UnlabelledIsAClass says that a folder "unlabelled" is a class like any other.
-	UnlabelledIsAClass bool
-	// SingleImageCatalogues says that it is a class if any class beside it has a second image.
-	SingleImageCatalogues bool
+	// Legacy says that the classes are the folders directly below the path, and that a table has no cameras, boxes or super classes.
+	Legacy bool
+
+	// The folder "unlabelled" beside class folders is a class itself:
+	UnlabelledIsAClass    bool // always
+	SingleImageCatalogues bool // if any other class has a second image
+	SmallClassCatalogues  bool // if most other classes have four images or more
+
+	// The choice of files:
+	KeepsLeftovers     bool // Every archive or Parquet file below a folder is a shard.
+	AnyPartitionSplits bool // The value of any Hive partition but the label's can name a split.
+
+	// The formats:
+	UntypedText     bool // Dates are numbers, lists have commas, and the fields of structs are no columns.
+	FirstRowDecides bool // The first row of a Parquet file says which column names its images.
+
+	// The schema:
+	SchemaByFile     bool // Each file has its own, and the first 100 JSON files say whether the others are read.
+	LoneKeyIsNoGroup bool // The only other key of a JSON or Parquet file is not read as the group.
+	FewSampleKeys    bool // The JSON files of samples give no super classes, queries or gallery.
+
+	// The roles:
+	StrictSplits          bool // A table or a folder is refused unless it has no splits, or all that a run needs.
+	HiddenOnlyInFolders   bool // Elsewhere, a split whose only label is "unknown" has that class.
+	UnlabelledOnlyInLists bool // Only the unlabelled rows of a single table and of the folder "unlabelled" are trained on.
 }
 
 // Of returns the rules of a recipe's version. 0 is the latest.
-func Of(version int) Rules {
+func Of(version int, legacy bool) Rules {
 	before := func(first int) bool { return version > 0 && version < first }
 	return Rules{
+		Legacy:                legacy,
 		UnlabelledIsAClass:    before(6),
 		SingleImageCatalogues: before(7),
+		SmallClassCatalogues:  before(8),
+		KeepsLeftovers:        before(8),
+		AnyPartitionSplits:    before(8),
+		UntypedText:           before(8),
+		FirstRowDecides:       before(8),
+		SchemaByFile:          before(8),
+		LoneKeyIsNoGroup:      before(8),
+		FewSampleKeys:         before(8),
+		StrictSplits:          before(8),
+		HiddenOnlyInFolders:   before(8),
+		UnlabelledOnlyInLists: before(8),
 	}
 }

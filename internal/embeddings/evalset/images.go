@@ -66,6 +66,10 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 		}
 		set = all
 	}
+	mayHalve := which == splitTest || which == "" && division.Halves
+	if mayHalve && !geometry && set.Halved && set.Layout == dataset.LayoutTable && isAllHeldOut(reading, data) {
+		which = SplitAll
+	}
 	if set, err = set.With(trained.Delivery(n.Recipe, set)); err != nil {
 		return nil, Images{}, err
 	}
@@ -99,6 +103,16 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 	}
 	err = c.noteLeaks(ctx, n, record)
 	return set, c, err
+}
+
+// isAllHeldOut reports whether a table names splits, and none for training.
+func isAllHeldOut(reading dataset.Reading, data string) bool {
+	all, err := reading.OpenImages(data)
+	if err != nil {
+		return false
+	}
+	defer all.Close()
+	return len(all.Train.Images) == 0 && all.Order() != nil
 }
 
 // heldOut returns the test images of a plan that the model's run has drawn.

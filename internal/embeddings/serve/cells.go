@@ -4,10 +4,12 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Lines of a table that share an image are one row of an index. In a column in which they differ, its cell is a JSON array with the
 // value of each line: ["41","42"]. A filter finds the row if one of its lines passes.
+// Any other array is a list, such as ["red", "wool"], whose elements have nothing to do with those of other columns.
 
 // addLines records the values of the cell with a code, if it has several.
 func (c *column) addLines(code int32, cell string) {
@@ -15,7 +17,9 @@ func (c *column) addLines(code int32, cell string) {
 	if values == nil {
 		return
 	}
-	c.lines[code] = values
+	if usertext.JSON(values) == cell {
+		c.lines[code] = values
+	}
 	for _, value := range slices.Compact(slices.Sorted(slices.Values(values))) {
 		c.holders[value] = append(c.holders[value], code)
 	}

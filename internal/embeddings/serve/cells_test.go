@@ -15,6 +15,7 @@ func TestFilterFindsEachLineOfARow(t *testing.T) {
 	set.Columns = map[string][]string{
 		"size":  {`["41","42"]`, "42", `["42","43","44"]`},
 		"stock": {`["yes","no"]`, "yes", "yes"},
+		"tags":  {`["red", "wool"]`, "[7, 8]", "[]"},
 	}
 	x := NewIndex(set, evaluate.Nearest)
 	for filters, want := range map[string][]int32{
@@ -24,6 +25,8 @@ func TestFilterFindsEachLineOfARow(t *testing.T) {
 		`size=["41","42"]`:          {0},
 		`size=["41","42"] stock=no`: {0},
 		"size=42 stock=yes":         {1, 2},
+		"size=41 tags=wool":         {0},
+		"tags=8":                    {1},
 		"size=42 stock=no":          {0},
 		"size=41 size=42 stock=yes": {0, 1, 2},
 	} {
@@ -32,7 +35,7 @@ func TestFilterFindsEachLineOfARow(t *testing.T) {
 		require.Equal(t, want, p.matchingRows(), filters)
 	}
 	fields := x.pageFields()
-	require.Equal(t, []string{"41", "42", "43", "44"}, fields[len(fields)-2].Choices)
+	require.Equal(t, []string{"41", "42", "43", "44"}, fields[len(fields)-3].Choices)
 }
 
 // A placeholder photograph can be shared by thousands of lines.

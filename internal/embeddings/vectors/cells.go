@@ -6,11 +6,19 @@ import (
 	"strings"
 )
 
-// ValuesOf returns the value of each line in a cell, or nil if the cell is plain text.
+// ValuesOf returns the elements of a cell that is a JSON array, or nil if it is plain text. So is a long array of numbers.
 func ValuesOf(cell string) []string {
-	var values []string
-	if !strings.HasPrefix(cell, `["`) || json.Unmarshal([]byte(cell), &values) != nil {
+	const mostOtherBytes = 256
+	var elements []json.RawMessage
+	mayBeArray := strings.HasPrefix(cell, `["`) || strings.HasPrefix(cell, "[") && len(cell) <= mostOtherBytes
+	if !mayBeArray || json.Unmarshal([]byte(cell), &elements) != nil || len(elements) == 0 {
 		return nil
+	}
+	values := make([]string, len(elements))
+	for i, element := range elements {
+		if json.Unmarshal(element, &values[i]) != nil {
+			values[i] = string(element)
+		}
 	}
 	return values
 }

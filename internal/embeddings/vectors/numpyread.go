@@ -141,7 +141,7 @@ func (a array) readValues(dst []float32, f io.ReaderAt, first int64) error {
 // readNumPyTable reads the JSON of the second array, which has bytes or one string.
 func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	if offset == size {
-		return errors.New("it has only embeddings, and lacks the second array, which names their images and their model (metrix help docs/reference/formats.md)")
+		return errors.New("it has only embeddings, and lacks the second array, which names their images and their model (metrix help docs/reference/outputs.md)")
 	}
 	a, err := readArray(f, offset)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/storage/record"
@@ -35,9 +34,9 @@ func (l *listedTable) column(name string) ([]string, error) {
 	return cells, nil
 }
 
-// Show makes the tree answer for an archive from a listing. The file must exist, and may be empty.
+// Show makes the tree answer for an archive from a listing. The file must exist.
 func (t *Tree) Show(file string, l *Listing) error {
-	info, err := os.Stat(file)
+	info, err := t.statFile(file)
 	if err != nil {
 		return err
 	}

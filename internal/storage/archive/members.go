@@ -22,6 +22,7 @@ type member struct {
 	open     opener // nil for a folder
 	children []*member
 	list     func() []*member // list, if not nil, returns the children.
+	content  io.ReaderAt      // content is that of a file of a remote tree.
 }
 
 func (m *member) Name() string       { return path.Base(m.path) }

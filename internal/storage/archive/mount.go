@@ -54,11 +54,14 @@ func (t *Tree) keyOf(file string) string {
 }
 
 func (m *mount) unchanged(now fs.FileInfo) bool {
-	return os.SameFile(m.info, now) && m.info.Size() == now.Size() && m.info.ModTime().Equal(now.ModTime())
+	return m.info == now || os.SameFile(m.info, now) && m.info.Size() == now.Size() && m.info.ModTime().Equal(now.ModTime())
 }
 
 // index reads the contents of the archive, and leaves it open unless the tree has too many open files.
 func (m *mount) index(t *Tree) (err error) {
+	if t.remote != nil {
+		return m.indexRemote(t)
+	}
 	if disk.IsLFSPointer(disk.Head(m.path)) {
 		return disk.CheckPlain(m.path)
 	}
@@ -83,6 +86,9 @@ func (m *mount) index(t *Tree) (err error) {
 func (m *mount) ReadAt(dst []byte, offset int64) (int, error) {
 	if m.file != nil {
 		return m.file.ReadAt(dst, offset)
+	}
+	if remote, ok := m.info.(*member); ok {
+		return remote.content.ReadAt(dst, offset)
 	}
 	file, err := os.Open(m.path)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -35,6 +36,7 @@ type Table struct {
 	mount  *mount
 	file   *parquet.File
 	leaves map[string]*parquet.Column // that have the text of a column
+	lists  map[string][]int           // see addColumn
 	chunks []*chunk                   // of Image
 	listed *listedTable               // takes the place of all these in a table that Tree.Show has made
 }
@@ -44,7 +46,7 @@ func (t *Tree) Table(name string) (*Table, error) {
 	if t != nil && t.merged != nil {
 		return t.merged.base.Table(t.Origins(name)[0])
 	}
-	file, inside, info, err := Holder(name)
+	file, inside, info, err := t.Holder(name)
 	if err != nil || inside != "." || !IsParquet(name) {
 		return nil, cmp.Or(err, fmt.Errorf("%s is not a Parquet file on disk; unpack the archive that holds it", name))
 	}
@@ -67,7 +69,7 @@ func openParquet(tree *Tree, f *mount) (_ contents, err error) {
 	if _, err := f.ReadAt(footer[:], max(0, f.info.Size()-8)); err != nil || int64(binary.LittleEndian.Uint32(footer[:])) > f.info.Size() {
 		return nil, cmp.Or(err, errors.New("no Parquet footer"))
 	}
-	t := &Table{tree: tree, mount: f, leaves: map[string]*parquet.Column{}, Classes: map[string][]string{}}
+	t := &Table{tree: tree, mount: f, leaves: map[string]*parquet.Column{}, lists: map[string][]int{}, Classes: map[string][]string{}}
 	if t.file, err = parquet.OpenFile(f, f.info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true)); err != nil {
 		return nil, err
 	}
@@ -103,14 +105,47 @@ func (t *Table) listColumns() {
 			t.leaves[name] = c.Column("path")
 			continue
 		}
-		for len(c.Columns()) == 1 { // a list
-			c = c.Columns()[0]
+		if t.tree.EarlierText {
+			t.addAsEarlier(name, c)
+		} else {
+			t.addColumn(name, c, nil)
 		}
-		c = cmp.Or(c.Column("path"), c)
-		if c.Leaf() {
-			t.leaves[name] = c
-			t.Columns = append(t.Columns, name)
+	}
+}
+
+// addColumn adds a column, or each field of a struct as NAME.FIELD. lists has the definition level of each list around it.
+func (t *Table) addColumn(name string, c *parquet.Column, lists []int) {
+	if c.Repeated() {
+		lists = append(slices.Clip(lists), c.MaxDefinitionLevel())
+	}
+	fields := c.Columns()
+	switch {
+	case c.Leaf():
+		for t.leaves[name] != nil {
+			name += "_1"
 		}
+		t.leaves[name] = c
+		t.lists[name] = lists
+		t.Columns = append(t.Columns, name)
+	case c.Column("path") != nil && c.Column("bytes") != nil: // Hugging Face stores a file so.
+		t.addColumn(name, c.Column("path"), lists)
+	case len(fields) == 1 && (c.Repeated() || fields[0].Repeated()): // These levels only wrap a list.
+		t.addColumn(name, fields[0], lists)
+	default:
+		for _, field := range fields {
+			t.addColumn(name+"."+field.Name(), field, lists)
+		}
+	}
+}
+
+func (t *Table) addAsEarlier(name string, c *parquet.Column) {
+	for len(c.Columns()) == 1 {
+		c = c.Columns()[0]
+	}
+	c = cmp.Or(c.Column("path"), c)
+	if c.Leaf() {
+		t.leaves[name] = c
+		t.Columns = append(t.Columns, name)
 	}
 }
 
@@ -139,7 +174,7 @@ func (t *Table) chunkOf(row int) *chunk {
 	return t.chunks[sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].first > row })-1]
 }
 
-// Column returns a column as text: nothing for null, the name of a ClassLabel, the path of an image, and a list with commas.
+// Column returns a column as text: nothing for null, the name of a ClassLabel, the path of an image, and a list as a JSON array.
 func (t *Table) Column(name string) (cells []string, err error) {
 	if t.listed != nil {
 		return t.listed.column(name)
@@ -148,19 +183,15 @@ func (t *Table) Column(name string) (cells []string, err error) {
 	if t.leaves[name] == nil {
 		return make([]string, t.Rows), nil
 	}
-	logical := t.leaves[name].Type().LogicalType()
-	values, size := make([]parquet.Value, 256), 0
+	w := &cellWriter{logical: t.leaves[name].Type().LogicalType(), classes: t.Classes[name], lists: t.lists[name], earlier: t.tree.EarlierText}
+	values := make([]parquet.Value, 256)
 	for _, group := range t.file.RowGroups() {
 		in := parquet.NewColumnChunkValueReader(group.ColumnChunks()[t.leaves[name].Index()])
 		for n := 0; err == nil; {
 			n, err = in.ReadValues(values)
 			for _, v := range values[:n] {
-				if v.RepetitionLevel() == 0 {
-					cells = append(cells, text(v, logical, t.Classes[name]))
-				} else {
-					cells[len(cells)-1] += ", " + text(v, logical, t.Classes[name])
-				}
-				if size += 1 + len(cells[len(cells)-1]); size > MaxBytes {
+				w.add(v)
+				if w.bytes+len(w.cell) > MaxBytes {
 					return nil, damage{fmt.Errorf("the column %s expands beyond the limit of %d MiB; split the file", name, MaxBytes>>20)}
 				}
 			}
@@ -170,6 +201,7 @@ func (t *Table) Column(name string) (cells []string, err error) {
 		}
 		err = nil
 	}
+	cells = w.finish()
 	if len(cells) != t.Rows {
 		return nil, fmt.Errorf("the column %s has %d of %d rows", name, len(cells), t.Rows)
 	}

@@ -109,9 +109,36 @@ func TestDifferentLabelsHaveDifferentTexts(t *testing.T) {
 	for column, want := range map[string][]string{
 		"wide":   {"1", "-2"},
 		"narrow": {"10", "-0.05"},
-		"uuid":   {"0x00000000000000000000000000000001", "0x00000000000000000000000000000002"},
+		"uuid":   {"00000000-0000-0000-0000-000000000001", "00000000-0000-0000-0000-000000000002"},
 		"binary": {"0x01", "text"},
 		"class":  {"crane (0)", "crane (2)"},
+	} {
+		cells, err := table.Column(column)
+		require.NoError(t, err)
+		require.Equal(t, want, cells)
+	}
+}
+
+func TestEachTypeHasOneText(t *testing.T) {
+	type maker struct {
+		Brand string `parquet:"brand"`
+	}
+	type row struct {
+		Day    int32     `parquet:"day,date"`
+		Seen   int64     `parquet:"seen,timestamp(millisecond)"`
+		Large  uint64    `parquet:"large"`
+		Tags   []string  `parquet:"tags,list"`
+		Points [][]int32 `parquet:"points,list"`
+		Maker  *maker    `parquet:"maker"`
+	}
+	_, table := tableOf(t, parquetOf(t, []row{{19844, 1714557600500, 1 << 63, []string{`5"`, "7"}, [][]int32{{1, 2}, {}, {3}}, &maker{"Acme"}}, {}}))
+	for column, want := range map[string][]string{
+		"day":         {"2024-05-01", "1970-01-01"},
+		"seen":        {"2024-05-01T10:00:00.5Z", "1970-01-01T00:00:00Z"},
+		"large":       {"9223372036854775808", "0"},
+		"tags":        {`["5\"", "7"]`, "[]"},
+		"points":      {"[[1, 2], [], [3]]", "[]"},
+		"maker.brand": {"Acme", ""},
 	} {
 		cells, err := table.Column(column)
 		require.NoError(t, err)

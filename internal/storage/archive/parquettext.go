@@ -2,11 +2,13 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 	"math/big"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -90,4 +92,47 @@ func distinctNames(names []string) []string {
 		}
 	}
 	return distinct
+}
+
+// typedText is text that also knows dates and times, which it writes as in ISO 8601, UUIDs and unsigned numbers.
+func typedText(v parquet.Value, logical *format.LogicalType, classes []string) string {
+	const clock = "15:04:05.999999999"
+	if v.IsNull() {
+		return ""
+	}
+	if v.Kind() == parquet.Int96 { // Spark writes the nanoseconds of the day, and the Julian day.
+		const julianEpoch = 2440588
+		words := v.Int96()
+		return time.Unix(0, int64(words[1])<<32|int64(words[0])).UTC().AddDate(0, 0, int(words[2])-julianEpoch).Format(time.DateOnly + "T" + clock)
+	}
+	switch kind := cmp.Or(logical, &format.LogicalType{}).Value.(type) {
+	case *format.DateType:
+		return time.Unix(0, 0).UTC().AddDate(0, 0, int(v.Int32())).Format(time.DateOnly)
+	case *format.TimeType:
+		return timeOf(v, kind.Unit).Format(clock)
+	case *format.TimestampType:
+		if kind.IsAdjustedToUTC {
+			return timeOf(v, kind.Unit).Format(time.RFC3339Nano)
+		}
+		return timeOf(v, kind.Unit).Format(time.DateOnly + "T" + clock)
+	case *format.UUIDType:
+		if id := v.ByteArray(); len(id) == 16 {
+			return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+		}
+	case *format.IntType:
+		if !kind.IsSigned && classes == nil {
+			return strconv.FormatUint(v.Uint64()&(1<<uint8(kind.BitWidth)-1), 10)
+		}
+	}
+	return text(v, logical, classes)
+}
+
+func timeOf(v parquet.Value, unit format.TimeUnit) time.Time {
+	switch unit.Value.(type) {
+	case *format.MilliSeconds:
+		return time.UnixMilli(v.Int64()).UTC()
+	case *format.MicroSeconds:
+		return time.UnixMicro(v.Int64()).UTC()
+	}
+	return time.Unix(0, v.Int64()).UTC()
 }

@@ -53,7 +53,11 @@ func Is(name string) bool { return formatOf(name) != nil }
 // Tree is the file system of this machine, with archives as folders. It indexes an archive when it is first used, and again when it has
 // changed. It is safe for concurrent use. A nil Tree keeps no index.
 type Tree struct {
-	mounts    sync.Map // by path
+	// EarlierText gives the columns of Parquet files the texts of earlier releases: numbers for dates, lists with commas, and no structs.
+	EarlierText bool
+
+	remote    *remoteFolder // remote is nil for the files of this machine.
+	mounts    sync.Map      // by path
 	openFiles atomic.Int64
 	pages     pageCache
 	fragment  atomic.Pointer[fragment] // fragment is the part of a Snappy page that was decoded last.
@@ -67,14 +71,19 @@ type Tree struct {
 
 // Holder returns the file on disk that a path leads to or into, and the path inside it, which is empty if that is no archive.
 func Holder(name string) (file, inside string, info fs.FileInfo, err error) {
+	return (*Tree)(nil).Holder(name)
+}
+
+// Holder is the function Holder for the files of the tree.
+func (t *Tree) Holder(name string) (file, inside string, info fs.FileInfo, err error) {
 	for end := range len(name) + 1 {
 		if (end == len(name) || os.IsPathSeparator(name[end])) && Is(name[:end]) {
-			if info, err := os.Stat(name[:end]); err == nil && info.Mode().IsRegular() {
+			if info, err := t.statFile(name[:end]); err == nil && info.Mode().IsRegular() {
 				return name[:end], path.Clean("." + filepath.ToSlash(name[end:])), info, nil
 			}
 		}
 	}
-	info, err = os.Stat(name)
+	info, err = t.statFile(name)
 	return name, "", info, err
 }
 
@@ -83,7 +92,7 @@ func (t *Tree) stat(name string, enter bool) (fs.FileInfo, error) {
 	if t != nil && t.merged != nil {
 		return t.merged.stat(name, enter)
 	}
-	file, inside, info, err := Holder(name)
+	file, inside, info, err := t.Holder(name)
 	if inside == "" || inside == "." && !enter {
 		return info, err
 	}

@@ -17,19 +17,32 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/s2"
 )
 
-const bufferBytes = 64 << 10
+const (
+	bufferBytes = 64 << 10
+	lightBytes  = 16 << 10 // A merge reads many light streams at a time.
+)
 
 // Writer writes a stream.
 type Writer struct {
-	zip *gzip.Writer
+	zip io.Closer
 	out *bufio.Writer
 }
 
 // NewWriter begins a stream, which Close ends.
 func NewWriter(w io.Writer) *Writer {
 	zip, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // The level is valid.
+	return writerTo(zip)
+}
+
+// NewLightWriter begins a stream for NewLightReader. It is compressed with S2, which is several times as fast and saves less.
+func NewLightWriter(w io.Writer) *Writer {
+	return writerTo(s2.NewWriter(w, s2.WriterConcurrency(1), s2.WriterBlockSize(lightBytes)))
+}
+
+func writerTo(zip io.WriteCloser) *Writer {
 	return &Writer{zip: zip, out: bufio.NewWriterSize(zip, bufferBytes)}
 }
 
@@ -73,6 +86,16 @@ func (w *Writer) Fixed(data []byte) {
 	_, _ = w.out.Write(data) // Close returns the error.
 }
 
+// Encoded writes what AppendText has made.
+func (w *Writer) Encoded(texts string) {
+	_, _ = w.out.WriteString(texts) // Close returns the error.
+}
+
+// AppendText appends a text as a stream has it.
+func AppendText(dst []byte, text string) []byte {
+	return append(binary.AppendVarint(dst, int64(len(text))), text...)
+}
+
 // Close ends the stream, and returns the first error. It does not close what the stream is written to.
 func (w *Writer) Close() error { return cmp.Or(w.out.Flush(), w.zip.Close()) }
 
@@ -92,6 +115,11 @@ func NewReader(r io.Reader) *Reader {
 		return &Reader{err: unexpected(err)}
 	}
 	return &Reader{in: zip, buffer: make([]byte, bufferBytes)}
+}
+
+// NewLightReader opens a stream of NewLightWriter.
+func NewLightReader(r io.Reader) *Reader {
+	return &Reader{in: s2.NewReader(r, s2.ReaderMaxBlockSize(lightBytes)), buffer: make([]byte, bufferBytes)}
 }
 
 // fill makes n bytes unread, or all that are left. n must not exceed the buffer.

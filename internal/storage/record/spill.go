@@ -39,15 +39,25 @@ func (s *Spill[T]) Add(value T) {
 	}
 }
 
+// AddSorted appends values that are in their order already.
+func (s *Spill[T]) AddSorted(values iter.Seq[T]) {
+	s.flush()
+	s.runs = append(s.runs, s.write(values))
+}
+
 func (s *Spill[T]) flush() {
 	if len(s.buffered) == 0 {
 		return
 	}
+	s.runs = append(s.runs, s.write(s.sorted()))
+	s.buffered = s.buffered[:0]
+}
+
+func (s *Spill[T]) sorted() iter.Seq[T] {
 	if s.Compare != nil {
 		slices.SortStableFunc(s.buffered, s.Compare)
 	}
-	s.runs = append(s.runs, s.write(slices.Values(s.buffered)))
-	s.buffered = s.buffered[:0]
+	return slices.Values(s.buffered)
 }
 
 func (s *Spill[T]) write(values iter.Seq[T]) run {
@@ -60,7 +70,7 @@ func (s *Spill[T]) write(values iter.Seq[T]) run {
 	if s.err != nil {
 		return run{}
 	}
-	w := NewWriter(s.file)
+	w := NewLightWriter(s.file)
 	for value := range values {
 		w.Bool(true)
 		s.Encode(w, value)
@@ -77,6 +87,10 @@ func (s *Spill[T]) write(values iter.Seq[T]) run {
 // All returns the values in their order, as often as it is asked.
 func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 	return func(yield func(T) bool) {
+		if len(s.runs) == 0 {
+			s.sorted()(yield)
+			return
+		}
 		s.flush()
 		s.buffered = nil
 		for s.Compare != nil && len(s.runs) > fanIn {
@@ -124,7 +138,7 @@ func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
 			queue = slices.Insert(queue, at, c)
 		}
 		for k, r := range runs {
-			advance(&cursor[T]{Reader: NewReader(io.NewSectionReader(s.file, r.start, r.end-r.start)), run: k})
+			advance(&cursor[T]{Reader: NewLightReader(io.NewSectionReader(s.file, r.start, r.end-r.start)), run: k})
 		}
 		for len(queue) > 0 && s.err == nil {
 			least := queue[len(queue)-1]

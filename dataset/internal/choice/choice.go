@@ -1,0 +1,193 @@
+// Package choice decides which files of a folder are its dataset, by the conventions of their writers, and what their names say
+// of splits. It reads no row.
+package choice
+
+import (
+	"cmp"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/earlier"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// Shard is an archive or a Parquet file of a dataset.
+type Shard struct {
+	Path  string // Path is relative to the root of the set, with forward slashes.
+	Split string // Split is what the README or the path calls the split, or "" if neither does.
+	Part  string // Part is the part of the set that the split is, or "" if it is none.
+}
+
+var numberedShard = regexp.MustCompile(`(?i)(\d{3}|-of-.*)\.(tar|tar\.gz|tgz|parquet)$`)
+
+// tableNames returns what Hugging Face, Kaggle and Roboflow call the table that labels the images of a folder.
+func tableNames() []string {
+	return []string{"metadata.csv", "labels.csv", "train.csv", columns.OneHotTable, "metadata.jsonl", "metadata.parquet"}
+}
+
+// IsTableName reports whether a file has such a name.
+func IsTableName(file string) bool { return slices.Contains(tableNames(), filepath.Base(file)) }
+
+// TableIn returns the first such table of some folders; "" if there is none.
+func TableIn(t listing.FS, dirs ...string) string {
+	for _, dir := range dirs {
+		for _, name := range tableNames() {
+			if file := filepath.Join(dir, name); t.IsFile(file) {
+				return file
+			}
+		}
+	}
+	return ""
+}
+
+// Files says which files of a folder are its dataset. Paths begin at the folder.
+type Files struct {
+	Shards []Shard  // Shards is empty if the dataset is the folder itself.
+	Beside []string // Beside are the other files, without leftovers.
+	Loose  string   // Loose is an image that is in no shard, or "".
+	Notes  phrase.Notes
+}
+
+// Chooser chooses the files of a folder.
+type Chooser struct {
+	Tree listing.FS
+	Dir  string
+	earlier.Rules
+	// StoresImages reports whether a Parquet file has images, and not only their paths. It reads the file's footer.
+	StoresImages func(file string) (bool, error)
+	// IsIndexed reports whether a table or the index of a benchmark lists the folder's images.
+	IsIndexed func() bool
+
+	result  Files
+	images  int
+	indexes []string // indexes are the Parquet files without images that were left out.
+	lake    error    // lake refuses the first table of a data lake that cannot be read.
+}
+
+// mostFigures is the number of images beside numbered shards that are taken for the figures of a README.
+const mostFigures = 10
+
+// Choose returns the shards below a folder that is no dataset in another way.
+func (c Chooser) Choose() (Files, error) {
+	files := c.list(".")
+	numbered := slices.ContainsFunc(files, numberedShard.MatchString)
+	if c.images > mostFigures || c.images > 0 && !numbered {
+		return Files{Loose: c.result.Loose}, nil
+	}
+	if !slices.ContainsFunc(files, archive.Is) || c.IsIndexed() {
+		return Files{}, nil
+	}
+	if !c.KeepsLeftovers {
+		if err := cmp.Or(c.lake, c.checkLake("..")); err != nil {
+			return Files{}, err
+		}
+		files = c.withoutUnderscores(files)
+	}
+	names := c.ofOneFormat(files)
+	if !c.KeepsLeftovers {
+		names = c.withoutStrays(names)
+	}
+	var shards []Shard
+	for _, name := range names {
+		shards = append(shards, Shard{Path: name})
+	}
+	shards, err := c.applyHubConfigs(shards)
+	if err == nil && !c.KeepsLeftovers {
+		shards, err = c.withOneSeries(shards)
+	}
+	noteMissing(shards, &c.result.Notes)
+	c.result.Notes.Tally(c.images, "image file beside the shards is", "image files beside the shards are", " left out, such as "+c.result.Loose)
+	isShard := map[string]bool{}
+	for _, s := range shards {
+		isShard[s.Path] = true
+	}
+	c.result.Shards = shards
+	c.result.Beside = slices.DeleteFunc(files, func(name string) bool { return isShard[name] || slices.Contains(c.indexes, name) })
+	return c.result, err
+}
+
+// list returns the files below a folder that are no images, and counts the images until they are too many for figures.
+func (c *Chooser) list(folder string) (files []string) {
+	entries, _ := c.Tree.ReadDir(c.file(folder)) // What cannot be read holds none.
+	if folder != "." && !c.KeepsLeftovers && slices.ContainsFunc(entries, marksOutput) {
+		return nil
+	}
+	c.lake = cmp.Or(c.lake, c.checkLake(folder))
+	for _, e := range entries {
+		name := path.Join(folder, e.Name())
+		switch {
+		case c.images > mostFigures:
+			return nil
+		case listing.Hidden(e.Name()):
+		case e.IsDir():
+			files = append(files, c.list(name)...)
+		case archive.Is(name) || isSidecar(name) || checkFormat(name) != nil:
+			files = append(files, name)
+		case c.isImage(name):
+			c.images++
+			c.result.Loose = cmp.Or(c.result.Loose, name)
+		case c.Tree.IsFolder(c.file(name)): // a link
+			c.images += mostFigures + 1
+		default:
+			files = append(files, name)
+		}
+	}
+	return files
+}
+
+// isSidecar matches the files that tools write beside each shard, so that no task asks a bucket whether they are images.
+var isSidecar = regexp.MustCompile(`(?i)\.(idx|index|crc|md5|sha\d*|npy|npz|csv|tsv|jsonl|md|log|avro)$`).MatchString
+
+func (c *Chooser) isImage(name string) bool {
+	is, _ := c.Tree.IsImage(c.file(name))
+	return is
+}
+
+func (c *Chooser) file(name string) string { return filepath.Join(c.Dir, filepath.FromSlash(name)) }
+
+// ofOneFormat returns the Parquet files if they have the images, and otherwise the archives.
+func (c *Chooser) ofOneFormat(files []string) []string {
+	var archives, tables []string
+	stems := map[string]bool{}
+	for _, name := range files {
+		if archive.IsParquet(name) {
+			tables = append(tables, name)
+		} else if archive.Is(name) {
+			archives = append(archives, name)
+			stems[strings.TrimSuffix(name, ".tar")] = true
+		}
+	}
+	hasImages := func(name string) bool {
+		if stems[strings.TrimSuffix(name, ".parquet")] && !c.KeepsLeftovers { // img2dataset writes a table beside each tar file.
+			return false
+		}
+		stores, _ := c.StoresImages(c.file(name)) // A damaged file has none.
+		return stores
+	}
+	alone := c.images+len(archives) == 0 && TableIn(c.Tree, c.Dir) == ""
+	outnumbered := !c.KeepsLeftovers && isSeries(archives) && !slices.ContainsFunc(tables, belongsToSeries)
+	if !alone && (outnumbered || !slices.ContainsFunc(tables, hasImages)) {
+		return archives
+	}
+	c.leaveOut(archives, "archives beside the Parquet files")
+	return tables
+}
+
+func (c *Chooser) leaveOut(names []string, what string) {
+	if len(names) > 0 {
+		c.result.Notes.Add("%s are left out: %s", what, phrase.FirstOf(names))
+	}
+}
+
+// Single is the choice of a shard that was given in place of its folder.
+func Single(name string) Files {
+	c := Files{Shards: []Shard{{Path: name}}}
+	noteMissing(c.Shards, &c.Notes)
+	return c
+}

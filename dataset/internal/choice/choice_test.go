@@ -1,0 +1,60 @@
+package choice
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+func FuzzHubConfigs(f *testing.F) {
+	f.Add("---\nconfigs:\n- config_name: small\n  data_files:\n  - split: train\n    path: lowres/**\n---", "lowres/a/0.parquet")
+	f.Fuzz(func(t *testing.T, readme, file string) {
+		configs, _ := parseHubConfigs([]byte(readme))
+		for _, c := range configs {
+			require.LessOrEqual(t, len(c.choose([]Shard{{Path: file}})), 1)
+		}
+		splitIn(columns.Naming{}, file)
+		PartitionsIn(file)
+	})
+}
+
+func TestLeftoversAreNoShards(t *testing.T) {
+	const two = "a-00000-of-00002.parquet a-00001-of-00002.parquet"
+	for _, c := range []struct{ shards, others, says string }{
+		{"part-00000.parquet", "_temporary/0/part-00000.parquet _SUCCESS", "underscore"},
+		{"_day=1/0.parquet", "", ""},
+		{two, "a-00002-of-00003.parquet", "a-*-of-00003"},
+		{two, "index.parquet old.zip", "old.zip"},
+		{two, "out/part-00000-of-00001-0123456789abcdef.parquet", ""},
+		{"000.tar 001.tar test.tar", "000.parquet old.tar", "old.tar"},
+		{"boeing-737.tar boeing-747.tar cessna.tar", "", ""},
+		{"0.parquet", "_delta_log/00000000000000000000.json", ""},
+		{"", "a/1.jpg old.tar", ""},
+		{"", two + " a-00000-of-00001.parquet", "several series"},
+		{"", "a-00000-of-00001-3f.parquet a-00000-of-00001-9c.parquet", "several series"},
+		{"", "0.parquet _delta_log/00000000000000000007.json", "scan_delta"},
+		{"", "t/data/0.parquet t/metadata/v2.metadata.json", "Iceberg"},
+		{"", "0.parquet .hoodie/hoodie.properties", "Hudi"},
+	} {
+		tree := listing.FS{Tree: archive.Remote("/data")}
+		for name := range strings.FieldsSeq(c.shards + " " + c.others) {
+			require.NoError(t, tree.Add(name, strings.NewReader(""), 0))
+		}
+		files, err := Chooser{
+			Tree: tree, Dir: "/data", IsIndexed: func() bool { return false },
+			StoresImages: func(file string) (bool, error) { return !strings.Contains(file, "index"), nil },
+		}.Choose()
+		var names []string
+		for _, s := range files.Shards {
+			names = append(names, s.Path)
+		}
+		require.Equal(t, c.shards, strings.Join(names, " "), c)
+		require.Contains(t, fmt.Sprint(err, files.Notes.Texts()), c.says, c)
+	}
+}

@@ -1,0 +1,76 @@
+package choice
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/listing"
+)
+
+// checkLake refuses a folder that is a table of a data lake. Only its log knows which of its files are current.
+func (c *Chooser) checkLake(folder string) error {
+	dir := c.file(folder)
+	snapshots, _ := c.Tree.ReadDir(filepath.Join(dir, "metadata")) // Most folders have none.
+	var kind, export string
+	switch {
+	case c.Tree.IsFolder(filepath.Join(dir, "_delta_log")) && !c.onlyAppends(filepath.Join(dir, "_delta_log")):
+		kind = "a Delta"
+		export = fmt.Sprintf(`polars.scan_delta(%q).sink_parquet("current.parquet")`, dir)
+	case slices.ContainsFunc(snapshots, func(e fs.DirEntry) bool { return strings.Contains(e.Name(), ".metadata.json") }):
+		kind = "an Iceberg"
+		export = `polars.scan_iceberg(TABLE).sink_parquet("current.parquet")`
+	case c.Tree.IsFolder(filepath.Join(dir, ".hoodie")):
+		kind = "a Hudi"
+		export = fmt.Sprintf(`spark.read.format("hudi").load(%q).write.parquet("current")`, dir)
+	default:
+		return nil
+	}
+	return fmt.Errorf("dataset: %s is %s table, whose files may hold deleted and outdated rows; export it in Python with %s, and give the result", dir, kind, export)
+}
+
+// onlyAppends reports whether a Delta log is whole and short, and has never removed a file.
+func (c *Chooser) onlyAppends(log string) bool {
+	const mostCommits, mostBytes = 100, 16 << 20
+	entries, _ := c.Tree.ReadDir(log) // Then nothing is known.
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return path.Ext(e.Name()) != ".json" })
+	for n := range entries {
+		commit, err := c.Tree.ReadFile(filepath.Join(log, fmt.Sprintf("%020d.json", n)), mostBytes)
+		if err != nil || n >= mostCommits || bytes.Contains(commit, []byte(`"remove"`)) {
+			return false
+		}
+	}
+	return len(entries) > 0
+}
+
+// checkFormat refuses a file that has the name of a dataset's format which is not read.
+func checkFormat(file string) error {
+	var what string
+	switch filepath.Ext(strings.TrimSuffix(strings.ToLower(file), ".zstd")) {
+	case ".arrow":
+		what = `the Arrow format of Dataset.save_to_disk, which is not read; convert each split in Python, ` +
+			`with datasets.load_from_disk(FOLDER).to_parquet("train.parquet"), and give the Parquet files`
+	case ".mds":
+		what = "the MDS format of MosaicML Streaming, which is not read; write its samples as WebDataset or Parquet shards"
+	case ".rec":
+		what = "the RecordIO format of MXNet, which is not read; write its records as WebDataset or Parquet shards"
+	case ".tfrecord":
+		what = "the TFRecord format, which is not read; write its records as WebDataset or Parquet shards"
+	default:
+		return nil
+	}
+	return fmt.Errorf("dataset: %s is in %s", file, what)
+}
+
+// CheckFormats is checkFormat for all files below a folder.
+func CheckFormats(t listing.FS, dir string) (err error) {
+	t.Walk(dir, func(file string) bool {
+		err = checkFormat(file)
+		return err == nil
+	})
+	return err
+}

@@ -1,0 +1,153 @@
+package choice
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+var outputName = regexp.MustCompile(`^(images\.pack$|(part|_begun)-\d+-of-\d+-[0-9a-f]{16}\.)`)
+
+// marksOutput reports whether a file shows that metrix has written its folder, as a pack or an index.
+func marksOutput(file fs.DirEntry) bool { return outputName.MatchString(file.Name()) }
+
+// withoutUnderscores follows Spark, Hive and pyarrow, for which a name with a leading underscore is no data, unless it is a partition.
+func (c *Chooser) withoutUnderscores(files []string) []string {
+	ignored := func(name string) bool {
+		return slices.ContainsFunc(strings.Split(name, "/"), func(element string) bool {
+			return strings.HasPrefix(element, "_") && !strings.Contains(element, "=") && !IsTableName(element)
+		})
+	}
+	kept, left := divideBy(files, ignored)
+	if !slices.ContainsFunc(kept, archive.IsParquet) {
+		return files
+	}
+	_, left = divideBy(left, archive.Is)
+	c.leaveOut(left, "names with a leading underscore")
+	return kept
+}
+
+// divideBy returns the names that fail a test, and those that pass it.
+func divideBy(names []string, test func(string) bool) (failing, passing []string) {
+	for _, name := range names {
+		if test(name) {
+			passing = append(passing, name)
+		} else {
+			failing = append(failing, name)
+		}
+	}
+	return failing, passing
+}
+
+// Counter matches the number that a program gives to a shard, unlike that of a class such as cessna-172.tar.
+var Counter = regexp.MustCompile(`(^|[-_./])0\d{2,}[-_.][^/]*$`)
+
+func belongsToSeries(name string) bool {
+	return Counter.MatchString(name) || numberedShard.MatchString(name) || rows.PartIn(name) != "" || rows.IsUnlabelledFolder(rows.WordsOf(StemOf(name)))
+}
+
+// isSeries reports whether most files are numbered shards.
+func isSeries(names []string) bool {
+	others, numbered := divideBy(names, belongsToSeries)
+	return len(numbered) > len(others) && slices.ContainsFunc(numbered, Counter.MatchString)
+}
+
+// withoutStrays leaves out the archives that lie beside a numbered series, and the few Parquet files with names of their own that have
+// no images, such as an index.
+func (c *Chooser) withoutStrays(names []string) []string {
+	const mostProbed = 16
+	others, numbered := divideBy(names, belongsToSeries)
+	if !slices.ContainsFunc(names, archive.IsParquet) {
+		if !isSeries(names) {
+			return names
+		}
+		c.leaveOut(others, "archives that are not numbered like the shards")
+		return numbered
+	}
+	others, _ = divideBy(others, func(name string) bool { return strings.Contains(name, "=") })
+	kept, left := divideBy(names, func(name string) bool {
+		if len(others) > mostProbed || !slices.Contains(others, name) {
+			return false
+		}
+		stores, err := c.StoresImages(c.file(name))
+		return !stores && err == nil // Who reads a damaged file names it.
+	})
+	if len(kept) == 0 {
+		return names
+	}
+	c.indexes, _ = divideBy(left, IsTableName)
+	c.leaveOut(left, "Parquet files without images")
+	return kept
+}
+
+// Series matches the name of a shard on the Hugging Face Hub. Its groups are the split, the number and the total.
+var Series = regexp.MustCompile(`^(.*-)(\d{5})-of-(\d{5})`)
+
+// missingFiles counts the files that each series lacks, by a pattern for its names. Repeated numbers make the count negative.
+func missingFiles(shards []Shard) map[string]int {
+	missing := map[string]int{}
+	for _, s := range shards {
+		name := seriesOf(s)
+		if _, known := missing[name]; !known {
+			missing[name], _ = strconv.Atoi(name[strings.LastIndex(name, "-")+1:]) // These are digits.
+		}
+		missing[name]--
+	}
+	delete(missing, "")
+	return missing
+}
+
+func seriesOf(s Shard) string {
+	return Series.ReplaceAllString(Series.FindString(s.Path), "$1*-of-$3")
+}
+
+// noteMissing says which series are incomplete.
+func noteMissing(shards []Shard, notes *phrase.Notes) {
+	missing := missingFiles(shards)
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		if n := missing[name]; n > 0 {
+			notes.Add("%s of %s %s missing; give the folder of a complete download", phrase.Count(n, "file", "files"), name, phrase.Word(n, "is", "are"))
+		}
+	}
+}
+
+// withOneSeries keeps the complete series of a split that was written twice. Names cannot tell which of two complete ones is current.
+func (c *Chooser) withOneSeries(shards []Shard) ([]Shard, error) {
+	first := map[string]string{}
+	for _, s := range shards {
+		number := Series.FindString(s.Path)
+		if other := first[number]; other != "" && number != "" {
+			return nil, c.errTwoSeries([]string{other, s.Path})
+		}
+		first[number] = s.Path
+	}
+	missing, bySplit := missingFiles(shards), map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		split, _, _ := strings.Cut(name, "*")
+		bySplit[split] = append(bySplit[split], name)
+	}
+	for _, split := range slices.Sorted(maps.Keys(bySplit)) {
+		complete, partial := divideBy(bySplit[split], func(name string) bool { return missing[name] > 0 })
+		if len(bySplit[split]) == 1 {
+			continue
+		}
+		if len(complete) != 1 {
+			return nil, c.errTwoSeries(bySplit[split])
+		}
+		c.leaveOut(partial, "incomplete series beside "+complete[0])
+		shards = slices.DeleteFunc(shards, func(s Shard) bool { return slices.Contains(partial, seriesOf(s)) })
+	}
+	return shards, nil
+}
+
+func (c *Chooser) errTwoSeries(names []string) error {
+	return fmt.Errorf("dataset: %s holds several series of one split (%s), which would repeat its rows; move the outdated files away", c.Dir, phrase.FirstOf(names))
+}

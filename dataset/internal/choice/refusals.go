@@ -1,0 +1,79 @@
+package choice
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// WithArchives adds to the error of a folder without images or classes that it holds archives, which cannot be read in place.
+func WithArchives(t listing.FS, err error, dir string) error {
+	if t.InArchive(dir) && !t.Walk(dir, func(file string) bool { return !archive.Is(file) }) {
+		return fmt.Errorf("dataset: %s holds archives or Parquet files, which cannot be read inside it; unpack it, and give the folder", dir)
+	}
+	if !t.HoldsImages(dir) && CheckFormats(t, dir) != nil {
+		return CheckFormats(t, dir)
+	}
+	entries, _ := t.ReadDir(dir) // err says so if it cannot be listed
+	var names []string
+	for _, e := range entries {
+		if !listing.Hidden(e.Name()) && codec.Named(e.Name()) == nil && disk.Archive(t.Head(filepath.Join(dir, e.Name()))) != "" {
+			names = append(names, e.Name())
+		}
+	}
+	if len(names) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; it holds %s (%s), which must be unpacked first", err, phrase.Count(len(names), "archive", "archives"), phrase.FirstOf(names))
+}
+
+// shardPattern matches a path that stands for many shards, by a glob or by the brace notation of WebDataset. Its group is the
+// folder before the pattern.
+var shardPattern = regexp.MustCompile(`(?i)^([^{*]*/)?[^/{*]*[{*].*\.(zip|tar|tar\.gz|tgz|parquet)$`)
+
+// errNoShard explains a path that does not exist if it is a pattern or the name of a shard; otherwise it returns nil.
+func errNoShard(name string) error {
+	found := shardPattern.FindStringSubmatch(filepath.ToSlash(name))
+	if found != nil {
+		return fmt.Errorf("dataset: %s is a pattern, which is not expanded; give the folder of the shards, %s, or the folder above it if that has the other splits",
+			name, filepath.Clean(found[1]))
+	}
+	if archive.Is(name) {
+		return fmt.Errorf("dataset: %s does not exist; give an archive, a Parquet file, or the folder of the shards", name)
+	}
+	return nil
+}
+
+// CheckFolder says in one sentence why path cannot hold a set.
+func CheckFolder(path string) error {
+	if path == "" {
+		return errors.New("dataset: no path given; give the folder of the images")
+	}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && errNoShard(path) != nil:
+		return errNoShard(path)
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("dataset: %s does not exist; give the folder that holds Ebay_train.txt, another public benchmark or "+
+			"one folder per class, or generate a dataset with `metrix data synth`", path)
+	case err != nil:
+		return fmt.Errorf("dataset: open %s: %w", path, err)
+	case !info.IsDir() && checkFormat(path) != nil:
+		return checkFormat(path)
+	case !info.IsDir():
+		if err := disk.CheckPlain(path); err != nil {
+			return fmt.Errorf("dataset: %w", err)
+		}
+		return fmt.Errorf("dataset: %s is a file, not a folder; unpack it if it is an archive, and save it as .csv if it is a table", path)
+	}
+	return nil
+}

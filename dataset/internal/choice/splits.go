@@ -1,0 +1,144 @@
+package choice
+
+import (
+	"fmt"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// splitIn returns the words of the outermost folder or file name in a path that names a split, and the folder above it. A path
+// without a split gives "" and its own folder. The folders of Hive partitions do not count as folders above.
+func splitIn(r columns.Naming, name string) (split, above string) {
+	components := strings.Split(StemOf(name), "/")
+	for i, component := range components {
+		key, value, partition := strings.Cut(component, "=")
+		switch {
+		case partition && rows.PartIn(value) != "" && givesSplit(r, key):
+			return rows.WordsOf(value), above
+		case partition:
+		case rows.PartIn(component) != "":
+			return rows.WordsOf(component), above
+		case i < len(components)-1:
+			above = path.Join(above, component)
+		}
+	}
+	return "", above
+}
+
+// AssignParts sets the part of each shard, from the split that the README has declared for it or else from its path.
+func AssignParts(r columns.Naming, root string, shards []Shard, notes *phrase.Notes) error {
+	declared := shards[0].Split != ""
+	if !declared {
+		err := nameSplits(r, root, shards, notes)
+		if err != nil {
+			return err
+		}
+	}
+	splits := map[string][]string{} // by part
+	for i, s := range shards {
+		part := rows.PartIn(s.Split)
+		shards[i].Part = part
+		if !slices.Contains(splits[part], s.Split) {
+			splits[part] = append(splits[part], s.Split)
+		}
+	}
+
+	// On the Hub, each name is a split of its own. Other archives, such as train.zip and train_extra.zip, are meant to be joined.
+	separate := declared || archive.IsParquet(shards[0].Path) || Series.MatchString(shards[0].Path)
+	var unused []string
+	for _, part := range rows.NamedParts() {
+		isPlain := func(split string) bool { return rows.PartOfFolder(split) != "" }
+		var used []string
+		for _, split := range splits[part] {
+			overlaps := rows.TrainAndVal.MatchString(split) && len(splits[rows.PartTrain])+len(splits[rows.PartVal]) > 1
+			if overlaps || separate && !isPlain(split) && slices.ContainsFunc(splits[part], isPlain) {
+				unused = append(unused, split)
+			} else {
+				used = append(used, split)
+			}
+		}
+		if len(used) > 1 {
+			notes.Add("the splits %s are read as one, %s; move away the files that do not belong to it", phrase.FirstOf(used), part)
+		}
+	}
+	if len(splits) == 1 && len(splits[""]) > 1 {
+		notes.Add("the splits %s are read as one, since none is called train or test", phrase.FirstOf(splits[""]))
+	}
+	for i, s := range shards {
+		if slices.Contains(unused, s.Split) {
+			shards[i].Part = rows.PartOther
+		}
+	}
+	if len(unused) > 0 {
+		notes.Add("further splits are neither trained on nor tested: %s", phrase.FirstOf(unused))
+	}
+	return nil
+}
+
+// nameSplits sets the splits that the paths of shards name. Parquet files of one split in several folders are the configurations
+// of a repository, which often hold the same images in another size.
+func nameSplits(r columns.Naming, root string, shards []Shard, notes *phrase.Notes) error {
+	type origin struct{ shard, folder string }
+	firsts := map[string]origin{} // by part
+	remark := ""
+	for i, s := range shards {
+		split, folder := splitIn(r, s.Path)
+		shards[i].Split = split
+		first, known := firsts[rows.PartIn(split)]
+		switch parquet := archive.IsParquet(s.Path); {
+		case !known:
+			firsts[rows.PartIn(split)] = origin{s.Path, folder}
+		case first.folder == folder:
+		case parquet && split != "":
+			return fmt.Errorf("dataset: %s holds more than one dataset or configuration (%s and %s); give the folder of one, or combine datasets with %s",
+				root, first.shard, s.Path, phrase.CombineAdvice("A", "B"))
+		case parquet || split != "":
+			remark = fmt.Sprintf("%s and %s are read as one dataset; if they are configurations, give the folder of one", first.shard, s.Path)
+		}
+	}
+	notes.Add("%s", remark)
+	return nil
+}
+
+var shardEnding = regexp.MustCompile(`(?i)(-\d+-of-\d+.*)?\.(zip|tar|tar\.gz|tgz|parquet)$`)
+
+// StemOf returns the path of a shard without its extension, and without its place in a series.
+func StemOf(name string) string { return shardEnding.ReplaceAllString(name, "") }
+
+var splitKey = regexp.MustCompile(`(^|_)(splits?|set|subset|partition|fold|stage|phase)$|^dataset$|^split_`)
+
+// givesSplit reports whether the key of a Hive partition means a split.
+func givesSplit(r columns.Naming, key string) bool {
+	isLabel := r.Find([]string{key}, columns.LoneCategory).Has(columns.Label)
+	return !isLabel && (r.AnyPartitionSplits || splitKey.MatchString(columns.Key(key)))
+}
+
+// PartitionsIn returns the columns that the folders of a path give to all rows of a file, as in Hive: label=boots/part-0.parquet.
+// The split is not among them, since splitIn reads it.
+func PartitionsIn(name string) map[string]string {
+	const null = "__HIVE_DEFAULT_PARTITION__"
+	partitions := map[string]string{}
+	for folder := range strings.SplitSeq(path.Dir(name), "/") {
+		key, value, isPartition := strings.Cut(folder, "=")
+		if !isPartition || columns.Key(key) == columns.Split {
+			continue
+		}
+		unescaped, err := url.PathUnescape(value)
+		if err == nil {
+			value = unescaped
+		}
+		if value == null {
+			value = ""
+		}
+		partitions[key] = value
+	}
+	return partitions
+}

@@ -1,0 +1,225 @@
+// Package columns knows what people and programs call the columns of a table.
+package columns
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/earlier"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// The columns of a table.
+const (
+	Path   = "path"
+	Label  = "label"
+	Split  = "split"
+	Camera = "camera"
+	Super  = "super_class"
+	Group  = "group"
+
+	// Some programs write these for what they call validation; of a table without them, both are empty.
+	Query   = "is_query"
+	Gallery = "is_gallery"
+)
+
+// otherNames are what people and programs call a column, the likeliest first.
+var otherNames = map[string][]string{
+	Path:   {"file_name", "filename", "file_path", "filepath", "image_path", "img_path", "file", "image", "image_name", "img", "fname", "image_id", "img_id", "id"},
+	Label:  {"labels", "class", "class_name", "class_id", "label_group", "individual_id", "identity", "person_id", "pid", "product_id", "item_id", "landmark_id", "target"},
+	Camera: {"camera_id", "camid", "cam_id", "cam"},
+	Group:  {"group_id", "sequence", "sequence_id", "seq_id", "video", "video_id", "recording", "recording_id", "tracklet", "tracklet_id"},
+	Super:  {"super_class_id", "superclass", "supercategory", "coarse_label", "category"},
+}
+
+// meaningful matches the keys of columns that may hold a label, a split, a camera or a box.
+var meaningful = regexp.MustCompile(`label|class|categor|identity|species|split|(^|_)(fold|set|subset|partition|cam|camera|roi)($|_)|box`)
+
+// OneHotTable is what Roboflow calls a table with a column for each class.
+const OneHotTable = "_classes.csv"
+
+// Columns says where a table has what.
+type Columns struct {
+	Header []string
+	At     map[string]int // of the columns that are there
+	Box    []int          // nil without
+	sizes  bool           // its last two are width and height
+	OneHot bool           // every other column is a class, with 1 for its images
+	Unused []string       // look like labels, splits, cameras or boxes
+}
+
+// Key is the name of a column without case and with _ between its words.
+func Key(name string) string {
+	return strings.ToLower(strings.NewReplacer(" ", "_", "-", "_").Replace(strings.TrimSpace(strings.TrimPrefix(name, "\ufeff"))))
+}
+
+// Naming finds columns by their names.
+type Naming struct {
+	Label string // Label names the column of the classes, or is empty.
+	earlier.Rules
+}
+
+// Fallback says which column has the label if none is named so.
+type Fallback int
+
+// In JSON and Parquet files, the only other column is often a caption.
+const (
+	AnyLoneColumn Fallback = iota // The only other column has it.
+	LoneCategory                  // It has it only if it is named like a super class.
+	NoColumn
+)
+
+// Aliases returns the keys that a column can have, the likeliest first.
+func (r Naming) Aliases(column string) []string {
+	if column == Label && r.Label != "" {
+		return []string{Key(r.Label)}
+	}
+	return append([]string{column}, otherNames[column]...)
+}
+
+// Find reads the names of a table's columns.
+func (r Naming) Find(header []string, otherwise Fallback) Columns {
+	c, keys := Columns{Header: slices.Clone(header), At: map[string]int{}}, make([]string, len(header))
+	for i, name := range header {
+		keys[i] = Key(name)
+	}
+	take := func(column string, names ...string) {
+		for _, name := range names {
+			if i := slices.Index(keys, name); i >= 0 {
+				c.At[column], keys[i] = i, ""
+				return
+			}
+		}
+	}
+	if r.Label != "" {
+		take(Label, Key(r.Label))
+	}
+	wanted := []string{Path, Label, Split, Query, Gallery, Camera, Super}
+	if r.Legacy {
+		wanted = wanted[:5]
+	}
+	for _, column := range wanted {
+		if column != Label || r.Label == "" {
+			take(column, r.Aliases(column)...)
+		}
+	}
+	if !r.Legacy {
+		c.findBox(keys)
+	}
+	if left := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == "" }); !c.Has(Label) && r.Label == "" {
+		lone := len(left) == 1 && !c.Has(Super)
+		switch {
+		case lone && otherwise == AnyLoneColumn:
+			take(Label, left[0])
+		case lone && r.LoneKeyIsNoGroup:
+			clear(keys)
+		case len(left) == 0 && c.Has(Super) && otherwise != NoColumn:
+			c.At[Label] = c.At[Super]
+			delete(c.At, Super)
+		}
+	}
+	if !r.Legacy { // last, as the only other column is the label, whatever its name
+		take(Group, r.Aliases(Group)...)
+	}
+	for i, key := range keys {
+		if meaningful.MatchString(key) {
+			c.Unused = append(c.Unused, phrase.Clip(header[i]))
+		}
+	}
+	return c
+}
+
+// Has reports whether the table has a column.
+func (c Columns) Has(column string) bool {
+	_, ok := c.At[column]
+	return ok
+}
+
+// Names lists the columns as the table calls them.
+func (c Columns) Names() string {
+	const most = 50
+	var names []string
+	for _, name := range c.Header[:min(most, len(c.Header))] {
+		names = append(names, phrase.Clip(name))
+	}
+	if len(c.Header) > most {
+		names = append(names, fmt.Sprintf("and %d more", len(c.Header)-most))
+	}
+	return strings.Join(names, ", ")
+}
+
+// Taken says which columns count, unless all have the names that the documents give them.
+func (c Columns) Taken() string {
+	var all []string
+	for _, column := range []string{Path, Label, Camera, Super, Group} {
+		if at, ok := c.At[column]; ok && Key(c.Header[at]) != column {
+			all = append(all, fmt.Sprintf("%s is the %s", phrase.Clip(c.Header[at]), strings.ReplaceAll(column, "_", " ")))
+		}
+	}
+	if len(c.Box) == 1 {
+		all = append(all, fmt.Sprintf("images are cropped to the box in %s, read as [x, y, width, height]", c.Header[c.Box[0]]))
+	} else if c.Box != nil {
+		all = append(all, fmt.Sprintf("images are cropped to the box in %s, %s, %s and %s", c.Header[c.Box[0]], c.Header[c.Box[1]], c.Header[c.Box[2]], c.Header[c.Box[3]]))
+	}
+	if len(c.Unused) > 0 {
+		all = append(all, fmt.Sprintf("%s %s not used", phrase.FirstOf(c.Unused), phrase.Word(len(c.Unused), "is", "are")))
+	}
+	return strings.Join(all, ", ")
+}
+
+// HotClass names the columns of a one-hot line that have a 1.
+func (c Columns) HotClass(fields []string) string {
+	var names []string
+	for i, cell := range fields {
+		if i != c.At[Path] && IsTrue(strings.TrimSpace(cell)) {
+			names = append(names, strings.TrimSpace(c.Header[i]))
+		}
+	}
+	return strings.Join(names, " + ")
+}
+
+// IsTrue reads a cell as a flag.
+func IsTrue(cell string) bool {
+	return slices.Contains([]string{"true", "1", "1.0", "yes"}, strings.ToLower(cell))
+}
+
+// Others returns the places and the names of the other columns. A column without a name, such as pandas' index, is left out, and a
+// repeated name gets a suffix.
+func (c *Columns) Others() (places []int, names []string) {
+	if c.OneHot {
+		return nil, nil
+	}
+	read := slices.Clone(c.Box)
+	for _, column := range []string{Path, Label, Split, Query, Gallery} {
+		if c.Has(column) {
+			read = append(read, c.At[column])
+		}
+	}
+	taken := map[string]bool{}
+	for at, name := range c.Header {
+		name = disk.Text(usertext.Cell(strings.TrimPrefix(name, "\ufeff")))
+		if name == "" || strings.HasPrefix(name, "__index_level_") || slices.Contains(read, at) {
+			continue
+		}
+		for taken[name] && len(name) < rows.MaxTableCell {
+			name += "_1"
+		}
+		taken[name] = true
+		places = append(places, at)
+		names = append(names, name)
+	}
+	return places, names
+}
+
+// NameOf returns what the table calls a column, or "" if it lacks it.
+func (c Columns) NameOf(column string) string {
+	if !c.Has(column) {
+		return ""
+	}
+	return c.Header[c.At[column]]
+}

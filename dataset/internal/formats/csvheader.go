@@ -1,0 +1,103 @@
+package formats
+
+import (
+	"encoding/csv"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/columns"
+)
+
+// maxPreamble is the number of lines that may stand above the header of a table.
+const maxPreamble = 100
+
+// headerLine says where the header of a CSV file is.
+type headerLine struct {
+	above     int // lines
+	separator rune
+	// rowLike is the number of a line above the header that has as many cells as the header, and so may be a row; 0 if none has.
+	rowLike int
+}
+
+// findHeader looks for the header among the first lines of a table, below any title, comments and empty lines. It is the first of the
+// lines that name the most columns, and never stands below the line of an image. If no line names a column of paths, it is the first line.
+func (r *Request) findHeader(lines []string) headerLine {
+	found, best, separators := headerLine{separator: ','}, 0, "|\t;," // Excel writes semicolons where a comma is the decimal sign
+	for i, line := range lines[:min(len(lines), maxPreamble+1)] {
+		said, isExcelHint := strings.CutPrefix(strings.Trim(line, " \r\n\""), "sep=")
+		if isExcelHint && len(said) == 1 && best == 0 {
+			separators = said
+			found = headerLine{above: i + 1, separator: rune(said[0])}
+			continue
+		}
+		if isImageRow(line, separators) {
+			break
+		}
+		for _, separator := range separators {
+			if score := r.headerScore(cellsOf(line, separator)); score > best {
+				best = score
+				found = headerLine{above: i, separator: separator}
+			}
+		}
+	}
+	if best == 0 {
+		return found
+	}
+	columns := len(cellsOf(lines[found.above], found.separator))
+	found.rowLike = 1 + slices.IndexFunc(lines[:found.above], func(line string) bool {
+		cells := cellsOf(line, found.separator)
+		return columns > 1 && filled(cells) == columns && !isComment(cells[0])
+	})
+	return found
+}
+
+// headerScore grows with the number of columns that some cells name. It is 0 if none names the paths, and 1 for a comment or a single cell.
+func (r *Request) headerScore(cells []string) int {
+	c := r.Find(cells, columns.LoneCategory)
+	switch {
+	case !c.Has(columns.Path):
+		return 0
+	case isComment(cells[0]) || filled(cells) == 1:
+		return 1
+	}
+	return 1 + len(c.At)
+}
+
+// isImageRow reports whether a line has the name of an image file, and is no comment.
+func isImageRow(line, separators string) bool {
+	for _, separator := range separators {
+		cells := cellsOf(line, separator)
+		if filled(cells) > 1 && !isComment(cells[0]) && slices.ContainsFunc(cells, func(cell string) bool { return codec.IsImageName(strings.TrimSpace(cell)) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// isComment reports whether a first cell begins a comment. A lone # names the column of row numbers.
+func isComment(cell string) bool {
+	cell = strings.TrimSpace(cell)
+	return len(cell) > 1 && cell[0] == '#'
+}
+
+// cellsOf splits a line. It returns nil if the line is empty or no valid CSV.
+func cellsOf(line string, separator rune) []string {
+	reader := csv.NewReader(strings.NewReader(line))
+	reader.Comma = separator
+	cells, err := reader.Read()
+	if err != nil {
+		return nil
+	}
+	return cells
+}
+
+// filled counts the cells that are not blank.
+func filled(cells []string) (n int) {
+	for _, cell := range cells {
+		if strings.TrimSpace(cell) != "" {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,98 @@
+// Package formats yields the records of CSV, JSON Lines and Parquet files, and of WebDataset samples. A format does not know what
+// its keys mean. A new format of tables is one file, and one line in Tables.
+package formats
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/progress"
+)
+
+// Reader passes the records of a table to a request.
+type Reader func(r *Request, file string) error
+
+// Tables returns the reader of each extension.
+func Tables() map[string]Reader {
+	return map[string]Reader{
+		".csv":     fromText(readCSV),
+		".tsv":     fromText(readCSV),
+		".jsonl":   fromText(readJSONLines),
+		".parquet": readParquet,
+	}
+}
+
+// Request is what a format reads from, and where its records and notes go.
+type Request struct {
+	Tree listing.FS
+	columns.Naming
+	Partitions map[string]string // Partitions are columns that the file's folders give to all its rows.
+	KeepsCells bool              // KeepsCells says that all columns are wanted.
+
+	// Begin announces a header before its first record, and returns the places of the columns that are needed in any case.
+	Begin func(*Header) ([]int, error)
+	Yield func(Record) error
+	Notes *phrase.Notes
+}
+
+// Header describes the cells of some records.
+type Header struct {
+	Keys    []string
+	Classes map[string][]string // Classes has the names that the file gives to the numbers of a column.
+	Binary  []string            // Binary are the keys whose cells are not read.
+
+	HandWritten bool // People choose the keys, as in a CSV file.
+	Stored      bool // The file holds the images.
+
+	Sample  bool   // The records are samples, whose keys are those of their JSON files.
+	Field   string // Field is the extension of their label files, if they have any.
+	Caption bool   // A further cell has their text file.
+}
+
+// Record is a row as its file has it.
+type Record struct {
+	Header *Header
+	Number int      // Number is that of its line, from 1. It is 0 for a sample without a JSON file.
+	Cells  []string // Cells are valid only until the next record.
+
+	// These are set for a sample: its path, what its label file says, and why its JSON file cannot be read.
+	Image, Label string
+	Fault        error
+}
+
+// fromText makes the reader of a format whose files are in UTF-8, or in UTF-16 if their first two bytes say so.
+func fromText(read func(r *Request, text io.Reader, name string) error) Reader {
+	return func(r *Request, file string) error {
+		f, size, err := r.Tree.Open(file)
+		if err != nil {
+			return fmt.Errorf("dataset: open table: %w", err)
+		}
+		defer f.Close()
+		text := progress.Reading(f, filepath.Base(file), size)
+		return read(r, transform.NewReader(text, unicode.BOMOverride(transform.Nop)), file)
+	}
+}
+
+// yieldColumns passes on a table that is held by its columns, which may end early.
+func (r *Request) yieldColumns(h *Header, byColumn [][]string, length int) error {
+	cells := make([]string, len(h.Keys))
+	for row := range length {
+		clear(cells)
+		for at, column := range byColumn {
+			if row < len(column) {
+				cells[at] = column[row]
+			}
+		}
+		if err := r.Yield(Record{Header: h, Number: row + 1, Cells: cells}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

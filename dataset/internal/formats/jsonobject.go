@@ -1,0 +1,118 @@
+package formats
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/metrixml/metrix/dataset/internal/earlier"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// parseObject returns the values of a JSON object as the cells of a table. Like Python, it accepts NaN and Infinity, which are empty.
+func parseObject(text []byte, rules earlier.Rules) (map[string]string, error) {
+	var values map[string]json.RawMessage
+	err := json.Unmarshal(text, &values)
+	if err != nil {
+		err = json.Unmarshal(withoutNaN(text), &values)
+	}
+	if err != nil || !utf8.Valid(text) {
+		return nil, fmt.Errorf("%q is not a JSON object in UTF-8", phrase.Clip(string(text)))
+	}
+	cells := make(map[string]string, len(values))
+	addCells(cells, "", values, rules)
+	return cells, nil
+}
+
+// addCells adds the values of an object, and those of an inner object as NAME.FIELD.
+func addCells(cells map[string]string, prefix string, values map[string]json.RawMessage, rules earlier.Rules) {
+	const mostDepth = 8
+	var objects []string
+	for key, value := range values {
+		if value[0] == '{' && !rules.UntypedText && strings.Count(prefix, ".") < mostDepth {
+			objects = append(objects, key)
+			continue
+		}
+		if _, taken := cells[prefix+key]; !taken {
+			cells[prefix+key] = cellOf(value, rules)
+		}
+	}
+	slices.Sort(objects)
+	for _, key := range objects {
+		var fields map[string]json.RawMessage
+		_ = json.Unmarshal(values[key], &fields) // The value is a valid object.
+		addCells(cells, prefix+key+".", fields, rules)
+	}
+}
+
+// cellOf returns the text of a valid JSON value.
+func cellOf(value []byte, rules earlier.Rules) (cell string) {
+	switch {
+	case value[0] == 'n':
+	case value[0] == '"' && !bytes.ContainsRune(value, '\\'):
+		cell = string(value[1 : len(value)-1])
+	case value[0] == '"':
+		_ = json.Unmarshal(withoutLoneSurrogates(value), &cell)
+	case value[0] == '[' && !rules.UntypedText:
+		var list any
+		decoder := json.NewDecoder(bytes.NewReader(withoutLoneSurrogates(value)))
+		decoder.UseNumber()
+		_ = decoder.Decode(&list)
+		cell = listText(list)
+	default:
+		cell = strings.TrimSuffix(string(value), ".0") // pandas writes whole numbers so if some are missing.
+	}
+	return cell
+}
+
+var stringOrNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+
+// withoutNaN replaces NaN and Infinity by null, except in strings.
+func withoutNaN(text []byte) []byte {
+	return stringOrNaN.ReplaceAllFunc(text, func(token []byte) []byte {
+		if token[0] == '"' {
+			return token
+		}
+		return []byte("null")
+	})
+}
+
+// jsonEscape matches a pair of surrogates, a lone one, or any other escape.
+var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|\\ud[89a-f]..|\\.`)
+
+// withoutLoneSurrogates spells out the lone surrogates of a JSON string, all of which Go would decode as one character. Python writes
+// the byte 0xB0 of a name that is not UTF-8 as \udcb0. That becomes %B0, as in disk.Text.
+func withoutLoneSurrogates(text []byte) []byte {
+	if !bytes.Contains(text, []byte(`\u`)) {
+		return text
+	}
+	return jsonEscape.ReplaceAllFunc(text, func(escape []byte) []byte {
+		if len(escape) != len(`\udcb0`) {
+			return escape
+		}
+		code, _ := strconv.ParseUint(string(escape[2:]), 16, 16) // The string is valid JSON.
+		if code>>8 == 0xdc {
+			return fmt.Appendf(nil, "%%%02X", code&0xff)
+		}
+		return fmt.Appendf(nil, "%%u%04X", code)
+	})
+}
+
+// listText writes a list with a blank after each comma, which tells it from the values of several lines.
+func listText(value any) string {
+	list, isList := value.([]any)
+	if !isList {
+		return usertext.JSON(value)
+	}
+	texts := make([]string, len(list))
+	for i, element := range list {
+		texts[i] = listText(element)
+	}
+	return "[" + strings.Join(texts, ", ") + "]"
+}

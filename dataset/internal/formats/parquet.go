@@ -1,0 +1,133 @@
+package formats
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/earlier"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// StoresImages reports whether a Parquet file has images, and not only their paths. A column that merely seems to have the images
+// may hold previews, so it counts only if the files that the table lists are not there.
+func StoresImages(t listing.FS, file string) (bool, error) {
+	table, err := t.Table(file)
+	if err != nil || table.Image == "" {
+		return false, err
+	}
+	c := columns.Naming{}.Find(table.Columns, columns.NoColumn)
+	if !table.Inferred || !c.Has(columns.Path) {
+		return true, nil
+	}
+	paths, err := table.Column(table.Columns[c.At[columns.Path]])
+	if err != nil {
+		return true, nil // Whoever reads the rows meets the error, too.
+	}
+	dir := filepath.Dir(file)
+	t.CompletePaths([]*string{&paths[0]}, dir, strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)))
+	return !t.IsFile(t.Locate(dir, paths[0])), nil
+}
+
+// readParquet reads a Parquet file. Images that it stores get a first column of paths that lead into it.
+func readParquet(r *Request, file string) error {
+	table, err := r.Tree.Table(file)
+	if err != nil {
+		return fmt.Errorf("dataset: %w", err)
+	}
+	h := &Header{Keys: slices.Clone(table.Columns), Classes: table.Classes, Binary: table.OtherImages}
+	byColumn := make([][]string, len(h.Keys))
+	var nulls []int
+	h.Stored, _ = StoresImages(r.Tree, file) // The file is open.
+	if h.Stored {
+		var paths []string
+		paths, nulls, err = r.listStored(table, filepath.Base(file))
+		if err != nil {
+			return fmt.Errorf("dataset: %s: %w", file, err)
+		}
+		h.Keys = slices.Insert(h.Keys, 0, columns.Path)
+		byColumn = slices.Insert(byColumn, 0, paths)
+	}
+	for _, key := range slices.Sorted(maps.Keys(r.Partitions)) {
+		if !slices.Contains(h.Keys, key) {
+			h.Keys = append(h.Keys, key)
+			byColumn = append(byColumn, slices.Repeat([]string{r.Partitions[key]}, table.Rows))
+		}
+	}
+	needed, err := r.Begin(h)
+	if err != nil {
+		return err
+	}
+	for at, key := range h.Keys {
+		isNeeded := slices.Contains(needed, at)
+		if byColumn[at] != nil || !isNeeded && (!r.KeepsCells || slices.Contains(h.Binary, key)) {
+			continue
+		}
+		byColumn[at], err = table.Column(key)
+		if err != nil && isNeeded {
+			return fmt.Errorf("dataset: %s: %w", file, err)
+		}
+		if err != nil {
+			r.Notes.Join(phrase.Note{Topic: "column " + key, Text: fmt.Sprintf("the column %s of %s is left out: %v", phrase.Clip(key), filepath.Base(file), err)})
+		}
+	}
+	for _, column := range byColumn {
+		for k := 0; k < len(nulls) && column != nil; k++ {
+			column[nulls[k]] = "" // The row is then skipped like a blank line.
+		}
+	}
+	return r.yieldColumns(h, byColumn, table.Rows)
+}
+
+// listStored returns the paths that lead to the images of a file from its folder, and the rows whose image is null.
+func (r *Request) listStored(table *archive.Table, name string) (paths []string, nulls []int, err error) {
+	which := phrase.Clip(table.Image) + " is the image"
+	if len(table.OtherImages) > 0 {
+		which += fmt.Sprintf(" and not %s (to change that, write the files without %s)", phrase.FirstOf(table.OtherImages), phrase.Clip(table.Image))
+	}
+	if table.Inferred || len(table.OtherImages) > 0 {
+		r.Notes.Join(phrase.Note{Topic: which, Text: "in " + name + ", " + which})
+	}
+	paths, err = ImageNames(table, r.Rules)
+	if err != nil {
+		return nil, nil, err
+	}
+	for row := range paths {
+		paths[row] = fmt.Sprintf("%s/%d/%s", name, row, paths[row])
+	}
+	nulls, err = table.NullImages()
+	r.Notes.Tally(len(nulls), "row is left out, in which the image is null", "rows are left out, in which the image is null", "")
+	return paths, nulls, err
+}
+
+// ImageNames returns the names of the files that a table's images came from, or "image" where it has none.
+func ImageNames(table *archive.Table, rules earlier.Rules) ([]string, error) {
+	names, err := table.Column(table.Image)
+	key := columns.Naming{}.Find(table.Columns, columns.NoColumn).NameOf(columns.Path)
+	var listed []string
+	if key != "" && slices.Contains(names, "") {
+		listed, err = table.Column(key)
+	}
+	switch {
+	case listed == nil:
+	case !rules.FirstRowDecides:
+		for i := range names {
+			names[i] = cmp.Or(names[i], listed[i])
+		}
+	case names[0] == "":
+		names = listed
+	}
+	for i, name := range names {
+		if names[i] = disk.Text(name[strings.LastIndexAny(name, `/\`)+1:]); strings.Trim(names[i], ". ") == "" {
+			names[i] = "image"
+		}
+	}
+	return names, err
+}

@@ -1,0 +1,170 @@
+package formats
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// A sample is an image with the files of the same name or WebDataset key, in an archive or a folder. The key is a file's path up to
+// the first dot of its name, and the rest names its field: 17.rgb.jpg, 17.mask.png, 17.cls and 17.json are one sample.
+
+const (
+	// CaptionColumn has the text file of a sample.
+	CaptionColumn = "txt"
+	// MostKeys bounds the columns of JSON files, each of which an index stores for every row.
+	MostKeys = 1000
+)
+
+// ReadSamples yields a record for each of some images below root. field is the extension of label files, or "".
+func ReadSamples(r *Request, root string, images []string, field string) error {
+	headings := map[string]*Header{}
+	looked := progress.Logged("samples read", len(images))
+	for _, image := range images {
+		looked(1)
+		e, h, err := r.readSample(root, image, field)
+		if err != nil {
+			return err
+		}
+		id := strings.Join(h.Keys, "\x00") + fmt.Sprint("\x00", len(h.Keys), h.Field, h.Caption)
+		if !slices.Equal(cmp.Or(headings[id], h).Keys, h.Keys) || headings[id] == nil {
+			headings[id] = h
+			_, err = r.Begin(h)
+		}
+		e.Header = headings[id]
+		if err == nil {
+			err = r.Yield(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Request) readSample(root, image, field string) (Record, *Header, error) {
+	e, h := Record{Image: image}, &Header{Sample: true}
+	file, label, err := r.readField(root, image, field)
+	if err == nil && (len(label) > rows.MaxTableCell || !utf8.ValidString(label)) {
+		err = fmt.Errorf("a label must be UTF-8 text of at most %d bytes", rows.MaxTableCell)
+	}
+	if err != nil {
+		return e, h, fmt.Errorf("dataset: the label file %s: %w; correct or remove it", file, err)
+	}
+	if label != "" {
+		e.Label = label
+		h.Field = field
+	}
+	var object map[string]string
+	file, text, err := r.readField(root, image, ".json")
+	if err == nil && file != "" {
+		e.Number = 1
+		object, err = parseObject([]byte(text), r.Rules)
+	}
+	if err != nil {
+		e.Fault = fmt.Errorf("%s: %w", rows.PathFrom(filepath.Clean(root), file), err)
+	}
+	h.Keys = slices.Sorted(maps.Keys(object))
+	for _, key := range h.Keys {
+		e.Cells = append(e.Cells, object[key])
+	}
+	if !r.KeepsCells || field == ".txt" || slices.Contains(h.Keys, CaptionColumn) {
+		return e, h, nil
+	}
+	file, text, err = r.readField(root, image, ".txt")
+	if err != nil {
+		r.Notes.Tally(1, "text file gives", "text files give", fmt.Sprintf(" no column, such as that of %s: %v", image, err))
+	} else if file != "" {
+		h.Caption = true
+		e.Cells = append(e.Cells, disk.Text(text))
+	}
+	return e, h, nil
+}
+
+// readField reads the file of a sample that has an extension. Its path is empty if there is none.
+func (r *Request) readField(root, image, extension string) (file, text string, err error) {
+	if extension == "" {
+		return "", "", nil
+	}
+	key, _ := CutKey(image)
+	for _, stem := range slices.Compact([]string{strings.TrimSuffix(image, path.Ext(image)), key}) {
+		file = filepath.Join(root, stem+extension)
+		data, err := r.Tree.ReadFile(file, rows.MaxTableLine)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return file, strings.TrimSpace(strings.TrimPrefix(string(data), "\ufeff")), err
+		}
+	}
+	return "", "", nil
+}
+
+// Photographs returns some images below root without the masks and other fields of samples that have several.
+func Photographs(r *Request, root string, images []string, field string) (kept []string) {
+	sharing := map[string]int{}
+	for _, image := range images {
+		key, _ := CutKey(image)
+		sharing[key]++
+	}
+	files := make([]string, len(images)) // files has the label file of each image that may share it.
+	best := map[string]string{}
+	for i, image := range images {
+		if key, _ := CutKey(image); sharing[key] == 1 {
+			continue
+		}
+		label, _, _ := r.readField(root, image, field) // Reading the sample meets the errors, too.
+		object, _, _ := r.readField(root, image, ".json")
+		files[i] = cmp.Or(label, object)
+		if other := best[files[i]]; other == "" || fieldRank(image) < fieldRank(other) {
+			best[files[i]] = image
+		}
+	}
+	for i, image := range images {
+		switch first := best[files[i]]; {
+		case files[i] == "" || first == image:
+		case fieldRank(image) > fieldRank(first):
+			r.Notes.Tally(1, "image is left out as a mask", "images are left out as a mask", " or another field of a sample, such as "+image)
+			continue
+		default:
+			const several = "some samples have several images, and all are used"
+			r.Notes.Join(phrase.Note{Topic: several, Text: fmt.Sprintf("%s, such as %s and %s", several, first, path.Base(image))})
+		}
+		kept = append(kept, image)
+	}
+	return kept
+}
+
+// CutKey returns the key and the field of a file.
+func CutKey(name string) (key, field string) {
+	folder, file := path.Split(name)
+	stem, field, _ := strings.Cut(file, ".")
+	return folder + stem, strings.ToLower(field)
+}
+
+// fieldRank orders the image fields of a sample, the likeliest photograph first.
+func fieldRank(image string) int {
+	_, field := CutKey(image)
+	name := strings.TrimSuffix(field, path.Ext("." + field)[1:])
+	rank := 0
+	if archive.IsAuxiliary(name) {
+		rank += 4
+	}
+	if !slices.Contains([]string{"", "rgb.", "image.", "img.", "input.", "color."}, name) {
+		rank += 2
+	}
+	if !strings.HasSuffix(field, "jpg") && !strings.HasSuffix(field, "jpeg") { // Masks are stored without loss.
+		rank++
+	}
+	return rank
+}

@@ -1,0 +1,89 @@
+package layouts
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+)
+
+// Indexed is a layout that its files give away. The fields are those of dataset.Layout.
+type Indexed struct {
+	Name, Usual   string
+	Has           func(dir string) bool
+	list          func(*Survey) error // list adds the rows. It is nil for a registered layout, which makes its own set.
+	Marks, Advice string
+}
+
+// Known returns the layouts in the order in which Auto tries them.
+func (t Reader) Known() []Indexed {
+	return append([]Indexed{
+		{SOP, SOPFolder, t.hasSOP, t.listSOP, SOPTrain,
+			"give the folder " + SOPFolder + " or its parent"},
+		{CUB, CUBFolder, t.hasCUB, t.listCUB, CUBImages + " and " + CUBLabels,
+			"give the folder " + CUBFolder + " or its parent"},
+		{Cars, "", t.hasCars, t.listCars, CarsIndex + " or " + CarsFolder,
+			"give the folder that holds both"},
+		{InShop, inShopFolder, t.hasInShop, t.listInShop, InShopIndex,
+			"give the folder that holds Eval and Img, or the file and img"},
+		{Market, MarketFolder, t.hasMarket, t.listMarket, MarketTrain + " and " + MarketGallery,
+			"give the folder " + MarketFolder + " or its parent"},
+		{Omniglot, "", t.hasOmniglot, t.listOmniglot, "one-shot runs or " + omniglotTest,
+			"unpack " + omniglotTrain + " and " + omniglotRuns + " into one folder"},
+	}, t.Registered...)
+}
+
+// find returns the published layout of the set at path, and its root: path itself, else its only subfolder
+// that is such a set, or the one with the usual name. With Auto there may be none.
+func (t Reader) find(path, name string) (found *Indexed, root string, err error) {
+	wanted := slices.DeleteFunc(t.Known(), func(l Indexed) bool { return name != Auto && name != l.Name })
+	if i := slices.IndexFunc(wanted, func(l Indexed) bool { return l.Has(path) }); i >= 0 {
+		return &wanted[i], path, nil
+	}
+	entries, err := t.ReadDir(path)
+	if err != nil {
+		return nil, "", fmt.Errorf("dataset: list %s: %w", path, err)
+	}
+	for i := range wanted {
+		l := &wanted[i]
+		usual := l.Usual != "" && l.Has(filepath.Join(path, l.Usual))
+		for _, e := range entries {
+			dir := filepath.Join(path, e.Name())
+			if listing.Hidden(e.Name()) || !t.IsFolder(dir) || usual && e.Name() != l.Usual || !l.Has(dir) {
+				continue
+			}
+			if found != nil {
+				return nil, "", fmt.Errorf("dataset: %s holds more than one dataset (%s and %s); give one of them, or combine them with %s",
+					path, filepath.Base(root), e.Name(), phrase.CombineAdvice(root, dir))
+			}
+			found, root = l, dir
+		}
+	}
+	if found == nil && name != Auto {
+		return nil, "", fmt.Errorf("dataset: %s holds no %s, nor does a folder in it; %s, or take layout auto for images of another kind",
+			path, wanted[0].Marks, wanted[0].Advice)
+	}
+	return found, root, nil
+}
+
+// openIndexFile opens a text or MATLAB index, and says what to do where it is missing.
+func (t Reader) openIndexFile(file string) (io.ReadCloser, error) {
+	f, _, err := t.Open(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("dataset: %s is missing; unpack the whole archive", file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("dataset: open index: %w", err)
+	}
+	return f, nil
+}
+
+func (t Reader) holdsBenchmark(dir string) bool {
+	l, _, err := t.find(dir, Auto)
+	return l != nil || err != nil
+}

@@ -1,0 +1,178 @@
+package layouts
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/dataset/internal/matfile"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// The layout of Cars196: cars_annos.mat, a MATLAB index of all images in its variables annotations
+// (a struct array with relative_im_path and class, 1 to 196) and class_names, and the images under
+// car_ims/. Its split for classification, the field test, is not used. Where the images were
+// sorted into one folder per class under car_ims/, no index is needed.
+//
+// The same images also came as a development kit with another numbering of the files: cars_train/ and
+// cars_test/, each with an index that has fname and class; and sorted twice, by the split for classification and by
+// class, under car_data/train/ and car_data/test/. Archives often hold a folder of the same name in each of these folders.
+const (
+	CarsIndex  = "cars_annos.mat"
+	CarsFolder = "car_ims"
+	carsSorted = "car_data"
+	carsKit    = "cars_train"
+)
+
+func (t Reader) hasCars(dir string) bool {
+	return t.IsFile(filepath.Join(dir, CarsIndex)) || t.IsFolder(filepath.Join(dir, CarsFolder)) ||
+		t.IsFolder(filepath.Join(dir, carsKit)) || t.IsFolder(filepath.Join(t.inner(dir, carsSorted), rows.PartTrain))
+}
+
+// inner returns the folder name of dir, or the one of the same name in it.
+func (t Reader) inner(dir, name string) string {
+	if twice := filepath.Join(dir, name, name); t.IsFolder(twice) {
+		return twice
+	}
+	return filepath.Join(dir, name)
+}
+
+func (t Reader) listCars(d *Survey) error {
+	if file := filepath.Join(d.Root, CarsIndex); t.IsFile(file) {
+		items, err := t.readCars(file, "relative_im_path", "", nil)
+		d.addHalves(".", items)
+		return err
+	}
+	if t.IsFolder(filepath.Join(d.Root, carsKit)) {
+		return t.listKit(d)
+	}
+	if dir := t.inner(d.Root, carsSorted); t.IsFolder(dir) {
+		return t.listSorted(d, dir, rows.PartTrain, rows.PartTest)
+	}
+	return t.listSorted(d, filepath.Join(d.Root, CarsFolder), ".")
+}
+
+// listKit lists the development kit: all images of both folders, split by class.
+func (t Reader) listKit(d *Survey) error {
+	root := d.Root
+	var names map[int64]string
+	if file := t.kitIndex(root, "cars_meta.mat"); t.IsFile(file) {
+		vars, err := t.readMat(file)
+		if err != nil {
+			return err
+		}
+		names = carsNames(vars)
+	}
+	var all []rows.Row
+	for _, part := range [][2]string{{carsKit, "cars_train_annos.mat"}, {"cars_test", "cars_test_annos_withlabels.mat"}} {
+		folder, index := part[0], part[1]
+		below, err := filepath.Rel(root, t.inner(root, folder))
+		if err != nil {
+			return err
+		}
+		items, err := t.readCars(t.kitIndex(root, index), "fname", filepath.ToSlash(below), names)
+		if err != nil {
+			return err
+		}
+		all = append(all, items...)
+	}
+	d.addHalves(".", all)
+	return nil
+}
+
+// kitIndex returns the file of the development kit with a name, which lies in one of several folders.
+func (t Reader) kitIndex(root, name string) string {
+	for _, dir := range []string{".", "devkit", "car_devkit/devkit"} {
+		if file := filepath.Join(root, dir, name); t.IsFile(file) {
+			return file
+		}
+	}
+	return filepath.Join(root, "devkit", name)
+}
+
+// listSorted lists one folder per class, in each of some folders; the first half of the sorted names trains.
+func (t Reader) listSorted(d *Survey, dir string, folders ...string) error {
+	var items []rows.Row
+	for _, folder := range folders {
+		some, _, err := d.listLabelled(t, &labeller{layout: Folder}, dir, folder)
+		if err != nil {
+			return err
+		}
+		items = append(items, some...)
+	}
+	if len(rows.ClassesOf(items)) < 2 {
+		return fmt.Errorf("dataset: %s is missing, and %s is not sorted into one folder per class; put the "+
+			"index beside %s", filepath.Join(d.Root, CarsIndex), dir, CarsFolder)
+	}
+	d.addHalves(relative(d.Root, dir), items)
+	return nil
+}
+
+// readMat reads the variables of a MATLAB file by their names.
+func (t Reader) readMat(file string) (map[string]any, error) {
+	f, err := t.openIndexFile(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	vars, err := matfile.Read(f)
+	if err != nil {
+		return nil, fmt.Errorf("dataset: read %s: %w", file, err)
+	}
+	return vars, nil
+}
+
+// readCars reads an index, whose paths are the given field below folder. It has the names of the classes if none are given.
+func (t Reader) readCars(file, field, folder string, names map[int64]string) ([]rows.Row, error) {
+	vars, err := t.readMat(file)
+	if err != nil {
+		return nil, err
+	}
+	if names == nil {
+		names = carsNames(vars)
+	}
+	items, err := carsItems(vars, field, folder, names)
+	if err != nil {
+		return nil, fmt.Errorf("dataset: read %s: %w", file, err)
+	}
+	return items, nil
+}
+
+func carsItems(vars map[string]any, field, folder string, names map[int64]string) ([]rows.Row, error) {
+	list, _ := vars["annotations"].([]map[string]any)
+	if len(list) == 0 {
+		return nil, errors.New("it has no struct array named annotations; it is not an index of Cars196")
+	}
+	items := make([]rows.Row, len(list))
+	seen := make(map[string]int, len(list))
+	for i, annotation := range list {
+		file, _ := annotation[field].(string)
+		class, _ := annotation["class"].(float64)
+		err := rows.CheckPath(file)
+		switch {
+		case err != nil:
+			err = fmt.Errorf("%s: %w", field, err)
+		case class < 1 || class != float64(int64(class)):
+			err = fmt.Errorf("class is %v; it must be a whole number of 1 or more", annotation["class"])
+		case seen[file] > 0:
+			err = fmt.Errorf("image %q is annotation %d already", file, seen[file])
+		}
+		if err != nil {
+			return nil, fmt.Errorf("annotation %d: %w", i+1, err)
+		}
+		seen[file] = i + 1
+		items[i] = rows.Row{Path: path.Join(folder, file), Class: numbered(int64(class), names)}
+	}
+	return items, nil
+}
+
+// carsNames returns the names of the classes, numbered from 1, if the index has them.
+func carsNames(vars map[string]any) map[int64]string {
+	names := map[int64]string{}
+	list, _ := vars["class_names"].([]any)
+	for i, name := range list {
+		names[int64(i+1)], _ = name.(string)
+	}
+	return names
+}

@@ -1,0 +1,94 @@
+package layouts
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// The layout of CUB-200-2011: images.txt with lines "image_id path", image_class_labels.txt with
+// lines "image_id class_id", classes.txt with lines "class_id name", and the images under images/.
+// train_test_split.txt splits every class for classification and is not used.
+const (
+	CUBFolder  = "CUB_200_2011"
+	CUBImages  = "images.txt"
+	CUBLabels  = "image_class_labels.txt"
+	CUBClasses = "classes.txt"
+)
+
+func (t Reader) hasCUB(dir string) bool {
+	return t.IsFile(filepath.Join(dir, CUBImages)) && t.IsFile(filepath.Join(dir, CUBLabels))
+}
+
+func (t Reader) listCUB(d *Survey) error {
+	root := d.Root
+	paths, err := t.readNumbered(filepath.Join(root, CUBImages), "image id", rows.CheckPath)
+	if err != nil {
+		return err
+	}
+	labels, err := t.readNumbered(filepath.Join(root, CUBLabels), "image id", func(text string) error {
+		_, rest, err := cutNumber(text, "class id", 1)
+		if err == nil && rest != "" {
+			err = fmt.Errorf("%q follows the class id; a line is \"image_id class_id\"", phrase.Clip(rest))
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	var names map[int64]string
+	if file := filepath.Join(root, CUBClasses); t.IsFile(file) {
+		if names, err = t.readNumbered(file, "class id", nil); err != nil {
+			return err
+		}
+	}
+	var items []rows.Row
+	for _, id := range slices.Sorted(maps.Keys(paths)) {
+		class, err := strconv.ParseInt(labels[id], 10, 64)
+		if err != nil || len(labels) != len(paths) {
+			return fmt.Errorf("dataset: %s and %s in %s do not list the same images; unpack the whole archive again", CUBImages, CUBLabels, root)
+		}
+		items = append(items, rows.Row{Path: paths[id], Class: numbered(class, names)})
+	}
+	d.addHalves("images", items)
+	return nil
+}
+
+// readNumbered reads a file of lines "number text" with unique numbers.
+func (t Reader) readNumbered(file, what string, check func(text string) error) (map[int64]string, error) {
+	out := map[int64]string{}
+	err := t.readLinesOf(file, func(text string) error {
+		n, rest, err := cutNumber(text, what, 1)
+		if err != nil {
+			return err
+		}
+		if rest == "" {
+			return fmt.Errorf("nothing follows the %s %d", what, n)
+		}
+		if out[n] != "" {
+			return fmt.Errorf("%s %d is a duplicate; ids must be unique", what, n)
+		}
+		out[n] = rest
+		if check != nil {
+			return check(rest)
+		}
+		return nil
+	})
+	if err == nil && len(out) == 0 {
+		err = fmt.Errorf("%s:1: %w", file, io.ErrUnexpectedEOF)
+	}
+	return out, err
+}
+
+// addHalves adds the images below a folder of a benchmark that is published without splits for metric learning.
+func (d *Survey) addHalves(folder string, items []rows.Row) {
+	d.add("", folder, items)
+	d.bases = []string{folder}
+	d.policy.Halves = true
+}

@@ -1,0 +1,103 @@
+package layouts
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// listEverything returns all images of a folder: the rows of its dataset d, and those that are none of them. Only the folders of splits
+// give splits; otherwise the images are in the order of their paths.
+func (r Reader) listEverything(root string, d *Survey) (*Survey, error) {
+	if d.items == nil && (r.Pattern+r.Label != "" || r.Layout != Auto) {
+		return nil, d.Refusal
+	}
+	all := r.newSurvey(root, Folder)
+	if d.items != nil {
+		all.Layout = d.Layout
+		all.ambiguity = d.ambiguity
+		all.Samples = d.Samples
+	}
+	files, err := all.ListImages(root, ".")
+	if err != nil {
+		return nil, err
+	}
+	if len(files) == 0 {
+		text := append([]string{fmt.Sprintf("dataset: %s holds no image in a supported format", root)}, all.Warnings(root)...)
+		return nil, choice.WithArchives(r.FS, errors.New(usertext.Line(strings.Join(text, "; "))), root)
+	}
+	all.noteAround(root)
+	a := roles.Assign(roles.CensusOf(d.items), d.policy)
+	all.policy = d.policy
+	all.Flat = a.Halved || d.listed
+	if d.listed {
+		d.tidy(d.items)
+	}
+	from := listing.Absolute(d.Root)
+	known := map[string][]rows.Row{} // A file has several rows if it has several boxes.
+	for _, it := range d.items {
+		_, label := a.Of(it.Part, it.Class.Name)
+		if label == "" && r.UnlabelledIsAClass && !d.listed {
+			label = r.folderOf(it.Path)
+		}
+		file := filepath.Join(from, it.Path)
+		known[file] = append(known[file], rows.Row{Class: rows.Class{Name: label}, Camera: it.Camera, Box: it.Box, Cells: it.Cells})
+	}
+	if !all.Flat {
+		all.takeSplits(d, &a, known)
+	}
+	slices.Sort(files)
+	dir := listing.Absolute(root)
+	for _, file := range files {
+		items, isRow := known[filepath.Join(dir, file)]
+		if !isRow {
+			items = []rows.Row{{}}
+		}
+		if !isRow && (d.items == nil || !all.Flat && rows.PartOf(path.Dir(file)) == "") {
+			items[0].Class.Name = r.folderOf(file)
+		}
+		for _, it := range items {
+			it.Path = file
+			it.Part = rows.PartOther
+			all.items = append(all.items, it)
+		}
+	}
+	return all, nil
+}
+
+// takeSplits adds the rows of a dataset below the root that a run trains on or scores, and empties their entries in known.
+func (d *Survey) takeSplits(inner *Survey, a *roles.Assignment, known map[string][]rows.Row) {
+	below, dir := relative(d.Root, inner.Root), listing.Absolute(inner.Root)
+	for _, base := range append(inner.bases, ".") {
+		d.bases = append(d.bases, path.Join(below, base))
+	}
+	for _, it := range inner.items {
+		if r, _ := a.Of(it.Part, it.Class.Name); r < roles.Unlabelled {
+			known[filepath.Join(dir, it.Path)] = nil
+			it.Path = path.Join(below, it.Path)
+			d.items = append(d.items, it)
+		}
+	}
+}
+
+// folderOf returns the label of an image that is in no dataset: its first folder, below that of any split.
+func (r Reader) folderOf(image string) string {
+	folders := strings.Split(image, "/")
+	folders = folders[:len(folders)-1]
+	if len(folders) > 1 && rows.PartOf(folders[0]) != "" {
+		folders = folders[1:]
+	}
+	if len(folders) == 0 || rows.IsUnlabelledFolder(folders[0]) && !r.UnlabelledIsAClass {
+		return ""
+	}
+	return folders[0]
+}

@@ -1,0 +1,194 @@
+package layouts
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/dataset/internal/schema"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Summary is all that is known of a table or a shard besides its rows.
+type Summary struct {
+	*schema.Outline
+	Census    roles.Census
+	Imageless bool     // It is a Parquet file that stores no images.
+	Unread    []string // Unread and Passed are those of its listing, the latter with one file of each extension.
+	Passed    []string
+
+	// These say whether the paths of samples may have labels.
+	InFolders   bool
+	Named       int      // Named counts the file names that seem to begin with a class.
+	NameClasses []string // NameClasses are the first two such classes.
+
+	// Entangled says why its rows follow only from those of all files together, or is empty.
+	Entangled string
+}
+
+func (r Reader) formatOf(file string) formats.Reader {
+	extension := strings.ToLower(filepath.Ext(file))
+	if read := r.tables[extension]; read != nil {
+		return read
+	}
+	return formats.Tables()[extension]
+}
+
+// IsTable knows a table by its name.
+func (r Reader) IsTable(file string) bool { return r.formatOf(file) != nil && r.IsFile(file) }
+
+// readFile returns the rows of a table, or the samples of an archive or a folder. Its name and their paths begin at root.
+func (r Reader) readFile(s schema.Schema, root, name string) ([]rows.Row, *Summary, error) {
+	sum := &Summary{}
+	file := filepath.Join(root, name)
+	read := r.formatOf(name)
+	if read == nil {
+		read = func(to *formats.Request, _ string) error { return r.readSamplesOf(to, root, name, sum) }
+	} else if err := disk.CheckPlain(file); err != nil {
+		return nil, nil, fmt.Errorf("dataset: %w", err)
+	}
+	items, o, err := s.Apply(formats.Request{Tree: r.FS, Partitions: choice.PartitionsIn(name), KeepsCells: r.KeepsCells}, root, name, read)
+	if folder := path.Dir(name); folder != "." && r.formatOf(name) != nil {
+		for i, it := range items {
+			if !path.IsAbs(it.Path) {
+				items[i].Path = path.Join(folder, it.Path)
+			}
+		}
+	}
+	sum.Outline = o
+	sum.Census = roles.CensusOf(items)
+	return items, sum, err
+}
+
+// fileReader is readFile or ReadShard.
+type fileReader func(r Reader, s schema.Schema, root, name string) ([]rows.Row, *Summary, error)
+
+// gather reads some files below the root by one schema.
+func (r Reader) gather(d *Survey, files []choice.Shard, s schema.Schema, read fileReader) ([][]rows.Row, []*Summary, error) {
+	root := d.Root
+	lists, sums := make([][]rows.Row, len(files)), make([]*Summary, len(files))
+	readBy := func(s schema.Schema, k int) (err error) {
+		lists[k], sums[k], err = read(r, s, root, files[k].Path)
+		return err
+	}
+	listed := progress.Logged("shards listed", len(files))
+	for k := range files {
+		if err := readBy(s, k); err != nil {
+			return nil, nil, err
+		}
+		listed(1)
+	}
+	s, err := d.reconcile(s, sums, readBy)
+	if err != nil {
+		return nil, nil, err
+	}
+	var numbers schema.Numbers
+	line := 0
+	for k, items := range lists {
+		renumber := numbers.Continued(sums[k].Outline)
+		for i := range items {
+			line++
+			items[i].Line = line
+			renumber(&items[i].Camera, &items[i].Super, &items[i].Group)
+		}
+	}
+	if !r.KeepsCells {
+		withCells := r
+		withCells.KeepsCells = true
+		d.Cells = CellSource{files: len(files), lines: line, read: func(k int) ([]rows.Row, *Summary, error) { return read(withCells, s, root, files[k].Path) }}
+	}
+	d.listed = true
+	d.narrows = true
+	d.Ordered = true
+	return lists, sums, nil
+}
+
+// reconcile settles the schema of some files, has those read again that differ from it, and takes their notes. again replaces a summary.
+func (d *Survey) reconcile(s schema.Schema, sums []*Summary, again func(s schema.Schema, k int) error) (schema.Schema, error) {
+	outlines := make([]*schema.Outline, len(sums))
+	for k, sum := range sums {
+		outlines[k] = sum.Outline
+	}
+	s = s.Settle(outlines)
+	fault := ""
+	for k := range sums {
+		if s.Differs(outlines[k]) {
+			if err := again(s, k); err != nil {
+				return s, err
+			}
+		}
+		outlines[k] = sums[k].Outline
+		fault = cmp.Or(fault, sums[k].Fault)
+		d.labelKey = cmp.Or(d.labelKey, sums[k].LabelKey())
+		d.Notes.Join(sums[k].Notes...)
+		d.byLine.Join(sums[k].ByLine...)
+		d.Unread = append(d.Unread, sums[k].Unread...)
+		for _, name := range sums[k].Passed {
+			d.Passed = append(d.Passed, filepath.Join(listing.Absolute(d.Root), name))
+		}
+	}
+	if fault != "" && d.labelKey != "" && !schema.IsField(d.labelKey) {
+		return s, fmt.Errorf("dataset: in %s, the label file %s; correct or remove it", d.Root, fault)
+	}
+	s.NoteDifferences(outlines, &d.Notes)
+	d.policy = roles.Policy{KeepsDummies: s.HiddenOnlyInFolders, DropsUnlabelled: s.UnlabelledOnlyInLists && !d.OneTable}
+	return s, nil
+}
+
+// hasLabels reports whether a row has a label.
+func (s *Summary) hasLabels() bool {
+	for _, n := range s.Census {
+		if n.Labelled > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// refuseUnlabelled keeps a run from a table without labels. It fails if the column that the user has named is missing.
+func (r Reader) refuseUnlabelled(d *Survey, table *Summary) error {
+	file := filepath.Join(d.Root, table.Name)
+	if table.Keys == "" {
+		d.Refusal = fmt.Errorf("dataset: %s lists %s, and none has a label; it must have a line for each image", file, phrase.Count(table.Rows, "image", "images"))
+		return nil
+	}
+	d.Refusal = fmt.Errorf("dataset: %s has no column %q: its columns are %s; name the one with the class with --label", file, cmp.Or(r.Label, columns.Label), table.Keys)
+	if r.Label != "" {
+		return d.Refusal
+	}
+	return nil
+}
+
+// CellSource reads the other columns, which a run leaves on the disk to save memory. Its zero value has none.
+type CellSource struct {
+	files, lines int
+	read         func(file int) ([]rows.Row, *Summary, error)
+}
+
+// ByLine returns the cells of each line, or nil.
+func (c CellSource) ByLine() (cells []*rows.Cells, err error) {
+	for k := range c.files {
+		items, _, err := c.read(k)
+		if err != nil {
+			return nil, err
+		}
+		for _, it := range items {
+			cells = append(cells, it.Cells)
+		}
+	}
+	if len(cells) != c.lines {
+		return nil, errors.New("dataset: its rows have changed while it was read; repeat the command")
+	}
+	return cells, nil
+}

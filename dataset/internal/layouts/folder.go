@@ -1,0 +1,278 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// readFolder reads images whose classes are in their paths, unless a table or label files beside them have better ones.
+func (r Reader) readFolder(root string) *Survey {
+	byPaths := r.newSurvey(root, Folder)
+	byPaths.policy.KeepsDummies = r.Legacy
+	if err := byPaths.listClasses(r); err != nil {
+		byPaths.items = nil
+		byPaths.Refusal = err
+	}
+	d, err := byPaths, byPaths.Check()
+	if r.detects() || r.Label != "" {
+		d, err = d.orTable(r, root, err)
+		if d == byPaths {
+			d, err = d.orLabelFiles(r, err)
+		}
+	}
+	if d == nil && byPaths.items != nil && r.Label == "" { // The images can still be embedded with the labels of their paths.
+		d = byPaths
+	}
+	if d == nil {
+		d = r.newSurvey(root, Folder)
+		d.Refusal = err
+	} else {
+		d.Name = byPaths.Name
+		d.Passed = byPaths.Passed
+		d.noteAround(root)
+	}
+	if d == byPaths && err != nil {
+		for _, text := range d.Warnings(root) {
+			err = fmt.Errorf("%w; %s", err, usertext.Line(text))
+		}
+		d.Refusal = choice.WithArchives(r.FS, err, root)
+	}
+	d.everything = func(d *Survey) (*Survey, error) { return r.listEverything(root, d) }
+	return d
+}
+
+// splitFolders is what Set.Corrections calls the reading of splits from folders with other names than train, val and test.
+const splitFolders = "split folders"
+
+// listClasses lists the folders of the splits, or all of a folder that has none.
+func (s *Survey) listClasses(r Reader) error {
+	if !r.Legacy {
+		s.unwrap(r)
+	}
+	folders, err := r.findParts(s.Root, r.Legacy)
+	if err != nil {
+		return err
+	}
+	if len(folders) == 0 {
+		return s.listWhole(r)
+	}
+	loose := ""
+	if !r.Legacy {
+		loose = s.addUnlabelledFolder()
+	}
+	train, second := folders[rows.PartTrain], cmp.Or(folders[rows.PartQuery], folders[rows.PartTest], folders[rows.PartVal])
+	if train == "" && folders[rows.PartQuery] == "" || second+loose == "" && (r.StrictSplits || r.Legacy) {
+		missing := map[bool]string{true: rows.PartTest, false: rows.PartTrain}[second == ""]
+		return fmt.Errorf("dataset: %s is missing; %s needs both train and test, each with one folder per class", filepath.Join(s.Root, missing), s.Root)
+	}
+	s.placeSplits(folders, second)
+	if folders[rows.PartQuery] == "" && !r.StrictSplits && !r.Legacy {
+		lone, _ := r.partsIn(s.Root, rows.PartOf, rows.PartQuery, rows.PartGallery) // Two of one meaning are noted as unused.
+		maps.Copy(folders, lone)
+	}
+	var labels *labeller // The first part decides for all.
+	var trained []rows.Row
+	var used []string
+	for _, part := range []string{rows.PartTrain, rows.PartVal, rows.PartGallery, rows.PartQuery, rows.PartTest} {
+		folder := folders[part]
+		if folder == "" || part == rows.PartTest && (folder == folders[rows.PartGallery] || folder == path.Dir(folders[rows.PartGallery])) {
+			continue
+		}
+		var items []rows.Row
+		items, labels, err = s.listLabelled(r, labels, s.Root, folder)
+		if err != nil {
+			return err
+		}
+		if len(items) == 0 && part != rows.PartTrain && !r.Legacy {
+			items = s.listUnlabelled(folder)
+		}
+		s.where[part] = filepath.Join(s.Root, folder)
+		switch {
+		case len(items) == 0 && (folder == train || folder == second || part == rows.PartGallery && second == folders[rows.PartQuery]):
+			return fmt.Errorf("dataset: %s holds no folder with images; it must hold one folder per class, or %s", s.where[part], otherLayouts)
+		case part == rows.PartTrain:
+			trained = items
+		case s.Layout == Nested && !r.Legacy && (part == rows.PartVal || part == rows.PartTest):
+			s.matchMoved(trained, items)
+		}
+		s.add(part, ".", items)
+		used = append(used, folder)
+	}
+	s.noteUnused(append(used, loose)...)
+	return nil
+}
+
+// placeSplits lets the paths of a split begin at its folder, unless it may have two. second is the folder that tests.
+func (s *Survey) placeSplits(folders map[string]string, second string) {
+	val := folders[rows.PartVal]
+	if val == "" || val == second {
+		s.bases = append(s.bases, folders[rows.PartTrain])
+	}
+	if folders[rows.PartQuery] == "" {
+		s.bases = append(s.bases, second)
+	}
+	if folders[rows.PartTrain] != rows.PartTrain || cmp.Or(second, rows.PartTest) != rows.PartTest || cmp.Or(val, rows.PartVal) != rows.PartVal {
+		s.Corrected = append(s.Corrected, splitFolders)
+	}
+}
+
+// otherLayouts ends the refusal of a folder whose labels are not found.
+const otherLayouts = "give a CSV table with the columns path and label, or say with --pattern where file names have the class"
+
+// listWhole lists a folder without splits.
+func (s *Survey) listWhole(r Reader) error {
+	items, _, err := s.listLabelled(r, nil, s.Root, ".")
+	if err != nil {
+		return err
+	}
+	if !r.Legacy {
+		items = s.withoutUnlabelledFolder(items, r.Rules)
+	}
+	if len(rows.ClassesOf(items)) < 2 {
+		return fmt.Errorf("dataset: %s holds neither two or more class folders nor a public benchmark; "+
+			"put the images of each class into a folder, %s; or search them without classes (metrix embed)", s.Root, otherLayouts)
+	}
+	s.noteInnerSplits(items)
+	s.add("", ".", items)
+	return nil
+}
+
+// unwrap moves the root down through wrapper folders: the only folder with images, or the only one with splits among a few, such
+// as dataset/ beside the figures of a README.
+func (s *Survey) unwrap(r Reader) {
+	const (
+		mostDepth  = 8 // which also ends circles of links
+		mostBeside = 3
+	)
+	for range mostDepth {
+		entries, err := s.Tree.ReadDir(s.Root)
+		if parts, _ := r.findParts(s.Root, false); err != nil || len(parts) > 1 {
+			return // who lists the classes meets the error, too
+		}
+		var filled, divided []string
+		loose := 0
+		for _, e := range entries {
+			switch dir := filepath.Join(s.Root, e.Name()); {
+			case listing.Hidden(e.Name()):
+			case !s.Tree.IsFolder(dir):
+				if codec.IsImageName(e.Name()) {
+					loose++
+				}
+			case s.Tree.HoldsAnyImage(dir):
+				filled = append(filled, e.Name())
+				if parts, _ := r.findParts(dir, false); len(parts) > 1 {
+					divided = append(divided, e.Name())
+				}
+			}
+			if loose > mostBeside || len(filled) > mostBeside {
+				return
+			}
+		}
+		if len(filled) > 1 {
+			filled = divided
+		}
+		if len(filled) != 1 {
+			return
+		}
+		s.noteUnused(filled[0])
+		s.Root = filepath.Join(s.Root, filled[0])
+	}
+}
+
+// findParts returns the folders of root that hold parts of a set. train and test are always meant as such; other names for
+// them could be those of classes, and count where there are two parts. query and gallery count together, also inside test.
+func (t Reader) findParts(root string, legacy bool) (map[string]string, error) {
+	parts, err := t.partsIn(root, rows.PartOf, rows.PartTrain, rows.PartTest, rows.PartVal)
+	if err != nil {
+		return nil, err
+	}
+	if !legacy && (parts[rows.PartTrain] == "" || len(parts) < 2) {
+		if loose, _ := t.partsIn(root, rows.PartOfFolder, rows.PartTrain, rows.PartTest, rows.PartVal, rows.PartQuery, rows.PartGallery); loose[rows.PartTrain] != "" && len(loose) > 1 {
+			if loose[rows.PartQuery] != "" { // as in VeRi-776, whose gallery is image_test
+				loose[rows.PartGallery] = cmp.Or(loose[rows.PartGallery], loose[rows.PartTest])
+			}
+			if loose[rows.PartQuery] == "" || loose[rows.PartGallery] == "" {
+				delete(loose, rows.PartQuery)
+				delete(loose, rows.PartGallery)
+			}
+			if len(loose) > 1 {
+				return loose, nil
+			}
+		}
+	}
+	for _, below := range []string{".", parts[rows.PartTest]} {
+		if legacy || below == "" {
+			break
+		}
+		if pair, _ := t.partsIn(filepath.Join(root, below), rows.PartOf, rows.PartQuery, rows.PartGallery); len(pair) == 2 {
+			parts[rows.PartQuery], parts[rows.PartGallery] = path.Join(below, pair[rows.PartQuery]), path.Join(below, pair[rows.PartGallery])
+			return parts, nil
+		}
+	}
+	for _, only := range parts {
+		if len(parts) == 1 && !t.holdsFolder(filepath.Join(root, only)) {
+			return nil, nil // a class of this name, such as that of trains
+		}
+	}
+	if parts[rows.PartTrain] != rows.PartTrain && parts[rows.PartTest] != rows.PartTest && (parts[rows.PartTrain] == "" || len(parts) < 2) {
+		return nil, nil
+	}
+	return parts, nil
+}
+
+// partsIn returns the folders of root whose names mean some parts.
+func (t Reader) partsIn(root string, partOf func(name string) string, wanted ...string) (map[string]string, error) {
+	entries, err := t.ReadDir(root)
+	if err != nil {
+		return nil, fmt.Errorf("dataset: list %s: %w", root, err)
+	}
+	parts := map[string]string{}
+	for _, e := range entries {
+		part := partOf(e.Name())
+		if !slices.Contains(wanted, part) || !t.IsFolder(filepath.Join(root, e.Name())) {
+			continue
+		}
+		switch other := parts[part]; {
+		case other == "" || e.Name() == part:
+			parts[part] = e.Name()
+		case other != part:
+			return nil, fmt.Errorf("dataset: %s holds both %s and %s, which mean the same; put their classes into one folder %s", root, other, e.Name(), part)
+		}
+	}
+	return parts, nil
+}
+
+func (t Reader) holdsFolder(dir string) bool {
+	entries, err := t.ReadDir(dir)
+	return err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !listing.Hidden(e.Name()) && t.IsFolder(filepath.Join(dir, e.Name())) })
+}
+
+// noteUnused says which folders with images lie beside the parts of the set.
+func (s *Survey) noteUnused(parts ...string) {
+	entries, err := s.Tree.ReadDir(s.Root)
+	if err != nil {
+		return // who lists the parts meets it, too
+	}
+	var names []string
+	for _, e := range entries {
+		used := slices.ContainsFunc(parts, func(p string) bool { return p == e.Name() || path.Dir(p) == e.Name() })
+		if !listing.Hidden(e.Name()) && !used && s.Tree.HoldsImages(filepath.Join(s.Root, e.Name())) {
+			names = append(names, e.Name())
+		}
+	}
+	if len(names) > 0 {
+		s.Notes.Add("images beside %s are neither trained on nor tested: %s", phrase.FirstOf(slices.DeleteFunc(parts, func(p string) bool { return p == "" })), phrase.FirstOf(names))
+	}
+}

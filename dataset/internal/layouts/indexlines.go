@@ -1,0 +1,60 @@
+package layouts
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+)
+
+// maxIndexLine is the longest line of an index, bytes; SOP's longest has 60.
+const maxIndexLine = 4096
+
+// readLines calls use with each line of an index that is not blank, without its end and the blanks
+// around it. Errors begin with name and the line. It accepts CRLF and a byte order mark.
+func readLines(r io.Reader, name string, use func(text string) error) error {
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, maxIndexLine+2)
+	line := 1
+	for ; lines.Scan(); line++ {
+		text := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff"))
+		if text == "" {
+			continue
+		}
+		if err := use(text); err != nil {
+			return fmt.Errorf("%s:%d: %w", name, line, err)
+		}
+	}
+	err := lines.Err()
+	if errors.Is(err, bufio.ErrTooLong) {
+		err = fmt.Errorf("%s:%d: the line is longer than %d bytes; this is not an index", name, line, maxIndexLine)
+	}
+	return err
+}
+
+// readLinesOf is readLines of a file.
+func (t Reader) readLinesOf(file string, use func(text string) error) error {
+	f, err := t.openIndexFile(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return readLines(f, file, use)
+}
+
+// cutNumber takes a whole number of at least least off a line.
+func cutNumber(text, what string, least int64) (n int64, rest string, err error) {
+	word := text
+	if i := strings.IndexAny(text, " \t"); i >= 0 {
+		word, rest = text[:i], strings.TrimSpace(text[i:])
+	}
+	n, err = strconv.ParseInt(word, 10, 64)
+	if err != nil || n < least {
+		return 0, "", fmt.Errorf("the %s is %q; it must be a whole number of %d or more", what, phrase.Clip(word), least)
+	}
+	return n, rest, nil
+}

@@ -1,0 +1,270 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// labeller finds the class of an image in its path below the folder of a split.
+type labeller struct {
+	layout  string         // Folder: the first folder; Nested: all folders; Names: what pattern finds
+	pattern *regexp.Regexp // has a group
+	named   bool           // folders give the classes, and file names the cameras
+	supers  rows.Numbering
+	cameras rows.Numbering
+	groups  rows.Numbering
+}
+
+// The patterns of file names that are detected: those of re-identification (0002_c1s1_000451.jpg), and a name with a number
+// behind it (PRODUCT_3.jpg, cat.12.jpg, boots (2).jpg).
+var (
+	identityAndCamera = regexp.MustCompile(`^(?P<label>-1|\d+)_c(?P<camera>\d+)`)
+	nameAndNumber     = regexp.MustCompile(`^(?P<label>.+?)[ _.-]+\(?(?P<number>\d+)\)?\.[^.]+$`)
+)
+
+// junk is the identity of images that the protocol of re-identification ignores.
+const junk = "-1"
+
+// deviceName matches what cameras and programs call their files.
+var deviceName = regexp.MustCompile(`(?i)^_?(img|image|dsc[fn]?|pxl|dji|mvimg|vid|frame|photo|pic|scan|screenshot|whatsapp)([^a-z]|$)`)
+
+// parsePattern compiles Reading.Pattern.
+func parsePattern(text string) (*regexp.Regexp, error) {
+	const example = `such as '^(?P<label>.+)_\d+\.jpg$'`
+	pattern, err := regexp.Compile(text)
+	if err != nil {
+		return nil, fmt.Errorf("dataset: the pattern %q is not a regular expression, %s: %w", phrase.Clip(text), example, err)
+	}
+	if pattern.NumSubexp() == 0 || pattern.SubexpIndex("label") < 0 && pattern.SubexpIndex("camera") == 1 {
+		return nil, fmt.Errorf("dataset: the pattern %q has no group for the class, %s", phrase.Clip(text), example)
+	}
+	return pattern, nil
+}
+
+// group returns what a named group of the pattern finds in a path; that of "label" is the first if none has the name.
+func (l *labeller) group(rel, name string) string {
+	at := l.pattern.SubexpIndex(name)
+	if at < 0 && name == "label" {
+		at = 1
+	}
+	if at < 0 {
+		return ""
+	}
+	if !strings.Contains(l.pattern.String(), "/") {
+		rel = path.Base(rel)
+	}
+	if found := l.pattern.FindStringSubmatch(rel); found != nil {
+		return found[at]
+	}
+	return ""
+}
+
+// class returns the class of an image, "" if it has none.
+func (l *labeller) class(rel string) string {
+	first, _, inFolder := strings.Cut(rel, "/")
+	switch {
+	case l.layout == Names:
+		return l.group(rel, "label")
+	case !inFolder:
+		return ""
+	case l.layout == Nested:
+		return path.Dir(rel)
+	}
+	return first
+}
+
+// label returns the images that have a class, and the paths of those that have none. Paths of items begin with below.
+func (l *labeller) label(below string, paths []string) (items []rows.Row, left []string) {
+	for _, rel := range paths {
+		it := rows.Row{Path: path.Join(below, rel), Class: rows.Class{Name: l.class(rel)}}
+		parent := "."
+		switch l.layout {
+		case Nested:
+			parent = path.Dir(it.Class.Name)
+		case Names:
+			parent, it.Camera = path.Dir(rel), l.cameras.Of(l.group(rel, "camera"))
+			if at := l.pattern.SubexpIndex("group"); at > 1 || l.pattern.SubexpIndex("label") > 0 { // otherwise it is the class
+				it.Group = l.groups.Of(l.group(rel, "group"))
+			}
+		}
+		if found := identityAndCamera.FindStringSubmatch(path.Base(rel)); l.named && found != nil {
+			it.Camera = l.cameras.Of(found[2])
+		}
+		if parent != "." {
+			it.Super = l.supers.Of(parent)
+		}
+		switch {
+		case it.Class.Name == "":
+			left = append(left, rel)
+		case it.Class.Name != junk || it.Camera == 0:
+			items = append(items, it)
+		}
+	}
+	return items, left
+}
+
+// classes returns the paths of each class.
+func (l *labeller) classes(paths []string) map[string][]string {
+	found := map[string][]string{}
+	for _, rel := range paths {
+		if name := l.class(rel); name != "" {
+			found[name] = append(found[name], rel)
+		}
+	}
+	return found
+}
+
+// describe says what the classes are in this reading, and which flag asks for it.
+func (l *labeller) describe(paths []string) string {
+	names := slices.Sorted(maps.Keys(l.classes(paths)))
+	what := map[string]string{Folder: "the top folders", Nested: "the innermost folders", Names: "the file names"}[l.layout]
+	return fmt.Sprintf("%s give %s such as %s (--layout %s)", what, phrase.Count(len(names), "class", "classes"), strings.Join(names[:min(2, len(names))], ", "), l.layout)
+}
+
+// repeatedClasses returns a note if most innermost folders have the name of one in another parent, as in cam1/anna and cam2/anna.
+func repeatedClasses(items []rows.Row) string {
+	classes, parents, repeated := rows.ClassesOf(items), map[string]int{}, 0
+	for _, c := range classes {
+		parents[path.Base(c.Name)]++
+	}
+	for _, n := range parents {
+		if n > 1 {
+			repeated += n
+		}
+	}
+	if 2*repeated <= len(classes) {
+		return ""
+	}
+	return "folders of the same name in several parents are different classes; --pattern '([^/]+)/[^/]+$' makes them one"
+}
+
+// matchMoved gives the name that it has in training to a nested class that lies in other folders in another split, if most classes of
+// that split are known and the name of its own folder leaves no doubt.
+func (s *Survey) matchMoved(train, other []rows.Row) {
+	trained, tested := rows.ClassesOf(train), rows.ClassesOf(other)
+	only := func(some, others []rows.Class) map[string][]string { // by their own folders
+		found := map[string][]string{}
+		for _, c := range some {
+			if _, both := slices.BinarySearchFunc(others, c, rows.Class.Compare); !both {
+				found[path.Base(c.Name)] = append(found[path.Base(c.Name)], c.Name)
+			}
+		}
+		return found
+	}
+	missing, extra := only(trained, tested), only(tested, trained)
+	if 2*len(slices.Concat(slices.Collect(maps.Values(extra))...)) >= len(tested) {
+		return
+	}
+	moved := map[string]string{}
+	for _, folder := range slices.Sorted(maps.Keys(extra)) {
+		if len(extra[folder]) == 1 && len(missing[folder]) == 1 {
+			moved[extra[folder][0]] = missing[folder][0]
+			s.Notes.Add("%s is taken for the training class %s", extra[folder][0], missing[folder][0])
+		}
+	}
+	for i, it := range other {
+		other[i].Class.Name = cmp.Or(moved[it.Class.Name], it.Class.Name)
+	}
+}
+
+// holdsFolders reports whether the images of a class lie in two folders or more and none beside them.
+func holdsFolders(class string, paths []string) bool {
+	folder := func(p string) string { first, _, _ := strings.Cut(p[len(class)+1:], "/"); return first }
+	return len(paths) > 0 && folder(paths[0]) != folder(paths[len(paths)-1]) &&
+		!slices.ContainsFunc(paths, func(p string) bool { return path.Dir(p) == class })
+}
+
+// namesOf returns the pattern that finds classes in nearly all names, most of them with several images; nil if none does.
+func namesOf(paths []string) *labeller {
+	for _, pattern := range []*regexp.Regexp{identityAndCamera, nameAndNumber} {
+		l := &labeller{layout: Names, pattern: pattern}
+		classes, named, paired := l.classes(paths), 0, 0
+		for name, own := range classes {
+			if deviceName.MatchString(name) {
+				continue
+			}
+			if named += len(own); len(own) > 1 {
+				paired += len(own)
+			}
+		}
+		if len(classes) > 1 && 10*named >= 9*len(paths) && (2*paired >= len(paths) || pattern == identityAndCamera) {
+			return l
+		}
+	}
+	return nil
+}
+
+// likeProducts reports whether most classes have a few images in a single folder, which are numbered from 0 or 1. Frames of
+// videos and time stamps do not.
+func (l *labeller) likeProducts(paths []string) bool {
+	const few = 30
+	classes, alike := l.classes(paths), 0
+	for _, own := range classes {
+		begins := slices.ContainsFunc(own, func(rel string) bool {
+			n := strings.TrimLeft(l.group(rel, "number"), "0")
+			return n == "" || n == "1"
+		})
+		if begins && len(own) <= few && path.Dir(own[0]) == path.Dir(own[len(own)-1]) {
+			alike++
+		}
+	}
+	return 2*alike > len(classes)
+}
+
+// newLabeller returns how the classes of some images are read: as r says, or else in the likeliest way. other is a second way that
+// fits them, or nil.
+func (r Reader) newLabeller(paths []string) (l, other *labeller, err error) {
+	top, nested := &labeller{layout: Folder}, &labeller{layout: Nested}
+	switch {
+	case r.Pattern != "":
+		l = &labeller{layout: Names}
+		l.pattern, err = parsePattern(r.Pattern)
+		return l, nil, err
+	case r.Layout == Names:
+		return cmp.Or(namesOf(paths), &labeller{layout: Names, pattern: nameAndNumber}), nil, nil
+	case r.Layout == Nested:
+		return nested, nil, nil
+	case r.Layout == Folder:
+		return top, nil, nil
+	}
+	classes, inner := top.classes(paths), 0
+	for name, own := range classes {
+		if holdsFolders(name, own) {
+			inner += len(own)
+		}
+	}
+	l = top
+	if inner > 0 {
+		other = nested
+	}
+	if r.Legacy {
+		return l, other, nil
+	}
+	if leaves := nested.classes(paths); 2*inner > len(paths) && 2*len(leaves) <= len(paths) {
+		l, other, classes = nested, top, leaves
+	}
+	names := namesOf(paths)
+	switch {
+	case names == nil:
+	case len(classes) < 2:
+		return names, nil, nil
+	case len(names.classes(paths)) < 2*len(classes): // the names only repeat the folders
+		l.named = names.pattern == identityAndCamera
+	case names.pattern == identityAndCamera || names.likeProducts(paths):
+		return names, l, nil
+	case other == nil:
+		other = names
+	}
+	if other == top && len(top.classes(paths)) < 2 {
+		other = nil
+	}
+	return l, other, nil
+}

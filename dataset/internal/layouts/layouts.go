@@ -1,0 +1,113 @@
+// Package layouts lists all rows of a dataset as a Survey: from shards, tables, folders or the index of a benchmark. A View sorts them
+// by their roles, for training or for embedding.
+package layouts
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// The names of the layouts.
+const (
+	Auto     = "auto"
+	SOP      = "sop"
+	CUB      = "cub"
+	Cars     = "cars"
+	InShop   = "inshop"
+	Market   = "market"
+	Omniglot = "omniglot"
+	Folder   = "folder"
+	Nested   = "nested"
+	Names    = "names"
+	Pack     = "pack"
+	Table    = "table"
+)
+
+// Reader reads one dataset. Layout, Pattern and Label are those of dataset.Reading.
+type Reader struct {
+	listing.FS
+	Layout, Pattern string
+	columns.Naming
+	KeepsCells bool      // KeepsCells says that the other columns are read at once, and not when they are asked for.
+	Registered []Indexed // Registered are the layouts that a program has added.
+
+	tables map[string]formats.Reader // tables has further formats.
+	merged bool                      // The tree is a merged view of archives, in which further archives are not opened.
+}
+
+// detects reports whether nothing is said about where the labels are.
+func (r Reader) detects() bool { return r.Pattern+r.Label == "" && !r.Legacy && r.Layout == Auto }
+
+// Read lists the rows at a path. It fails only if they cannot even be embedded.
+func (r Reader) Read(name string) (*Survey, error) {
+	if stores, _ := formats.StoresImages(r.FS, name); stores {
+		return r.readShards(filepath.Dir(name), listing.BaseName(name), choice.Single(filepath.Base(name)))
+	}
+	if r.IsTable(name) {
+		return r.readTable(name)
+	}
+	if _, err := r.ReadDir(name); err != nil {
+		return nil, fmt.Errorf("dataset: %w", err)
+	}
+	files, err := r.Choose(name)
+	if err != nil {
+		return nil, err
+	}
+	table := choice.TableIn(r.FS, name)
+	switch shards := files.Shards; {
+	case len(shards) == 1 && !archive.IsParquet(shards[0].Path) && table == "":
+		return r.readOnlyArchive(name, files)
+	case len(shards) > 0:
+		return r.readShards(name, listing.BaseName(name), files)
+	case r.Label != "" && table != "":
+		return r.readTable(table)
+	case r.Label != "", r.Pattern != "", LabelsInPaths(r.Layout):
+		return r.readFolder(name), nil
+	}
+	l, root, err := r.find(name, r.Layout)
+	if err != nil {
+		return nil, err
+	}
+	if l == nil || r.Legacy && r.Layout == Auto && (l.Name == Market || l.Name == Omniglot) {
+		return r.readFolder(name), nil
+	}
+	d := r.newSurvey(root, l.Name)
+	d.policy.KeepsDummies = true
+	if l.list != nil {
+		err = l.list(d)
+	}
+	d.Layout = l.Name
+	return d, err
+}
+
+// Choose returns the files of a folder that are its dataset.
+func (r Reader) Choose(dir string) (choice.Files, error) {
+	if r.merged || r.InArchive(dir) {
+		return choice.Files{}, nil
+	}
+	return choice.Chooser{
+		Tree: r.FS, Dir: dir, Rules: r.Rules,
+		StoresImages: func(file string) (bool, error) { return formats.StoresImages(r.FS, file) },
+		IsIndexed:    func() bool { return r.holdsBenchmark(dir) || r.findsImages(choice.TableIn(r.FS, dir)) },
+	}.Choose()
+}
+
+// findsImages reports whether the first image of a table is where the table says. table may be empty.
+func (r Reader) findsImages(table string) bool {
+	if table == "" {
+		return false
+	}
+	d, err := r.readTable(table)
+	return err == nil && len(d.items) > 0 && r.IsFile(d.firstFile())
+}
+
+// LabelsInPaths reports whether a layout has the classes in the names of folders or files.
+func LabelsInPaths(layout string) bool {
+	return layout == Folder || layout == Nested || layout == Names
+}

@@ -1,0 +1,58 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// listLabelled returns the images at and below root/below that have a class, sorted by their first folder and then by path. Links
+// are followed, and what file managers leave behind is left out. Without labels, r and the paths decide how classes are read.
+func (s *Survey) listLabelled(r Reader, labels *labeller, root, below string) (items []rows.Row, _ *labeller, err error) {
+	paths, err := s.ListImages(root, below)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, p := range paths {
+		paths[i] = strings.TrimPrefix(p, below+"/")
+	}
+	slices.SortFunc(paths, func(a, b string) int {
+		folderA, _, _ := strings.Cut(a, "/")
+		folderB, _, _ := strings.Cut(b, "/")
+		return cmp.Or(strings.Compare(folderA, folderB), strings.Compare(a, b))
+	})
+	first := labels == nil
+	if first {
+		if labels, err = s.chooseLabeller(r, paths); err != nil {
+			return nil, nil, err
+		}
+	}
+	items, left := labels.label(below, paths)
+	if first && labels.layout == Nested {
+		s.Notes.Add("%s", repeatedClasses(items))
+	}
+	switch n := len(left); {
+	case len(items) == 0 && !first: // the whole split has no labels
+	case n > 0 && labels.layout == Names:
+		s.Notes.Add("%s left out, whose %s no class by the pattern %s: %s", phrase.Count(n, "image is", "images are"), phrase.Word(n, "name has", "names have"), labels.pattern, phrase.FirstOf(left))
+	case n > 0:
+		s.Notes.Add("%s left out, which %s in no folder of a class: %s", phrase.Count(n, "image is", "images are"), phrase.Word(n, "lies", "lie"), phrase.FirstOf(left))
+	}
+	if rows.Unify(items, &s.Notes) {
+		s.Corrected = append(s.Corrected, Alike)
+	}
+	return items, labels, nil
+}
+
+// chooseLabeller sets the layout in which the classes of some paths are read.
+func (s *Survey) chooseLabeller(r Reader, paths []string) (*labeller, error) {
+	labels, other, err := r.newLabeller(paths)
+	if s.Layout = labels.layout; other != nil {
+		s.ambiguity = fmt.Sprintf("the layout is ambiguous: %s, which is taken; %s", labels.describe(paths), other.describe(paths))
+	}
+	return labels, err
+}

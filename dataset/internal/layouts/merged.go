@@ -1,0 +1,180 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// Several archives are read as the folder into which one would unpack them. The code for folders opens a merged view of them,
+// and each image then gets the path that leads through its own archive.
+
+// readMerged reads the chosen archives below root as one folder.
+func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
+	shards := files.Shards
+	dir := listing.Absolute(root)
+	var err error
+	archives := make([]unpacking, len(shards))
+	listed := progress.Logged("archives listed", len(shards))
+	for i, s := range shards {
+		listed(1)
+		archives[i], err = r.listArchive(dir, s)
+		if err != nil {
+			return nil, err
+		}
+	}
+	about := r.newShards(root, files)
+	var others []unpacking
+	view, err := r.merge(dir, archives)
+	if err != nil || !view.holdsBenchmark(dir) { // The folders of a benchmark stay as they are.
+		archives, others, err = r.planUnpacking(about, archives)
+		if err != nil {
+			return nil, err
+		}
+		view, err = r.merge(dir, archives)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	repeated := slices.DeleteFunc(view.Repeated(), func(name string) bool { return listing.Documentation.MatchString(path.Base(name)) })
+	table := slices.IndexFunc(repeated, choice.IsTableName)
+	if table >= 0 && (r.detects() || r.Label != "") {
+		return nil, view.errRepeated(dir, repeated[table])
+	}
+	unpacked := func(err error) error {
+		return fmt.Errorf("%w; its %s read as if unpacked into it", err, phrase.Count(len(archives), "archive is", "archives are"))
+	}
+	d, err := view.Read(dir)
+	if err != nil {
+		return nil, unpacked(err)
+	}
+	if len(repeated) > 0 && !LabelsInPaths(d.Layout) {
+		return nil, view.errRepeated(dir, repeated[0])
+	}
+	if d.Refusal != nil {
+		d.Refusal = unpacked(d.Refusal)
+	}
+	d.Refusal = cmp.Or(about.Refusal, d.Refusal)
+	d.amend(func(amended *Survey) {
+		if amended != d {
+			r.addArchives(amended, dir, others)
+		}
+		amended.Notes = slices.Concat(about.Notes, amended.Notes)
+		amended.leaveView(view.FS, r.FS, dir)
+	})
+	if d.listed || LabelsInPaths(d.Layout) {
+		r.noteSharedClasses(d, root, shards)
+	}
+	return d, nil
+}
+
+// addArchives adds the images of archives below dir that belong to no split.
+func (r Reader) addArchives(d *Survey, dir string, archives []unpacking) {
+	for _, a := range archives {
+		for _, file := range a.files {
+			if codec.IsImageName(file) {
+				name := relative(d.Root, filepath.Join(dir, a.Path, file))
+				d.items = append(d.items, rows.Row{Path: name, Class: rows.Class{Name: r.folderOf(a.target(file))}, Part: rows.PartOther})
+			}
+		}
+	}
+}
+
+// errRepeated refuses a name that several archives have, where a table or label file must mean one file by it.
+func (t Reader) errRepeated(dir, name string) error {
+	origins := t.Origins(filepath.Join(dir, name))
+	return fmt.Errorf("dataset: %s holds several archives with the same file (%s and %s); give one archive, unpack and join them, or "+
+		"read the classes from the paths with --layout", dir, origins[0], origins[1])
+}
+
+// merge returns the view in which dir holds the files of archives, and its own tables and notes.
+func (t Reader) merge(dir string, archives []unpacking) (Reader, error) {
+	view := t
+	view.FS = listing.FS{Tree: t.Merged(dir)}
+	view.merged = true
+	var err error
+	t.Walk(dir, func(file string) bool {
+		rel, _ := filepath.Rel(dir, file) // The file lies below dir.
+		if choice.IsTableName(file) || filepath.Dir(rel) == "." && listing.MayHoldLabels.MatchString(file) && !archive.Is(file) {
+			err = view.Place(file, filepath.ToSlash(rel))
+		}
+		return err == nil
+	})
+	for _, a := range archives {
+		for i := 0; i < len(a.files) && err == nil; i++ {
+			err = view.Place(filepath.Join(dir, a.Path, a.files[i]), a.target(a.files[i]))
+		}
+	}
+	if err != nil {
+		return view, fmt.Errorf("dataset: %w", err)
+	}
+	return view, nil
+}
+
+// leaveView gives the images of a set that was opened in the merged view of dir their paths in base. Images of several archives
+// that have one name are all kept.
+func (s *Survey) leaveView(view, base listing.FS, dir string) {
+	var items []rows.Row
+	var repeated []string
+	for _, it := range s.items {
+		origins := view.Origins(filepath.Join(s.Root, it.Path))
+		if len(origins) > 1 {
+			repeated = append(repeated, it.Path)
+		}
+		for _, it.Path = range origins {
+			items = append(items, it)
+		}
+	}
+	root := cmp.Or(base.CommonFolder(items, dir), dir)
+	if LabelsInPaths(s.Layout) { // Stored runs depend on this order.
+		slices.SortStableFunc(items, func(a, b rows.Row) int {
+			if a.Class.Name+b.Class.Name == "" && !s.Flat {
+				return 0
+			}
+			return cmp.Or(a.Class.Compare(b.Class), strings.Compare(path.Base(a.Path), path.Base(b.Path)), strings.Compare(a.Path, b.Path))
+		})
+	}
+	s.items = items
+	s.bases = nil
+	s.narrows = true
+	s.Unread = slices.Clone(s.Unread)
+	for i, name := range s.Unread {
+		rel, _ := filepath.Rel(root, view.Origins(filepath.Join(s.Root, name))[0]) // Both are absolute.
+		s.Unread[i] = filepath.ToSlash(rel)
+	}
+	if len(repeated) > 0 {
+		s.Notes.Add("%s in several archives, and each copy is an image of its own: %s", phrase.Count(len(repeated), "name occurs", "names occur"), phrase.FirstOf(repeated))
+	}
+	s.Tree = base
+	s.Root = root
+
+	// No run on archives is older than this correction, so none has recorded it.
+	s.Corrected = slices.DeleteFunc(s.Corrected, func(name string) bool { return name == splitFolders })
+}
+
+// listArchive returns an archive below dir with its files.
+func (t Reader) listArchive(dir string, s choice.Shard) (unpacking, error) {
+	a := unpacking{Shard: s}
+	file := filepath.Join(dir, s.Path)
+	_, err := t.ReadDir(file)
+	if err != nil {
+		return a, fmt.Errorf("dataset: %w", err)
+	}
+	t.Walk(file, func(member string) bool {
+		a.files = append(a.files, strings.TrimPrefix(filepath.ToSlash(member[len(file):]), "/"))
+		return true
+	})
+	return a, nil
+}

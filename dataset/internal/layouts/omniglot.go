@@ -1,0 +1,106 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// The layout of Omniglot: its archives, unpacked into one folder. images_background, or one of its two small subsets, has the
+// training characters as ALPHABET/CHARACTER/*.png. They are tested with the one-shot runs, run01 to run20 (or in all_runs), or
+// without these with images_evaluation. Each run is an episode: its answers have a line "run01/test/item01.png
+// run01/training/class08.png" for each query, with the one image of its class.
+const (
+	omniglotTrain   = "images_background"
+	omniglotTest    = "images_evaluation"
+	omniglotRuns    = "all_runs"
+	OmniglotAnswers = "class_labels.txt"
+)
+
+// firstFolder returns the first of some names that is a folder of root; "" if none is.
+func (t Reader) firstFolder(root string, names ...string) string {
+	for _, name := range names {
+		if t.IsFolder(filepath.Join(root, name)) {
+			return name
+		}
+	}
+	return ""
+}
+
+// omniglotRun returns the folder of run number n below root, from 1; "" if there is none.
+func (t Reader) omniglotRun(root string, n int) string {
+	name := fmt.Sprintf("run%02d", n)
+	if run := t.firstFolder(root, name, path.Join(omniglotRuns, name)); run != "" && t.IsFile(filepath.Join(root, run, OmniglotAnswers)) {
+		return run
+	}
+	return ""
+}
+
+func (t Reader) hasOmniglot(dir string) bool {
+	return t.omniglotRun(dir, 1) != "" || t.firstFolder(dir, omniglotTrain) != "" && t.firstFolder(dir, omniglotTest) != ""
+}
+
+// listOmniglot gives no training images if the folder has only the runs.
+func (t Reader) listOmniglot(d *Survey) error {
+	root := d.Root
+	folders := map[string]string{rows.PartTrain: t.firstFolder(root, omniglotTrain, omniglotTrain+"_small1", omniglotTrain+"_small2")}
+	used := []string{folders[rows.PartTrain]}
+	for n := 1; t.omniglotRun(root, n) != ""; n++ {
+		run := t.omniglotRun(root, n)
+		queries, gallery, err := t.readRun(root, run, n)
+		if err != nil {
+			return err
+		}
+		d.add(rows.PartQuery, ".", queries)
+		d.add(rows.PartGallery, ".", gallery)
+		used = append(used, run)
+	}
+	if len(d.items) == 0 {
+		folders[rows.PartTest] = omniglotTest
+	}
+	for _, part := range []string{rows.PartTrain, rows.PartTest} {
+		if folders[part] == "" {
+			continue
+		}
+		items, _, err := d.listLabelled(Reader{Layout: Nested}, nil, root, folders[part])
+		if err != nil {
+			return err
+		}
+		d.add(part, ".", items)
+	}
+	d.noteUnused(append(used, folders[rows.PartTest])...)
+	if folders[rows.PartTrain] == "" {
+		d.Refusal = fmt.Errorf("dataset: %s has no training images; unpack them beside the others", root)
+	}
+	return nil
+}
+
+// readRun reads the answers of a one-shot run.
+func (t Reader) readRun(root, run string, episode int) (queries, gallery []rows.Row, err error) {
+	seen := map[string]bool{}
+	err = t.readLinesOf(filepath.Join(root, run, OmniglotAnswers), func(text string) error {
+		query, answer, err := parseAnswer(text)
+		if err != nil {
+			return err
+		}
+		name := rows.Class{Name: path.Base(run) + "/" + strings.TrimSuffix(path.Base(answer), path.Ext(answer))}
+		queries = append(queries, rows.Row{Path: path.Join(path.Dir(run), query), Class: name, Episode: episode})
+		if !seen[answer] {
+			seen[answer], gallery = true, append(gallery, rows.Row{Path: path.Join(path.Dir(run), answer), Class: name, Episode: episode})
+		}
+		return nil
+	})
+	return queries, gallery, err
+}
+
+func parseAnswer(text string) (query, answer string, err error) {
+	f := strings.Fields(text)
+	if len(f) != 2 {
+		return "", "", fmt.Errorf("the line has %d words; it must have the paths of a test image and of its training image", len(f))
+	}
+	return f[0], f[1], cmp.Or(rows.CheckPath(f[0]), rows.CheckPath(f[1]))
+}

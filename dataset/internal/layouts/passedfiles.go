@@ -1,0 +1,76 @@
+package layouts
+
+import (
+	"cmp"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// noteAround is notePassed with the files that lie in root and in the dataset's own folder.
+func (s *Survey) noteAround(root string) {
+	for _, dir := range []string{root, s.Root} {
+		entries, _ := s.Tree.ReadDir(dir) // Who lists the images meets the error, too.
+		for _, e := range entries {
+			s.Pass(filepath.Join(dir, e.Name()))
+		}
+	}
+	s.notePassed(root)
+}
+
+// noteBeside is notePassed with the files beside shards, except the table and the statistics that img2dataset writes for each.
+func (s *Survey) noteBeside(root string, files choice.Files) {
+	for _, name := range files.Beside {
+		file := filepath.Join(root, name)
+		if !strings.Contains(name, "/") && !accompanies(s.Tree, file, ".tar", ".parquet") && (s.Samples || !archive.IsParquet(name)) {
+			s.Pass(file)
+		}
+	}
+	s.notePassed(root)
+}
+
+// accompanies reports whether a file has the name of another with one of some extensions.
+func accompanies(t listing.FS, file string, extensions ...string) bool {
+	stem := strings.TrimSuffix(strings.TrimSuffix(file, filepath.Ext(file)), "_stats")
+	return slices.ContainsFunc(extensions, func(extension string) bool { return stem+extension != file && t.IsFile(stem+extension) })
+}
+
+// notePassed names the files below root that may hold labels, and of which no note speaks.
+func (s *Survey) notePassed(root string) {
+	said := strings.Join(s.Remarks().Texts(), " ")
+	var names []string
+	root = listing.Absolute(root)
+	for _, file := range s.Passed {
+		if !strings.Contains(said, "*"+filepath.Ext(file)) && !strings.Contains(said, string(filepath.Separator)+filepath.Base(file)) {
+			names = append(names, strings.TrimPrefix(listing.Absolute(file), root+string(filepath.Separator)))
+		}
+	}
+	slices.SortFunc(names, func(a, b string) int {
+		return cmp.Or(strings.Count(a, "/")-strings.Count(b, "/"), strings.Compare(a, b))
+	})
+	s.Passed = nil
+	if len(names) > 0 {
+		s.Notes.Add("any labels in %s are not used; give a table in place of the folder, or name the extension or JSON key of label files with --label", phrase.FirstOf(slices.Compact(names)))
+	}
+}
+
+// labelTable matches the names of files that are meant to label images.
+var labelTable = regexp.MustCompile(`(?i)(train|label|class|anno).*\.(csv|tsv|jsonl?|parquet|txt|xlsx?|mat)$`)
+
+// LabelTableIn returns such a file of a folder, or "".
+func (t Reader) LabelTableIn(dir string) string {
+	entries, _ := t.ReadDir(dir) // A table has none.
+	for _, e := range entries {
+		file := filepath.Join(dir, e.Name())
+		if labelTable.MatchString(e.Name()) && !listing.Hidden(e.Name()) && !accompanies(t.FS, file, ".tar", ".jpg", ".png") {
+			return file
+		}
+	}
+	return ""
+}

@@ -1,0 +1,242 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/dataset/internal/schema"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// readSamplesOf yields the samples of an archive or a folder below root, and describes their paths.
+func (r Reader) readSamplesOf(to *formats.Request, root, name string, sum *Summary) error {
+	files := listing.Lister{Tree: r.FS, Root: root}
+	images, err := files.ListImages(root, name)
+	if err != nil {
+		return err
+	}
+	field := "." + cmp.Or(r.Label, "cls")
+	named := []string{field, ".json", ".txt"} // These are the label and columns.
+	for _, file := range files.Passed {
+		if !slices.Contains(named, filepath.Ext(file)) {
+			named = append(named, filepath.Ext(file))
+			sum.Passed = append(sum.Passed, relative(root, file))
+		}
+	}
+	if strings.HasSuffix(field, ".json") {
+		field = ""
+	}
+	sum.Unread = files.Unread
+	for _, image := range images {
+		sum.addPath(rows.PathFrom(name, image))
+	}
+	return formats.ReadSamples(to, root, formats.Photographs(to, root, images, field), field)
+}
+
+func (s *Summary) addPath(image string) {
+	folder, file := path.Split(image)
+	s.InFolders = s.InFolders || folder != ""
+	if folder != "" && rows.PartIn(folder) != "" {
+		s.Entangled = "folders inside the shards may name splits"
+	}
+	if !strings.ContainsAny(strings.TrimSuffix(file, path.Ext(file)), " _.-") {
+		return
+	}
+	for _, pattern := range []*regexp.Regexp{identityAndCamera, nameAndNumber} {
+		if found := pattern.FindStringSubmatch(file); found != nil {
+			s.Named++
+			s.addNameClass(found[1])
+			return
+		}
+	}
+}
+
+func (s *Summary) addNameClass(name string) {
+	if len(s.NameClasses) < 2 && !slices.Contains(s.NameClasses, name) {
+		s.NameClasses = append(s.NameClasses, name)
+	}
+}
+
+// noteSamples says which files have given the labels, the splits and so on.
+func (d *Survey) noteSamples(sums []*Summary) {
+	extension := ".json"
+	if schema.IsField(d.labelKey) {
+		extension = d.labelKey
+	}
+	d.ambiguity = fmt.Sprintf("the classes are those of the *%s files beside the images", extension)
+	var given []string
+	for _, column := range [][2]string{{columns.Split, "splits"}, {columns.Camera, "cameras"}, {columns.Group, "groups"}, {columns.Super, "super classes"}} {
+		if slices.ContainsFunc(sums, func(s *Summary) bool { return s.Has(column[0]) }) {
+			given = append(given, column[1])
+		}
+	}
+	if len(given) > 0 {
+		d.Notes.Add("the *.json files give the %s", strings.Join(given, ", "))
+	}
+}
+
+// readLabelFiles returns the samples of a folder, or nil if none has a label.
+func (r Reader) readLabelFiles(root string) (*Survey, error) {
+	d := r.newSurvey(listing.Absolute(root), Table)
+	lists, sums, err := r.gather(d, []choice.Shard{{Path: "."}}, schema.Schema{Naming: r.Naming}, Reader.readFile)
+	if err == nil && !sums[0].hasLabels() && sums[0].Fault != "" {
+		err = fmt.Errorf("dataset: in %s, the label file %s; correct or remove it", root, sums[0].Fault)
+	}
+	if err != nil || !sums[0].hasLabels() {
+		return nil, err
+	}
+	d.items = lists[0]
+	d.Samples = true
+	d.sorts = true
+	d.Ordered = false
+	splitByFolders(d.items, func(i int) string { return d.items[i].Path })
+	d.noteSamples(sums)
+	d.nameClasses(root)
+	return d, d.Check()
+}
+
+// CellsBeside returns the cells of those files that are samples in tar files, for rows whose labels come from elsewhere. It is nil if
+// there are none.
+func (r Reader) CellsBeside(files iter.Seq[string]) (map[string]*rows.Cells, error) {
+	holds := map[string]bool{} // holds says whether an archive has files with cells.
+	var samples []string
+	for file := range files {
+		dir := filepath.Dir(file)
+		for !archive.Scannable(dir) && dir != filepath.Dir(dir) {
+			dir = filepath.Dir(dir)
+		}
+		if _, known := holds[dir]; !known {
+			holds[dir] = archive.Scannable(dir) && !r.Walk(dir, func(file string) bool { return path.Ext(file) != ".json" && path.Ext(file) != ".txt" })
+		}
+		if holds[dir] {
+			samples = append(samples, file)
+		}
+	}
+	if samples == nil {
+		return nil, nil
+	}
+	read := func(to *formats.Request, _ string) error { return formats.ReadSamples(to, "", samples, "") }
+	items, _, err := schema.Schema{Naming: r.Naming}.OnlyCells().Apply(formats.Request{Tree: r.FS, KeepsCells: true}, "", "", read)
+	cells := map[string]*rows.Cells{}
+	for _, it := range items {
+		cells[it.Path] = it.Cells
+	}
+	return cells, err
+}
+
+// orLabelFiles returns the set that the label files in a folder describe, unless its paths, which gave s or failed, are as good.
+func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
+	if r.Label == "" && !slices.ContainsFunc(s.Passed, func(file string) bool { return path.Ext(file) == ".cls" || path.Ext(file) == ".json" }) {
+		return s, failed
+	}
+	set, err := r.readLabelFiles(s.Root)
+	if set == nil && err == nil && r.Label != "" {
+		err = fmt.Errorf("dataset: the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, s.Root)
+	}
+	switch {
+	case err != nil && (failed != nil || r.Label != ""):
+		return nil, err
+	case err != nil:
+		s.Notes.Add("the classes are those of the paths, because the label files cannot be used: %v", err)
+	case set == nil:
+	case failed != nil || r.Label != "":
+		return set, nil
+	case set.relabels(s, set.labelKey == ".cls"):
+		set.ambiguity += fmt.Sprintf("; --layout %s reads %s from the paths instead", s.Layout, phrase.Count(s.countClasses(), "class", "classes"))
+		return set, nil
+	}
+	return s, failed
+}
+
+// relabels reports whether s has most images of another set, and more classes. With otherwise, any other division into classes counts.
+func (s *Survey) relabels(other *Survey, otherwise bool) bool {
+	own, classes := s.labels()
+	theirs, _ := other.labels()
+	pairs, divided := map[[2]string]bool{}, map[string]bool{}
+	for file, label := range own {
+		pairs[[2]string{label, theirs[file]}] = true
+		divided[theirs[file]] = true
+	}
+	return 2*len(own) > len(theirs) && (classes > len(divided) || otherwise && len(pairs) > classes)
+}
+
+// splitByFolders gives the images without a part that of their outermost folder that names one. inside returns the end of an
+// image's path that counts. A folder with one class is that class, even if it is called train or test tube.
+func splitByFolders(items []rows.Row, inside func(row int) string) {
+	folders := make([]string, len(items))
+	classes := map[string]map[string]bool{}
+	for i, it := range items {
+		for folder := range strings.SplitSeq(path.Dir(inside(i)), "/") {
+			if rows.PartIn(folder) != "" {
+				folders[i] = rows.WordsOf(folder)
+				break
+			}
+		}
+		if classes[folders[i]] == nil {
+			classes[folders[i]] = map[string]bool{}
+		}
+		if it.Class.Name != "" {
+			classes[folders[i]][it.Class.Name] = true
+		}
+	}
+	parts := map[string]string{} // by folder
+	for folder, held := range classes {
+		if folder != "" && len(held) != 1 {
+			parts[folder] = rows.PartIn(folder)
+		}
+	}
+
+	// A name with further words, such as shop_train or train stations, is a split only beside another split.
+	several := len(slices.Compact(slices.Sorted(maps.Values(parts)))) > 1
+	for i, folder := range folders {
+		if several || rows.PartOfFolder(folder) != "" {
+			items[i].Part = rows.PartWithin(parts[folder], items[i].Part)
+		}
+	}
+}
+
+// ClassNamesFile has the name of class n on line n, from 0, as CLIP_benchmark writes it beside its shards.
+const ClassNamesFile = "classnames.txt"
+
+// nameClasses adds the names in the ClassNamesFile of dir to the numbers that .cls files gave. A class is then called "7 boot",
+// so that the classes keep their order, and two with one name stay apart.
+func (s *Survey) nameClasses(dir string) {
+	const maxFile = 64 << 20
+	file := filepath.Join(dir, ClassNamesFile)
+	if s.labelKey != ".cls" {
+		return
+	}
+	text, err := s.Tree.ReadFile(file, maxFile)
+	if err != nil || !utf8.Valid(text) {
+		return // notePassed says that it is not used.
+	}
+	lines := strings.Split(strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")), "\n")
+	names := map[string]string{"": ""}
+	for number, line := range lines {
+		names[strconv.Itoa(number)] = strings.TrimSpace(fmt.Sprintf("%d %s", number, strings.TrimSpace(line)))
+	}
+	for _, it := range s.items {
+		if _, known := names[it.Class.Name]; !known {
+			return
+		}
+	}
+	for i, it := range s.items {
+		s.items[i].Class.Name = names[it.Class.Name]
+	}
+	s.Notes.Add("the names of the classes are those of %s", listing.Absolute(file))
+}

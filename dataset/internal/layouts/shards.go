@@ -1,0 +1,213 @@
+package layouts
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/dataset/internal/schema"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// Shards are archives or Parquet files that make one dataset together. Each has its own rows, except for archives whose labels are in
+// their paths or in a table. Those are read as the folder into which they would be unpacked.
+
+// readShard is readFile for which a Parquet file has only the images that it stores.
+func (r Reader) readShard(s schema.Schema, root, name string) ([]rows.Row, *Summary, error) {
+	if archive.IsParquet(name) {
+		stores, err := formats.StoresImages(r.FS, filepath.Join(root, name))
+		if err != nil {
+			return nil, nil, fmt.Errorf("dataset: %w", err)
+		}
+		if !stores {
+			return nil, &Summary{Outline: &schema.Outline{Name: name}, Imageless: true}, nil
+		}
+	}
+	return r.readFile(s, root, name)
+}
+
+// readShards reads the chosen files below root as a dataset with a name.
+func (r Reader) readShards(root, name string, files choice.Files) (*Survey, error) {
+	if r.unpacks(files) {
+		return r.readMerged(root, files)
+	}
+	d := r.newShards(root, files)
+	d.Name = name
+	benchmark, classes := r.benchmarkOf(root, files.Shards)
+	d.Layout = benchmark.Layout
+	lists, sums, err := r.gather(d, files.Shards, schema.Schema{Naming: benchmark.Naming, IgnoresBoxes: d.Layout != Table}, Reader.readShard)
+	if err != nil {
+		return nil, err
+	}
+	if d.Samples && !r.areSamples(root, sums) {
+		return r.readMerged(root, files)
+	}
+	if err := r.describeShards(d, files.Shards, sums); err != nil {
+		return nil, err
+	}
+	d.items = slices.Concat(lists...)
+	d.giveParts(files.Shards, sums)
+	if !d.Samples {
+		numberClasses(d.Layout, d.items, classes)
+	}
+	d.sorts = d.Layout != SOP
+	if published := map[string]string{CUB: "CUB-200-2011", Cars: "Cars196"}[d.Layout]; published != "" {
+		d.policy.Halves = true
+		d.Notes.Add("this is read as %s: its splits are merged, and the first half of the classes trains", published)
+	}
+	r.noteSharedClasses(d, root, files.Shards)
+	d.nameClasses(root)
+	d.noteBeside(root, files)
+	d.Root = listing.Absolute(root)
+	return d, nil
+}
+
+// unpacks reports whether the user has said that the labels of archives are in their paths.
+func (r Reader) unpacks(files choice.Files) bool {
+	return !archive.IsParquet(files.Shards[0].Path) && (r.Pattern != "" || LabelsInPaths(r.Layout))
+}
+
+func (r Reader) newShards(root string, files choice.Files) *Survey {
+	d := r.newSurvey(root, Table)
+	d.Notes = slices.Clone(files.Notes)
+	d.Samples = !archive.IsParquet(files.Shards[0].Path)
+	return d
+}
+
+// benchmarkOf is asBenchmark of the first shard that stores images.
+func (r Reader) benchmarkOf(root string, shards []choice.Shard) (Reader, []string) {
+	for _, s := range shards {
+		file := filepath.Join(root, s.Path)
+		if stores, _ := formats.StoresImages(r.FS, file); stores {
+			table, _ := r.Table(file) // It is open.
+			return r.asBenchmark(table)
+		}
+	}
+	r.Layout = Table
+	return r, nil
+}
+
+// areSamples reports whether archives have their labels in label files, or nowhere.
+func (r Reader) areSamples(root string, sums []*Summary) bool {
+	var all Summary
+	var images roles.Tally
+	mayHaveLabels := !r.detects() || choice.TableIn(r.FS, root) != ""
+	for _, s := range sums {
+		for _, n := range s.Census {
+			images.Join(n)
+		}
+		for _, name := range s.NameClasses {
+			all.addNameClass(name)
+		}
+		all.Named += s.Named
+		mayHaveLabels = mayHaveLabels || s.InFolders || len(s.Passed) > 0 || !choice.Counter.MatchString(s.Name)
+	}
+	switch {
+	case !archive.Scannable(sums[0].Name): // A download that was cut into zips can have a label file in another zip than its image.
+		return images.Labelled > 0 && images.Unlabelled == 0
+	case images.Labelled > 0:
+		return true
+	}
+	return images.Unlabelled > 0 && !mayHaveLabels && (len(all.NameClasses) < 2 || 2*all.Named < images.Unlabelled)
+}
+
+// describeShards gives the shards their parts, and says what follows from their summaries.
+func (r Reader) describeShards(d *Survey, shards []choice.Shard, sums []*Summary) error {
+	var stored []choice.Shard
+	var places []int
+	var others []string
+	for k, s := range shards {
+		if sums[k].Imageless {
+			others = append(others, s.Path)
+			continue
+		}
+		stored = append(stored, s)
+		places = append(places, k)
+	}
+	if len(stored) == 0 {
+		return fmt.Errorf("dataset: the Parquet files in %s (%s) store no images; if one lists their paths, give it in place of the folder", d.Root, phrase.FirstOf(others))
+	}
+	if len(others) > 0 {
+		d.Notes.Add("Parquet files without images are left out: %s", phrase.FirstOf(others))
+	}
+	if err := choice.AssignParts(r.Naming, d.Root, stored, &d.Notes); err != nil {
+		return err
+	}
+	for n, s := range slices.Backward(stored) {
+		shards[places[n]] = s
+		d.where[s.Part] = s.Path
+	}
+	delete(d.where, "")
+	first := slices.IndexFunc(sums, func(s *Summary) bool { return s.Rows > 0 })
+	labelled := slices.ContainsFunc(sums, (*Summary).hasLabels)
+	switch {
+	case first < 0:
+		return fmt.Errorf("dataset: the image is null in every row of the Parquet files in %s; download them again", d.Root)
+	case labelled && d.Samples:
+		d.noteSamples(sums)
+	case d.Samples:
+		d.Layout = Folder
+		d.Flat = true
+		d.Refusal = fmt.Errorf("dataset: %s holds no image with a label; put a .cls file beside each image, name a key of the JSON files with --label, "+
+			"or search them without classes (metrix embed)", d.Root)
+	case !labelled:
+		return r.refuseUnlabelled(d, sums[first])
+	}
+	return nil
+}
+
+// giveParts gives the rows that name no part that of a folder in their archive, or else that of their shard.
+func (d *Survey) giveParts(shards []choice.Shard, sums []*Summary) {
+	var holders []*choice.Shard
+	for k, s := range sums {
+		holders = append(holders, slices.Repeat([]*choice.Shard{&shards[k]}, s.Rows)...)
+	}
+	if slices.ContainsFunc(sums, func(s *Summary) bool { return s.InFolders }) {
+		splitByFolders(d.items, func(i int) string {
+			if holders[i].Split != "" {
+				return ""
+			}
+			return rows.PathFrom(holders[i].Path, d.items[i].Path)
+		})
+	}
+	for i, it := range d.items {
+		d.items[i].Part = rows.PartWithin(holders[i].Part, it.Part)
+	}
+}
+
+// readOnlyArchive reads the one archive of a folder.
+func (r Reader) readOnlyArchive(dir string, files choice.Files) (*Survey, error) {
+	d, err := r.Read(filepath.Join(dir, files.Shards[0].Path))
+	if err != nil {
+		return nil, err
+	}
+	d.nameClasses(dir)
+	d.amend(func(d *Survey) {
+		d.Notes.Join(files.Notes...)
+		d.noteBeside(dir, files)
+	})
+	return d, nil
+}
+
+// amend changes a survey, and in the same way that of all its images.
+func (d *Survey) amend(change func(*Survey)) {
+	if list := d.everything; list != nil {
+		before := *d
+		before.items = slices.Clone(d.items)
+		before.Notes = slices.Clone(d.Notes)
+		d.everything = func(*Survey) (*Survey, error) {
+			all, err := list(&before)
+			if err == nil {
+				change(all)
+			}
+			return all, err
+		}
+	}
+	change(d)
+}

@@ -1,0 +1,86 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+const (
+	SOPTrain  = "Ebay_train.txt"
+	SOPTest   = "Ebay_test.txt"
+	SOPFolder = "Stanford_Online_Products"
+	SOPHeader = "image_id class_id super_class_id path"
+)
+
+func (t Reader) hasSOP(dir string) bool {
+	return t.IsFile(filepath.Join(dir, SOPTrain)) || t.IsFile(filepath.Join(dir, SOPTest))
+}
+
+func (t Reader) listSOP(d *Survey) error {
+	for _, index := range [][2]string{{SOPTrain, rows.PartTrain}, {SOPTest, rows.PartTest}} {
+		file := filepath.Join(d.Root, index[0])
+		f, err := t.openIndexFile(file)
+		if err != nil {
+			return err
+		}
+		items, err := parseIndex(f, file)
+		if err := cmp.Or(err, f.Close()); err != nil {
+			return err
+		}
+		d.add(index[1], ".", items)
+	}
+	return nil
+}
+
+// parseIndex reads a whole SOP index.
+func parseIndex(r io.Reader, name string) ([]rows.Row, error) {
+	var (
+		items  []rows.Row
+		seen   = map[int64]bool{} // image ids
+		header bool
+	)
+	err := readLines(r, name, func(text string) error {
+		if !header {
+			if strings.Join(strings.Fields(text), " ") != SOPHeader {
+				return fmt.Errorf("the first line is %q; it must be the header %q", phrase.Clip(text), SOPHeader)
+			}
+			header = true
+			return nil
+		}
+		id, it, err := parseLine(text)
+		if err == nil && seen[id] {
+			err = fmt.Errorf("image id %d is a duplicate; ids must be unique", id)
+		}
+		seen[id] = true
+		items = append(items, it)
+		return err
+	})
+	if err == nil && len(items) == 0 {
+		err = fmt.Errorf("%s:1: the index lists no images; it must hold lines %q", name, SOPHeader)
+	}
+	return items, err
+}
+
+// parseLine parses "image_id class_id super_class_id path"; the path may hold single blanks.
+func parseLine(text string) (id int64, it rows.Row, err error) {
+	var numbers [3]int64
+	for i, name := range []string{"image_id", "class_id", "super_class_id"} {
+		if numbers[i], text, err = cutNumber(text, name, 0); err != nil {
+			return 0, it, err
+		}
+	}
+	it = rows.Row{Path: text, Class: numbered(numbers[1], nil), Super: int(numbers[2])}
+	return numbers[0], it, rows.CheckPath(text)
+}
+
+// numbered is a class with a number, which is its name, too, unless it has another.
+func numbered(n int64, names map[int64]string) rows.Class {
+	return rows.Class{Number: n, Name: cmp.Or(names[n], strconv.FormatInt(n, 10))}
+}

@@ -1,0 +1,144 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Survey is a dataset as its files describe it: all rows, before they have roles.
+type Survey struct {
+	listing.Lister
+	Name, Layout string
+	items        []rows.Row // The paths begin at Root.
+	Refusal      error      // Refusal says why a run cannot use the rows, whatever their roles.
+	policy       roles.Policy
+
+	// The paths of a split begin at the first of bases that holds all its images, or with narrows at the deepest folder that does.
+	bases   []string
+	narrows bool
+	listed  bool // Tables or label files give the labels, in which spelling and cameras are then checked.
+	sorts   bool // The rows are sorted as those of shards.
+	Flat    bool // The rows have no splits at all.
+
+	Ordered  bool // The lines of the rows are an order that their user knows.
+	OneTable bool
+	Samples  bool // The rows were read as samples, with the files beside them.
+	labelKey string
+	Cells    CellSource
+	// everything returns the survey of all images of a folder. It is nil if the rows are all.
+	everything func(*Survey) (*Survey, error)
+
+	Corrected     []string          // See dataset.Set.Corrections.
+	ambiguity     string            // ambiguity is a note on a second way to read the classes.
+	Notes, byLine phrase.Notes      // ByLine are only for those who embed a table.
+	where         map[string]string // where names the file or folder of a part.
+}
+
+func (r Reader) newSurvey(root, layout string) *Survey {
+	return &Survey{Lister: listing.Lister{Tree: r.FS, Root: root}, Name: listing.BaseName(root), Layout: layout, where: map[string]string{}}
+}
+
+// add adds rows whose paths begin at a folder, and gives a part to those that name none.
+func (d *Survey) add(part, folder string, items []rows.Row) {
+	for i, it := range items {
+		items[i].Part = rows.PartWithin(part, it.Part)
+		if folder != "." && !path.IsAbs(it.Path) {
+			items[i].Path = folder + "/" + it.Path
+		}
+	}
+	if d.items == nil {
+		d.items = items
+		return
+	}
+	d.items = append(d.items, items...)
+}
+
+// relative returns the path from one folder to another, with forward slashes.
+func relative(from, to string) string {
+	rel, _ := filepath.Rel(listing.Absolute(from), listing.Absolute(to)) // Both are absolute.
+	return filepath.ToSlash(rel)
+}
+
+// firstFile returns that of the first row with a label, or else of the first row.
+func (d *Survey) firstFile() string {
+	first := slices.IndexFunc(d.items, func(it rows.Row) bool { return it.Class.Name != "" && (it.Part == "" || it.Part == rows.PartTrain) })
+	return filepath.Join(d.Root, d.items[max(first, 0)].Path)
+}
+
+// Check says why a run cannot use the dataset.
+func (d *Survey) Check() error {
+	switch {
+	case len(d.Denied) > 0:
+		return fmt.Errorf("dataset: list %s: %w", filepath.Join(d.Root, d.Denied[0]), fs.ErrPermission)
+	case d.Refusal != nil:
+		return d.Refusal
+	}
+	return d.refuse(roles.Assign(roles.CensusOf(d.items), d.policy).Refusal)
+}
+
+// refuse completes the refusal of an assignment, which may be nil.
+func (d *Survey) refuse(why error) error {
+	if why == nil {
+		return nil
+	}
+	return fmt.Errorf("dataset: %s: %w", cmp.Or(d.where[""], d.Root), why)
+}
+
+// labels returns the label of each file that a run trains on or scores, and the number of classes.
+func (d *Survey) labels() (byPath map[string]string, classes int) {
+	a := roles.Assign(roles.CensusOf(d.items), d.policy)
+	byPath = map[string]string{}
+	distinct := map[string]bool{}
+	root := listing.Absolute(d.Root)
+	for _, it := range d.items {
+		if r, label := a.Of(it.Part, it.Class.Name); r < roles.Unlabelled {
+			byPath[filepath.Join(root, it.Path)] = rows.Canonical(label)
+			distinct[rows.Canonical(label)] = true
+		}
+	}
+	return byPath, len(distinct)
+}
+
+func (d *Survey) countClasses() int {
+	_, classes := d.labels()
+	return classes
+}
+
+// Remarks returns the notes, after that on the layout.
+func (d *Survey) Remarks() phrase.Notes {
+	var all phrase.Notes
+	all.Add("%s", d.ambiguity)
+	all.Join(d.Notes...)
+	return all
+}
+
+// What is said of images in formats that are not read.
+const (
+	UnreadImage  = "image is left out, since its format is not supported; convert it to JPEG or PNG"
+	UnreadImages = "images are left out, since their format is not supported; convert them to JPEG or PNG"
+)
+
+// Warnings returns the notes that still hold for a pack, without the folder in which the dataset has lain.
+func (d *Survey) Warnings(dir string) (kept []string) {
+	notes := slices.Clone(d.Notes)
+	if strings.Contains(d.ambiguity, "--layout") {
+		notes = d.Remarks()
+	}
+	notes.Tally(len(d.Unread), UnreadImage, UnreadImages, " ("+phrase.FirstOf(d.Unread)+")")
+	without := strings.NewReplacer(" "+listing.Absolute(dir)+"/", " ", " "+filepath.Clean(dir)+"/", " ")
+	for _, text := range notes.Texts() {
+		kept = append(kept, disk.Text(without.Replace(" " + text)[1:]))
+	}
+	return kept
+}

@@ -1,0 +1,115 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/dataset/internal/schema"
+)
+
+// orTable returns the dataset that the tables in a folder describe, if they have more classes than its paths, which gave s or failed.
+// Otherwise it returns s, with a note on why a table is not used. root is the folder that the user gave.
+func (s *Survey) orTable(r Reader, root string, failed error) (*Survey, error) {
+	var listed *Survey
+	var err error
+	table := choice.TableIn(r.FS, s.Root, root)
+	if table != "" {
+		listed, err = r.readTable(table)
+	} else {
+		listed, table, err = r.readSplitTables(s.Root)
+	}
+	if listed != nil && err == nil {
+		err = listed.Check()
+	}
+	switch {
+	case table == "":
+	case err != nil && (failed != nil || r.Label != ""):
+		return nil, err
+	case err != nil:
+		s.Notes.Add("the classes are those of the paths, because %s cannot be used: %v", table, err)
+	case !s.Tree.IsFile(listed.firstFile()):
+		s.Notes.Add("%s is not used, because its first image is not at %s", table, listed.firstFile())
+	case failed != nil || r.Label != "" || s.Layout == Names || s.countClasses() < listed.countClasses():
+		if listed.Name, listed.ambiguity = s.Name, "the classes are those of "+table; failed == nil {
+			listed.ambiguity += fmt.Sprintf("; --layout %s reads %s from the paths instead", s.Layout, phrase.Count(s.countClasses(), "class", "classes"))
+		}
+		return listed, nil
+	default:
+		s.Notes.Add("%s is not used, because it has no more classes than the paths; give it in place of the folder to use it", table)
+	}
+	return s, failed
+}
+
+// readTable reads a table of paths, which are absolute or begin at its folder.
+func (r Reader) readTable(file string) (*Survey, error) {
+	d := r.newSurvey(filepath.Dir(file), Table)
+	d.Name = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
+	d.OneTable = true
+	d.where[""] = file
+	lists, sums, err := r.gather(d, []choice.Shard{{Path: filepath.Base(file)}}, schema.Schema{Naming: r.Naming}, Reader.readFile)
+	if err == nil && !sums[0].hasLabels() {
+		err = r.refuseUnlabelled(d, sums[0])
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.policy.Strict = r.StrictSplits
+	d.items = lists[0]
+	d.locate()
+	return d, nil
+}
+
+// readSplitTables reads the tables that lie in the folders of the splits, and returns the first, which is "" if train has none.
+func (r Reader) readSplitTables(root string) (d *Survey, first string, err error) {
+	folders, _ := r.findParts(root, false) // Reading the folders has met the error, too.
+	first = choice.TableIn(r.FS, filepath.Join(root, folders[rows.PartTrain]))
+	if folders[rows.PartTrain] == "" || first == "" {
+		return nil, "", nil
+	}
+	d = r.newSurvey(root, Table)
+	d.Name = ""
+	d.where = folders
+	var tables []choice.Shard
+	for _, part := range rows.NamedParts() {
+		switch table := choice.TableIn(r.FS, filepath.Join(root, folders[part])); {
+		case folders[part] == "":
+		case table != "":
+			tables = append(tables, choice.Shard{Path: relative(root, table), Part: part})
+		default:
+			d.add(part, ".", d.listUnlabelled(folders[part]))
+		}
+	}
+	lists, sums, err := r.gather(d, tables, schema.Schema{Naming: r.Naming}, Reader.readFile)
+	if err == nil && !sums[0].hasLabels() {
+		err = r.refuseUnlabelled(d, sums[0])
+	}
+	for k, items := range lists {
+		for i := range items {
+			items[i].Part = "" // The folder decides.
+		}
+		d.add(tables[k].Part, ".", items)
+	}
+	d.locate()
+	return d, first, err
+}
+
+// locate finds the files of a table's rows, and moves the root to the deepest folder that holds all.
+func (d *Survey) locate() {
+	dir := listing.Absolute(d.Root)
+	for _, labelled := range []bool{true, false} { // The others may lie elsewhere, or be gone.
+		var paths []*string
+		for i, it := range d.items {
+			if labelled == (it.Class.Name != "") {
+				paths = append(paths, &d.items[i].Path)
+			}
+		}
+		d.Tree.CompletePaths(paths, dir, d.Name)
+	}
+	d.Root = cmp.Or(d.Tree.CommonFolder(d.items, dir), dir)
+}

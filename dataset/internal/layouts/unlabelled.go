@@ -1,0 +1,65 @@
+package layouts
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/earlier"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// MostAreSmall reports whether classes of these sizes are a catalogue: most have fewer than four images.
+func MostAreSmall(sizes []int) bool {
+	slices.Sort(sizes)
+	return len(sizes) > 0 && sizes[len(sizes)/2] < 4
+}
+
+// listUnlabelled returns the images of a folder below the root, without labels.
+func (d *Survey) listUnlabelled(folder string) (items []rows.Row) {
+	paths, _ := (&listing.Lister{Tree: d.Tree, Root: d.Root}).ListImages(d.Root, folder) // No run needs a folder that cannot be listed.
+	slices.Sort(paths)
+	for _, p := range paths {
+		items = append(items, rows.Row{Path: p})
+	}
+	return items
+}
+
+// addUnlabelledFolder adds the images of the folder "unlabelled" in the root. It returns the folder's name, or "" if it has none.
+func (d *Survey) addUnlabelledFolder() string {
+	entries, _ := d.Tree.ReadDir(d.Root) // Who lists the classes meets the error, too.
+	for _, e := range entries {
+		if !rows.IsUnlabelledFolder(e.Name()) {
+			continue
+		}
+		if items := d.listUnlabelled(e.Name()); len(items) > 0 {
+			d.add("", ".", items)
+			return e.Name()
+		}
+	}
+	return ""
+}
+
+// withoutUnlabelledFolder returns the labelled images of a folder without splits. Beside two classes or more, "unlabelled" is none.
+func (d *Survey) withoutUnlabelledFolder(items []rows.Row, rules earlier.Rules) []rows.Row {
+	inFolder := func(it rows.Row) bool {
+		folder, _, _ := strings.Cut(it.Path, "/")
+		return rows.IsUnlabelledFolder(folder)
+	}
+	sizes, labelled := map[string]int{}, 0
+	for _, it := range items {
+		if !inFolder(it) {
+			sizes[it.Class.Name]++
+			labelled++
+		}
+	}
+	switch {
+	case labelled == len(items), len(sizes) < 2, rules.UnlabelledIsAClass:
+	case rules.SingleImageCatalogues && len(sizes) < labelled:
+	case rules.SmallClassCatalogues && !MostAreSmall(slices.Collect(maps.Values(sizes))):
+	case d.addUnlabelledFolder() != "":
+		return slices.DeleteFunc(items, inFolder)
+	}
+	return items
+}

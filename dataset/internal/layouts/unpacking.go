@@ -1,0 +1,167 @@
+package layouts
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// unpacking is an archive and the place of its files in the merged folder. An archive is unpacked into that folder itself, unless
+// its name says what its contents do not: the class, as boots.zip does, or the split, as train.zip does.
+type unpacking struct {
+	choice.Shard
+	files   []string // files are the members, with forward slashes.
+	wrapper string   // wrapper is a folder of the archive's own name, with its slash, that is left out of the paths.
+	into    string   // into is the folder into which the files go, or "".
+}
+
+// target returns where a member lies in the merged folder.
+func (a unpacking) target(file string) string {
+	return path.Join(a.into, strings.TrimPrefix(file, a.wrapper))
+}
+
+// stem returns the path of the archive without its extension.
+func (a unpacking) stem() string { return choice.StemOf(a.Path) }
+
+// imageFolders returns the folders of the archive that hold images, without its wrapper.
+func (a unpacking) imageFolders() []string {
+	folders := map[string]bool{}
+	for _, file := range a.files {
+		if codec.IsImageName(file) || path.Ext(file) == "" {
+			folders[path.Dir(strings.TrimPrefix(file, a.wrapper))] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(folders))
+}
+
+// planUnpacking decides where the archives go, and returns those that are used and the others.
+// It notes in set what a user should check.
+func (r Reader) planUnpacking(set *Survey, archives []unpacking) (used, others []unpacking, err error) {
+	findWrappers(archives)
+	if r.Pattern == "" && r.Layout != Names && choice.TableIn(r.FS, set.Root) == "" && namedAfterClasses(archives) {
+		for i, a := range archives {
+			archives[i].into = a.stem()
+		}
+		set.Notes.Add("each archive is read as a folder of its own name, such as %s; if they are parts of one folder, unpack them", archives[0].stem())
+		return archives, nil, nil
+	}
+
+	shards := make([]choice.Shard, len(archives))
+	for i, a := range archives {
+		shards[i] = a.Shard
+	}
+	if !slices.ContainsFunc(archives, unpacking.isClassFolder) {
+		err := choice.AssignParts(r.Naming, set.Root, shards, &set.Notes)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	named := slices.ContainsFunc(shards, func(s choice.Shard) bool { return s.Part != "" })
+	var unnamed []string
+	for i, a := range archives {
+		a.Shard = shards[i]
+		if a.Part == rows.PartOther {
+			a.Part = ""
+		}
+		switch {
+		case a.holdsSplitFolders():
+		case a.Part != "":
+			a.into = a.Part
+		case named && rows.IsUnlabelledFolder(rows.WordsOf(a.stem())) && !r.UnlabelledOnlyInLists:
+			a.into = "unlabelled"
+		case named:
+			others = append(others, a)
+			unnamed = append(unnamed, a.Path)
+			continue
+		}
+		used = append(used, a)
+	}
+	mayTrain := func(a unpacking) bool { return a.Part == rows.PartTrain || a.Part == "" }
+	if len(unnamed) > 0 && !slices.ContainsFunc(used, mayTrain) {
+		set.Refusal = errNoTrainingSplit(set.Root, unnamed[0])
+	}
+	if len(unnamed) > 0 {
+		set.Notes.Add("archives without a split (train, val or test) in the path are left out: %s", phrase.FirstOf(unnamed))
+	}
+	return used, others, nil
+}
+
+// findWrappers marks the folders that only repeat the name of their archive, as in part1.zip/part1/boots/1.jpg.
+func findWrappers(archives []unpacking) {
+	holders := map[string]int{} // holders counts the archives that have a top folder.
+	folders := make([][]string, len(archives))
+	for i, a := range archives {
+		folders[i] = a.imageFolders()
+		tops := map[string]bool{}
+		for _, folder := range folders[i] {
+			top, _, _ := strings.Cut(folder, "/")
+			tops[top] = true
+		}
+		for top := range tops {
+			holders[top]++
+		}
+	}
+	for i, a := range archives {
+		name := path.Base(a.stem())
+		outside := func(folder string) bool { return !strings.HasPrefix(folder, name+"/") }
+		if holders[name] == 1 && rows.PartOfFolder(name) == "" && !slices.ContainsFunc(folders[i], outside) {
+			archives[i].wrapper = name + "/"
+		}
+	}
+}
+
+// numberedPart matches the names of archives that are numbered parts of a whole.
+var numberedPart = regexp.MustCompile(`(?i)(^|[ _.(-]|part|shard|chunk|batch|vol|volume|data|images?)\d+\)?$`)
+
+// namedAfterClasses reports whether the names of archives tell more than their folders do: there are at least as many names as
+// folders with images, and no table labels these.
+func namedAfterClasses(archives []unpacking) bool {
+	names := map[string]bool{}
+	folders := map[string]bool{}
+	for _, a := range archives {
+		if slices.ContainsFunc(a.files, choice.IsTableName) || a.isClassFolder() {
+			return false
+		}
+		name := path.Base(a.stem())
+		if !numberedPart.MatchString(name) && !choice.Series.MatchString(a.Path) && rows.PartIn(name) == "" {
+			names[name] = true
+		}
+		for _, folder := range a.imageFolders() {
+			folders[folder] = true
+		}
+	}
+	return len(names) > 1 && len(names) >= len(folders)
+}
+
+// isClassFolder reports whether an archive holds the images of one class in a folder of its own name, which is no split.
+func (a unpacking) isClassFolder() bool {
+	name := path.Base(a.stem())
+	return rows.PartIn(a.Path) == "" && a.wrapper == "" && slices.Equal(a.imageFolders(), []string{name})
+}
+
+// holdsSplitFolders reports whether the images of an archive lie in folders of splits, perhaps inside wrapper folders. A folder
+// without subfolders could be a class called train, and counts only if the archive's name has the same split.
+func (a unpacking) holdsSplitFolders() bool {
+	folders := a.imageFolders()
+	for _, folder := range folders {
+		components := strings.Split(folder, "/")
+		at := slices.IndexFunc(components, func(name string) bool { return rows.PartOfFolder(name) != "" })
+		if at < 0 || at == len(components)-1 && a.Part != "" && rows.PartOfFolder(components[at]) != a.Part {
+			return false
+		}
+	}
+	return len(folders) > 0
+}
+
+// errNoTrainingSplit refuses shards of which only the test or validation split is recognised, which would be trained on.
+func errNoTrainingSplit(root, unnamed string) error {
+	return fmt.Errorf("dataset: %s has no training split, and %s belongs to no split; put the word train into the names of the files to train on", root, unnamed)
+}

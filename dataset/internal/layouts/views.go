@@ -1,0 +1,199 @@
+package layouts
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// Alike is what dataset.Set.Corrections calls making one class of labels that look alike.
+const Alike = "equal labels"
+
+// View has the rows of a dataset by their roles. It takes the memory of the survey's rows, so a survey gives only one.
+type View struct {
+	*Survey
+	Train, Test, Rest Group
+	Halved            bool
+	Embeds            bool // ForEmbedding has made it.
+	// These count the last rows of train, the first and the last ones of test, and the first ones of rest.
+	Validating, Queries, Partless, Trainable int
+
+	Unlabelled int          // Unlabelled counts the rows of rest without a label, except those of which aside speaks.
+	Aside      phrase.Notes // Aside says which parts are left out.
+}
+
+// Group has rows whose paths begin at a folder.
+type Group struct {
+	Root string
+	Rows []rows.Row
+}
+
+// ForTraining returns the rows as a run uses them, if Check has no objection.
+func (d *Survey) ForTraining() *View {
+	v := d.divide(d.policy)
+	v.Rest = Group{listing.Absolute(v.Rest.Root), v.Rest.Rows}.narrowed()
+	return v
+}
+
+// ForEmbedding returns all images. Those of a table are in the splits that it names, with or without a label.
+func (d *Survey) ForEmbedding() (*View, error) {
+	if d.everything != nil {
+		all, err := d.everything(d)
+		if err != nil {
+			return nil, err
+		}
+		d = all
+	}
+	if d.narrows {
+		d.Root = Group{d.Root, d.items}.narrowed().Root
+	}
+	if d.Flat {
+		return &View{Survey: d, Embeds: true, Train: Group{Root: d.Root}, Test: Group{d.Root, d.items}}, nil
+	}
+	d.Notes.Join(d.byLine...)
+	d.narrows = false // The paths of an index begin at one folder.
+	p := d.policy
+	p.EveryRow = d.listed
+	p.KeepsLoneSplit = d.OneTable
+	v := d.divide(p)
+	v.Embeds = true
+	v.Aside = nil
+	if d.listed && !slices.ContainsFunc(v.Rest.Rows, func(it rows.Row) bool { return it.Part != "" }) {
+		v.Partless = len(v.Rest.Rows)
+		v.Test.Rows = slices.Concat(v.Test.Rows, v.Rest.Rows)
+		v.Rest.Rows = nil
+	}
+	slices.SortStableFunc(v.Rest.Rows, func(a, b rows.Row) int { return strings.Compare(a.Path, b.Path) })
+	v.Trainable = 0
+	return v, nil
+}
+
+// divide sorts the rows by their roles.
+func (d *Survey) divide(p roles.Policy) *View {
+	counts := roles.CensusOf(d.items)
+	a := roles.Assign(counts, p)
+	v := &View{Survey: d, Halved: a.Halved && !p.Halves}
+	a.Explain(counts, d.where, &v.Aside)
+	of := make([]roles.Role, len(d.items))
+	for i, it := range d.items {
+		_, d.items[i].Class.Name = a.Of(it.Part, it.Class.Name)
+	}
+	if d.sorts {
+		slices.SortStableFunc(d.items, func(x, y rows.Row) int { return rows.CompareSamples(x.Class, y.Class, x.Path, y.Path) })
+	} else if a.Halved && !d.listed {
+		slices.SortStableFunc(d.items, func(x, y rows.Row) int { return x.Class.Compare(y.Class) })
+	}
+	var sizes [roles.Count]int
+	for i := range d.items {
+		it := &d.items[i]
+		of[i], _ = a.Of(it.Part, it.Class.Name)
+		sizes[of[i]]++
+		if it.Class.Name == "" && !a.Hidden[it.Part] {
+			v.Unlabelled++
+		}
+		if it.Part == rows.PartOther {
+			it.Part = ""
+		}
+	}
+	sortByRole(d.items, of, sizes)
+	used := Group{d.Root, d.items[:len(d.items)-sizes[roles.Unlabelled]-sizes[roles.Aside]]}
+	v.Rest = Group{d.Root, d.items[len(used.Rows):]}
+	d.items = nil
+	d.everything = nil
+	if d.listed {
+		d.tidy(used.Rows)
+	}
+	if d.narrows {
+		used = used.narrowed()
+		d.Root = used.Root
+	}
+	trains := sizes[roles.Train] + sizes[roles.Val]
+	if a.Halved {
+		trains = halve(used.Rows)
+	}
+	v.Train = Group{used.Root, used.Rows[:trains]}.within(d.bases)
+	v.Test = Group{used.Root, used.Rows[trains:]}.within(d.bases)
+	v.Validating = sizes[roles.Val]
+	v.Queries = sizes[roles.Query]
+	v.Trainable = sizes[roles.Unlabelled]
+	return v
+}
+
+// sortByRole is a stable counting sort that makes no copy of the rows.
+func sortByRole(items []rows.Row, of []roles.Role, sizes [roles.Count]int) {
+	var next [roles.Count]int
+	for r := 1; r < len(next); r++ {
+		next[r] = next[r-1] + sizes[r-1]
+	}
+	places := make([]int, len(items))
+	for i, r := range of {
+		places[i] = next[r]
+		next[r]++
+	}
+	for i := range items {
+		for to := places[i]; to != i; to = places[i] {
+			items[i], items[to] = items[to], items[i]
+			places[i], places[to] = places[to], to
+		}
+	}
+}
+
+// halve puts the rows of the first half of the classes first, and returns their number.
+func halve(items []rows.Row) int {
+	classes := rows.ClassesOf(items)
+	of := make([]roles.Role, len(items))
+	var sizes [roles.Count]int
+	for i, it := range items {
+		if it.Class.Compare(classes[roles.FirstHalf(len(classes))-1]) > 0 {
+			of[i] = roles.Test
+		}
+		sizes[of[i]]++
+	}
+	sortByRole(items, of, sizes)
+	return sizes[roles.Train]
+}
+
+// OneCamera is the note on a camera that would leave no query a match.
+const OneCamera = "the cameras are not used, because all images have the same one"
+
+// tidy unifies the spellings of labels, and drops a camera that all rows have.
+func (d *Survey) tidy(items []rows.Row) {
+	if rows.Unify(items, &d.Notes) {
+		d.Corrected = append(d.Corrected, Alike)
+	}
+	if len(items) > 0 && items[0].Camera > 0 && !slices.ContainsFunc(items, func(it rows.Row) bool { return it.Camera != items[0].Camera }) {
+		d.Notes.Add(OneCamera)
+		for i := range items {
+			items[i].Camera = 0
+		}
+	}
+}
+
+// narrowed lets the paths begin at the deepest folder that holds all images.
+func (g Group) narrowed() Group {
+	folder := ""
+	for _, it := range g.Rows {
+		folder = rows.FolderAbove(folder, it.Path)
+	}
+	return g.within([]string{cmp.Or(folder, ".")})
+}
+
+// within lets them begin at the first of some folders that holds all.
+func (g Group) within(folders []string) Group {
+	for _, folder := range folders {
+		if len(g.Rows) == 0 || slices.ContainsFunc(g.Rows, func(it rows.Row) bool { return !rows.IsBelow(it.Path, folder) }) {
+			continue
+		}
+		for i, it := range g.Rows {
+			g.Rows[i].Path = rows.PathFrom(folder, it.Path)
+		}
+		return Group{filepath.Join(g.Root, folder), g.Rows}
+	}
+	return g
+}

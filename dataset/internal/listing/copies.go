@@ -1,0 +1,66 @@
+package listing
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// CopyToCache returns a folder with some files of a bucket. Its name also follows from those of the others.
+// It fetches only those that this machine lacks in their present version.
+func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) (string, error) {
+	limit, err := bucket.CacheLimit()
+	if err != nil {
+		return "", err
+	}
+	if TotalBytes(files) > limit {
+		return "", fmt.Errorf("%s holds %s of shards, more than the %s that METRIX_CACHE lets this machine keep; run `metrix data pack %s PACK`, and give the pack",
+			f.Address, phrase.ByteCount(TotalBytes(files)), phrase.ByteCount(limit), usertext.Quote(f.Address))
+	}
+	kept := make([]string, len(files))
+	fetched := progress.Logged("files of "+usertext.Line(f.Address)+" fetched", len(files))
+	err = parallel.Each(ctx, 4, len(files), func(i int) (err error) {
+		defer fetched(1)
+		kept[i], err = f.store.Keep(ctx, files[i].Name)
+		if err != nil {
+			return err
+		}
+		// The tasks of a job know a file by its size and its time, so that must follow from the version, and not from the download.
+		return os.Chtimes(kept[i], time.Time{}, time.Unix(int64(crc32.Checksum([]byte(files[i].Version), crc32.MakeTable(crc32.Castagnoli))>>2), 0))
+	})
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(f.store.Copies(), fmt.Sprintf("shards-%.8x", sha256.Sum256(fmt.Append(nil, kept, others))), path.Base(f.Address))
+	err = WriteFolder(dir, func(temp string) error { return linkFiles(temp, files, kept) })
+	if _, missing := os.Stat(dir); missing != nil { // Otherwise this or another process has made it.
+		return "", errors.Join(err, missing)
+	}
+	return dir, nil
+}
+
+// linkFiles fills a folder with links to the copies of some files.
+func linkFiles(dir string, files []File, copies []string) error {
+	for i, file := range files {
+		link := filepath.Join(dir, filepath.FromSlash(file.Name))
+		if err := os.MkdirAll(filepath.Dir(link), 0o777); err != nil {
+			return err
+		}
+		if err := os.Symlink(Absolute(copies[i]), link); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package listing
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// Lister lists images, and remembers the files that it passes over.
+type Lister struct {
+	Tree FS
+	Root string
+
+	Unread []string // Unread are the images in formats that are not read, below Root.
+	Denied []string // Denied are the folders that the user may not read.
+	Passed []string // Passed are the files that may hold labels.
+}
+
+// ListImages returns the images at and below rel, relative to root, and notes those that cannot be read.
+func (s *Lister) ListImages(root, rel string) ([]string, error) {
+	if link := circle(root, rel); link != "" {
+		return nil, fmt.Errorf("dataset: %s leads back to %s; remove this link", filepath.Join(root, rel), link)
+	}
+	entries, err := s.Tree.ReadDir(filepath.Join(root, rel))
+	if rel != "." && errors.Is(err, fs.ErrPermission) {
+		s.Denied = append(s.Denied, rel)
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("dataset: list %s: %w", filepath.Join(root, rel), err)
+	}
+	var paths []string
+	listed := progress.Logged("entries of "+usertext.Line(filepath.Join(root, rel))+" listed", len(entries))
+	for _, e := range entries {
+		if listed(1); Hidden(e.Name()) {
+			continue
+		}
+		p := path.Join(rel, e.Name())
+		file := filepath.Join(root, filepath.FromSlash(p))
+		if e.IsDir() || !e.Type().IsRegular() && s.Tree.IsFolder(file) {
+			below, err := s.ListImages(root, p)
+			if err != nil {
+				return nil, err
+			}
+			paths = append(paths, below...)
+			continue
+		}
+		isImage, readable := s.Tree.IsImage(file)
+		switch {
+		case !isImage:
+			s.Pass(file)
+		case readable:
+			paths = append(paths, p)
+		default:
+			rel, err := filepath.Rel(s.Root, file)
+			if err != nil {
+				return nil, err
+			}
+			s.Unread = append(s.Unread, filepath.ToSlash(rel))
+		}
+	}
+	return paths, nil
+}
+
+// circle returns the folder above root/rel that is the same folder, to which a link leads; "" if there is none.
+func circle(root, rel string) string {
+	here, err := os.Stat(filepath.Join(root, rel))
+	for err == nil && rel != "." {
+		rel = path.Dir(rel)
+		above := filepath.Join(root, rel)
+		var info fs.FileInfo
+		if info, err = os.Stat(above); err == nil && os.SameFile(here, info) {
+			return above
+		}
+	}
+	return ""
+}
+
+// These match the names of files that are no images.
+var (
+	MayHoldLabels = regexp.MustCompile(`(?i)\.(csv|tsv|jsonl?|ndjson|parquet|arrow|cls|txt|xml|xlsx?|mat)$`)
+	Documentation = regexp.MustCompile(`(?i)^(readme|licen[cs]e|copying|notice|dataset_info)`)
+)
+
+// Pass records a file that is no image, if it may hold labels.
+func (s *Lister) Pass(file string) {
+	if name := filepath.Base(file); MayHoldLabels.MatchString(filepath.Ext(name)) && !Documentation.MatchString(name) && !Hidden(name) {
+		s.Passed = append(s.Passed, file)
+	}
+}
+
+// HoldsAnyImage is HoldsImages of a folder or a link to one, which also knows images without an extension.
+func (t FS) HoldsAnyImage(dir string) bool {
+	if t.HoldsImages(dir + string(filepath.Separator)) {
+		return true
+	}
+	below := Lister{Tree: t, Root: dir}
+	paths, err := below.ListImages(dir, ".")
+	return err != nil || len(paths)+len(below.Denied) > 0
+}
+
+// IsImage tells by the name of a file, or else by its first bytes, whether it is an image, and whether its format is read.
+func (t FS) IsImage(file string) (is, readable bool) {
+	format := codec.Named(file)
+	if format == nil && !slices.Contains([]string{".cls", ".json", ".txt"}, filepath.Ext(file)) {
+		format = codec.Sniff(t.Head(file))
+	}
+	return format != nil, format != nil && format.Decode != nil
+}

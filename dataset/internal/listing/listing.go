@@ -1,0 +1,107 @@
+// Package listing shows the files of a disk or a bucket as one kind of tree, and finds the images in it.
+package listing
+
+import (
+	"bufio"
+	"cmp"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// FS has the files of a disk or of a folder in a bucket. A path may lead into an archive.
+type FS struct{ *archive.Tree }
+
+// InArchive reports whether a path is that of an archive, or leads into one.
+func (t FS) InArchive(name string) bool {
+	_, inside, _, _ := t.Holder(name)
+	return inside != ""
+}
+
+// IsFile reports whether a path leads to a plain file.
+func (t FS) IsFile(path string) bool {
+	info, err := t.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// IsFolder reports whether a path leads to a folder.
+func (t FS) IsFolder(path string) bool {
+	info, err := t.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// Hidden reports names that file managers, archivers, servers and disks leave behind.
+func Hidden(name string) bool {
+	switch strings.ToLower(name) {
+	case "__macosx", "@eadir", "#recycle", "#snapshot", "@recycle", "@recently-snapshot", "$recycle.bin", "system volume information",
+		"lost+found", "lost.dir", "network trash folder", "temporary items":
+		return true
+	}
+	return strings.HasPrefix(name, ".")
+}
+
+// Walk visits the files below dir in order, and reports whether visit returned true for all. It follows no links.
+func (t FS) Walk(dir string, visit func(file string) bool) bool {
+	entries, _ := t.ReadDir(dir) // what cannot be read holds none
+	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		file := filepath.Join(dir, e.Name())
+		return !Hidden(e.Name()) && (e.IsDir() && !t.Walk(file, visit) || !e.IsDir() && !visit(file))
+	})
+}
+
+// HoldsImages reports whether there is an image at or below a path, as far as names tell.
+func (t FS) HoldsImages(file string) bool {
+	if info, err := os.Lstat(file); err == nil && !info.IsDir() || !t.IsFolder(file) {
+		return codec.IsImageName(file)
+	}
+	return !t.Walk(file, func(file string) bool { return !codec.IsImageName(file) })
+}
+
+// Head returns the first bytes of a file, enough to tell its kind; none if it cannot be read.
+func (t FS) Head(file string) []byte {
+	f, _, err := t.Open(file)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	head, _ := bufio.NewReaderSize(f, 512).Peek(512) // a shorter file has fewer
+	return head
+}
+
+// Absolute returns the absolute path of a file, or its own if there is no working folder.
+func Absolute(file string) string {
+	abs, _ := filepath.Abs(file)
+	return cmp.Or(abs, file)
+}
+
+// BaseName names a set after its folder, also where path is "." or ends in "..".
+func BaseName(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	return filepath.Base(path)
+}
+
+// WriteFolder makes dir whole or not at all: write fills a hidden folder beside it, which then gets its name.
+func WriteFolder(dir string, write func(temp string) error) error {
+	parent := filepath.Dir(filepath.Clean(dir))
+	if err := os.MkdirAll(parent, 0o777); err != nil {
+		return err
+	}
+	temp, err := disk.MkdirTemp(parent, "."+BaseName(dir)+"-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(temp)
+	if err := write(temp); err != nil {
+		return err
+	}
+	_ = os.Remove(dir) // an empty folder may be in the way; anything else stays and makes the rename fail
+	return os.Rename(temp, dir)
+}

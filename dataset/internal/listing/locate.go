@@ -1,0 +1,87 @@
+package listing
+
+import (
+	"cmp"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Locate returns the absolute path, with forward slashes, of the file that a table means: the one with exactly this name, or
+// one that disk.Text writes so, whose folders are separated as on Windows, or whose accents are written in the other of two ways. Files from a Mac have
+// them as characters of their own.
+func (t FS) Locate(base, name string) string {
+	abs := func(p string) string {
+		if p = filepath.ToSlash(p); !path.IsAbs(p) {
+			p = path.Join(filepath.ToSlash(base), p)
+		}
+		return path.Clean(p)
+	}
+	plain := abs(name)
+	if !strings.ContainsAny(name, `\%`) && norm.NFC.IsNormalString(name) && norm.NFD.IsNormalString(name) || t.IsFile(plain) {
+		return plain
+	}
+	slashed := strings.ReplaceAll(name, `\`, "/")
+	for _, other := range []string{slashed, norm.NFC.String(slashed), norm.NFD.String(slashed)} {
+		if p := abs(other); t.IsFile(p) {
+			return p
+		}
+	}
+	return disk.Find(plain)
+}
+
+// CompletePaths completes paths that are ids without an extension, or that begin in a folder of images beside the table, such as
+// train_images for train.csv. Files that are not found keep their paths, and are missing later.
+func (t FS) CompletePaths(paths []*string, base, table string) {
+	folders := []string{"", table, table + "_images", "images", "img", "train", "train_images", "test", "test_images",
+		table + ".zip", table + ".zip/" + table, "images.zip", "images.zip/images"}
+	extensions := []string{"", ".jpg", ".png", ".jpeg", ".JPG", ".PNG", ".JPEG", ".webp", ".bmp", ".tif", ".tiff"}
+	depths := []int{0, 3} // of the folders that are named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
+	find := func(name string) string {
+		for d, depth := range depths {
+			if len(name) <= depth {
+				continue
+			}
+			for f, folder := range folders {
+				for e, extension := range extensions {
+					if p := path.Join(folder, strings.Join(strings.Split(name[:depth], ""), "/"), name) + extension; t.IsFile(t.Locate(base, p)) {
+						folders[0], folders[f] = folder, folders[0] // the next is probably beside it
+						extensions[0], extensions[e] = extension, extensions[0]
+						depths[0], depths[d] = depth, depths[0]
+						return p
+					}
+				}
+			}
+		}
+		return ""
+	}
+	const sample = 8 // so that a table of whole paths, or of files that are all gone, costs few looks at the disk
+	first := paths[:min(sample, len(paths))]
+	if slices.ContainsFunc(first, func(p *string) bool { return t.IsFile(t.Locate(base, *p)) }) ||
+		!slices.ContainsFunc(first, func(p *string) bool { return find(*p) != "" }) {
+		return
+	}
+	for _, p := range paths {
+		*p = cmp.Or(find(*p), *p)
+	}
+}
+
+// CommonFolder makes all paths relative to the deepest folder that holds every image, and returns it. So
+// that index and table may lie anywhere, and paths never lead out of the root.
+func (t FS) CommonFolder(items []rows.Row, base string) string {
+	root := ""
+	for i := range items {
+		items[i].Path = t.Locate(base, items[i].Path)
+		root = rows.FolderAbove(root, items[i].Path)
+	}
+	for i := range items {
+		items[i].Path = strings.Clone(strings.TrimPrefix(items[i].Path[len(root):], "/")) // so that the root is freed
+	}
+	return filepath.FromSlash(root)
+}

@@ -1,0 +1,212 @@
+package listing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// Place is a folder on a disk or in a bucket. Opening it reads no file.
+type Place struct {
+	Address string
+	Dir     string // Dir is the folder's absolute path in its tree.
+	Single  string // Single is the name of the shard that was given in place of its folder, or "".
+
+	store   *bucket.Folder // store is nil on a disk.
+	objects map[string]bucket.Object
+	failure atomic.Pointer[error]
+}
+
+// File is a file below a place, as it was when it was first looked at.
+type File struct {
+	Name string
+	bucket.Object
+}
+
+// Open lists the folder or the shard at an address.
+func Open(ctx context.Context, address string) (*Place, error) {
+	if !bucket.Is(address) {
+		return &Place{Address: address, Dir: Absolute(address)}, nil
+	}
+	address = strings.TrimRight(address, "/")
+	above, name := path.Split(address)
+	if archive.Scannable(name) && !strings.HasSuffix(above, "://") {
+		f, err := listBucket(ctx, strings.TrimSuffix(above, "/"), name)
+		if err != nil || len(f.objects) > 0 { // Otherwise it is a folder with such a name, as Spark writes them.
+			return f, err
+		}
+		_ = f.Close() // Nothing was written.
+	}
+	return listBucket(ctx, address, "")
+}
+
+func listBucket(ctx context.Context, address, single string) (*Place, error) {
+	store, err := bucket.Open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	all, err := store.Objects(ctx, single)
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	f := &Place{Address: address, Dir: filepath.Join("/", address), Single: single, store: store, objects: map[string]bucket.Object{}}
+	for _, o := range all {
+		if filepath.IsLocal(o.Name) && cmp.Or(single, o.Name) == o.Name {
+			f.objects[o.Name] = o.Object
+		}
+	}
+	return f, nil
+}
+
+// NewTree returns the files of the place, which the caller closes.
+func (f *Place) NewTree(ctx context.Context) FS {
+	if f.store == nil {
+		return FS{new(archive.Tree)}
+	}
+	tree := archive.Remote(f.Dir)
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(f.objects))) {
+		_ = tree.Add(name, object{ctx, f, name}, f.objects[name].Size) // An object with the name of a folder only marks that folder.
+	}
+	return FS{tree}
+}
+
+// object reads a file in a bucket.
+type object struct {
+	ctx  context.Context
+	in   *Place
+	name string
+}
+
+func (o object) ReadAt(dst []byte, offset int64) (int, error) {
+	n := max(0, min(len(dst), int(o.in.objects[o.name].Size-offset)))
+	if err := o.in.store.Range(o.ctx, o.name, dst[:n], offset); err != nil {
+		o.in.failure.CompareAndSwap(nil, &err)
+		return 0, err
+	}
+	if n < len(dst) {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+// Told returns a text about the tree with the address that the user knows.
+func (f *Place) Told(text string) string { return strings.ReplaceAll(text, f.Dir, f.Address) }
+
+// Explain is told for the outcome of reading the tree, which may be nil. A failure of the bucket comes first, since who only probes
+// a file takes it for one of another kind.
+func (f *Place) Explain(err error) error {
+	if failure := f.failure.Load(); failure != nil {
+		return *failure
+	}
+	if err == nil {
+		return nil
+	}
+	return addressed{err, f.Told(err.Error())}
+}
+
+type addressed struct {
+	cause error
+	text  string
+}
+
+func (e addressed) Error() string { return e.text }
+func (e addressed) Unwrap() error { return e.cause }
+
+// Describe returns some files with their sizes and versions.
+func (f *Place) Describe(ctx context.Context, names []string) ([]File, error) {
+	const together = 16 // On a network disk, nearly all of the time is waiting.
+	files := make([]File, len(names))
+	return files, parallel.Each(ctx, together, len(names), func(i int) (err error) {
+		files[i].Name = names[i]
+		files[i].Object, err = f.look(names[i])
+		return err
+	})
+}
+
+// TotalBytes adds the sizes of some files.
+func TotalBytes(files []File) (sum int64) {
+	for _, file := range files {
+		sum += file.Size
+	}
+	return sum
+}
+
+// Close releases the bucket.
+func (f *Place) Close() error {
+	if f.store == nil {
+		return nil
+	}
+	return f.store.Close()
+}
+
+// Path returns the address of a file.
+func (f *Place) Path(name string) string {
+	if f.store != nil {
+		return f.store.Address(name)
+	}
+	return filepath.Join(f.Address, filepath.FromSlash(name))
+}
+
+// look returns the size and the version of a file. On a disk, the version is the time of its last change.
+func (f *Place) look(name string) (bucket.Object, error) {
+	if f.store != nil {
+		return f.objects[name], nil
+	}
+	info, err := os.Stat(f.Path(name))
+	if err != nil {
+		return bucket.Object{}, err
+	}
+	return bucket.Object{Size: info.Size(), Version: fmt.Sprint(info.ModTime().UnixNano())}, nil
+}
+
+// Read calls use with a file, and fails if that has changed since the folder was opened. An object is first copied to a file without a
+// name, of which a kill leaves nothing.
+func (f *Place) Read(ctx context.Context, s File, use func(*os.File) error) error {
+	file, err := f.open(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	err = use(file)
+	if f.store != nil {
+		return err
+	}
+	now, failed := f.look(s.Name)
+	if failed == nil && now != s.Object {
+		return fmt.Errorf("%s has changed while it was read", f.Path(s.Name))
+	}
+	return errors.Join(err, failed)
+}
+
+func (f *Place) open(ctx context.Context, s File) (*os.File, error) {
+	if f.store == nil {
+		file, _, err := disk.Open(f.Path(s.Name))
+		return file, err
+	}
+	if err := os.MkdirAll(bucket.Cache(), 0o777); err != nil {
+		return nil, err
+	}
+	file, err := os.CreateTemp(bucket.Cache(), "shard-")
+	if err != nil {
+		return nil, err
+	}
+	_ = os.Remove(file.Name()) // its space is freed however the process ends
+	if err := f.store.Copy(ctx, file, s.Name, s.Object); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}

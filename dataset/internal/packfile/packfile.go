@@ -1,0 +1,137 @@
+// Package packfile encodes the index and the parts of a pack. For shards, the task of each part parses and sorts its rows, and one task
+// merges them.
+package packfile
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"iter"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/internal/storage/piecewise"
+)
+
+// A pack is a folder. ImagesFile has all images, those for training first, with nothing between them, and AboutFile is a JSON object
+// that describes them. The index is checked whole when a pack is opened; each image is compared with its checksum when it is read.
+//
+// An encoded pack has the original files, sorted by class, and lists them in ListFile. A raw pack has height rows of width R, G, B bytes
+// for each image, in the order of the list, which is in AboutFile.
+//
+// A pack of RecordsVersion lists its images in RecordsFile, and can have rows of neither split. ColumnsFile is there if the rows have
+// other cells or an order. Only OpenImages reads it, so a pack of any version can have one.
+const (
+	ImagesFile  = "images.pack"
+	AboutFile   = "pack.json"
+	ListFile    = "images.json.gz"
+	RecordsFile = "images.records"
+	ColumnsFile = "columns.records"
+	PiecesFile  = "pieces.records"
+)
+
+// Version is raised whenever other programs would misread a pack. Those of version 0 do not say which.
+//
+//	0    lossy WebP files were decoded with too little contrast, and rotated ones not always rotated
+//	1    classes for validation have a number of their own; before, their folder was called val
+//	2    images have cameras, episodes or bounding boxes; a pack without these is of version 1
+//	3    encoded packs
+//	4    packs of both kinds that have further rows, such as those without a label, or that are in parts (packparts.go)
+const Version, EncodedVersion, RecordsVersion = 4, 3, 4
+
+// StoreVersion is raised whenever fit would give other pixels.
+const StoreVersion = 1
+
+// MaxImages is the most images that Pack takes. An open pack needs about 200 bytes of memory for each.
+const MaxImages = 100_000_000
+
+// Checksum is the CRC-32C, whose polynomial processors compute.
+func Checksum(pix []byte) uint32 { return crc32.Checksum(pix, crc32.MakeTable(crc32.Castagnoli)) }
+
+// Header says what a pack holds and how it was made.
+type Header struct {
+	Version        int // Version
+	Name           string
+	Digest         string // see Set.Digest
+	Layout         string // of the files
+	Store          int    // see Delivery, as the other two
+	Decoder        string
+	ExifRotation   string
+	DecoderVersion string   // for information only
+	Resampling     int      // StoreVersion
+	Corrections    []string `json:",omitempty"` // see Set.Corrections
+	Halved         bool     `json:",omitempty"` // see Set.Halved; earlier releases did not record it
+
+	Columns     string    `json:",omitempty"` // the SHA-256 of ColumnsFile, if the pack has that file
+	Folders     [3]string `json:",omitzero"`  // see Set.folders
+	Raw         bool      `json:",omitempty"` // of RecordsVersion; the others say it by their number
+	Untrainable bool      `json:",omitempty"` // only OpenImages opens it
+	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: ImagesFile has them
+	Datasets    []string  `json:",omitempty"` // the names of those that it combines
+	Source      string    `json:",omitempty"` // of a pack in parts: identifies the data and the options
+	Pieces      []int64   `json:",omitempty"` // see PiecesFile; a pack with that file has RecordsFile, too
+	PiecesSum   string    `json:",omitempty"` // its SHA-256
+	Rules       int       `json:",omitempty"` // Rules; earlier releases did not record it
+	Warnings    []string  `json:",omitempty"` // what was said of its source
+	Copies      string    `json:",omitempty"` // a note on identical images
+}
+
+func (x *Header) Encoded() bool { return x.Version >= EncodedVersion && !x.Raw }
+
+// Stored is what an open pack keeps of the pixels of an image.
+type Stored struct {
+	Offset        int64
+	Width, Height int32
+	Length        int32 // of the file, in an encoded pack
+	CRC           uint32
+	SHA256        [sha256.Size]byte // zeros if the index has none
+}
+
+func (s Stored) Bytes() int64 { return cmp.Or(int64(s.Length), 3*int64(s.Width)*int64(s.Height)) }
+
+func (s Stored) Matches(data []byte) bool { return Checksum(data) == s.CRC }
+
+// Rules is raised whenever the index of a new pack gets other rows or paths than that of a stored one.
+const Rules = 1
+
+// Prefixes returns what precedes the paths of Train, Test and Rest in an index of embeddings. The rows of a table have the paths of
+// the table's own index. Others begin in the folder of their split, whatever else the pack holds.
+func (x *Header) Prefixes() [3]string {
+	if x.Rules == 0 || x.Layout == layouts.Table {
+		return x.Folders
+	}
+	return [3]string{restSplit: x.Folders[restSplit]}
+}
+
+// PutFile makes a file of a pack.
+type PutFile func(name string, write func(io.Writer) error) error
+
+// WriteColumns writes ColumnsFile, and records its sum.
+func (x *Header) WriteColumns(put PutFile, rows iter.Seq[Row]) error {
+	h := sha256.New()
+	err := put(ColumnsFile, func(out io.Writer) error { return EncodeColumns(io.MultiWriter(out, h), rows) })
+	x.Columns = hex.EncodeToString(h.Sum(nil))
+	return err
+}
+
+// WriteRecords writes RecordsFile and PiecesFile.
+func (x *Header) WriteRecords(put PutFile, splits [3]SplitRows, summary piecewise.Summary, byOffset iter.Seq[Row]) error {
+	err := put(RecordsFile, func(out io.Writer) error { return EncodeRecords(out, splits) })
+	if err != nil {
+		return err
+	}
+	summary.Ordered = x.Columns != ""
+	return put(PiecesFile, func(out io.Writer) error { return x.encodePieces(out, summary, byOffset) })
+}
+
+// WriteAbout writes AboutFile, which makes the pack complete.
+func (x *Header) WriteAbout(put PutFile) error {
+	return put(AboutFile, func(out io.Writer) error { return json.NewEncoder(out).Encode(x) })
+}
+
+func TooManyImages(root string, images int) error {
+	return fmt.Errorf("dataset: pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", root, images, MaxImages)
+}

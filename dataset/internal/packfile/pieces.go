@@ -1,0 +1,114 @@
+package packfile
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/piecewise"
+	"github.com/metrixml/metrix/internal/storage/record"
+)
+
+// PiecesFile repeats the rows of a pack in the order of their images, so that a task can read some without holding all. It has record
+// streams with nothing between them, whose ends are Header.Pieces:
+//
+//	the piecewise.Summary
+//	for each piece: the number of its rows; the place, path, label, part, box and stored image of each; their cells, as in ColumnsFile
+
+// RowsPerPart gives about 64 parts, so that many tasks have work, of which none is tiny or takes long.
+func RowsPerPart(rows int) int { return min(max((rows+63)/64, 64), MostRowsPerPart) }
+
+const MostRowsPerPart = 8192
+
+// CountingWriter counts the bytes that were written.
+type CountingWriter struct{ Bytes int64 }
+
+func (c *CountingWriter) Write(p []byte) (int, error) {
+	c.Bytes += int64(len(p))
+	return len(p), nil
+}
+
+// encodePieces writes PiecesFile, and describes it in the index.
+func (x *Header) encodePieces(file io.Writer, summary piecewise.Summary, byOffset iter.Seq[Row]) error {
+	sum, written := sha256.New(), &CountingWriter{}
+	out := io.MultiWriter(file, sum, written)
+	if err := encodeSummary(out, summary); err != nil {
+		return err
+	}
+	x.Pieces = []int64{written.Bytes}
+	piece := make([]Row, 0, RowsPerPart(summary.Rows))
+	left := summary.Rows
+	for row := range byOffset {
+		piece = append(piece, row)
+		left--
+		if len(piece) < cap(piece) && left > 0 {
+			continue
+		}
+		if err := encodePiece(out, piece); err != nil {
+			return err
+		}
+		x.Pieces = append(x.Pieces, written.Bytes)
+		piece = piece[:0]
+	}
+	x.PiecesSum = hex.EncodeToString(sum.Sum(nil))
+	return nil
+}
+
+func encodePiece(out io.Writer, rows []Row) error {
+	w := record.NewWriter(out)
+	w.Int(len(rows))
+	for _, row := range rows {
+		w.Int(row.Place)
+		w.Text(row.Path)
+		w.Text(row.Label)
+		w.Text(row.Part)
+		w.Int(row.Box.Min.X, row.Box.Min.Y, row.Box.Max.X, row.Box.Max.Y)
+		row.Stored.encode(w)
+	}
+	writeCells(w, slices.Values(rows))
+	return w.Close()
+}
+
+func encodeSummary(out io.Writer, s piecewise.Summary) error {
+	w := record.NewWriter(out)
+	w.Int(s.Rows)
+	w.Bool(s.Ordered)
+	w.Bool(s.Boxes)
+	w.Bool(s.Restricted)
+	names := slices.Sorted(maps.Keys(s.Longest))
+	w.Texts(names)
+	for _, name := range names {
+		w.Text(s.Longest[name])
+	}
+	return w.Close()
+}
+
+// Summarize adds a row to a summary. cells may be nil.
+func Summarize(s *piecewise.Summary, im Image, cells *rows.Cells) {
+	s.Rows++
+	s.Boxes = s.Boxes || !im.Box.Empty()
+	s.Restricted = s.Restricted || im.Camera > 0 || im.Episode > 0
+	if cells == nil {
+		return
+	}
+	for _, line := range cells.Lines() {
+		for k, name := range cells.Names {
+			keepLongest(s, name, line[k])
+		}
+	}
+}
+
+func keepLongest(s *piecewise.Summary, column, value string) {
+	if s.Longest == nil {
+		s.Longest = map[string]string{}
+	}
+	if longest := s.Longest[column]; cmp.Or(len(value)-len(longest), strings.Compare(value, longest)) >= 0 {
+		s.Longest[column] = value
+	}
+}

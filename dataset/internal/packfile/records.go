@@ -1,0 +1,206 @@
+package packfile
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"image"
+	"io"
+	"iter"
+	"path"
+	"slices"
+	"strconv"
+
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/record"
+)
+
+// RecordsFile and ColumnsFile are streams of package record. Both go through the rows of Train, Test and Rest in turn.
+//
+//	RecordsFile  for each split: classes, images, validation classes, queries, images without a part, unlabelled images for training
+//	             for each image: path, class, super class, camera, group, episode, box, in Rest its part, and where it is stored
+//	ColumnsFile  for each row: its line, and its header's number from 1, or 0 if it has no cells
+//	             the names of a header where its number first occurs; the number of lines, and their cells
+
+// Image has the fields of dataset.Image.
+type Image struct {
+	Path                                 string
+	Class, Super, Camera, Group, Episode int
+	Box                                  image.Rectangle
+}
+
+// ImageOf returns that of a row whose class has a number.
+func ImageOf(it rows.Row, class int) Image {
+	return Image{Path: it.Path, Class: class, Super: it.Super, Camera: it.Camera, Group: it.Group, Episode: it.Episode, Box: it.Box}
+}
+
+// Annotated reports whether an image has more than a path and classes.
+func (im Image) Annotated() bool { return im.Camera > 0 || im.Episode > 0 || !im.Box.Empty() }
+
+// DigestOf is Set.Digest. pool is that of the set from whose pool the splits were drawn, or "".
+func DigestOf(pool string, splits ...SplitRows) string {
+	sum := sha256.New()
+	h := bufio.NewWriter(sum)
+	if pool != "" {
+		fmt.Fprintln(h, pool)
+	}
+	for _, split := range splits {
+		fmt.Fprintln(h, split.RowCount, split.ClassCount, split.Queries)
+		for im := range split.Rows {
+			if pool != "" { // The paths of a pool begin otherwise in a pack.
+				im.Path = path.Base(im.Path)
+			}
+			line := append(strconv.AppendInt(h.AvailableBuffer(), int64(im.Class), 10), ' ')
+			_, _ = h.Write(append(append(line, im.Path...), '\n'))
+			if im.Annotated() {
+				fmt.Fprintln(h, im.Camera, im.Episode, im.Box)
+			}
+		}
+	}
+	_ = h.Flush() // A hash takes everything.
+	return hex.EncodeToString(sum.Sum(nil)[:8])
+}
+
+// The places of the splits in an array of all three.
+const (
+	trainSplit = iota
+	testSplit
+	restSplit
+)
+
+// Row is a row as the index files of a pack take it: from a set in memory, or from an external sort.
+type Row struct {
+	Image
+	Label, Part string
+	Line        int // Line is that of imageRef.
+	Place       int // Place counts the rows of the pack with earlier lines.
+	Cells       EncodedCells
+	Stored      Stored
+}
+
+// SplitRows is a split as RecordsFile and Set.Digest take it.
+type SplitRows struct {
+	Classes iter.Seq[string]
+	Rows    iter.Seq[Row]
+
+	ClassCount, RowCount                     int
+	Validation, Queries, Partless, Trainable int // These are the fields of Split.
+}
+
+// EncodeRecords writes RecordsFile.
+func EncodeRecords(out io.Writer, splits [3]SplitRows) error {
+	w := record.NewWriter(out)
+	for k, s := range splits {
+		w.Int(s.ClassCount)
+		for name := range s.Classes {
+			w.Text(name)
+		}
+		w.Int(s.RowCount, s.Validation, s.Queries, s.Partless, s.Trainable)
+		for row := range s.Rows {
+			encodeImage(w, row.Image)
+			if k == restSplit {
+				w.Text(row.Part)
+			}
+			row.Stored.encode(w)
+		}
+	}
+	return w.Close()
+}
+
+func encodeImage(w *record.Writer, im Image) {
+	w.Text(im.Path)
+	w.Int(im.Class, im.Super, im.Camera, im.Group, im.Episode, im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y)
+}
+
+func DecodeImage(r *record.Reader) Image {
+	return Image{Path: r.Text(), Class: r.Int(), Super: r.Int(), Camera: r.Int(), Group: r.Int(), Episode: r.Int(), Box: DecodeBox(r)}
+}
+
+func DecodeBox(r *record.Reader) image.Rectangle {
+	return image.Rectangle{Min: image.Pt(r.Int(), r.Int()), Max: image.Pt(r.Int(), r.Int())}
+}
+
+func (s Stored) encode(w *record.Writer) {
+	w.Int64(s.Offset)
+	w.Int(int(s.Width), int(s.Height), int(s.Length))
+	w.Int64(int64(s.CRC))
+	w.Fixed(s.SHA256[:])
+}
+
+func DecodeStored(r *record.Reader) Stored {
+	const maxSide = 1 << 24
+	s := Stored{Offset: r.Int64(), Width: int32(r.UpTo(maxSide)), Height: int32(r.UpTo(maxSide)), Length: int32(r.UpTo(archive.MaxBytes)), CRC: uint32(r.Int64())}
+	r.Fixed(s.SHA256[:])
+	return s
+}
+
+// EncodeColumns writes ColumnsFile.
+func EncodeColumns(out io.Writer, rows iter.Seq[Row]) error {
+	w := record.NewWriter(out)
+	writeCells(w, rows)
+	return w.Close()
+}
+
+func writeCells(w *record.Writer, all iter.Seq[Row]) {
+	var header []string
+	headers := rows.Numbering{}
+	number := 0
+	for row := range all {
+		w.Int(row.Line)
+		cells := row.Cells
+		if cells.names == nil {
+			w.Int(0)
+			continue
+		}
+		known := len(headers)
+		if !slices.Equal(header, cells.names) {
+			header = cells.names
+			number = headers.Of(fmt.Sprintf("%q", header))
+		}
+		w.Int(number)
+		if number > known {
+			w.Texts(header)
+		}
+		w.Encoded(cells.text)
+	}
+}
+
+func DecodeCells(r *record.Reader, names []string) *rows.Cells {
+	var lines [][]string
+	for left := r.UpTo(MaxImages); left > 0 && len(names) > 0 && r.OK(); left-- {
+		line := make([]string, len(names))
+		for k := range line {
+			line[k] = r.Text()
+		}
+		lines = append(lines, line)
+	}
+	if len(lines) == 0 {
+		r.Fail(errors.New("a row has no cells"))
+		return nil
+	}
+	return &rows.Cells{Names: names, Values: lines[0], More: lines[1:]}
+}
+
+// EncodedCells are the other cells of a row as a stream has them, so that a merge only copies them. names is nil if there are none.
+type EncodedCells struct {
+	names []string
+	text  string
+}
+
+// EncodeCells encodes cells, which may be nil.
+func EncodeCells(c *rows.Cells) EncodedCells {
+	if c == nil {
+		return EncodedCells{}
+	}
+	text := binary.AppendVarint(make([]byte, 0, 512), int64(1+len(c.More)))
+	for _, line := range c.Lines() {
+		for _, value := range line {
+			text = record.AppendText(text, value)
+		}
+	}
+	return EncodedCells{c.Names, string(text)}
+}

@@ -1,0 +1,168 @@
+package packfile
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/dataset/internal/schema"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/piecewise"
+	"github.com/metrixml/metrix/internal/storage/record"
+)
+
+// sortedRun has the rows of a shard in the order of a pack, which the task of its part has parsed and sorted.
+type sortedRun struct {
+	runAbout
+	sorted []*sortedRow
+}
+
+// runAbout describes a run.
+type runAbout struct {
+	Reading string // Reading identifies how the labels were read.
+	Shard   *layouts.Summary
+	Bytes   int64      // Bytes are those of the part's images.
+	Headers [][]string // Headers has the names of the rows' cells.
+	Usable  piecewise.Summary
+}
+
+// sortedRow is a row in an external sort. In a run, its numbers are those within its shard.
+type sortedRow struct {
+	Row
+	header int    // header numbers the names of its cells from 1.
+	fault  string // fault says why the image is unusable, or is empty.
+	webP   bool
+}
+
+// newRun reads the rows of the shard with a name below root from the listing of its part. s is nil for the shard's own schema.
+func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex) (*sortedRun, error) {
+	r.FS = listing.FS{Tree: archive.Remote(root)}
+	if err := cmp.Or(r.Add(name, strings.NewReader(""), 0), r.Show(filepath.Join(root, name), x.Listing)); err != nil {
+		return nil, err
+	}
+	items, sum, err := r.ReadAlone(s, root, name)
+	if err != nil {
+		return nil, err
+	}
+	run := &sortedRun{runAbout: runAbout{Reading: readingOf(r), Shard: sum, Bytes: x.Bytes}}
+	var headers headerList
+	all := make([]*sortedRow, len(items))
+	for i, it := range items {
+		row := &sortedRow{Row: Row{Image: ImageOf(it, 0), Label: it.Class.Name, Part: it.Part, Line: i + 1, Place: run.Usable.Rows, Cells: EncodeCells(it.Cells)}}
+		row.header = headers.number(row.Cells.names)
+		reference, err := r.ReadFile(filepath.Join(root, it.Path), archive.MaxBytes)
+		if err == nil {
+			row.Stored, err = FollowReference(reference, it.Box, func(int) *PartIndex { return x })
+		}
+		if err != nil {
+			row.fault = err.Error()
+		} else {
+			Summarize(&run.Usable, row.Image, it.Cells)
+		}
+		format := codec.Sniff(reference)
+		row.webP = format != nil && format.Name == "WebP"
+		all[i] = row
+	}
+	run.Headers = headers.names
+	slices.SortFunc(all, compareRows)
+	run.sorted = all
+	return run, nil
+}
+
+func readingOf(r layouts.Reader) string { return fmt.Sprint(Rules, r.Layout, r.Naming) }
+
+func compareRows(a, b *sortedRow) int {
+	return cmp.Or(rows.CompareSamples(rows.Class{Name: a.Label}, rows.Class{Name: b.Label}, a.Path, b.Path), a.Line-b.Line)
+}
+
+// headerList numbers lists of names from 1.
+type headerList struct {
+	names   [][]string
+	numbers rows.Numbering
+	last    int
+}
+
+func (h *headerList) number(names []string) int {
+	if names == nil {
+		return 0
+	}
+	if h.last == 0 || !slices.Equal(names, h.names[h.last-1]) {
+		h.last = h.numbers.Of(fmt.Sprintf("%q", names))
+	}
+	if h.last > len(h.names) {
+		h.names = append(h.names, names)
+	}
+	return h.last
+}
+
+func (run *sortedRun) encodeAbout(out io.Writer) error {
+	text, err := json.Marshal(run.runAbout)
+	w := record.NewLightWriter(out)
+	w.Text(string(text))
+	return errors.Join(err, w.Close())
+}
+
+// decodeAbout leaves the run of a part without sorted rows empty.
+func (run *sortedRun) decodeAbout(s sections) error {
+	if s.about == nil {
+		return nil
+	}
+	r := record.NewLightReader(buffered(s.about))
+	run.Shard = &layouts.Summary{Outline: &schema.Outline{}}
+	text := r.Text()
+	if err := cmp.Or(r.Close(), json.Unmarshal([]byte(text), &run.runAbout)); err != nil || run.Shard != nil && run.Shard.Outline != nil {
+		return err
+	}
+	return errors.New("its rows have no description")
+}
+
+func (run *sortedRun) encodeRows(out io.Writer) error {
+	w := record.NewLightWriter(out)
+	for _, row := range run.sorted {
+		encodeSorted(w, row)
+	}
+	return w.Close()
+}
+
+func (run *sortedRun) decodeRows(s sections) error {
+	if s.rows == nil {
+		return errors.New("it was replaced while it was read")
+	}
+	r, o := record.NewLightReader(buffered(s.rows)), run.Shard
+	for len(run.sorted) < o.Rows && r.OK() {
+		row := decodeSorted(r)
+		for _, number := range [][2]int{{row.Camera, len(o.Cameras)}, {row.Super, len(o.Supers)}, {row.Group, len(o.Groups)}, {row.header, len(run.Headers)}} {
+			if number[0] < 0 || number[0] > number[1] {
+				r.Fail(errors.New("its rows do not fit their description"))
+			}
+		}
+		run.sorted = append(run.sorted, row)
+	}
+	return r.Close()
+}
+
+func encodeSorted(w *record.Writer, row *sortedRow) {
+	encodeImage(w, row.Image)
+	w.Text(row.Label)
+	w.Text(row.Part)
+	w.Int(row.Line, row.Place)
+	row.Stored.encode(w)
+	w.Text(row.Cells.text)
+	w.Int(row.header)
+	w.Text(row.fault)
+	w.Bool(row.webP)
+}
+
+func decodeSorted(r *record.Reader) *sortedRow {
+	packed := Row{Image: DecodeImage(r), Label: r.Text(), Part: r.Text(), Line: r.Int(), Place: r.Int(), Stored: DecodeStored(r), Cells: EncodedCells{text: r.Text()}}
+	return &sortedRow{Row: packed, header: r.Int(), fault: r.Text(), webP: r.Bool()}
+}

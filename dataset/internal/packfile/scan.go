@@ -1,0 +1,117 @@
+package packfile
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"image"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// A part has every image of its shard, and a listing in which a reference stands for each. The rows of the shard can therefore be read
+// again without the shard: with another label, by another schema, or together with all others.
+//
+// A reference has the first bytes of its image, which tell the format, then referenceMark, the part and the image's number there.
+const (
+	referenceMark  = "\x00ref"
+	referenceBytes = codec.SniffBytes + len(referenceMark) + 8
+)
+
+// TakeImages adds an entry to the index of a part for each of some images, whose names are empty in a Parquet file.
+type TakeImages func(x *PartIndex, names []string, files [][]byte) error
+
+// ScanShard reads a shard, and passes its images to take in their order, up to so many at a time.
+func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, most int, take TakeImages) (*PartIndex, error) {
+	w := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, most: most, take: take}
+	err := f.Read(ctx, from, func(file *os.File) (err error) {
+		w.Listing, err = archive.Scan(f.Path(from.Name), file, w.standIn)
+		return err
+	})
+	if err == nil && len(w.waiting) > 0 {
+		err = w.flush()
+	}
+	return &w.PartIndex, err
+}
+
+// mostWaitingBytes bounds the images that are taken at a time.
+const mostWaitingBytes = 128 << 20
+
+// shardScanner is a scan in progress.
+type shardScanner struct {
+	PartIndex
+	ctx        context.Context
+	part, most int
+	take       TakeImages
+
+	waiting      [][]byte // waiting are the images that have a reference, and are not taken yet.
+	names        []string
+	waitingBytes int
+}
+
+// standIn is an archive.StandIn. Of a file that is no image, it keeps all if that may be a label or a table.
+func (w *shardScanner) standIn(name string, data []byte) (string, error) {
+	head := string(data[:min(len(data), codec.SniffBytes)])
+	format := codec.Sniff(data)
+	switch {
+	case listing.MayHoldLabels.MatchString(name):
+		return string(data), w.ctx.Err()
+	case name == "" || codec.IsImageName(name) || format != nil && format.Decode != nil:
+	case len(data) <= 2*rows.MaxTableCell && utf8.Valid(data):
+		return string(data), w.ctx.Err()
+	default:
+		return head + "\xff", w.ctx.Err() // As a label, this is refused like the file.
+	}
+	reference := append(make([]byte, codec.SniffBytes, referenceBytes), referenceMark...)
+	copy(reference, head)
+	reference = binary.LittleEndian.AppendUint32(reference, uint32(w.part))
+	reference = binary.LittleEndian.AppendUint32(reference, uint32(len(w.Images)+len(w.waiting)))
+	w.waiting = append(w.waiting, data)
+	w.names = append(w.names, name)
+	w.waitingBytes += len(data)
+	if len(w.waiting) < w.most && w.waitingBytes < mostWaitingBytes {
+		return string(reference), nil
+	}
+	return string(reference), w.flush()
+}
+
+func (w *shardScanner) flush() error {
+	err := w.take(&w.PartIndex, w.names, w.waiting)
+	w.waiting = nil
+	w.names = nil
+	w.waitingBytes = 0
+	return err
+}
+
+// FollowReference returns the stored image that a reference stands for, with the size of its box.
+// partAt returns nil for a part that does not exist.
+func FollowReference(reference []byte, box image.Rectangle, partAt func(int) *PartIndex) (Stored, error) {
+	numbers, isReference := strings.CutPrefix(string(reference[min(len(reference), codec.SniffBytes):]), referenceMark)
+	if !isReference || len(reference) != referenceBytes {
+		return Stored{}, errors.New("it is no image in a supported format")
+	}
+	part, number := int(binary.LittleEndian.Uint32([]byte(numbers))), int(binary.LittleEndian.Uint32([]byte(numbers[4:])))
+	x := partAt(part)
+	if x == nil || number >= len(x.Images) {
+		return Stored{}, errors.New("no part has it")
+	}
+	im := x.Images[number]
+	if fault := x.Faults[number]; fault != "" {
+		return Stored{}, errors.New(fault)
+	}
+	if !box.Empty() {
+		inside := box.Intersect(image.Rect(0, 0, int(im.Width), int(im.Height)))
+		if inside.Empty() {
+			return Stored{}, fmt.Errorf("its bounding box %v lies outside its %dx%d pixels", box, im.Width, im.Height)
+		}
+		im.Width, im.Height = int32(inside.Dx()), int32(inside.Dy())
+	}
+	return im, nil
+}

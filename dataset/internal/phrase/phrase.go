@@ -1,0 +1,63 @@
+// Package phrase words counts and lists, and collects the notes on a dataset.
+package phrase
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// Count writes n with the word for one thing or for several.
+func Count(n int, one, several string) string {
+	return fmt.Sprintf("%d %s", n, Word(n, one, several))
+}
+
+// Word chooses the word for one thing or for several.
+func Word(n int, one, several string) string {
+	if n == 1 {
+		return one
+	}
+	return several
+}
+
+// ByteCount writes n in KiB, MiB or GiB.
+func ByteCount(n int64) string {
+	switch {
+	case n >= 1<<30:
+		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
+	case n >= 1<<20:
+		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+	default:
+		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	}
+}
+
+// Clip keeps what an error quotes short.
+func Clip(s string) string {
+	if len(s) > 60 {
+		return s[:57] + "..."
+	}
+	return s
+}
+
+// CombineAdvice returns the command that combines some datasets.
+func CombineAdvice(sources ...string) string {
+	command := "metrix data pack"
+	for _, source := range sources[:min(len(sources), 5)] {
+		command += " " + usertext.Quote(source)
+	}
+	if len(sources) > 5 {
+		command += " ..."
+	}
+	return "`" + command + " PACK`"
+}
+
+// FirstOf lists a few names and the number of the others.
+func FirstOf(names []string) string {
+	const few = 5
+	if len(names) <= few {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:few], ", "), len(names)-few)
+}

@@ -1,0 +1,79 @@
+package roles
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// Census counts the rows of each part that the data names. It does not depend on their order.
+type Census map[string]Tally
+
+// Tally counts the rows of a part.
+type Tally struct {
+	Labelled, Unlabelled int
+
+	Label   string   // Label is one of their labels.
+	Several bool     // Several says that there are others.
+	Dummies []string // Dummies are the labels that may stand for none.
+	Example string   // Example is the path of a labelled row.
+}
+
+// CensusOf counts some rows.
+func CensusOf(items []rows.Row) Census {
+	c := Census{}
+	for first := 0; first < len(items); {
+		it, end := items[first], first+1
+		for end < len(items) && items[end].Part == it.Part && items[end].Class == it.Class {
+			end++
+		}
+		alike := Tally{Unlabelled: end - first}
+		if it.Class.Name != "" {
+			alike = Tally{Labelled: end - first, Label: rows.Canonical(it.Class.Name), Example: it.Path}
+		}
+		if isDummy(it.Class.Name) {
+			alike.Dummies = []string{alike.Label}
+		}
+		c.Add(it.Part, alike)
+		first = end
+	}
+	return c
+}
+
+// Add counts further rows of a part.
+func (c Census) Add(part string, more Tally) {
+	sum := c[part]
+	sum.Join(more)
+	c[part] = sum
+}
+
+func (t *Tally) Join(more Tally) {
+	t.Labelled += more.Labelled
+	t.Unlabelled += more.Unlabelled
+	t.Label = cmp.Or(t.Label, more.Label)
+	t.Several = t.Several || more.Several || more.Labelled > 0 && more.Label != t.Label
+	t.Example = cmp.Or(t.Example, more.Example)
+	const most = 100 // Labels such as test1 and test2 can be any number.
+	for _, label := range more.Dummies {
+		if len(t.Dummies) < most && !slices.Contains(t.Dummies, label) {
+			t.Dummies = append(t.Dummies, label)
+		}
+	}
+}
+
+// isDummy reports whether a label is one such as unknown or images, which only lets torchvision's ImageFolder load a split.
+func isDummy(label string) bool {
+	if label == "" || unicode.IsDigit(rune(label[0])) {
+		return false
+	}
+	return rows.IsPlaceholder(label) || rows.PartOfFolder(label) != "" || slices.Contains([]string{"images", "imgs", "img", "data", "all"}, strings.ToLower(label))
+}
+
+// onlyDummy reports whether such a label is the only one of a validation or test split, and no training class.
+func (c Census) onlyDummy(part string) bool {
+	n := c[part]
+	return (part == rows.PartVal || part == rows.PartTest) && !n.Several && len(n.Dummies) > 0 && !slices.Contains(c[rows.PartTrain].Dummies, n.Label)
+}

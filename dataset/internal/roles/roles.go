@@ -1,0 +1,177 @@
+// Package roles decides which rows train, validate and test. Assign is a pure function of how many rows each split has.
+package roles
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// Role is what a run does with a row. A set lists its rows in this order.
+type Role int
+
+// The roles.
+const (
+	Train Role = iota
+	Val
+	Query
+	Gallery
+	Test
+	Unlabelled // A run may train on it without a label.
+	Aside      // It is only packed and embedded.
+	Count
+)
+
+// Part returns the name of a role that is a part of a set, and otherwise "".
+func (r Role) Part() string {
+	return [Count]string{rows.PartTrain, rows.PartVal, rows.PartQuery, rows.PartGallery, rows.PartTest}[r]
+}
+
+// Policy has the exceptions to the rules.
+type Policy struct {
+	EveryRow bool // EveryRow is for embedding: a row needs no label, and a split no other beside it.
+	Halves   bool // Halves is for benchmarks whose splits are for classification, and are merged.
+	// KeepsLoneSplit is for embedding a table, whose index names a split even if there is no other.
+	KeepsLoneSplit bool
+
+	// These follow from earlier.Rules.
+	Strict          bool // Labelled rows must have no splits, or all that a run needs and no other.
+	KeepsDummies    bool // A label such as "unknown" never hides those of a split.
+	DropsUnlabelled bool // No row has the role for training without a label.
+}
+
+// Assignment gives each row its role.
+type Assignment struct {
+	// Halved says that no split tests, so that the second half of the training classes does; see FirstHalf.
+	Halved bool
+	// Refusal says why a run cannot use the rows. They have roles all the same.
+	Refusal error
+
+	policy Policy
+	byPart map[string]Role // byPart has those of the labelled rows.
+	Hidden map[string]bool // Hidden are the held-out parts without real labels.
+}
+
+// Assign decides the roles. It is the only rule for splits.
+func Assign(c Census, p Policy) Assignment {
+	a := Assignment{policy: p, byPart: map[string]Role{}, Hidden: map[string]bool{}}
+	has := map[string]bool{}
+	for part, n := range c {
+		switch {
+		case n.Labelled > 0 && (p.KeepsDummies || !c.onlyDummy(part)):
+			has[part] = true
+		case part != "" && part != rows.PartTrain && part != rows.PartOther:
+			a.Hidden[part] = true
+		}
+		if p.EveryRow {
+			has[part] = true
+		}
+	}
+	named := slices.DeleteFunc(rows.NamedParts(), func(part string) bool { return !has[part] })
+	if len(named) == 0 || len(has) == 1 && !p.KeepsLoneSplit {
+		a.Halved = true
+		for part := range has {
+			a.byPart[part] = Train
+		}
+	} else {
+		a.byNames(has)
+	}
+	a.Refusal = a.check(c, has, len(named))
+	return a
+}
+
+// byNames gives the parts the roles that they are named after.
+func (a *Assignment) byNames(has map[string]bool) {
+	a.byPart = map[string]Role{rows.PartTrain: Train, rows.PartVal: Val}
+	switch {
+	case has[rows.PartQuery] && has[rows.PartGallery]:
+		a.byPart[rows.PartQuery] = Query
+		a.byPart[rows.PartGallery] = Gallery
+	case has[rows.PartTest]:
+		a.byPart[rows.PartTest] = Test
+	case a.policy.EveryRow && (has[rows.PartQuery] || has[rows.PartGallery]):
+		a.byPart[rows.PartQuery] = Query
+		a.byPart[rows.PartGallery] = Test
+	case has[rows.PartVal]: // What chooses the model is then what tests it.
+		a.byPart[rows.PartVal] = Test
+	default:
+		a.Halved = !a.policy.EveryRow
+	}
+	if a.policy.Halves {
+		a.Halved = true
+		for _, part := range rows.NamedParts() {
+			a.byPart[part] = Train
+		}
+	}
+}
+
+// check refuses rows that lack what a run needs. has are the parts with labels, of which so many have a known name.
+func (a *Assignment) check(c Census, has map[string]bool, named int) error {
+	var used Tally
+	aside := 0
+	for part := range has {
+		if _, hasRole := a.byPart[part]; hasRole {
+			used.Join(c[part])
+		} else {
+			aside++
+		}
+	}
+	isCatalogue := has[rows.PartTrain] && c[rows.PartTrain].Unlabelled+c[""].Unlabelled > 0
+	trainsOnTest := named > 0 && len(c) > 1 && !a.policy.DropsUnlabelled
+	switch {
+	case len(has) == 0:
+		return errors.New("no image has a label; give each a label file or a line in a table, or put each class into a folder")
+	case !has[rows.PartTrain] && named > 0 && (has[""] || has[rows.PartOther]):
+		return fmt.Errorf("it has no training split, and %s belongs to no split; put the word train into the split or the file names of the images to train on",
+			cmp.Or(c[""].Example, c[rows.PartOther].Example))
+	case !has[rows.PartTrain] && !a.policy.Halves && (named > 1 || trainsOnTest):
+		return errors.New("it has no training images with a label; add a split train, or remove the splits so that they are drawn")
+	case has[rows.PartQuery] != has[rows.PartGallery] && a.Halved && named > 1:
+		return errors.New("the splits query and gallery must occur together; otherwise write test")
+	case a.Halved && !used.Several:
+		return errors.New("it has 1 class; it needs at least 2, to train and to test")
+	case a.policy.Strict && (aside > 0 || a.Halved && named > 0 && !isCatalogue):
+		return errors.New("before version 8 of recipes, either no image has a split, or each is of train, val and test, or of train, val, query and gallery")
+	}
+	return nil
+}
+
+// Of returns the role of a row, and its label, which is empty if that only stands for a hidden one.
+func (a *Assignment) Of(part, label string) (Role, string) {
+	if a.Hidden[part] {
+		label = ""
+	}
+	r, hasRole := a.byPart[part]
+	switch {
+	case hasRole && (label != "" || a.policy.EveryRow):
+		return r, label
+	case label == "" && (part == "" || part == rows.PartTrain) && !a.policy.DropsUnlabelled && !a.policy.EveryRow:
+		return Unlabelled, ""
+	}
+	return Aside, label
+}
+
+// FirstHalf returns how many of the sorted classes of a halved set train: 100 of the 200 of CUB-200-2011, and the larger half of an odd number.
+func FirstHalf(classes int) int { return (classes + 1) / 2 }
+
+// Explain notes the parts that a run leaves out. where names the file or folder of a part, if it has one.
+func (a *Assignment) Explain(c Census, where map[string]string, notes *phrase.Notes) {
+	for _, part := range append(rows.NamedParts(), "", rows.PartOther) {
+		_, hasRole := a.byPart[part]
+		place := cmp.Or(where[part], "the split "+part)
+		switch n := c[part]; {
+		case a.policy.EveryRow:
+		case a.Hidden[part]:
+			notes.Add("the images in %s have no labels, so they are neither trained on nor scored", place)
+		case hasRole || n.Labelled == 0:
+		case part == "" || part == rows.PartOther:
+			notes.Tally(n.Labelled, "image is left out without a split", "images are left out without a split", " (train, val or test), such as "+n.Example)
+		default:
+			notes.Add("the images in %s are neither trained on nor tested, since a run tests with both query and gallery, or else with test", place)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package rows
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+)
+
+// The parts of a set, as folders and tables name them. Classes for validation choose the best network. They are the last
+// of the training split, until HoldOut makes a test of them.
+const (
+	PartTrain   = "train"
+	PartVal     = "val"
+	PartTest    = "test"
+	PartQuery   = "query"
+	PartGallery = "gallery"
+	PartOther   = "other" // The data names a split that is none of these.
+)
+
+// NamedParts returns the parts that have a role.
+func NamedParts() []string { return []string{PartTrain, PartVal, PartTest, PartQuery, PartGallery} }
+
+// PartWithin returns the part of a row that names one, in a file that names one too. Either may be empty.
+func PartWithin(ofFile, ofRow string) string {
+	if ofRow == PartOther {
+		return cmp.Or(ofFile, ofRow)
+	}
+	return cmp.Or(ofRow, ofFile)
+}
+
+// PartOf returns the part that people and programs mean by a name, such as Training, valid or test_set; "" for other names.
+func PartOf(name string) string {
+	name = strings.TrimRight(strings.TrimSuffix(strings.ToLower(name), "set"), " _-")
+	switch name {
+	case "train", "training":
+		return PartTrain
+	case "val", "valid", "validation":
+		return PartVal
+	case "test", "testing":
+		return PartTest
+	case PartQuery, PartGallery:
+		return name
+	}
+	return ""
+}
+
+// splitFolder matches the names of folders that put a word or a number beside that of a part: train_images, image_query, test1.
+var splitFolder = regexp.MustCompile(`(?i)^(?:(?:images?|imgs?|data|bounding_box)[ _-])?([a-z]+?)(?:[ _-]?(?:images?|imgs?|data|\d+))?$`)
+
+// PartOfFolder is PartOf that also knows those.
+func PartOfFolder(name string) string {
+	if found := splitFolder.FindStringSubmatch(name); found != nil {
+		return PartOf(found[1])
+	}
+	return PartOf(name)
+}
+
+var letters = regexp.MustCompile(`\pL+`)
+
+// TrainAndVal matches the name of a split that joins two others.
+var TrainAndVal = regexp.MustCompile(`(?i)(^|\PL)train(ing)?\PL*val(id|idation)?(\PL|$)`)
+
+// PartIn returns the part that the last such word of a name means, as in shop-train-000017; "" if no word means one.
+func PartIn(name string) (part string) {
+	if TrainAndVal.MatchString(name) {
+		return PartTrain
+	}
+	for _, word := range letters.FindAllString(name, -1) {
+		part = cmp.Or(PartOf(word), part)
+	}
+	return part
+}
+
+// WordsOf returns a name without its numbers and punctuation, which the shards of a series then have in common.
+func WordsOf(name string) string {
+	return strings.ToLower(strings.Join(letters.FindAllString(name, -1), "_"))
+}
+
+// IsUnlabelledFolder reports whether a name is that of the folder whose images have no label.
+func IsUnlabelledFolder(name string) bool {
+	return strings.EqualFold(name, "unlabelled") || strings.EqualFold(name, "unlabeled")
+}

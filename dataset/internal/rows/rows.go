@@ -1,0 +1,127 @@
+// Package rows is the vocabulary of reading a dataset: a row, its class, its cells, and the names of splits.
+package rows
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"image"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+)
+
+// Row is an image as a format or a layout lists it.
+type Row struct {
+	Path            string
+	Class           Class // Class has no name if the image has no label.
+	Super           int
+	Camera, Episode int
+	Group           int
+	Box             image.Rectangle
+	Line            int    // Line counts the rows of the tables or shards from 1, and is 0 elsewhere.
+	Part            string // Part is the one that the data names, or "".
+	Cells           *Cells // Cells is nil unless they were asked for.
+}
+
+// Class is a class as a layout names it. Classes come in the order of their numbers, or, where they have none, of
+// their names.
+type Class struct {
+	Number int64
+	Name   string
+}
+
+func (c Class) Compare(other Class) int {
+	return cmp.Or(cmp.Compare(c.Number, other.Number), strings.Compare(c.Name, other.Name))
+}
+
+// ClassesOf returns the classes of some images, in their order.
+func ClassesOf(items []Row) []Class {
+	var all []Class
+	for i, it := range items {
+		if i == 0 || it.Class != items[i-1].Class {
+			all = append(all, it.Class)
+		}
+	}
+	slices.SortFunc(all, Class.Compare)
+	return slices.Compact(all)
+}
+
+// Numbering numbers names from 1 in the order in which they come; "" is 0.
+type Numbering map[string]int
+
+func (n *Numbering) Of(name string) int {
+	if *n == nil {
+		*n = Numbering{}
+	}
+	if name != "" && (*n)[name] == 0 {
+		(*n)[name] = len(*n) + 1
+	}
+	return (*n)[name]
+}
+
+// CheckPath refuses paths that could name a file outside the set.
+func CheckPath(p string) error {
+	switch {
+	case p == "":
+		return errors.New("the path is missing")
+	case strings.ContainsAny(p, "\\\x00"):
+		return fmt.Errorf("path %q holds a backslash or a zero byte; separate folders by /", phrase.Clip(p))
+	case path.IsAbs(p), !filepath.IsLocal(filepath.FromSlash(p)):
+		return fmt.Errorf("path %q leads out of the dataset; it must be relative to the folder of the "+
+			"index and stay in it", phrase.Clip(p))
+	}
+	return nil
+}
+
+// The limits of a table, in bytes.
+const (
+	MaxTableLine = 512 << 10 // with the line ends in its quoted cells
+	MaxTableCell = 4096      // of a path or a label
+)
+
+// Names returns the names in the order of their numbers.
+func (n Numbering) Names() []string {
+	names := make([]string, len(n))
+	for name, number := range n {
+		names[number-1] = name
+	}
+	return names
+}
+
+// CompareSamples orders the rows of shards as if each class were a folder, so that a run does not depend on how they were sharded.
+// Rows without a label are equal.
+func CompareSamples(a, b Class, pathA, pathB string) int {
+	order := a.Compare(b)
+	if order != 0 || a.Name == "" {
+		return order
+	}
+	return strings.Compare(path.Base(pathA), path.Base(pathB))
+}
+
+// FolderAbove returns the deepest folder that holds a file and root, which may be empty. Both paths begin at the same folder.
+func FolderAbove(root, file string) string {
+	if root == "" {
+		return path.Dir(file)
+	}
+	for root != "." && root != "/" && !IsBelow(file, root) {
+		root = path.Dir(root)
+	}
+	return root
+}
+
+// IsBelow reports whether a path leads through a folder.
+func IsBelow(file, folder string) bool {
+	return len(file) > len(folder) && file[len(folder)] == '/' && file[:len(folder)] == folder
+}
+
+// PathFrom returns the end of a path that begins at a folder above it.
+func PathFrom(folder, file string) string {
+	if folder == "." {
+		return file
+	}
+	return strings.TrimPrefix(file[len(folder):], "/")
+}

@@ -1,0 +1,226 @@
+package schema
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"image"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+const notUTF8 = `is not in UTF-8; save the table in UTF-8 (Excel calls it "CSV UTF-8")`
+
+// batch has the rows of one file. Its cameras, super classes and groups have numbers of their own.
+type batch struct {
+	*Outline
+	items []rows.Row
+
+	schema   Schema
+	request  *formats.Request
+	file     string
+	bindings map[*formats.Header]*binding
+	numbers  Numbers
+	keys     rows.Numbering // keys are those of the samples.
+
+	seen             map[crop]int // seen has the place of each image of a table.
+	lines            sharedLines
+	repeated, shared []string // These number the lines that repeat an earlier one, or differ from it only in other columns.
+}
+
+type crop struct {
+	path string
+	box  image.Rectangle
+}
+
+// Apply makes rows of the records that read yields for the file with a name below root.
+func (s Schema) Apply(r formats.Request, root, name string, read formats.Reader) ([]rows.Row, *Outline, error) {
+	b := &batch{
+		Outline: &Outline{Name: name}, schema: s, request: &r, file: filepath.Join(root, name),
+		bindings: map[*formats.Header]*binding{}, seen: map[crop]int{}, lines: sharedLines{},
+	}
+	r.Naming = s.Naming
+	r.Notes = &b.Notes
+	r.Begin = b.begin
+	r.Yield = b.add
+	if err := read(&r, b.file); err != nil {
+		return nil, nil, err
+	}
+	if len(b.repeated) > 0 {
+		b.ByLine.Add("these lines of %s repeat earlier ones and get no row, so join by path and not by position: %s", name, phrase.FirstOf(b.repeated))
+	}
+	if len(b.shared) > 0 {
+		b.ByLine.Add("these lines of %s share the image and the row of an earlier one, which gets the values of all; join by path and not by position: %s",
+			name, phrase.FirstOf(b.shared))
+	}
+	b.Rows = len(b.items)
+	b.Cameras = b.numbers.cameras.Names()
+	b.Supers = b.numbers.supers.Names()
+	b.Groups = b.numbers.groups.Names()
+	return b.items, b.Outline, nil
+}
+
+func (b *batch) add(e formats.Record) error {
+	if e.Header.Sample {
+		b.addSample(e)
+		return nil
+	}
+	if err := b.addLine(e); err != nil {
+		return fmt.Errorf("%s:%d: %w", b.file, e.Number, err)
+	}
+	return nil
+}
+
+// rowOf returns what the cells of a record say in every format.
+func (b *batch) rowOf(e formats.Record) rows.Row {
+	c := b.bindings[e.Header]
+	text := func(at int) string {
+		if e.Header.Sample {
+			return e.Cells[at]
+		}
+		return strings.Clone(className(usertext.Cell(e.Cells[at]), c.inherited[at]))
+	}
+	cell := func(column string) string {
+		if !c.Has(column) {
+			return ""
+		}
+		return text(c.At[column])
+	}
+	split := cell(columns.Split)
+	it := rows.Row{
+		Path: cmp.Or(e.Image, cell(columns.Path)), Class: rows.Class{Name: cmp.Or(e.Label, cell(columns.Label))}, Part: rows.PartOf(split),
+		Camera: b.numbers.cameras.Of(cell(columns.Camera)), Super: b.numbers.supers.Of(cell(columns.Super)), Group: b.numbers.groups.Of(cell(columns.Group)),
+	}
+	switch query, gallery := columns.IsTrue(cell(columns.Query)), columns.IsTrue(cell(columns.Gallery)); {
+	case it.Part == rows.PartTrain || query == gallery:
+	case query:
+		it.Part = rows.PartQuery
+	default:
+		it.Part = rows.PartGallery
+	}
+	if it.Part == "" && split != "" && (!rows.IsUnlabelledFolder(split) || b.schema.StrictSplits) {
+		it.Part = rows.PartOther
+		b.Notes.Tally(1, "row has a split", "rows have a split", fmt.Sprintf(" that is none of train, val, test, query and gallery, such as %q", phrase.Clip(split)))
+	}
+	if b.request.KeepsCells && len(c.places) > 0 {
+		it.Cells = &rows.Cells{Names: c.otherNames, Values: make([]string, len(c.places))}
+		for k, at := range c.places {
+			it.Cells.Values[k] = disk.Text(text(at))
+		}
+	}
+	return it
+}
+
+// className returns the name of a numbered class, and any other cell as it is. A negative number hides the label.
+func className(cell string, names []string) string {
+	if names == nil {
+		return cell
+	}
+	number, err := strconv.Atoi(cell)
+	switch {
+	case err != nil || number >= len(names):
+		return cell
+	case number < 0:
+		return ""
+	}
+	return usertext.Cell(names[number])
+}
+
+func (b *batch) addSample(e formats.Record) {
+	it := b.rowOf(e)
+	if len(it.Class.Name) > rows.MaxTableCell {
+		it.Class.Name = ""
+		e.Fault = fmt.Errorf("of %s: a label must be UTF-8 text of at most %d bytes", e.Image, rows.MaxTableCell)
+	}
+	if e.Fault != nil {
+		b.Fault = cmp.Or(b.Fault, e.Fault.Error())
+		b.Notes.Tally(1, "JSON file is", "JSON files are", " not used, such as "+b.Fault)
+	}
+	if e.Number > 0 {
+		b.Probes.Label.look(it.Class.Name != "")
+		b.Probes.Details.look(it.Part != "" || it.Camera+it.Group > 0)
+		b.Probes.OtherSplit = b.Probes.OtherSplit || it.Part == rows.PartOther
+	}
+	b.items = append(b.items, it)
+}
+
+func (b *batch) addLine(e formats.Record) (err error) {
+	if !slices.ContainsFunc(e.Cells, func(cell string) bool { return strings.TrimSpace(cell) != "" }) {
+		return nil // Spreadsheets write such lines below the last row.
+	}
+	c, tree := b.bindings[e.Header], b.request.Tree
+	if len(e.Cells) != len(c.Header) {
+		return fmt.Errorf("the line has %s, and the header names %d; put cells that contain a separator into quotes", phrase.Count(len(e.Cells), "cell", "cells"), len(c.Header))
+	}
+	it := b.rowOf(e)
+	if c.OneHot {
+		it.Class.Name = c.HotClass(e.Cells)
+	}
+	it.Box, err = c.ParseBox(e.Cells)
+	switch {
+	case err != nil:
+		return err
+	case it.Path == "" || strings.ContainsRune(it.Path, 0):
+		return errors.New("the path is missing")
+	case max(len(it.Path), len(it.Class.Name)) > rows.MaxTableCell:
+		return fmt.Errorf("the path has %d bytes and the label %d, and the limit of each is %d; check that these are the right columns",
+			len(it.Path), len(it.Class.Name), rows.MaxTableCell)
+	case !utf8.ValidString(it.Class.Name):
+		return fmt.Errorf("the label %q %s", phrase.Clip(it.Class.Name), notUTF8)
+	case !utf8.ValidString(it.Path) && !tree.IsFile(tree.Locate(listing.Absolute(filepath.Dir(b.file)), it.Path)):
+		return fmt.Errorf("the path %q %s", phrase.Clip(it.Path), notUTF8)
+	case it.Part == rows.PartOther && b.schema.StrictSplits:
+		return fmt.Errorf("the split is %q; it must be train, val, test, query or gallery", phrase.Clip(e.Cells[c.At[columns.Split]]))
+	}
+	if at, isRepeated := b.seen[crop{it.Path, it.Box}]; isRepeated {
+		return b.repeat(b.items[at], it, e.Number)
+	}
+	b.seen[crop{it.Path, it.Box}] = len(b.items)
+	b.items = append(b.items, it)
+	return nil
+}
+
+// repeat gives a row the cells of a further line with its image.
+func (b *batch) repeat(first, again rows.Row, line int) error {
+	cells := again.Cells
+	again.Cells = first.Cells
+	switch {
+	case again != first:
+		return fmt.Errorf("image %q is a duplicate, with another label or split than before; an image has one line", phrase.Clip(again.Path))
+	case cells != nil && b.lines.add(first.Cells, cells):
+		b.shared = append(b.shared, strconv.Itoa(line))
+	default:
+		b.repeated = append(b.repeated, strconv.Itoa(line))
+	}
+	return nil
+}
+
+// sharedLines has the further lines of the rows of a table, so that each is added once.
+type sharedLines map[sharedLine]bool
+
+type sharedLine struct {
+	row    *rows.Cells
+	values string
+}
+
+// add adds the values of a line to a row, and reports whether they are new to it.
+func (seen sharedLines) add(row, line *rows.Cells) bool {
+	key := sharedLine{row, fmt.Sprintf("%q", line.Values)}
+	if seen[key] || slices.Equal(row.Values, line.Values) {
+		return false
+	}
+	seen[key] = true
+	row.More = append(row.More, line.Values)
+	return true
+}

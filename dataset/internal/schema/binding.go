@@ -1,0 +1,148 @@
+package schema
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+)
+
+// binding says where the records of a header have what.
+type binding struct {
+	columns.Columns
+	places     []int // places and otherNames are those of the other columns.
+	otherNames []string
+	inherited  map[int][]string // inherited has the class names that other files give to the numbers of a column.
+}
+
+// begin binds a header, and returns the places of the columns that have a meaning.
+func (b *batch) begin(h *formats.Header) ([]int, error) {
+	bound := &binding{Columns: b.find(h), inherited: map[int][]string{}}
+	c := &bound.Columns
+	if !h.Sample && !c.Has(columns.Path) {
+		return nil, fmt.Errorf("dataset: %s has no column %q, nor file_name or image: its first line has %s, and must name the columns", b.file, columns.Path, c.Names())
+	}
+	b.recordUses(h, c)
+	b.Classes = h.Classes
+	for at, key := range h.Keys {
+		if names := b.schema.classes[key]; names != nil && len(h.Classes) == 0 {
+			bound.inherited[at] = names
+		}
+	}
+	if h.Sample {
+		b.bindSample(h, bound)
+	} else {
+		b.bindTable(h, bound)
+	}
+	b.bindings[h] = bound
+	return slices.AppendSeq(slices.Clone(c.Box), maps.Values(c.At)), nil
+}
+
+// find returns the columns of a header by their names, and by the type of a lone ClassLabel.
+func (b *batch) find(h *formats.Header) columns.Columns {
+	names, otherwise := b.schema.Naming, columns.LoneCategory
+	if h.HandWritten {
+		otherwise = columns.AnyLoneColumn
+	}
+	c := names.Find(h.Keys, otherwise)
+	classes := h.Classes
+	if len(classes) == 0 {
+		classes = b.schema.classes
+	}
+	switch {
+	case names.Label != "":
+	case filepath.Base(b.file) == columns.OneHotTable && c.Has(columns.Path):
+		return columns.Columns{Header: c.Header, At: map[string]int{columns.Path: c.At[columns.Path]}, OneHot: true}
+	case h.Field != "" || b.schema.bars(keyUse{columns.Label, columns.Key(c.NameOf(columns.Label))}):
+		c = names.Find(h.Keys, columns.NoColumn)
+	case !c.Has(columns.Label) && len(classes) == 1:
+		names.Label = slices.Collect(maps.Keys(classes))[0]
+		c = names.Find(h.Keys, otherwise)
+	}
+	if h.Stored && b.schema.IgnoresBoxes {
+		c.Box = nil
+	}
+	if h.Sample && names.FewSampleKeys {
+		for _, column := range []string{columns.Super, columns.Query, columns.Gallery} {
+			delete(c.At, column)
+		}
+	}
+	return c
+}
+
+// recordUses takes the barred keys out of some columns, and adds the others to the outline.
+func (b *batch) recordUses(h *formats.Header, c *columns.Columns) {
+	for _, column := range []string{columns.Label, columns.Split, columns.Camera, columns.Super, columns.Group} {
+		use := keyUse{column, columns.Key(c.NameOf(column))}
+		if column == columns.Label && h.Field != "" {
+			use.Key = h.Field
+			delete(c.At, column)
+		}
+		if use.Key == "" {
+			continue
+		}
+		rivals := b.schema.Aliases(column)
+		if column == columns.Label {
+			rivals = append(rivals, b.schema.Aliases(columns.Super)...)
+		}
+		for _, name := range h.Keys {
+			rival := keyUse{column, columns.Key(name)}
+			if rival != use && slices.Contains(rivals, rival.Key) && !slices.Contains(b.Outranked, rival) {
+				b.Outranked = append(b.Outranked, rival)
+			}
+		}
+		if b.schema.bars(use) {
+			delete(c.At, column)
+		} else if !slices.Contains(b.Uses, use) {
+			b.Uses = append(b.Uses, use)
+		}
+	}
+}
+
+func (b *batch) bindTable(h *formats.Header, bound *binding) {
+	if taken := bound.Taken(); taken != "" {
+		b.Notes.Join(phrase.Note{Topic: taken, Text: fmt.Sprintf("in %s, %s", filepath.Base(b.file), taken)})
+	}
+	if !bound.Has(columns.Label) && !bound.OneHot {
+		b.Keys = bound.Names()
+	}
+	if b.Keys != "" && len(h.Keys) > len(bound.At) {
+		b.ByLine.Join(phrase.Note{Topic: b.Keys, Text: fmt.Sprintf("%s has no labels: its columns are %s; name the one with the class with --label", b.Name, b.Keys)})
+	}
+	for at, key := range h.Keys {
+		if slices.Contains(h.Binary, key) {
+			bound.Header[at] = ""
+		}
+	}
+	bound.places, bound.otherNames = bound.Others()
+}
+
+// bindSample makes a column of each key but those of the label and the split. A sample's image is never cropped.
+func (b *batch) bindSample(h *formats.Header, bound *binding) {
+	for _, at := range bound.Box {
+		bound.Unused = append(bound.Unused, h.Keys[at])
+	}
+	bound.Box = nil
+	if len(bound.Unused) > 0 {
+		text := fmt.Sprintf("in the *.json files, %s %s not used", phrase.FirstOf(bound.Unused), phrase.Word(len(bound.Unused), "is", "are"))
+		b.Notes.Join(phrase.Note{Topic: "unused " + bound.Unused[0], Text: text})
+	}
+	keys := slices.Clone(h.Keys)
+	if h.Caption {
+		keys = append(keys, formats.CaptionColumn)
+	}
+	for _, key := range slices.Sorted(slices.Values(keys)) {
+		switch {
+		case key == "" || key == bound.NameOf(columns.Label) || key == bound.NameOf(columns.Split):
+		case b.keys.Of(key) > formats.MostKeys:
+			b.Notes.Add("only the first %d keys of the *.json files are columns", formats.MostKeys)
+		default:
+			bound.places = append(bound.places, slices.Index(keys, key))
+			bound.otherNames = append(bound.otherNames, key)
+		}
+	}
+}

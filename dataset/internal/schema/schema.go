@@ -1,0 +1,155 @@
+// Package schema makes rows of records. It decides which keys are the label, the split, the camera and the group, from the names and
+// types of all files together.
+//
+// Each file is first read by its own names, and leaves an Outline. Settle joins the outlines, in any order. Only the files that differ
+// from the result are read again.
+package schema
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// keyUse says that a key has the values of a column. An empty key stands for all keys of JSON files.
+type keyUse struct{ Column, Key string }
+
+// Outline is all that the other files of a dataset need to know of one.
+type Outline struct {
+	Name      string
+	Rows      int
+	Uses      []keyUse            // Uses has the key of the label, the split and so on. That of label files is their extension.
+	Outranked []keyUse            // Outranked are keys that could have a column, but stand beside a likelier one.
+	Classes   map[string][]string // Classes has the names that the file gives to numbers, by their key.
+
+	Cameras, Supers, Groups []string // These are the names of the numbers in its rows.
+
+	Keys   string // Keys lists the columns of a table that has none for the label.
+	Fault  string // Fault is that of the first JSON file that cannot be read.
+	Probes probes
+	Notes  phrase.Notes
+	ByLine phrase.Notes // ByLine are notes for those who join an index to the table.
+}
+
+// Has reports whether a key has the values of a column.
+func (o *Outline) Has(column string) bool {
+	return slices.ContainsFunc(o.Uses, func(use keyUse) bool { return use.Column == column })
+}
+
+// LabelKey returns the first key that has labels, or "".
+func (o *Outline) LabelKey() string {
+	for _, use := range o.Uses {
+		if use.Column == columns.Label {
+			return use.Key
+		}
+	}
+	return ""
+}
+
+// Schema says which keys are the label, the split, the camera and the group. Until Settle, each file decides by its own names.
+type Schema struct {
+	columns.Naming
+	IgnoresBoxes bool // IgnoresBoxes is for the stored images of a benchmark, whose published results are without their boxes.
+
+	barred  map[keyUse]bool
+	classes map[string][]string // classes are the names on which all files agree that have any.
+}
+
+// Settle returns the schema of all files together. A key that stands beside a likelier one in any file means something else in all.
+func (s Schema) Settle(files []*Outline) Schema {
+	s.barred = map[keyUse]bool{}
+	s.classes = map[string][]string{}
+	if s.SchemaByFile {
+		s.barAsEarlier(files)
+		return s
+	}
+	disputed := map[string]bool{}
+	for _, o := range files {
+		for _, use := range o.Outranked {
+			s.barred[use] = true
+		}
+		for key, names := range o.Classes {
+			disputed[key] = disputed[key] || s.classes[key] != nil && !slices.Equal(s.classes[key], names)
+			s.classes[key] = names
+		}
+	}
+	maps.DeleteFunc(s.classes, func(key string, _ []string) bool { return disputed[key] })
+	return s
+}
+
+// OnlyCells returns a schema by which no key of a sample is its label or its split.
+func (s Schema) OnlyCells() Schema {
+	s.barred = map[keyUse]bool{{Column: columns.Label}: true, {Column: columns.Split}: true}
+	return s
+}
+
+func (s Schema) bars(use keyUse) bool {
+	return s.barred[use] || s.barred[keyUse{Column: use.Column}] && !IsField(use.Key)
+}
+
+// IsField reports whether a key is the extension of label files.
+func IsField(key string) bool { return strings.HasPrefix(key, ".") }
+
+// Differs reports whether a file must be read again, because its own names gave it another schema.
+func (s Schema) Differs(o *Outline) bool {
+	return slices.ContainsFunc(o.Uses, s.bars) || len(s.classes) > 0 && len(o.Classes) == 0 && o.Rows > 0
+}
+
+// NoteDifferences names the files that were not read like the others.
+func (s Schema) NoteDifferences(files []*Outline, notes *phrase.Notes) {
+	keys, holders := map[string]string{}, map[string]string{} // These have the first key and file of each column.
+	named := map[string]bool{}
+	for _, o := range files {
+		for _, use := range o.Uses {
+			keys[use.Column] = cmp.Or(keys[use.Column], use.Key)
+			holders[use.Column] = cmp.Or(holders[use.Column], o.Name)
+			if keys[use.Column] != use.Key {
+				text := fmt.Sprintf("the %s is %s in %s, and %s in %s; both are read as one column", use.Column, keys[use.Column], holders[use.Column], use.Key, o.Name)
+				notes.Join(phrase.Note{Topic: fmt.Sprint(use), Text: text})
+			}
+		}
+		for key := range o.Classes {
+			named[columns.Key(key)] = true
+		}
+	}
+	outcome := "its numbers are classes of their own, so write it again with the names"
+	if len(s.classes) > 0 {
+		outcome = "its numbers get these names too"
+	}
+	for _, o := range files {
+		if named[o.LabelKey()] && len(o.Classes) == 0 {
+			notes.Tally(1, "file lacks the class names", "files lack the class names", fmt.Sprintf(" that others have, such as %s; %s", o.Name, outcome))
+		}
+		for _, column := range slices.Sorted(maps.Keys(keys)) {
+			if o.Rows > 0 && !o.Has(column) {
+				notes.Tally(1, "file has no "+column, "files have no "+column, ", unlike the others, such as "+o.Name)
+			}
+		}
+	}
+}
+
+// Numbers number the cameras, super classes and groups of a dataset in the order in which they come.
+type Numbers struct{ cameras, supers, groups rows.Numbering }
+
+// Continued returns a function that replaces the numbers of the next file's rows by those of the dataset.
+func (n *Numbers) Continued(o *Outline) func(camera, super, group *int) {
+	translate := func(all *rows.Numbering, names []string) []int {
+		numbers := []int{0}
+		for _, name := range names {
+			numbers = append(numbers, all.Of(name))
+		}
+		return numbers
+	}
+	cameras, supers, groups := translate(&n.cameras, o.Cameras), translate(&n.supers, o.Supers), translate(&n.groups, o.Groups)
+	return func(camera, super, group *int) {
+		*camera = cameras[*camera]
+		*super = supers[*super]
+		*group = groups[*group]
+	}
+}

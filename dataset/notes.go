@@ -1,0 +1,159 @@
+package dataset
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+func (s *Set) remarks() []string {
+	notes := slices.Concat(s.notes.Texts(), s.placeholderLabels(), []string{s.unlabelled.note(s.isCatalogue())})
+	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+}
+
+// note adds a sentence to what LeftOut says.
+func (s *Set) note(format string, args ...any) { s.notes.Add(format, args...) }
+
+// LeftOut says what one should know of a set that was opened, such as images that are left out of it; it is empty if there is
+// nothing.
+func (s *Set) LeftOut() string { return strings.Join(s.Notes(), "; ") }
+
+// Notes are the sentences of LeftOut.
+func (s *Set) Notes() []string {
+	notes := s.remarks()
+	if len(s.Unread) > 0 {
+		notes = append(notes, fmt.Sprintf("%s (%s is the first; `metrix data info` names the others)", phrase.Count(len(s.Unread), layouts.UnreadImage, layouts.UnreadImages), s.Unread[0]))
+	}
+	if len(s.Denied) > 0 {
+		notes = append(notes, fmt.Sprintf("no permission to read %s: %s", phrase.Count(len(s.Denied), "folder", "folders"), phrase.FirstOf(s.Denied)))
+	}
+	for i, note := range notes {
+		notes[i] = usertext.Line(note)
+	}
+	return notes
+}
+
+// checkLabels notes the labels that are not UTF-8, and those that Pool takes for one class although the splits spell them
+// differently. It refuses two labels that every file would write alike.
+func (s *Set) checkLabels() error {
+	odd := func(label string) bool { return !utf8.ValidString(label) || rows.Canonical(label) != label }
+	if !slices.ContainsFunc(s.Train.Classes, odd) && !slices.ContainsFunc(s.Test.Classes, odd) {
+		return nil
+	}
+	labels := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Train.Classes, s.Test.Classes))))
+	spellings := map[string][]string{}
+	var undecoded []string
+	for _, label := range labels {
+		read := rows.Canonical(label)
+		spellings[read] = append(spellings[read], label)
+		text := disk.Text(label)
+		if text == label {
+			continue
+		}
+		if _, taken := slices.BinarySearch(labels, text); taken {
+			return fmt.Errorf("dataset: %s has a label that is not UTF-8 and is written as %s, and another label with this very text; rename one", s.Root, text)
+		}
+		undecoded = append(undecoded, text)
+	}
+	rows.NoteAlike(spellings, &s.notes)
+	if len(undecoded) > 0 {
+		s.note("%s not UTF-8, and written with %%XX for such bytes, as in %s; for readable names, unpack or rename the folders with their code page",
+			phrase.Count(len(undecoded), "label is", "labels are"), undecoded[0])
+	}
+	return nil
+}
+
+// inText returns names as disk.Text writes them. JSON would replace every byte that is not UTF-8 by the same character.
+func inText(names []string) []string {
+	texts := slices.Clone(names)
+	for i, name := range names {
+		texts[i] = disk.Text(name)
+	}
+	return texts
+}
+
+// loose returns a label without what people type in several ways: case, punctuation, blanks and the width of letters. A
+// separator between two digits stays, as 1-12 is not 11-2, and so does the sign of a number.
+func loose(label string) string {
+	var b strings.Builder
+	var last, gap rune // the last character that was kept, and the last that was dropped since
+	for _, r := range cases.Fold().String(norm.NFKC.String(label)) {
+		if unicode.IsPunct(r) || unicode.IsSpace(r) {
+			gap = r
+			continue
+		}
+		if unicode.IsDigit(r) && (unicode.IsDigit(last) && gap != 0 || last == 0 && gap == '-') {
+			b.WriteByte('-')
+		}
+		b.WriteRune(r)
+		last, gap = r, 0
+	}
+	return b.String()
+}
+
+// placeholderLabels returns a note about such labels, if there are any.
+func (s *Set) placeholderLabels() []string {
+	if s.Train == nil || s.Test == nil || s.forEmbedding {
+		return nil
+	}
+	for _, label := range slices.Concat(s.Train.Classes, s.Test.Classes) {
+		if rows.IsPlaceholder(label) {
+			return []string{fmt.Sprintf("the label %q is one class like any other; if it marks unidentified images, remove them or leave their label empty", label)}
+		}
+	}
+	return nil
+}
+
+// similarLabels returns a note about classes whose labels differ only by case or punctuation, if there are any. They stay
+// apart, as a and A can be two classes.
+func (s *Set) similarLabels() []string {
+	spellings := map[string][]string{}
+	for _, label := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Train.Classes, s.Test.Classes)))) {
+		if key := loose(label); key != "" && utf8.ValidString(label) {
+			spellings[key] = append(spellings[key], label)
+		}
+	}
+	var groups []string
+	for _, labels := range spellings {
+		if len(labels) > 1 {
+			groups = append(groups, fmt.Sprintf("%q", labels))
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	slices.Sort(groups)
+	return []string{"labels that differ only by case or punctuation are different classes; spell them alike if they mean one: " + phrase.FirstOf(groups)}
+}
+
+// noteSlowReads says if the images are stored in a way that makes reading them out of order slow.
+func (s *Set) noteSlowReads(t listing.FS) {
+	codec := t.SlowCodec()
+	if codec != "" {
+		s.note("the Parquet files use %s with large pages, and training decompresses a page for each image; `metrix data pack` makes that unnecessary", codec)
+	}
+	if file, inside, _, _ := archive.Holder(s.anyFile()); inside != "" && archive.IsGzip(file) {
+		s.note("gzip has no random access, so every process decompresses %s to a temporary file; `metrix data pack` makes that unnecessary", filepath.Base(file))
+	}
+}
+
+func (s *Set) anyFile() string {
+	if s.Test == nil || len(s.Test.Images) == 0 {
+		return ""
+	}
+	return s.Test.File(0)
+}

@@ -1,0 +1,186 @@
+package dataset
+
+import (
+	"cmp"
+	"slices"
+	"sync/atomic"
+
+	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/filehash"
+)
+
+// viewer shows the rows of a dataset for one use.
+type viewer struct {
+	ofFiles func(*layouts.Survey) (*layouts.View, error)
+	ofSet   func(*Set) error // ofSet completes a set whose rows have their roles already, such as a pack.
+}
+
+// trainingView is that of Open.
+var trainingView = viewer{
+	ofFiles: func(d *layouts.Survey) (*layouts.View, error) {
+		if err := d.Check(); err != nil {
+			return nil, err
+		}
+		return d.ForTraining(), nil
+	},
+	ofSet: func(s *Set) error { return s.refusal },
+}
+
+// imagesView is that of OpenImages.
+var imagesView = viewer{ofFiles: (*layouts.Survey).ForEmbedding, ofSet: (*Set).showAllRows}
+
+// packingView is trainingView, or else imagesView with the refusal of the first.
+var packingView = viewer{
+	ofFiles: func(d *layouts.Survey) (*layouts.View, error) {
+		refusal := d.Check()
+		if refusal == nil {
+			return d.ForTraining(), nil
+		}
+		v, err := d.ForEmbedding()
+		if err != nil {
+			return nil, refusal
+		}
+		v.Refusal = refusal
+		return v, nil
+	},
+	ofSet: func(*Set) error { return nil },
+}
+
+// newSet makes the set of the rows that were read at a path.
+func newSet(v *layouts.View, o layouts.Reader, path string) (*Set, error) {
+	s := &Set{
+		Name: v.Name, Root: v.Root, Layout: v.Layout, Halved: v.Halved, Unread: v.Unread, Denied: v.Denied,
+		corrected: v.Corrected, notes: slices.Concat(v.Remarks(), v.Aside), warnings: v.Warnings(path),
+		refusal: v.Refusal, oneTable: v.OneTable, forEmbedding: v.Embeds,
+		unlabelled: unlabelledRows{count: v.Unlabelled, forTraining: v.Trainable, inFolder: layouts.LabelsInPaths(v.Layout)},
+	}
+	val := v.Train.Rows[len(v.Train.Rows)-v.Validating:]
+	for i := range val {
+		val[i].Class.Number = 1 // Those for training have 0, and so come first.
+	}
+	s.Train = newSplit(v.Train.Root, v.Train.Rows)
+	s.Train.validation = len(rows.ClassesOf(val))
+	s.Test = newSplit(v.Test.Root, v.Test.Rows)
+	s.Test.QueryImages = v.Queries
+	s.Test.partless = v.Partless
+	if len(v.Rest.Rows) > 0 {
+		s.aside = newSplit(v.Rest.Root, v.Rest.Rows)
+		s.aside.trainable = v.Trainable
+		for _, it := range v.Rest.Rows {
+			s.aside.parts = append(s.aside.parts, it.Part)
+		}
+	}
+	s.own(o.FS)
+	s.readCells = fileCells{o, v.Cells, v.Ordered, !v.Samples && !IsBenchmark(v.Layout)}.read
+	if v.Embeds {
+		return s, s.showAllRows()
+	}
+	return s, nil
+}
+
+// own makes a tree the source of the set's images.
+func (s *Set) own(tree listing.FS) {
+	s.tree = fileTree{FS: tree, hashes: new(atomic.Pointer[filehash.Table])}
+	for _, split := range append(s.splits(), s.aside) {
+		if split != nil && split.origin == nil {
+			split.origin = s.tree
+		}
+	}
+}
+
+// showAllRows gives a set its Rest and its columns, and to the splits of a pack the folders that an index names.
+func (s *Set) showAllRows() error {
+	s.Rest = cmp.Or(s.Rest, s.aside)
+	s.unlabelled = unlabelledRows{} // They are not left out.
+	for k, split := range s.splits() {
+		if folder := s.packedPrefixes[k]; folder != "" && folder != "." {
+			split.Root = s.Root + "/" + folder
+		}
+	}
+	if err := s.loadCells(); err != nil {
+		return err
+	}
+	s.Test.parts = s.twinParts()
+	return nil
+}
+
+func (s *Set) loadCells() error {
+	read := s.readCells
+	s.readCells = nil
+	if read == nil {
+		return nil
+	}
+	return read(s.splits())
+}
+
+// fileCells finds the other cells of rows that are files.
+type fileCells struct {
+	opener  layouts.Reader
+	source  layouts.CellSource
+	ordered bool // The lines of the rows are an order that their user knows.
+	beside  bool // Rows without cells get those of the files beside them in a tar file.
+}
+
+func (c fileCells) read(splits []*Split) error {
+	byLine, err := c.source.ByLine()
+	if err != nil {
+		return err
+	}
+	for _, s := range splits {
+		if len(s.lines) != len(s.Images) { // If the caller has changed the images, the lines are not theirs.
+			s.lines = nil
+		}
+		if byLine != nil && s.lines != nil {
+			s.setCells(func(i int) *rows.Cells { return element(byLine, s.lines[i]-1) })
+		}
+		if !c.ordered {
+			s.lines = nil
+		}
+		if s.cells != nil || !c.beside {
+			continue
+		}
+		byFile, err := c.opener.CellsBeside(mapped(slices.Values(span(len(s.Images))), s.File))
+		if err != nil {
+			return err
+		}
+		if byFile != nil {
+			s.setCells(func(i int) *rows.Cells { return byFile[s.File(i)] })
+		}
+	}
+	return nil
+}
+
+// setCells gives each image its cells, unless none has any.
+func (s *Split) setCells(of func(i int) *rows.Cells) {
+	s.cells = slices.Collect(mapped(slices.Values(span(len(s.Images))), of))
+	if !slices.ContainsFunc(s.cells, func(c *rows.Cells) bool { return c != nil }) {
+		s.cells = nil
+	}
+}
+
+// newSplit numbers the classes of the images, which keep their order.
+func newSplit(root string, items []rows.Row) *Split {
+	classes := rows.ClassesOf(items)
+	s := &Split{Root: root, Images: slices.Grow([]Image(nil), len(items))}
+	for _, c := range classes {
+		s.Classes = append(s.Classes, c.Name)
+	}
+	for _, it := range items {
+		n, _ := slices.BinarySearchFunc(classes, it.Class, rows.Class.Compare)
+		s.Images = append(s.Images, Image(packfile.ImageOf(it, n)))
+	}
+	if slices.ContainsFunc(items, func(it rows.Row) bool { return it.Cells != nil }) {
+		for _, it := range items {
+			s.cells = append(s.cells, it.Cells)
+		}
+	}
+	if slices.ContainsFunc(items, func(it rows.Row) bool { return it.Line > 0 }) {
+		for _, it := range items {
+			s.lines = append(s.lines, it.Line)
+		}
+	}
+	return s
+}

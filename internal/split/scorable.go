@@ -1,0 +1,71 @@
+package split
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// isBenchmark reports whether the test classes of a set must be new.
+func isBenchmark(set *dataset.Set, r *recipe.Recipe) bool {
+	return set.IsBenchmark() && (set.Layout != dataset.LayoutPack || !compat.Of(r).ChecksOnlyTheTest)
+}
+
+// checkTest refuses a given test split that gives no score.
+func (p *Plan) checkTest() error {
+	if !p.Given || compat.Of(p.recipe).Halves {
+		return nil
+	}
+	return p.scorable(p.Test, "test split of "+p.set.Root)
+}
+
+// checkOthers refuses the other splits of a run that give no score. Such a validation split would select the first checkpoint.
+func (p *Plan) checkOthers() error {
+	if compat.Of(p.recipe).ChecksOnlyTheTest || !p.Given {
+		return nil
+	}
+	if p.OwnValidation {
+		if err := p.scorable(p.Validation[0], "validation split of "+p.set.Root); err != nil {
+			return err
+		}
+	}
+	own := map[string]Fold{} // Each dataset of a combined pack has a score of its own.
+	for _, i := range p.Test.Queries {
+		name := p.Pool.Dataset(i)
+		own[name] = Fold{Queries: append(own[name].Queries, i), Gallery: p.Test.Gallery}
+	}
+	delete(own, "")
+	for _, name := range slices.Sorted(maps.Keys(own)) {
+		if err := p.scorable(own[name], "test split of "+name+" in "+p.set.Root); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scorable refuses a fold on which every model scores the same: its gallery has one class, or no query has a match.
+func (p *Plan) scorable(f Fold, name string) error {
+	refuse := func(format string) error {
+		remedy := append([]string{"label it, or remove it so that images are held out"}, p.set.Notes()...)
+		return fmt.Errorf(format+", so it gives no score; %s", name, strings.Join(remedy, "; "))
+	}
+	ofClass := map[int][]int{} // the gallery
+	for _, i := range f.Gallery {
+		ofClass[p.Pool.Images[i].Class] = append(ofClass[p.Pool.Images[i].Class], i)
+	}
+	if len(ofClass) < 2 {
+		return refuse("the %s has a single class")
+	}
+	for _, q := range f.Queries {
+		query := p.Pool.Images[q]
+		if slices.ContainsFunc(ofClass[query.Class], func(g int) bool { return g != q && (query.Camera == 0 || p.Pool.Images[g].Camera != query.Camera) }) {
+			return nil
+		}
+	}
+	return refuse("no image of the %s has another of its class to find (with cameras, from another camera)")
+}

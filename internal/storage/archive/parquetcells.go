@@ -1,0 +1,90 @@
+package archive
+
+import (
+	"encoding/json"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// cellWriter makes the cells of a column from its values, of which a row with a list has several.
+type cellWriter struct {
+	logical *format.LogicalType
+	classes []string
+	lists   []int // lists has the definition level from which each list has an element, the outermost first.
+	earlier bool  // earlier is Tree.EarlierText.
+
+	cells []string
+	bytes int
+	cell  []byte // cell is that of the present row, if one has begun.
+	begun bool
+	open  int // open counts its unclosed brackets.
+}
+
+func (w *cellWriter) add(v parquet.Value) {
+	continues := v.RepetitionLevel() > 0
+	if !continues {
+		w.finish()
+	}
+	w.begun = true
+	switch {
+	case w.earlier && continues:
+		w.cell = append(w.cell, ", "+text(v, w.logical, w.classes)...)
+	case w.earlier:
+		w.cell = append(w.cell, text(v, w.logical, w.classes)...)
+	case w.lists == nil:
+		w.cell = append(w.cell, typedText(v, w.logical, w.classes)...)
+	default:
+		w.addElement(v)
+	}
+}
+
+// addElement continues a JSON array.
+func (w *cellWriter) addElement(v parquet.Value) {
+	w.closeTo(v.RepetitionLevel())
+	if w.open > 0 {
+		w.cell = append(w.cell, ", "...)
+	}
+	for w.open < len(w.lists) && v.DefinitionLevel() >= w.lists[w.open] {
+		w.cell = append(w.cell, '[')
+		w.open++
+	}
+	switch {
+	case w.open < len(w.lists) && v.DefinitionLevel() == w.lists[w.open]-1:
+		w.cell = append(w.cell, "[]"...)
+	case w.open > 0:
+		w.cell = append(w.cell, jsonText(v, typedText(v, w.logical, w.classes))...)
+	}
+}
+
+func (w *cellWriter) closeTo(depth int) {
+	for ; w.open > depth; w.open-- {
+		w.cell = append(w.cell, ']')
+	}
+}
+
+// finish ends the present row, and returns all cells.
+func (w *cellWriter) finish() []string {
+	if w.begun {
+		w.closeTo(0)
+		w.cells = append(w.cells, string(w.cell))
+		w.bytes += 1 + len(w.cell)
+	}
+	w.cell = w.cell[:0]
+	w.begun = false
+	return w.cells
+}
+
+// jsonText returns the text of a value as an element of a JSON array.
+func jsonText(v parquet.Value, text string) string {
+	isString := v.Kind() == parquet.ByteArray
+	switch {
+	case v.IsNull() || text == "" && !isString:
+		return "null"
+	case !isString && json.Valid([]byte(text)):
+		return text
+	}
+	return usertext.JSON(text)
+}
