@@ -97,6 +97,8 @@ type Form struct {
 
 	pairs   *PairLoss      // see SetPairLoss
 	softmax *marginSoftmax // nil unless the form is that of a built-in row with a margin
+
+	averagesMixes bool // with MeanOverAnchors, the mixed part of a Listwise is still a mean over its terms
 }
 
 // NumProxies returns how many proxies the form needs for a number of classes.

@@ -26,6 +26,8 @@ const (
 	scale       = "scale c of the logits | `scale`"
 	all         = "1 adds the positives to the second sum |"
 	radians     = "angular margin m, in radians | `margin`, in degrees: 28.6 is 0.5"
+
+	averageMixes = "1 averages the mixed loss over the mixes; their sum grows with the number of classes |"
 )
 
 var abouts = map[string]about{
@@ -73,11 +75,11 @@ var abouts = map[string]about{
 	},
 	"cosface": {
 		paper: "Wang et al., CVPR 2018", pml: "`CosFaceLoss`", formula: "log(1 + SUM_n e^{c (s_n - s_p + m)})", note: "p and n are proxies. With `margin: 0` it is the normalised softmax.",
-		parameters: map[string]string{"scale": scale, "margin": "additive margin m | `margin`"},
+		parameters: map[string]string{"scale": scale, "margin": "additive margin m | `margin`", "average_mixes": averageMixes},
 	},
 	"arcface": {
 		paper: "Deng et al., CVPR 2019", pml: "`ArcFaceLoss`", formula: "log(1 + SUM_n e^{c (s_n - cos(arccos s_p + m))})", note: "p and n are proxies.",
-		parameters: map[string]string{"scale": scale, "margin": radians},
+		parameters: map[string]string{"scale": scale, "margin": radians, "average_mixes": averageMixes},
 	},
 	"subcenter_arcface": {
 		paper: "Deng et al., ECCV 2020", pml: "`SubCenterArcFaceLoss`", formula: "arcface, where the similarity with a class is the largest with its proxies",

@@ -71,11 +71,13 @@ func multiSimilarity() Row {
 	}
 }
 
-// binomialDeviance is log(1 + SUM e^{-b(s-m)}) + log(1 + SUM e^{g(s-m)}).
+// binomialDeviance is log(1 + SUM e^{-b(s-m)}) + log(1 + SUM e^{g(s-m)}). Its parts are not divided by their
+// scales, so recipes get equal ones: otherwise the negatives outweigh the positives by g/b.
 func binomialDeviance() Row {
 	return Row{
 		Name:      "binomial_deviance",
 		Constants: []Constant{positive("beta", 2), positive("gamma", 50), shift("margin", 0.5)},
+		Preferred: map[string]float64{"beta": 4, "gamma": 4},
 		Build: func(f *Form, c map[string]float64) {
 			b, g, m := c["beta"], c["gamma"], c["margin"]
 			f.SetPairLoss(PairLoss{Positive: PairSum{TermExp, -b, m, AggregateLog1p, 1}, Negative: PairSum{TermExp, g, m, AggregateLog1p, 1}})
@@ -102,6 +104,7 @@ func nca() Row {
 	return Row{
 		Name:      "nca",
 		Constants: []Constant{positive("temperature", 1), flag("all")},
+		Preferred: map[string]float64{"temperature": 0.1},
 		Build: func(f *Form, c map[string]float64) {
 			slope := 1 / c["temperature"]
 			f.SetPairLoss(PairLoss{Positive: PairSum{TermExp, slope, 0, AggregateLog, -1}, Negative: PairSum{TermExp, slope, 0, AggregateLog, 1}})

@@ -13,13 +13,17 @@ type marginSoftmax struct {
 //	-log( e^{c rho(s_p)} / (e^{c rho(s_p)} + SUM_n e^{c s_n}) )
 //
 // for the scale c. Without a margin it is proxy_nca with all = 1.
+//
+// The clean loss has one term, and the mixed loss one for each mix. Their sum grows with the classes, so recipes average them.
 func softmaxWithMargin(name string, margin Constant, rho func(margin float64) Scalar) Row {
 	return Row{
 		Name:      name,
-		Constants: []Constant{positive("scale", 64), margin},
+		Constants: []Constant{positive("scale", 64), margin, flag("average_mixes")},
+		Preferred: map[string]float64{"average_mixes": 1},
 		ProxyRate: 1,
 		Build: func(f *Form, c map[string]float64) {
 			f.Candidates = Proxy
+			f.averagesMixes = c["average_mixes"] != 0
 			f.Listwise = softmaxOfPositives(1/c["scale"], rho(c["margin"]))
 			if f.Name == name { // other rows may build on this one, and change it
 				f.softmax = &marginSoftmax{scale: c["scale"], own: rho(c["margin"])}

@@ -4,7 +4,7 @@ package metrix
 // the clean and of the mixed part, for whoever computes the same elsewhere. They follow from the labels, so a
 // form whose reduction is MeanOverNonZero has none.
 func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
-	if l.form.Reduction == MeanOverAnchors && !l.form.MeanOverPresent {
+	if l.form.Reduction == MeanOverAnchors && !l.form.MeanOverPresent && !l.form.averages(mix) {
 		return [4]float64{1, 1, 1, 1}
 	}
 	e := &l.e
@@ -28,6 +28,9 @@ func (l *Loss) reduce() {
 	var n [4]int
 	switch l.form.Reduction {
 	case MeanOverAnchors:
+		if l.form.averages(e.mix) {
+			e.mixedBy.positive = ratio(anchors, e.countTerms()[2])
+		}
 		return
 	case MeanOverTerms:
 		n = e.countTerms()
@@ -41,6 +44,11 @@ func (l *Loss) reduce() {
 	}
 	e.cleanBy = factors{ratio(anchors, n[0]), ratio(anchors, n[1])}
 	e.mixedBy = factors{ratio(anchors, n[2]), ratio(anchors, n[3])}
+}
+
+// averages reports whether the form takes the mean over the terms of a mix, whatever its Reduction is.
+func (f *Form) averages(mix Mix) bool {
+	return f.averagesMixes && mix.Weight > 0 && f.Listwise != nil && f.Listwise.Terms != nil
 }
 
 // ratio returns a/n, and 0 for n = 0: there is nothing to average.

@@ -44,5 +44,6 @@ func (r *Recipe) Advice() (found []string) {
 		found = append(found, fmt.Sprintf("batch norm normalises over each shard, here %d images of %d %s, which lowers Recall@K; set %s to %d, or model.batchnorm to frozen if the weights are pretrained",
 			classes*r.Batch.Images, classes, what, key, value))
 	}
-	return append(found, lossAdvice(r.Loss)...)
+	found = append(found, lossAdvice(r.Loss)...)
+	return append(found, r.mixAdvice()...)
 }

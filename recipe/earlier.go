@@ -27,13 +27,14 @@ type earlierBehaviour struct {
 	plainKernels      bool // layers with large weights round differently
 	mixesAcrossShards bool // embedding mixup ignores mix.partners
 	noAutoWhitening   bool // model.search auto does nothing if the trunk is trained
+	keepsProxyHead    bool // a loss with proxies has no final whitening
 }
 
 func (r *Recipe) earlier() earlierBehaviour {
 	if r.Version >= 4 {
-		return earlierBehaviour{}
+		return earlierBehaviour{keepsProxyHead: r.Version < 8}
 	}
-	return earlierBehaviour{true, true, true, true, true, true}
+	return earlierBehaviour{true, true, true, true, true, true, true}
 }
 
 // pinWrittenOut gives a recipe that an earlier release has written out the keys that were added since, with the values of that time.
@@ -148,6 +149,21 @@ func (s *resolution) pinsOfVersion6() []pin {
 	return pins
 }
 
+// pinsOfVersion7 keep the defaults that version 8 has changed.
+func (s *resolution) pinsOfVersion7() []pin {
+	return []pin{{key: "loss.proxy_init", upTo: 7, when: true}}
+}
+
+// preferredParams is metrix.Row.Preferred of a loss, as the recipe's version knew it.
+func (r *Recipe) preferredParams(form string) map[string]float64 {
+	sinceVersion8 := []string{"binomial_deviance", "nca", "cosface", "arcface"}
+	if r.Version < 8 && slices.Contains(sinceVersion8, form) {
+		return nil
+	}
+	loss, _ := metrix.Find(form)
+	return loss.Preferred
+}
+
 // pinEarlierVersion makes a recipe of version 4 or earlier resolve as it did then. path is what the user has typed.
 func (s *resolution) pinEarlierVersion(path string, files []layer) {
 	s.chosenFor = s.rowsOfLastFile
@@ -190,9 +206,8 @@ func (s *resolution) keepBegunParams(begun *Recipe) {
 			maps.Copy(merged, p.values)
 		}
 	}
-	loss, _ := metrix.Find(begun.Loss.Form)
 	resolved := map[string]float64{}
-	maps.Copy(resolved, loss.Preferred)
+	maps.Copy(resolved, s.preferredParams(begun.Loss.Form))
 	maps.Copy(resolved, merged)
 	if s.Version == 5 && maps.Equal(resolved, begun.Loss.Params) {
 		s.Loss.Params = merged

@@ -16,7 +16,7 @@ func TestFineTuningHasSupConAndWhitening(t *testing.T) {
 		"mix.level=none version=4":     "multi_similarity auto",
 		"loss.params.temperature=0.05": "supcon auto",
 		"schedule.name=step":           "supcon whitening",
-		"loss.form=arcface":            "arcface whitening",
+		"loss.form=arcface":            "arcface auto",
 		"model.search=none":            "supcon none",
 		"model.head=linear":            "supcon none",
 		"model.batchnorm=live":         "supcon none",
@@ -38,7 +38,8 @@ func TestWhenTheHeadIsWhitened(t *testing.T) {
 		"seed=2":                                  {true, true},
 		"model.search=whitening":                  {true, false},
 		"schedule.name=constant":                  {true, false},
-		"loss.form=arcface":                       {true, false},
+		"loss.form=arcface":                       {true, true},
+		"loss.form=arcface version=7":             {true, false},
 		"model.search=none":                       {},
 		"model.search=auto version=3":             {},
 		"model.search=auto model.head=linear":     {},
@@ -61,6 +62,7 @@ func TestOtherShippedRecipesKeepTheirLossAndHead(t *testing.T) {
 		require.NoError(t, err)
 		released, err := Load("../"+path, "version=3", "model.search_images=200000")
 		require.NoError(t, err)
+		delete(now.Loss.Params, averageMixes) // none of them mixes with such a loss
 		require.Equal(t, released.Loss, now.Loss, path)
 		require.Equal(t, released.Model, now.Model, path)
 	}

@@ -25,7 +25,7 @@ func (r *Recipe) GPUAdvice(gpus int) (found []string) {
 		if r.Batch.Micro > 0 {
 			key = "raise batch.micro"
 		}
-		found = append(found, fmt.Sprintf("shards of %d images are too small to keep a GPU busy; %s, which changes the result", rows, key))
+		found = append(found, fmt.Sprintf("shards of %d images are too small to keep a GPU busy; if its memory allows, %s, which changes the result", rows, key))
 	}
 	return found
 }

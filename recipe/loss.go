@@ -13,6 +13,7 @@ type Loss struct {
 	Reduction  string             // how the terms are averaged (docs/concepts/method.md); "default" is the usual reduction of this loss
 	SampleRate float64            // fraction of the classes whose proxies take part in a step (Partial FC): those of the batch, and others at random; 0 for no sampling
 	Shards     int                // number of parts in which the loss is evaluated, at most batch.shards, which 0 stands for; fewer are faster and round differently
+	ProxyInit  string             // how the proxies are initialised: at "random", or at the "class_means" of the embeddings of a few images of each class
 }
 
 // Mix says how mixed examples are made and how they contribute to the loss, which is the mean over anchors of
@@ -64,6 +65,7 @@ func (l *Loss) fields() []field {
 		choice("reduction", &l.Reduction, "default", "paper", "nonzero", "mean"),
 		numberField("sample_rate", &l.SampleRate, 0, 1).addedWith("0"),
 		intField("shards", &l.Shards, 0, maxShards).addedWith("0"),
+		choice("proxy_init", &l.ProxyInit, "random", "class_means").addedWith("random"),
 	}
 }
 

@@ -32,13 +32,18 @@ func (s *resolution) takeMultiSimilarity(key string) {
 }
 
 func (s *resolution) hasPreferredParams(string) bool {
-	return len(s.loss().Preferred) > 0 && !s.baseIsResolved()
+	return len(s.preferredParams(s.Loss.Form)) > 0 && !s.baseIsResolved()
 }
 
 func (s *resolution) addPreferredParams(string) {
-	params := maps.Clone(s.loss().Preferred)
+	params := maps.Clone(s.preferredParams(s.Loss.Form))
 	maps.Copy(params, s.Loss.Params)
 	s.Loss.Params = params
+}
+
+// startsAtClassMeans reports whether random proxies would pull a pretrained backbone apart, and no label is hidden.
+func (s *resolution) startsAtClassMeans(string) bool {
+	return s.fineTuned() && s.Semi.Labelled == 1 && s.form().UsesProxies()
 }
 
 func (s *resolution) publishedProxyScale() float64 { return cmp.Or(s.loss().ProxyRate, 100) }

@@ -36,6 +36,7 @@ type Engine struct {
 	Name      string // "auto" takes the fastest engine that can be used
 	Precision string // mixed precision of activations and matrix products; tf32 needs cuda or xla, bf16 needs cuda, onednn or xla. Weights and gradients are always float32
 	Layout    string // memory layout of activations on onednn. "channels_last" is experimental: bf16 needs it to use AMX, and it rounds differently
+	Attention string // "cudnn" is cuDNN's fused attention, for xla in bf16 on NVIDIA GPUs. It saves memory, rounds differently, and has not run on a GPU yet
 	ISA       string // CPU instruction set, the same for all workers of a run; "auto" takes that of the machine that creates the run
 	Threads   int    // number of cores for each worker; 0 divides the machine's cores among its workers
 	Used      string // the engine that has computed the run, which records it here; a run from this recipe says so if "auto" takes another
@@ -71,6 +72,7 @@ func (e *Engine) fields() []field {
 		choice("name", &e.Name, "auto", "gorgonia", "onednn", "cuda", "xla"),
 		choice("precision", &e.Precision, "f32", "tf32", "bf16"),
 		choice("layout", &e.Layout, "blocked", "channels_last").addedWith("blocked"),
+		choice("attention", &e.Attention, "plain", "cudnn").addedWith("plain"),
 		choice("isa", &e.ISA, "auto", "sse41", "avx2", "avx512_core", "avx512_core_bf16", "avx512_core_amx").outsideRun(),
 		intField("threads", &e.Threads, 0, 1024).outsideRun(),
 		textField("used", &e.Used).addedWith(`""`).outsideRun(),
@@ -86,7 +88,7 @@ func (r *Recipe) Searches() bool {
 }
 
 // Whitening reports whether a run that trains its trunk whitens the head in its first step, and again in its last one.
-// The second needs a cosine schedule, whose runs cannot be extended, and a loss without proxies, which would not fit the new head.
+// The second needs a cosine schedule, whose runs cannot be extended.
 func (r *Recipe) Whitening() (first, last bool) {
 	if r.KeepsFeatures() || !r.canWhiten() {
 		return false, false
@@ -95,7 +97,8 @@ func (r *Recipe) Whitening() (first, last bool) {
 		return r.Model.Search == "whitening", false
 	}
 	form, err := r.Loss.NewForm()
-	return !r.live(), !r.live() && r.Schedule.Name == "cosine" && err == nil && !form.UsesProxies()
+	keepsHead := err != nil || form.UsesProxies() && r.earlier().keepsProxyHead
+	return !r.live(), !r.live() && r.Schedule.Name == "cosine" && !keepsHead
 }
 
 // possibleSearch is model.search without the parts that the run cannot do.

@@ -216,7 +216,7 @@ func (s *resolution) whyLessSearch() string {
 	case s.Schedule.Name != "cosine":
 		return "the final whitening needs schedule.name cosine"
 	}
-	return "the final whitening needs a loss without proxies"
+	return "the final whitening needs a loss without proxies, or version 8"
 }
 
 // Adam's steps have the size of the learning rate, whatever that of the weights, and batch norm hides the weights' scale from the loss.

@@ -99,7 +99,9 @@ func (s *resolution) disabledKeys() (found []disabled) {
 	o, plan, t := s.Optimizer, s.Schedule, s.Train
 	add(s.usesBetas(), "optimizer.momentum", "optimizer.name", "optimizer.name is %s, whose momentum is the first of optimizer.betas", o.Name)
 	add(o.Name == "sgd", "optimizer.betas optimizer.eps", "optimizer.name", "optimizer.name is sgd")
-	add(!s.form().UsesProxies(), "optimizer.proxy_lr_scale", "loss.form", "the loss %s has no proxies", s.Loss.Form)
+	add(!s.form().UsesProxies(), "optimizer.proxy_lr_scale loss.proxy_init", "loss.form", "the loss %s has no proxies", s.Loss.Form)
+	add(s.Searches(), "loss.proxy_init", "model.search", "a head search draws the proxies of each candidate at random")
+	add(s.Semi.Labelled < 1, "loss.proxy_init", "semi.labelled", "class means would use the labels that semi.labelled hides")
 	add(o.LRBatchSize == 0, "optimizer.lr_scaling", "optimizer.lr_batch_size", "optimizer.lr_batch_size is 0")
 	add(plan.Name != "step", "schedule.every_epochs schedule.factor", "schedule.name", "schedule.name is %s, not step", plan.Name)
 	add(plan.Name != "cosine", "schedule.min_lr", "schedule.name", "schedule.name is %s, not cosine", plan.Name)
@@ -112,6 +114,8 @@ func (s *resolution) disabledKeys() (found []disabled) {
 	add(s.KeepsFeatures(), "data.augment. model.drop_path model.frozen optimizer.trunk_lr_scale optimizer.layer_decay schedule.head_only_epochs",
 		"model.features", "model.features is cached, so the backbone sees each image once and is not trained")
 	add(s.Engine.Name != "auto" && s.Engine.Name != "onednn", "engine.layout", "engine.name", "engine.name is %s, not onednn", s.Engine.Name)
+	add(s.Engine.Name != "auto" && s.Engine.Name != "xla", "engine.attention", "engine.name", "engine.name is %s, not xla", s.Engine.Name)
+	add(s.Engine.Precision != "bf16", "engine.attention", "engine.precision", "engine.precision is %s, not bf16", s.Engine.Precision)
 	add(s.Semi.Unlabelled == 0, "semi.weight semi.neighbors semi.damping semi.form semi.margin semi.angle semi.signed", "semi.unlabelled", "semi.unlabelled is 0")
 	add(s.Semi.Labelled == 1, "semi.least", "semi.labelled", "semi.labelled is 1")
 	add(s.Semi.Form == "angular", "semi.margin", "semi.form", "semi.form is angular")

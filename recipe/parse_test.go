@@ -51,7 +51,7 @@ data:
   mean: [0.5, 0.4, 0.3]
   std: [0.2, 0.3, 0.4]
 model: {arch: resnet18, dim: 64, norm: batch, width: 64, batchnorm: frozen, cut: layer3, pretrained: w.safetensors, parent: 0abc}
-loss: {form: proxy_anchor, params: {alpha: 30, delta: .2}, reduction: paper, sample_rate: .5, shards: 2}
+loss: {form: proxy_anchor, params: {alpha: 30, delta: .2}, reduction: paper, sample_rate: .5, shards: 2, proxy_init: class_means}
 mix:
   {level: random, weight: 0.5, alpha: 1.5, pairs: positive_negative, per: pair, hardest: 3, partners: shard, wire: bfloat16, images: fetch, memory: yes,
    input: {weight: 0.1, alpha: 1, pairs: both, per: step, hardest: 2}, feature: {hardest: 4}, embed: {hardest: 0}}
@@ -64,7 +64,7 @@ train: {epochs: 3, steps: 20, eval_every_epochs: 0, eval_every_steps: 5, checkpo
 eval: {recall: [1, 2, 4, 8], geometry: yes}
 compare: without_mixing
 workers: 3
-engine: {name: onednn, precision: bf16, layout: channels_last, isa: avx512_core, threads: 2, used: onednn}
+engine: {name: onednn, precision: bf16, layout: channels_last, attention: cudnn, isa: avx512_core, threads: 2, used: onednn}
 `
 	want := &Recipe{
 		Version: 8, Name: "all", Seed: 1<<64 - 1,
@@ -74,7 +74,7 @@ engine: {name: onednn, precision: bf16, layout: channels_last, isa: avx512_core,
 			Mean:    []float64{0.5, 0.4, 0.3}, Std: []float64{0.2, 0.3, 0.4},
 		},
 		Model: Model{"resnet18", 64, "batch", 64, "class", "no", "linear", "train", "none", 0, "antialiased", 0, 0, "", "frozen", "layer3", "w.safetensors", "0abc", 200000},
-		Loss:  Loss{"proxy_anchor", map[string]float64{"alpha": 30, "delta": 0.2}, "paper", 0.5, 2},
+		Loss:  Loss{"proxy_anchor", map[string]float64{"alpha": 30, "delta": 0.2}, "paper", 0.5, 2, "class_means"},
 		Mix: Mix{
 			Level: "random", MixLevel: MixLevel{0.5, 1.5, "positive_negative", "pair", 3}, Partners: "shard", Wire: "bfloat16", Images: "fetch", Memory: "yes",
 			Input: MixLevel{0.1, 1, "both", "step", 2}, Feature: MixLevel{0.5, 1.5, "positive_negative", "pair", 4},
@@ -89,7 +89,7 @@ engine: {name: onednn, precision: bf16, layout: channels_last, isa: avx512_core,
 		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, 20000, 100000, "local_mean"},
 		Compare:   "without_mixing",
 		Workers:   3,
-		Engine:    Engine{"onednn", "bf16", "channels_last", "avx512_core", 2, "onednn"},
+		Engine:    Engine{"onednn", "bf16", "channels_last", "cudnn", "avx512_core", 2, "onednn"},
 	}
 	got, err := Parse("all.yaml", []byte(src), nil)
 	require.NoError(t, err)

@@ -66,7 +66,7 @@ func (in input) resolveOnce() (*resolution, error) {
 		}
 		s.pinEarlierVersion(in.path, in.files)
 	}
-	s.pins = slices.Concat(s.pins, s.pinsOfVersion5(), s.pinsOfVersion6())
+	s.pins = slices.Concat(s.pins, s.pinsOfVersion5(), s.pinsOfVersion6(), s.pinsOfVersion7())
 	if err := s.pinBegun(); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package recipe
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -65,9 +66,17 @@ func (in input) changedSince(version int, s *resolution) []string {
 		unused := slices.ContainsFunc(groups, func(d disabled) bool { return d.has(key) })
 		sameMixes := key == "mix.hardest" || levelKey.MatchString(key) && !s.Mix.mixesAt(strings.Split(key, ".")[1])
 		sameSearch := key == "model.search" && s.Model.Search == earlier.possibleSearch()
+		sameLoss := key == "loss.params" && s.differsInUnusedParams(earlier.Loss.Params)
 		bound := slices.Contains(boundKeys(), key) // a run says where these take effect
-		return key == "version" || unused || sameMixes || sameSearch || bound
+		return key == "version" || unused || sameMixes || sameSearch || sameLoss || bound
 	})
+}
+
+// differsInUnusedParams reports whether other hyperparameters differ only in that of the mixed loss, and nothing is mixed.
+func (s *resolution) differsInUnusedParams(other map[string]float64) bool {
+	own := maps.Clone(s.Loss.Params)
+	delete(own, averageMixes)
+	return s.Mix.Level == "none" && !s.Searches() && maps.Equal(own, other)
 }
 
 // isOwnFile reports whether a file is none of the built-in recipes.

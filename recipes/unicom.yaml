@@ -8,6 +8,7 @@
 #
 # They train a random 512 of the 768 dimensions in each step and evaluate the first 512; here all
 # count. Their learning rate begins at 1/25 and not at 0. Batches have 64 images of as many classes.
+# They have a stochastic depth of 0.1, which --set model.drop_path=0.1 adds.
 name: unicom
 seed: 1024
 data:
@@ -17,7 +18,7 @@ data:
   filter: bicubic
   augment: {scale: [1, 1], ratio: [1, 1], flip: 0} # the centre crop
 model: {arch: vit_b14, pretrained: facebook/dinov2-base, dim: 768, head: linear}
-loss: {form: arcface, params: {scale: 32, margin: 0.25}}
+loss: {form: arcface, params: {scale: 32, margin: 0.25}, proxy_init: random}
 batch: {classes: 64, images: 1, micro: 16}
 optimizer:
   {name: adamw, lr: 1e-5, trunk_lr_scale: 1, weight_decay: 0, proxy_lr_scale: 10, clip_value: 0}

@@ -49,9 +49,13 @@ func TestMethodsConform(t *testing.T) {
 	}{
 		"fine-tuning with whitening": {failingFineTuning, nil,
 			[]string{"hook: update", "hook: embed", "hook: evaluated", "step", "embeddings for whitening", "embeddings for the table of sizes", "embeddings of the test"}},
-		"fine-tuning with a projection":  {failingFineTuning, []string{"model.dim=4", "optimizer.average=0.5"}, []string{"embeddings for the projection", "hold the initial model"}},
-		"fine-tuning of another run":     {failingFineTuning, []string{"model.pretrained=" + parent}, []string{"hook: update", "the best model"}},
-		"steps on cached features":       {failingFineTuning, []string{cached, "model.search=none"}, []string{"features", "step"}},
+		"fine-tuning with a projection": {failingFineTuning, []string{"model.dim=4", "optimizer.average=0.5"}, []string{"embeddings for the projection", "hold the initial model"}},
+		"fine-tuning of another run":    {failingFineTuning, []string{"model.pretrained=" + parent}, []string{"hook: update", "the best model"}},
+		"steps on cached features":      {failingFineTuning, []string{cached, "model.search=none"}, []string{"features", "step"}},
+		"sampled sub-centers at the class means": {failingFineTuning, []string{"loss.form=subcenter_arcface", "loss.sample_rate=0.5", "optimizer.average=0.5"},
+			[]string{"embeddings for the proxies", "embeddings for whitening", "step"}},
+		"class means of cached features": {failingFineTuning, []string{cached, "model.search=none", "loss={form: arcface, proxy_init: class_means}"},
+			[]string{"embeddings for the proxies", "step"}},
 		"linear probe":                   {newProbe, []string{cached}, []string{"features", "score", "test"}},
 		"linear probe with a projection": {newProbe, []string{cached, "model.dim=4", "model.search=whitening"}, []string{"features", "score", "test"}},
 	} {

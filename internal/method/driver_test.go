@@ -53,10 +53,12 @@ train: {steps: 3, eval_every_epochs: 0}
 // dataFolder has images, and weights to start from.
 type dataFolder struct{ images, weights string }
 
-// photos writes 16 classes of 5 images: four tiles under changing light.
-func photos(t *testing.T) dataFolder {
-	d := dataFolder{t.TempDir(), filepath.Join(t.TempDir(), "initial.safetensors")}
-	for i := range uint64(16 * 5) {
+func photos(t *testing.T) dataFolder { return photosOf(t, 16) }
+
+// photosOf writes classes of 5 images: four tiles under changing light.
+func photosOf(t *testing.T, classes uint64) dataFolder {
+	d := dataFolder{images: t.TempDir()}
+	for i := range classes * 5 {
 		motif := random.Of(1, random.Test, i/5)
 		own := random.Of(2, random.Test, i)
 		light := own.IntN(150)
@@ -74,10 +76,15 @@ func photos(t *testing.T) dataFolder {
 	require.NoError(t, err)
 	params := make([]float32, n.NumParams())
 	n.Init(params, nil, 7)
-	file, err := os.Create(d.weights)
-	require.NoError(t, err)
-	require.NoError(t, errors.Join(checkpoint.WriteTensors(file, weights.Tensors(n, params, nil)), file.Close()))
+	d.weights = writeWeights(t, weights.Tensors(n, params, nil))
 	return d
+}
+
+func writeWeights(t *testing.T, tensors []checkpoint.Tensor) string {
+	file, err := os.Create(filepath.Join(t.TempDir(), "initial.safetensors"))
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(checkpoint.WriteTensors(file, tensors), file.Close()))
+	return file.Name()
 }
 
 type builder func(method.Config, *faults) (method.Method, *method.Training, error)

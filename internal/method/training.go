@@ -6,8 +6,10 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -112,7 +114,14 @@ func (t *Training) Initialize() error {
 			clear(k.inner.head)
 		}
 	}
-	return t.Steps.Initialize()
+	err := t.Steps.Initialize()
+	if err != nil || !headsearch.StartsAtClassMeans(t.Recipe) {
+		return err
+	}
+	now, err := t.Steps.State()
+	bulk.Clear(now.Proxies) // the first step fits them
+	t.Steps.Written()
+	return err
 }
 
 // Whole is the network that a checkpoint has, with what the steps train as it is now. After writing to it, call Written first.

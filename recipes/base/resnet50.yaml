@@ -18,6 +18,7 @@ model:
   head: linear
   norm: batch
   batchnorm: live
+loss: {proxy_init: random}
 mix: {weight: 0.4, alpha: 2, pairs: both, per: step}
 batch: {classes: 20, images: 5, shards: 4, epoch: images} # live batch norm sees 25 images
 optimizer:

@@ -141,6 +141,11 @@ func (f *fineTuning) Used(images []int, steps run.Step) []int {
 			seen[i] = true
 		}
 	}
+	if headsearch.StartsAtClassMeans(f.Recipe) {
+		for _, i := range slices.Concat(headsearch.MeanSample(f.Train.ByClass())...) {
+			seen[i] = true
+		}
+	}
 	for step := range steps {
 		for _, it := range f.Sampler.Batch(step) {
 			seen[it.Image] = true

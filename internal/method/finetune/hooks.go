@@ -27,6 +27,7 @@ func (f *fineTuning) builtInHooks() []Hook {
 	return []Hook{
 		{Update: f.withFinalWhitening},
 		{Update: f.withInitialHead},
+		{Update: f.withInitialProxies},
 		{Embed: f.withInitialProjection},
 		{Evaluated: f.keepParent},
 		{Evaluated: f.scoreSizes},

@@ -42,12 +42,18 @@ const ProxiesName = "proxies"
 
 // Proxies returns the size values of the earlier run's proxies if a run of r on some classes continues with them, and notes that in the
 // report. That takes the same classes, loss and embedding layer. A head search leaves no trained proxies, and takes none.
+// After a final whitening, new class means fit the head better.
 func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []float32 {
 	if size == 0 || len(s.proxies) != size || s.Report.Kept || r.Searches() || compat.Of(r).OnlyWeightsFrom || s.From.Manifest.Extra[checkpoint.TrainedOn] != classes.ClassDigest() {
 		return nil
 	}
 	was, err := recipe.Parse("recipe of the checkpoint", []byte(s.From.Manifest.Recipe), nil)
 	if err != nil || was.Searches() || was.Loss.Form != r.Loss.Form {
+		return nil
+	}
+	_, whitensLast := was.Whitening()
+	fitted := slices.ContainsFunc(s.proxies, func(x float32) bool { return x != 0 }) // class means are zeros in step 0
+	if !fitted || whitensLast && r.Loss.ProxyInit == "class_means" {
 		return nil
 	}
 	s.Report.Loaded++

@@ -1,0 +1,71 @@
+package recipe
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/metrix"
+)
+
+// averageMixes is the hyperparameter with which ArcFace and CosFace average their mixed loss.
+const averageMixes = "average_mixes"
+
+// mostMixedWeight is how many clean terms the mixes of one may weigh together without a warning.
+const mostMixedWeight = 4
+
+// mixAdvice warns of mixup that teaches nothing, or that outweighs the clean loss.
+func (r *Recipe) mixAdvice() (found []string) {
+	for _, level := range []string{metrix.LevelInput, metrix.LevelFeature, metrix.LevelEmbed} {
+		if r.Mix.mixesAt(level) && r.Mix.levels()[level].Weight > 0 {
+			found = slices.Concat(found, r.singleMix(level), r.summedMixes(level))
+		}
+	}
+	return found
+}
+
+// singleMix warns of what metrix.CheckMix refuses for CosFace. ArcFace passes that check only by the curvature of its margin.
+func (r *Recipe) singleMix(level string) []string {
+	if r.Loss.Form != "arcface" || level != metrix.LevelEmbed || r.Mix.Embed.Hardest != 1 {
+		return nil
+	}
+	return []string{"arcface compares a single mix only with itself, so mixup teaches it nothing; add --set mix.embed.hardest=0"}
+}
+
+// summedMixes warns of a mixed loss that is a plain sum, with a term for each negative where the clean loss has one.
+func (r *Recipe) summedMixes(level string) []string {
+	form := r.form()
+	own := r.Mix.levels()[level]
+	if !isPlainSum(form) {
+		return nil
+	}
+	negatives := r.negatives()
+	if level == metrix.LevelEmbed && r.Mix.Memory == "yes" {
+		negatives += r.Memory.Size
+	}
+	mixesProxies := level == metrix.LevelEmbed && form.Candidates == metrix.Proxy // whose number only the data knows
+	if own.Hardest > 0 && (mixesProxies || own.Hardest < negatives) {
+		negatives = own.Hardest
+	}
+	allProxies := mixesProxies && own.Hardest == 0
+	if !allProxies && own.Weight*float64(negatives) <= mostMixedWeight {
+		return nil
+	}
+	const text = "%s sums over the mixes with %v negatives, so the mixed loss outweighs the clean one; add --set %s"
+	if _, canAverage := form.Constants[averageMixes]; canAverage {
+		return []string{fmt.Sprintf(text, form.Name, "many", "loss.params."+averageMixes+"=1")}
+	}
+	remedy := fmt.Sprintf("mix.%s.weight=%.2g", level, min(own.Weight, 1)/float64(negatives))
+	return []string{fmt.Sprintf(text, form.Name, negatives, remedy)}
+}
+
+// isPlainSum reports whether the mixed loss of an anchor grows in proportion to its mixes.
+func isPlainSum(f metrix.Form) bool {
+	switch {
+	case f.Reduction != metrix.MeanOverAnchors, f.Constants[averageMixes] != 0:
+		return false
+	case f.Listwise != nil:
+		return f.Listwise.Soft && f.Listwise.Terms != nil
+	}
+	pairs, known := f.PairLoss()
+	return known && pairs.Positive.Aggregate != metrix.AggregateLog && pairs.Positive.Aggregate != metrix.AggregateLog1p
+}
