@@ -24,7 +24,7 @@ func (s *step) backward(ctx context.Context, computed func()) error {
 	} else if s.headOnly {
 		return nil
 	}
-	turns := s.turns()
+	turns := s.turns()[s.early/engine.Devices(s.replica):]
 	if s.cache && !s.recomputes(s.place.Own.Count-1) { // the activations that were kept make room for the others
 		slices.Reverse(turns)
 	}

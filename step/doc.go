@@ -19,6 +19,7 @@
 //	reduce      sum the other gradients over all workers
 //	update      change the weights
 //
+// If images are compared only with proxies, shards can be finished within embed (earlyshards.go).
 // How mixup runs is decided once for each step, by choosePath (mixing.go).
 // On accelerators, own images and feature maps stay in device memory from the upload to the backward pass (residence.go), and only
 // the partners of mixes that are on another device or worker travel (devicemixing.go). With all negatives, they fuse the stages from gather

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sort"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/gpumemory"
@@ -15,6 +16,7 @@ import (
 type residence struct {
 	cache    bool  // tapes are released after the forward pass and made again: the gradient cache is in effect
 	onDevice bool  // own images and feature maps stay on the accelerators, and are mixed there
+	further  int   // with the cache, the turns before the last whose tapes are kept too
 	refusal  error // not even one shard fits
 }
 
@@ -66,19 +68,27 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 			return !d.Reserve(shards*(1+run.MixedImages), run.Rows, run.BatchBytes())
 		})
 	}
+	cached := func(onDevice bool) residence {
+		r := residence{cache: true, onDevice: onDevice}
+		finishesEarly := t.hasIndependentShards() && t.cfg.Mix.Level != metrix.LevelFeature
+		if run.MixedImages == 0 && !finishesEarly {
+			r.further = sort.Search(max(0, run.Shards-2), func(further int) bool { return !reserve(further + 2) })
+		}
+		return r
+	}
 	switch {
 	case !fits:
 		return residence{refusal: tooLarge(placed, limit)}
 	case !placed.Recompute:
 		return residence{onDevice: true}
 	case !t.cfg.GradientCache:
-		slog.Info("the activations of all own shards do not fit into device memory; they are recomputed for the backward pass", "shards", place.Own.Count)
-		return residence{cache: true, onDevice: !placed.ImagesOnHost}
+		slog.Info("the activations of all own shards do not fit into device memory; they are recomputed for the backward pass where the loss needs that", "shards", place.Own.Count)
+		return cached(!placed.ImagesOnHost)
 	case !b.Loaded || placed.ImagesOnHost:
-		return residence{cache: true}
+		return cached(false)
 	case limit > 0 && run.Shards+run.MixedImages == 1: // the cache would save nothing
 	case !reserve(run.Shards):
-		return residence{cache: true, onDevice: limit > 0 || reserve(1)}
+		return cached(limit > 0 || reserve(1))
 	}
 	slog.Info("the activations of all own shards fit into device memory; the gradient cache is skipped", "shards", place.Own.Count)
 	return residence{onDevice: true}
@@ -95,14 +105,14 @@ func tooLarge(run gpumemory.Run, limit int64) error {
 		run.Rows, gib(run.Bytes()), gib(run.Usable(limit)), remedy))
 }
 
-// recomputes reports whether the backward pass of own shard i repeats its forward pass. An accelerator has room for one shard, so it keeps
-// that of the last turn, unless mixed images need the room.
+// recomputes reports whether the backward pass of own shard i repeats its forward pass. There is room for at least one shard, so the last
+// turns are kept, unless mixed images need the room.
 func (s *step) recomputes(i int) bool {
-	devices := len(s.devices)
-	if devices == 0 || s.mix.Level == metrix.LevelInput {
+	if !s.interleaves || s.mix.Level == metrix.LevelInput {
 		return s.cache
 	}
-	return s.cache && i/devices < (s.place.Own.Count-1)/devices
+	devices := engine.Devices(s.replica)
+	return s.cache && i >= s.early && i/devices < (s.place.Own.Count-1)/devices-s.further
 }
 
 // hardest is how many mixes of each row a step makes at a level, if steps mix there at all.

@@ -82,6 +82,7 @@ type step struct {
 	batch      *Batch
 	mix        metrix.Mix
 	headOnly   bool          // the trunk is left as it is, and goes forward only
+	early      int           // see earlyShards
 	clean      []engine.Tape // by own shard; released already if they are recomputed
 	mixed      *mixing       // nil unless images or feature maps are mixed
 	similarity float64       // see Outcome
@@ -97,6 +98,7 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 	}
 	s.residence = t.reside(place, b)
 	s.choosePath()
+	s.early = s.earlyShards()
 	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.settings}
 	return s
 }
@@ -149,7 +151,7 @@ func (s *step) lossGradient(ctx context.Context) (finish func() error, err error
 		}
 	}
 	s.cfg.Phase("mix")
-	if err := errors.Join(s.addLoss(s.compare(ctx)), s.addReplaced()); err != nil {
+	if err := errors.Join(s.addLoss(s.compare(ctx, s.early, s.place.Own.Count-s.early)), s.addReplaced()); err != nil {
 		return nil, fmt.Errorf("loss: %w", err)
 	}
 	s.cfg.Phase("loss")
@@ -224,7 +226,7 @@ func (s *step) ownImages(i int) (engine.Input, error) {
 
 // embed runs the network forward over own images, shard by shard, and writes their embeddings to their
 // place in s.rows. Live batch norm therefore normalises over one shard, whoever owns it. With the gradient
-// cache tapes are not kept: backward makes them again.
+// cache only the last tapes are kept: backward makes the others again.
 func (s *step) embed(ctx context.Context) error {
 	n := s.place.shardRows
 	if err := s.takeImages(); err != nil {
@@ -232,6 +234,10 @@ func (s *step) embed(ctx context.Context) error {
 	}
 	s.clean, s.maps = make([]engine.Tape, s.place.Own.Count), make([]engine.DeviceRows, s.place.Own.Count)
 	images := make([]engine.Input, s.place.Own.Count)
+	if s.early > 0 {
+		s.fillRows()
+	}
+	turns, devices := s.turns(), engine.Devices(s.replica)
 	return s.each(ctx, func(i int) (err error) {
 		if images[i], err = s.ownImages(i); err != nil {
 			return err
@@ -247,6 +253,9 @@ func (s *step) embed(ctx context.Context) error {
 		err := s.keepMixable(i, images[i], s.clean[i])
 		if s.recomputes(i) {
 			s.clean[i].Release()
+		}
+		if err == nil && i < s.early && (i+1)%devices == 0 {
+			return s.finishEarly(ctx, turns[i/devices])
 		}
 		return err
 	})
@@ -272,8 +281,8 @@ func (s *step) comparison(ctx context.Context) engine.Comparison {
 	}
 }
 
-// compare evaluates the loss of own anchors against the whole batch, shard by shard.
-func (s *step) compare(ctx context.Context) ([]engine.Value, error) {
+// compare evaluates the loss of count own shards, from the first on, against the whole batch.
+func (s *step) compare(ctx context.Context, first, count int) ([]engine.Value, error) {
 	if s.semi != nil {
 		if err := s.semi.begin(s.rows, s.batch.Labels, s.dim); err != nil {
 			return nil, err
@@ -281,6 +290,8 @@ func (s *step) compare(ctx context.Context) ([]engine.Value, error) {
 	}
 	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
 	c := s.comparison(ctx)
+	c.First += first
+	c.Count = count
 	if m := s.mixed; m != nil {
 		c.Mix.Rows = &metrix.MixedRows{Embeddings: m.rows, First: m.first, Second: m.second, Lambda: m.lambda}
 		c.Mixed = m.exact

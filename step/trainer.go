@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/engine/host"
 	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
@@ -39,7 +40,8 @@ type Trainer struct {
 	residences map[int]residence    // by the number of own shards
 	ahead      uploaded             // images of the next step
 
-	settings *engine.Training // of the replica
+	settings    *engine.Training // of the replica
+	interleaves bool             // see multidevice.Interleaves
 
 	// Each step uses them again, because new memory would cost more than what is done with it.
 	rows      []float32 // embeddings of the global batch
@@ -106,6 +108,7 @@ func New(cfg Config) (*Trainer, error) {
 		return nil, errors.Join(usererror.Mark(refusal), t.replica.Close())
 	}
 	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
+	t.interleaves = multidevice.Interleaves(t.replica)
 	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
 		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
 	}

@@ -234,6 +234,9 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 // NestsReduce is for multidevice.NestsReduce.
 func (r *replica) NestsReduce() bool { return true }
 
+// Interleaves is for multidevice.Interleaves.
+func (r *replica) Interleaves() bool { return true }
+
 // Update implements engine.Replica.
 func (r *replica) Update(lr float64, headOnly bool) error {
 	return Update(r.blocks, r.training, lr, headOnly)

@@ -239,7 +239,7 @@ func (f *fusion) sumProxies() (err error) {
 	}
 	for d, c := range f.own {
 		if err == nil && all[d].whole != nil {
-			c.adoptProxies(all[d])
+			err = c.adoptProxies(all[d])
 		}
 	}
 	return err

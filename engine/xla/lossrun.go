@@ -65,6 +65,9 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	return host.Compare(b, r.training, c, nil)
 }
 
+// Interleaves is for multidevice.Interleaves.
+func (r *replica) Interleaves() bool { return true }
+
 // mostTerms is how many similarities a program holds at a time, 1 GiB of them. The host needs less memory.
 const mostTerms = 1 << 28
 
@@ -262,7 +265,7 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 		case err != nil || all[0].whole == nil:
 		case i == 1 && !x.own():
 			for d, c := range own {
-				c.adoptProxies(all[d])
+				err = errors.Join(err, c.adoptProxies(all[d]))
 			}
 		default:
 			err = x.carry(to, all)

@@ -11,13 +11,52 @@ import (
 
 // adoptProxies makes the gradient of the proxies, which the loss has summed on the device, one of the sums of the step. It then goes to
 // the host as those of the network do: if other workers need it, and during the backward pass.
-func (g *gradients) adoptProxies(x *sum) {
+func (g *gradients) adoptProxies(x *sum) error {
 	if len(trainedIn(g.training, g.blocks.Proxies)) == 0 {
-		return
+		return nil
+	}
+	if earlier := g.sumOf(g.blocks.Proxies); earlier != nil {
+		return g.merge(earlier, x)
 	}
 	x.part = g.blocks.Proxies
 	g.sums = slices.Insert(g.sums, 0, *x)
 	*x = sum{}
+	return nil
+}
+
+// merge adds the sum of further shards to dst. Both are whole, or both are this device's share of a sum over all.
+func (g *gradients) merge(dst, x *sum) error {
+	share, rest := dst.size(), 0
+	if dst.total {
+		share, rest = share/g.devices, share%g.devices
+	}
+	p := g.once(purpose{name: "merge", sizes: [4]int{share, rest}}, func() program { return merged(share, rest) })
+	arguments := []handle{dst.whole, x.whole, dst.largest, x.largest}
+	if rest > 0 {
+		arguments = append(arguments, dst.rest, x.rest)
+	}
+	results, err := g.run(p, arguments...)
+	if err != nil {
+		return err
+	}
+	g.free(dst.whole, dst.largest, dst.rest)
+	dst.whole, dst.largest = results[0], results[1]
+	if rest > 0 {
+		dst.rest = results[2]
+	}
+	return nil
+}
+
+// merged is the program of merge.
+func merged(share, rest int) program {
+	b := &builder{function: &function{}}
+	earlier := b.input("i64", share)
+	b.donate(earlier, 0)
+	results := []tensor{b.do("add", earlier, b.input("i64", share)), b.do("maximum", b.input("i32"), b.input("i32"))}
+	if rest > 0 {
+		results = append(results, b.do("add", b.input("i64", rest), b.input("i64", rest)))
+	}
+	return b.program(results...)
 }
 
 // onDevice is the end of the gradients that the device has summed in this step.

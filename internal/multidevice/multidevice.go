@@ -298,6 +298,16 @@ func NestsReduce(r engine.Replica) bool {
 // NestsReduce is for the function of this name.
 func (r *replica) NestsReduce() bool { return NestsReduce(r.members[0].Replica) }
 
+// Interleaves reports whether a replica takes its shards in any order, and Compare for some of them at a time, between forward and backward
+// passes. engine.Replica does not ask for that.
+func Interleaves(r engine.Replica) bool {
+	i, ok := r.(interface{ Interleaves() bool })
+	return ok && i.Interleaves()
+}
+
+// Interleaves is for the function of this name.
+func (r *replica) Interleaves() bool { return Interleaves(r.members[0].Replica) }
+
 // ScalesGradients is for gradscale.Supported.
 func (r *replica) ScalesGradients() bool { return gradscale.Supported(r.members[0].Replica) }
 

@@ -1,0 +1,59 @@
+package step
+
+import (
+	"context"
+
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// If images are compared only with proxies, the gradient of a shard depends on no other shard. In place of the gradient cache, the step
+// then finishes each turn before the next begins. The last turn takes the usual path, so the workers run the same collectives whether or
+// not they finish shards early. All sums over shards are exact, so the result has the same bits.
+
+// earlyShards is how many own shards, the first ones, are finished right after their forward pass.
+func (s *step) earlyShards() int {
+	if !s.cache || s.headOnly || s.mixed != nil || !s.hasIndependentShards() {
+		return 0
+	}
+	turns := s.turns()
+	return turns[len(turns)-1][0]
+}
+
+// hasIndependentShards reports whether the loss of each shard can be evaluated alone, as long as no images or feature maps are mixed.
+func (t *Trainer) hasIndependentShards() bool {
+	form := t.cfg.Loss
+	_, lossShards, _ := t.settings.LossShard(0)
+	ownLoss := form.Candidates == metrix.Proxy && form.Reduction != metrix.MeanOverNonZero && !form.Virtual
+	return t.interleaves && ownLoss && t.semi == nil && lossShards == t.cfg.Shards
+}
+
+// fillRows gives all embeddings of the batch a unit length, which the loss demands even of those that it does not use.
+func (s *step) fillRows() {
+	clear(s.rows)
+	for i := 0; i < len(s.rows); i += s.dim {
+		s.rows[i] = 1
+	}
+}
+
+// finishEarly evaluates the loss of a turn's shards, and propagates its gradient.
+func (s *step) finishEarly(ctx context.Context, shards []int) error {
+	if !allFinite(s.cfg.Threads, s.rows) { // all workers end the step together, once they have gathered the rows
+		for _, i := range shards {
+			s.clean[i].Release()
+		}
+		return nil
+	}
+	s.cfg.Phase("forward")
+	if err := s.addLoss(s.compare(ctx, shards[0], len(shards))); err != nil {
+		return err
+	}
+	size := s.place.shardRows * s.dim
+	s.grads = resized(s.grads, s.place.Own.Count*size)
+	for _, i := range shards {
+		exact.Float32(s.shardGrads(i), s.exact[s.place.lo*s.dim+i*size:][:size])
+	}
+	s.cfg.Phase("loss")
+	defer s.cfg.Phase("backward")
+	return together(shards, func(i int) error { return s.backwardShard(i, nil) })
+}
