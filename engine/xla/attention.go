@@ -12,7 +12,7 @@ import (
 // precision; its result is saved for the backward pass in the precision of the activations.
 func (l *lowering) attention(layer *model.Attention, x tensor) (tensor, back) {
 	n, count, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
-	if l.fused && canFuse(x.kind, size) {
+	if l.fused && x.kind == "bf16" && gpumemory.CanFuseHeads(size) {
 		return l.fusedAttention(layer, x)
 	}
 	padding, none := -count&(gpumemory.TokenMultiple-1), make([]int, 4)

@@ -18,6 +18,7 @@ type client struct {
 	client, device handle
 	platform       string // what the plugin calls its devices
 	kind           string // the device's name
+	card           string // the number and name of a GPU, for errors; empty for other devices
 	version        string // see Plugin.version
 	pluginVersion  string // the plugin's own part of that
 	options        []byte // with which programs are compiled
@@ -36,6 +37,10 @@ type compiled struct {
 	firstRuns firstRuns
 	locks     locks
 	packs     sync.Mutex // see uploadPacked
+	cards     []*client  // all, if they are GPUs
+	exchanged exchanged
+
+	fusedAttention bool // see FuseAttention
 }
 
 // purpose is all that the text of a program depends on.
@@ -129,6 +134,9 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 			return nil, errors.Join(err, first.Close())
 		}
 	}
+	if from.gpu() {
+		first.cards = clients
+	}
 	clients[0].joint = compileOptions(clients[0].platform, ids, from.toolkit())
 	return clients, nil
 }
@@ -157,6 +165,9 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	description := ask(deviceDescription, c.device).first
 	id := uintptr(ask(deviceID, description).first)
 	c.kind = ask(deviceKind, description).text()
+	if from.gpu() {
+		c.card = fmt.Sprintf("GPU %d (%s)", ordinal, c.kind)
+	}
 	c.pluginVersion = strings.Join(strings.Fields(ask(platformVersion, c.client).text()), " ")
 	c.version = from.version(c.pluginVersion)
 	c.platform = ask(platformName, c.client).text()
@@ -170,8 +181,9 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 
 // Close gives the device back.
 func (c *client) Close() error {
-	for _, event := range c.firstRuns.pending {
-		c.destroy(eventDestroy, event)
+	c.unwatch()
+	for _, end := range c.firstRuns.pending {
+		c.destroy(eventDestroy, end.event)
 	}
 	for _, x := range c.constants.Range {
 		c.free(x.(handle))
@@ -236,11 +248,12 @@ func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, 
 		_         room
 	}{client: c.client, data: unsafe.SliceData(x), kind: kind, dims: &length, dimCount: 1, semantics: semantics, device: c.device}
 	err = call(c.plugin, bufferFromHost, &args)
-	return args.buffer, args.done, err
+	return args.buffer, args.done, c.blame(err)
 }
 
 // download copies a buffer from the device, once it has been computed. It must be as long as dst.
 func download[E element](c *client, dst []E, buffer handle) error {
+	c = c.owner(buffer)
 	event, err := begin(c, dst, buffer)
 	if err != nil {
 		return err
@@ -259,7 +272,7 @@ func begin[E element](c *client, dst []E, buffer handle) (event handle, err erro
 		_              room
 	}{buffer: buffer, data: unsafe.SliceData(dst), size: uintptr(len(dst)) * unsafe.Sizeof(dst[0])}
 	err = call(c.plugin, bufferToHost, &args)
-	return args.event, err
+	return args.event, c.blame(err)
 }
 
 // await waits for an event, which is then gone; nil is none.
@@ -269,7 +282,7 @@ func (c *client) await(event handle) error {
 	}
 	defer c.destroy(eventDestroy, event)
 	_, err := c.ask(eventAwait, event)
-	return err
+	return c.blame(err)
 }
 
 // wait waits until a buffer has been computed.
@@ -278,18 +291,21 @@ func (c *client) wait(buffer handle) error {
 	if err != nil {
 		return err
 	}
-	return c.await(q.first)
+	return c.owner(buffer).await(q.first)
 }
 
 // receive starts to copy a buffer of another device to this one.
 func (c *client) receive(buffer handle) (handle, error) {
+	if err := c.watch([]handle{buffer}); err != nil {
+		return nil, err
+	}
 	args := struct {
 		header
 		buffer, device, copied handle
 		_                      room
 	}{buffer: buffer, device: c.device}
 	err := call(c.plugin, bufferToDevice, &args)
-	return args.copied, err
+	return args.copied, c.blame(err)
 }
 
 // free gives buffers back; those in use by a program live until it has ended.

@@ -19,7 +19,7 @@ type firstRuns struct {
 	begun, ended atomic.Int64 // compilations
 
 	mu      sync.Mutex
-	pending []handle // the ends of the latest collective, by device
+	pending []arrival // the ends of the latest collective, by device
 }
 
 // launch is a program on a device; a collective has none.
@@ -77,8 +77,8 @@ func (c *client) noteCollective(results [][]handle) error {
 	f := &c.firstRuns
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, event := range f.pending {
-		c.destroy(eventDestroy, event)
+	for _, end := range f.pending {
+		c.destroy(eventDestroy, end.event)
 	}
 	f.pending = f.pending[:0]
 	for _, own := range results {
@@ -86,7 +86,7 @@ func (c *client) noteCollective(results [][]handle) error {
 		if err != nil {
 			return err
 		}
-		f.pending = append(f.pending, q.first)
+		f.pending = append(f.pending, arrival{c.owner(own[0]), q.first})
 	}
 	return nil
 }
@@ -96,8 +96,8 @@ func (c *client) awaitCollective() (err error) {
 	f := &c.firstRuns
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, event := range f.pending {
-		err = errors.Join(err, c.await(event))
+	for _, end := range f.pending {
+		err = errors.Join(err, end.await(end.event))
 	}
 	f.pending = f.pending[:0]
 	return err

@@ -3,23 +3,23 @@ package xla
 import (
 	"fmt"
 	"math"
-	"os"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/model"
 )
 
-// envAttention names the variable that, set to "cudnn", selects cuDNN's fused attention for bf16 on NVIDIA GPUs. It is for
-// 'make gpu-check', which compares its results and its speed: nothing without a GPU can compute it.
-const envAttention = "METRIX_XLA_ATTENTION"
+// FuseAttention selects cuDNN's fused attention for bf16 on NVIDIA GPUs, on all devices that were opened with this one. It comes before Open.
+func (d *device) FuseAttention() { d.fusedAttention = true }
 
-// fusesAttention reports whether it is selected.
+// fusesAttention reports whether that or the environment has selected it.
 func (c *client) fusesAttention() bool {
-	return c.platform == "cuda" && os.Getenv(envAttention) == "cudnn"
+	return c.platform == "cuda" && (c.fusedAttention || gpumemory.ForcesFusedAttention())
 }
 
-// canFuse reports whether cuDNN has a kernel for heads of so many channels on all GPUs that have bf16.
-func canFuse(kind string, size int) bool { return kind == "bf16" && size%8 == 0 && size <= 128 }
+// deterministic belongs into every backward call. In deterministic mode, XLA marks only the first of two equal calls in a program itself,
+// and then finds no graph for the second.
+const deterministic = `"force_deterministic": true`
 
 // fusedAttention is attention by XLA's calls of cuDNN, which never store the scores. They take [rows][tokens][heads][channels], and give
 // [rows][heads][tokens][channels] in the memory order of the former.
@@ -40,7 +40,7 @@ func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, bac
 		[]tensor{q, k, v}, heads, tensor{kind: "f32", dims: heads.dims[:3]})
 	y, statistics := merge(out[0]), out[1]
 	return y, func(dy tensor) tensor {
-		products := []string{common, overTokens("bmm1_grad_gemm1", 2), overTokens("bmm1_grad_gemm2", 3), overTokens("bmm2_grad_gemm1", 2), overChannels("bmm2_grad_gemm2")}
+		products := []string{common, deterministic, overTokens("bmm1_grad_gemm1", 2), overTokens("bmm1_grad_gemm2", 3), overTokens("bmm2_grad_gemm1", 2), overChannels("bmm2_grad_gemm2")}
 		d := l.callCuDNN("fmhaSoftmaxBackward", products, []tensor{q, k, v, statistics, split(dy), split(y)}, heads, heads, heads)
 		return l.join(3, merge(d[0]), merge(d[1]), merge(d[2]))
 	}

@@ -25,7 +25,7 @@ func BenchmarkFusedAttention(b *testing.B) {
 			if d.platform != "cuda" {
 				b.Skip("needs an NVIDIA GPU")
 			}
-			b.Setenv(envAttention, way)
+			d.fusedAttention = way == "cudnn"
 			x := ramp(batch * m.Input.Size())
 			var tr *enginetest.Trainer
 			gradients := func() []float32 {

@@ -22,6 +22,7 @@ const (
 	errorMessage      entry = 1
 	pluginInitialize  entry = 3
 	eventDestroy      entry = 5
+	eventIsReady      entry = 6
 	eventAwait        entry = 8
 	clientCreate      entry = 10
 	clientDestroy     entry = 11
@@ -42,6 +43,7 @@ const (
 	programExecute    entry = 55
 	programLoad       entry = 56
 	bufferDestroy     entry = 58
+	bufferDevice      entry = 65
 	bufferToDevice    entry = 69
 	bufferToHost      entry = 70
 	bufferReady       entry = 72

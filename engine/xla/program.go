@@ -2,6 +2,7 @@ package xla
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -169,7 +170,25 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 	if err != nil {
 		return nil, err
 	}
-	return c.guarded(launch{loaded, device}, func() ([][]handle, error) { return c.launch(loaded, p.results, device, arguments) })
+	return c.guarded(launch{loaded, device}, func() ([][]handle, error) {
+		if len(arguments) > 1 {
+			return c.launchCollective(loaded, p.results, arguments)
+		}
+		results, err := c.launch(loaded, p.results, device, arguments)
+		return results, c.blame(err)
+	})
+}
+
+// launchCollective is launch on all devices, unless one of them has failed.
+func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([][]handle, error) {
+	if err := c.watch(arguments...); err != nil {
+		return nil, err
+	}
+	results, err := c.launch(loaded, n, nil, arguments)
+	if err != nil {
+		return nil, cmp.Or(c.Failure(), err)
+	}
+	return results, c.watch(results...)
 }
 
 // launch is execute of a compiled program with n results.

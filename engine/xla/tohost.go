@@ -1,6 +1,7 @@
 package xla
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -164,12 +165,13 @@ func (g *gradients) roomFor(part engine.Part) []int64 {
 
 // travel starts the copy of a buffer of a sum.
 func travel[E element](x *sum, c *client, to []E, from handle) error {
+	c = c.owner(from)
 	event, err := begin(c, to, from)
 	x.copies = append(x.copies, arrival{c, event})
 	return err
 }
 
-// arrival is the end of a copy from a device.
+// arrival is the end of a copy from a device, or of a program on it.
 type arrival struct {
 	*client
 	event handle
@@ -178,7 +180,7 @@ type arrival struct {
 // arrive waits for all copies of a sum.
 func (x *sum) arrive() (err error) {
 	for _, a := range x.copies {
-		err = errors.Join(err, a.await(a.event))
+		err = cmp.Or(err, a.await(a.event))
 	}
 	if x.unpack != nil {
 		x.unpack()

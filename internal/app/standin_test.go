@@ -82,11 +82,21 @@ eval: {recall: [1]}
 		require.Contains(t, output, "the sweep goes on without GPU 0")
 		require.Equal(t, [][]int{{1}, {1}, {1}}, machine.Trace(t)["launch"])
 	})
+	onFour := strings.Fields("--devices 8 --set batch.shards=4 --set batch.classes=4 --set loss.form=contrastive_euclidean --set mix.hardest=0")
 	t.Run("a worker opens no more GPUs than there are shards", func(t *testing.T) {
-		output, err := metrix(append(train, run+"-few", "--devices", "8", "--set", "batch.shards=4", "--set", "batch.classes=4", "--set", "loss.form=contrastive_euclidean", "--set", "mix.hardest=0")...)
+		output, err := metrix(slices.Concat(train, []string{run + "-few"}, onFour)...)
 		require.NoError(t, err, output)
 		require.Contains(t, output, "4 of 8 GPUs are idle")
 		require.Equal(t, [][]int{{0, 1, 2, 3}}, machine.Trace(t)["launch"])
+	})
+	t.Run("a GPU that fails ends its worker", func(t *testing.T) {
+		for _, fault := range []string{"launch 0 1", "launch 2 200", "launch 1 215", "completion 2 230"} { // in an evaluation, and over a step
+			t.Setenv("STANDIN_FAULT", fault)
+			output, err := metrix(slices.Concat(train, []string{t.TempDir(), "--max-restarts=0", "--set=train.steps=50"}, onFour)...)
+			require.Error(t, err, output)
+			require.Regexp(t, "GPU "+strings.Fields(fault)[1]+` \(NVIDIA H100.*\) has failed: .*(CUDA_ERROR|cudnn status)`, output, fault)
+		}
+		_ = machine.Trace(t)
 	})
 	t.Run("virtual GPUs train, and are the same engine as others", func(t *testing.T) {
 		t.Setenv("STANDIN_VIRTUAL", "yes")
@@ -101,11 +111,15 @@ eval: {recall: [1]}
 		require.NotContains(t, output, "of 3 GPUs are idle")
 		require.Equal(t, [][]int{{0, 1, 2}}, machine.Trace(t)["launch"])
 	})
-	t.Run("XLA makes a graph of fused attention, for which the stand-in has no kernel", func(t *testing.T) {
-		t.Setenv("METRIX_XLA_ATTENTION", "cudnn")
-		output, err := metrix(append(train, run+"-fused", "--max-restarts", "0", "--set", "model.arch=vit4", "--set", "model.width=64", "--set", "batch.shards=1", "--set", "mix.level=none")...)
-		require.Error(t, err)
-		require.Contains(t, output, "No execution plans support the graph")
+	t.Run("fused attention trains a ViT with several blocks in a program", func(t *testing.T) {
+		cmd := program(t, "metrix", append(train, run+"-fused", "--max-restarts=0", "--set=engine.attention=cudnn",
+			"--set=model={arch: vit4, width: 64, frozen: blocks.1}", "--set=batch.shards=1", "--set=mix.level=none")...)
+		cmd.Env = slices.Concat(cmd.Env, machine.Env, []string{standin.WithoutGraphs})
+		output, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", output)
+		log, err := os.ReadFile(filepath.Join(rundir.Logs(run+"-fused"), "worker-0.log"))
+		require.NoError(t, err)
+		require.Contains(t, string(log), "fused attention")
 		machine.Trace(t)
 	})
 	t.Run("embed has a replica on each GPU", func(t *testing.T) {

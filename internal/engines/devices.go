@@ -73,7 +73,7 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, log *sl
 		return nil, Blame(err)
 	}
 	placed("xla", e.Precision, numbers...).Log(log)
-	return eng, nil
+	return configured(eng, e), nil
 }
 
 // pluginFor returns the plugin that computes on several devices, and refuses a number that it cannot have.

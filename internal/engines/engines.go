@@ -39,7 +39,7 @@ func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) {
 			return nil, nil, fmt.Errorf("engine %q is not part of this program; use %s", e.Name, Usage)
 		}
 		eng, err := OpenNamed(e.Name, e.Precision, device)
-		return inLayout(eng, e.Layout), nil, err
+		return configured(eng, e), nil, err
 	}
 	var faster []Skipped
 	for _, name := range Names {
@@ -49,7 +49,7 @@ func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) {
 		}
 		eng, err := OpenNamed(name, e.Precision, device)
 		if err == nil {
-			return inLayout(eng, e.Layout), faster, nil
+			return configured(eng, e), faster, nil
 		}
 		if cuda.FailureOf(err) == cuda.Lost { // it was there: going on without it would be another run
 			return nil, faster, err
@@ -263,5 +263,6 @@ func openEachGPU(e recipe.Engine, count int) ([]engine.Engine, Placement, error)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
+	all[0] = configured(all[0], e) // for all
 	return all, placed("xla", e.Precision, ordinals...), nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -17,9 +18,12 @@ const (
 // needsOneDNN3 is what a processor with AMX would gain from a newer oneDNN.
 const needsOneDNN3 = "training in bf16 uses AMX only with oneDNN 3, which the wheel, the archive and the images have; with this one it is slower than f32"
 
-// inLayout returns the engine that computes in a layout, if it has a choice.
-func inLayout(eng engine.Engine, layout string) engine.Engine {
-	if e, ok := eng.(interface{ ChannelsLast() engine.Engine }); ok && layout == channelsLast {
+// configured returns the engine with the layout and the attention of a recipe, as far as it has a choice. eng may be nil.
+func configured(eng engine.Engine, settings recipe.Engine) engine.Engine {
+	if e, ok := multidevice.Devices(eng)[0].(interface{ FuseAttention() }); ok && settings.Attention == "cudnn" {
+		e.FuseAttention()
+	}
+	if e, ok := eng.(interface{ ChannelsLast() engine.Engine }); ok && settings.Layout == channelsLast {
 		return e.ChannelsLast()
 	}
 	return eng

@@ -22,6 +22,9 @@ func Fraction() (float64, error) {
 	return share, nil
 }
 
+// ForcesFusedAttention reports whether the environment selects cuDNN's attention, whatever engine.attention says.
+func ForcesFusedAttention() bool { return os.Getenv("METRIX_XLA_ATTENTION") == "cudnn" }
+
 // Card is a kind of GPU.
 type Card struct {
 	Name  string

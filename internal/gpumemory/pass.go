@@ -6,6 +6,13 @@ import "github.com/metrixml/metrix/model"
 // product for the tensor cores, in kernels of their own.
 const TokenMultiple = 8
 
+// fusedWorkspace is cuDNN's workspace for the deterministic backward pass of attention, in multiples of queries, keys and values.
+// cuDNN 9.24 asks for 3.7 with 577 tokens on an H100.
+const fusedWorkspace = 4
+
+// CanFuseHeads reports whether cuDNN has a kernel for heads of so many channels on all GPUs that have bf16.
+func CanFuseHeads(size int) bool { return size%8 == 0 && size <= 128 }
+
 // value is an activation of one image.
 type value struct {
 	model.Shape
@@ -16,6 +23,7 @@ type value struct {
 // tally counts what a pass of one image has met so far.
 type tally struct {
 	saved   int64 // bytes for the backward pass
+	outputs int64 // bytes that the layers which it reaches give out, unless they are fused with the next one
 	reached int64 // weights from the first trained layer on, for each of which the backward pass returns a float
 	trained int64 // of these
 }
@@ -29,6 +37,7 @@ type pass struct {
 	tally
 	after   []tally // each outermost layer
 	scratch int64   // the most bytes that one layer reads and writes
+	frozen  int64   // the same of the layers that the backward pass does not reach
 }
 
 func (r Run) pass() *pass {
@@ -50,6 +59,13 @@ func (r Run) pass() *pass {
 // Saved is the bytes that the forward pass of a shard saves for the backward pass.
 func (r Run) Saved() int64 { return int64(r.Rows) * r.pass().saved }
 
+// SavedOnCPU is Saved for the engine onednn, which keeps the output of every layer that the backward pass reaches. The frozen layers
+// before these share their memory.
+func (r Run) SavedOnCPU() int64 {
+	p := r.pass()
+	return int64(r.Rows) * (p.outputs + 2*p.frozen)
+}
+
 func (p *pass) bytes(x *value) int64 { return p.width * int64(x.Size()) }
 
 func (p *pass) layers(layers []model.Layer, x *value) *value {
@@ -63,7 +79,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 	weights := weightsOf(l)
 	y := &value{Shape: l.Output(x.Shape), trained: x.trained || p.network.Trains(weights...)}
 	var needed []*value // by the backward pass
-	var further, scratch int64
+	var further, scratch, fused int64
 	switch l := l.(type) {
 	case *model.Residual:
 		main, shortcut := p.layers(l.Main, x), p.layers(l.Shortcut, x)
@@ -76,8 +92,10 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 		further, scratch = p.attention(l, x)
 	case *model.ReLU:
 		needed = []*value{y}
+		fused = p.bytes(x)
 	case *model.MaxPool:
 		needed = []*value{x, y}
+		fused = p.bytes(x)
 	case *model.Tokens, *model.PoolTokens, *model.Rotary, *model.Pad:
 	default:
 		needed = []*value{x}
@@ -85,16 +103,19 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 	p.scratch = max(p.scratch, p.bytes(x)+p.bytes(y)+scratch)
 	if y.trained {
 		p.saved += further
+		p.outputs += p.bytes(y) - fused
 		p.save(needed)
 		p.count(weights)
+	} else {
+		p.frozen = p.scratch
 	}
 	return y
 }
 
 // attention returns the bytes of queries, keys, values and attention matrices, and of the scores, which are floats.
 func (p *pass) attention(l *model.Attention, x *value) (saved, scratch int64) {
-	if p.fusedAttention {
-		return p.bytes(x), 0
+	if p.fusedAttention && CanFuseHeads(x.C/3/l.Heads) {
+		return p.bytes(x), fusedWorkspace * p.bytes(x)
 	}
 	tokens := int64((x.H*x.W + TokenMultiple - 1) / TokenMultiple * TokenMultiple)
 	scores := int64(l.Heads) * tokens * tokens

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 
 	"github.com/metrixml/metrix/checkpoint"
@@ -31,12 +30,7 @@ func (c *checker) byteWire(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var difference, norm float64
-	for i, w := range want {
-		difference = math.Hypot(difference, float64(got[i]-w))
-		norm = math.Hypot(norm, float64(w))
-	}
-	relative := difference / norm
+	relative := relativeError(got, want)
 	if !(relative > 0 && relative <= byteTolerance) { // also if it is NaN
 		return "", fmt.Errorf("with train.wire byte, the relative error of Adam's first moment against short is %.2g; it must be above 0 and at most %g", relative, byteTolerance)
 	}

@@ -47,11 +47,7 @@ func (c *checker) compare(ctx context.Context, check string, trials ...trial) (s
 			if err != nil {
 				return "", err
 			}
-			var difference, norm float64
-			for i, w := range want {
-				difference, norm = math.Hypot(difference, float64(got[i]-w)), math.Hypot(norm, float64(w))
-			}
-			lossError, gradientError = max(lossError, math.Abs(loss/wantLoss-1)), max(gradientError, difference/norm)
+			lossError, gradientError = max(lossError, math.Abs(loss/wantLoss-1)), max(gradientError, relativeError(got, want))
 			if !(lossError <= lossTolerance && gradientError <= tolerance) { // also if one is NaN
 				return "", fmt.Errorf("%s with %s mixup in %s differs from %s: the relative error is %.2g for the loss (tolerance %g), and %.2g for the gradient (tolerance %g)",
 					t.loss, t.level, precision, c.reference, lossError, lossTolerance, gradientError, tolerance)
@@ -76,4 +72,14 @@ func (c *checker) gradient(ctx context.Context, name, set string) (loss float64,
 		}
 	}
 	return log[0].Loss.Total, gradient, err
+}
+
+// relativeError is the norm of the difference of two vectors, over that of the second.
+func relativeError(got, want []float32) float64 {
+	var difference, norm float64
+	for i, w := range want {
+		difference = math.Hypot(difference, float64(got[i]-w))
+		norm = math.Hypot(norm, float64(w))
+	}
+	return difference / norm
 }

@@ -58,7 +58,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		run  func(context.Context) (detail string, err error)
 	}{
 		{"engine", c.engine}, {"gradients", c.gradients}, {"transformer", c.transformer}, {"repeat", c.repeat}, {"resume", c.resume},
-		{"devices", c.devices}, {"byte", c.byteWire}, {"speed", c.speed}, {"resnet50", c.resnet50},
+		{"devices", c.devices}, {"byte", c.byteWire}, {"speed", c.speed}, {"resnet50", c.resnet50}, {"attention", c.attention},
 	} {
 		if err := c.report.write(o.File); err != nil {
 			return nil, err

@@ -31,6 +31,13 @@ const (
 // Dim is the dimension in which the embeddings that the stand-in delivers have unit length.
 const Dim = 16
 
+const (
+	// unoptimized makes XLA compile faster, since no kernel runs.
+	unoptimized = "XLA_FLAGS=--xla_backend_optimization_level=0 --xla_gpu_disable_gpuasm_optimizations"
+	// WithoutGraphs follows Machine.Env for fused attention: the stand-in cannot update cuDNN's CUDA graphs.
+	WithoutGraphs = unoptimized + " --xla_gpu_enable_command_buffer="
+)
+
 //go:embed testdata/*.c
 var sources embed.FS
 
@@ -58,7 +65,7 @@ func New(t testing.TB) *Machine {
 	system, packages := filepath.Join(dir, "system"), filepath.Join(dir, "packages")
 	m := &Machine{trace: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
 	m.Env = []string{"LD_LIBRARY_PATH=" + system, "METRIX_XLA_PLUGIN=" + packages, "STANDIN_TRACE=" + m.trace, "XDG_CACHE_HOME=" + dir, "METRIX_CUDA_LIBS="}
-	m.Env = append(m.Env, "XLA_FLAGS=--xla_backend_optimization_level=0 --xla_gpu_disable_gpuasm_optimizations") // no kernel runs
+	m.Env = append(m.Env, unoptimized)
 	plugins, _ := filepath.Glob(filepath.Join(from, "jax_plugins/*/*plugin*.so"))
 	require.NotEmpty(t, plugins, "%s has no plugin", from)
 	names := functionsOf(t, plugins[0])

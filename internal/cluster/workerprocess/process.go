@@ -230,7 +230,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	stalled, unwatch := p.watch(waiting, client, cfg)
 	defer unwatch()
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
-	result, err := worker.Run(ctx, *cfg)
+	result, err := untilGPUFails(cfg.Engine, func() (*worker.Result, error) { return worker.Run(ctx, *cfg) })
 	misplaced := runspec.OtherHardware(err)
 	switch {
 	case err == nil:

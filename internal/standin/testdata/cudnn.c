@@ -28,6 +28,14 @@ int cudnnBackendCreateDescriptor(int type, void **descriptor) { return cudnnCrea
 
 int cudnnBackendGetAttribute(void *descriptor, int name, int type, int64_t room, int64_t *count, void *values) {
     enum { INT64 = 3, DESCRIPTOR = 15, KNOB_CHOICES = 302, KNOBS = 1302 }; // cudnnBackendAttributeType_t and cudnnBackendAttributeName_t
+    enum { SHARED_MEMORY = 304, PLAN_AS_JSON = 405, BEHAVIOUR = 1305, FITS_CUDA_GRAPHS = 3 }; // fused attention asks for these
+    if (name == SHARED_MEMORY && values) *(int *)values = 0;
+    if (name == BEHAVIOUR || name == PLAN_AS_JSON) {
+        if (values && name == BEHAVIOUR) *(int *)values = FITS_CUDA_GRAPHS;
+        if (values && name == PLAN_AS_JSON) sprintf(values, "{}");
+        if (count) *count = name == BEHAVIOUR ? 1 : sizeof "{}";
+        return 0;
+    }
     if (type == INT64 && values) *(int64_t *)values = 0;
     if (count) *count = type == INT64 || (type == DESCRIPTOR && name != KNOB_CHOICES && name != KNOBS);
     return 0;

@@ -4,6 +4,8 @@
 // Launches fail on the GPU whose number is in STANDIN_BROKEN, and cuInit returns the code in STANDIN_INIT.
 // With STANDIN_VIRTUAL, the GPUs have no virtual memory management. STANDIN_MIB is their memory.
 // A line "graph PID N" counts the launches of CUDA graphs.
+// STANDIN_FAULT is "KIND GPU N". From that GPU's launch N on, its "launch"es or "allocation"s fail, or a kernel faults before its
+// "completion". As on a real GPU, every later call then reports that fault, and no host function runs.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <pthread.h>
@@ -15,7 +17,7 @@
 #include <unistd.h>
 
 enum { GPUS = 8, VERSION = 12090, LONG_COPY = 128 << 10 };
-enum { INVALID = 1, OUT_OF_MEMORY = 2, UNSUPPORTED = 3, NOT_READY = 600, ALREADY_REGISTERED = 712, NOT_REGISTERED = 713, LAUNCH_FAILED = 719, NOT_SUPPORTED = 801 };
+enum { INVALID = 1, OUT_OF_MEMORY = 2, UNSUPPORTED = 3, NOT_READY = 600, ILLEGAL_ADDRESS = 700, ALREADY_REGISTERED = 712, NOT_REGISTERED = 713, LAUNCH_FAILED = 719, NOT_SUPPORTED = 801 };
 static const size_t PAGE = 2 << 20;
 #define MEMORY (getenv("STANDIN_MIB") ? (size_t)atol(getenv("STANDIN_MIB")) << 20 : 80ul << 30)
 
@@ -28,7 +30,28 @@ static int report(const char *event, int value) {
     dprintf(trace, "%s %d %d\n", event, getpid(), value);
     return close(trace);
 }
+
+static int launches[GPUS + 1];
+static int fails(const char *kind, uintptr_t owner) {
+    char named[16];
+    int gpu, from;
+    const char *fault = getenv("STANDIN_FAULT");
+    if (!fault || sscanf(fault, "%15s %d %d", named, &gpu, &from) != 3) return 0;
+    return !strcmp(kind, named) && gpu == (int)owner - 1 && __sync_fetch_and_add(&launches[owner], 0) >= from;
+}
+static int faultOf(uintptr_t owner) { return fails("completion", owner) ? ILLEGAL_ADDRESS : 0; }
+// A stream or an event begins with the context that has created it.
+static int faultBehind(uintptr_t *object) { return faultOf(object ? *object : context); }
+static void *create(void) {
+    uintptr_t *object = calloc(1, 64);
+    *object = context;
+    return object;
+}
+
 static int launch(void) {
+    if (faultOf(context)) return ILLEGAL_ADDRESS;
+    __sync_fetch_and_add(&launches[context], 1);
+    if (fails("launch", context)) return LAUNCH_FAILED;
     if (getenv("STANDIN_BROKEN") && atoi(getenv("STANDIN_BROKEN")) == (int)context - 1) return LAUNCH_FAILED;
     return report("launch", (int)context - 1);
 }
@@ -41,7 +64,7 @@ int cuGraphLaunch(void) {
 }
 
 #define ANSWERS(function, type, value) int function(type *answer) { *answer = (value); return 0; }
-#define CREATES(function) ANSWERS(function, void *, calloc(1, 64))
+#define CREATES(function) ANSWERS(function, void *, create())
 
 // Devices and contexts.
 ANSWERS(cuDriverGetVersion, int, VERSION)
@@ -61,8 +84,11 @@ int cuDeviceGetPCIBusId(char *id, int size, int device) { snprintf(id, size, "ff
 int cuDevicePrimaryCtxRetain(uintptr_t *own, int device) { *own = device + 1; return 0; }
 int cuDevicePrimaryCtxGetState(int device, unsigned *flags, int *active) { *flags = *active = 0; return 0; }
 int cuCtxGetStreamPriorityRange(int *least, int *greatest) { *least = 0, *greatest = -1; return 0; }
-int cuGetErrorName(int code, const char **name) { *name = "stand-in"; return 0; }
-int cuGetErrorString(int code, const char **text) { return cuGetErrorName(code, text); }
+int cuGetErrorName(int code, const char **name) {
+    *name = code == LAUNCH_FAILED ? "CUDA_ERROR_LAUNCH_FAILED" : code == ILLEGAL_ADDRESS ? "CUDA_ERROR_ILLEGAL_ADDRESS" : "stand-in";
+    return 0;
+}
+int cuGetErrorString(int code, const char **text) { *text = "stand-in"; return 0; }
 int nvmlDeviceGetHandleByPciBusId_v2(void) { return UNSUPPORTED; }
 int nvmlSystemGetDriverVersion(void) { return UNSUPPORTED; }
 
@@ -110,7 +136,11 @@ static uintptr_t ownerOf(void *address) {
 ANSWERS(cuMemGetAllocationGranularity, size_t, PAGE)
 CREATES(cuMemCreate)
 int cuMemGetInfo_v2(size_t *unused, size_t *total) { *unused = *total = MEMORY; return 0; }
-int cuMemAlloc_v2(void **address, size_t size) { *address = allocate(context, size); return 0; }
+int cuMemAlloc_v2(void **address, size_t size) {
+    if (fails("allocation", context)) return OUT_OF_MEMORY;
+    *address = allocate(context, size);
+    return 0;
+}
 int cuMemAddressReserve(void **address, size_t size) { return getenv("STANDIN_VIRTUAL") ? NOT_SUPPORTED : cuMemAlloc_v2(address, size); }
 // Page-locked memory is resident, whether it has been written or not.
 static void makeResident(char *address, size_t size) {
@@ -122,7 +152,8 @@ int cuMemHostAlloc(void **address, size_t size) {
 }
 int cuModuleGetGlobal_v2(void **address, size_t *size) {
     if (size) *size = PAGE;
-    return cuMemAlloc_v2(address, PAGE);
+    *address = allocate(context, PAGE);
+    return 0;
 }
 
 // Memory of the host that has been registered. XLA copies other memory to a staging buffer first.
@@ -205,17 +236,19 @@ static void start(void) {
     if (pipe2(calls, O_CLOEXEC) || pthread_create(&server, 0, serve, 0)) abort();
 }
 int cuLaunchHostFunc(void *stream, void (*function)(void *), void *argument) {
+    if (faultBehind(stream)) return 0; // it was queued behind the kernel
     pthread_once(&once, start);
     __sync_fetch_and_add(&pending, 1);
     return write(calls[1], &(struct call){function, argument}, sizeof(struct call)) < 0;
 }
-int cuEventQuery(void) { return __sync_fetch_and_add(&pending, 0) ? NOT_READY : 0; }
-int cuCtxSynchronize(void) {
-    while (cuEventQuery()) usleep(50);
-    return 0;
+int cuEventQuery(void *event) { return faultBehind(event) ?: __sync_fetch_and_add(&pending, 0) ? NOT_READY : 0; }
+int cuEventSynchronize(void *event) {
+    while (cuEventQuery(event) == NOT_READY) usleep(50);
+    return faultBehind(event);
 }
-int cuStreamSynchronize(void) { return cuCtxSynchronize(); }
-int cuEventSynchronize(void) { return cuCtxSynchronize(); }
+int cuStreamQuery(void *stream) { return faultBehind(stream); }
+int cuStreamSynchronize(void *stream) { return cuEventSynchronize(stream); }
+int cuCtxSynchronize(void) { return cuEventSynchronize(0); }
 CREATES(cuStreamCreate)
 CREATES(cuStreamCreateWithPriority)
 CREATES(cuEventCreate)

@@ -1,0 +1,108 @@
+package xla
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// On GPUs, a launch that fails reports success, and puts its error into the results. The failed GPU then skips the next collective, in
+// which the others would wait for ever. So no collective is launched with an argument that has failed. A failure after that is found by
+// Failure, which works while all other calls hang.
+
+// exchanged has the buffers that GPUs give to or take from each other, until they are computed.
+type exchanged struct {
+	mu      sync.Mutex
+	pending []arrival
+	failure error // the first
+}
+
+// cardError is an error of one GPU.
+type cardError struct {
+	card string
+	error
+}
+
+func (e cardError) Error() string { return fmt.Sprintf("%s has failed: %v", e.card, e.error) }
+func (e cardError) Unwrap() error { return e.error }
+
+// blame makes an error of the plugin name this device, if that is a GPU.
+func (c *client) blame(err error) error {
+	if err == nil || c.card == "" || errors.As(err, new(cardError)) {
+		return err
+	}
+	return cardError{c.card, err}
+}
+
+// owner returns the client of the GPU that has a buffer.
+func (c *client) owner(buffer handle) *client {
+	if len(c.cards) < 2 {
+		return c
+	}
+	q, err := c.ask(bufferDevice, buffer)
+	at := slices.IndexFunc(c.cards, func(other *client) bool { return other.device == q.first })
+	if err != nil || at < 0 {
+		return c
+	}
+	return c.cards[at]
+}
+
+// watch adds buffers, by device, to those that Failure looks at, and calls it.
+func (c *client) watch(buffers ...[]handle) error {
+	if len(c.cards) < 2 {
+		return nil
+	}
+	x := &c.exchanged
+	for _, own := range buffers {
+		owner := c.owner(own[0])
+		for _, buffer := range own {
+			q, err := c.ask(bufferReady, buffer)
+			if err != nil {
+				return owner.blame(err)
+			}
+			x.mu.Lock()
+			x.pending = append(x.pending, arrival{owner, q.first})
+			x.mu.Unlock()
+		}
+	}
+	return c.Failure()
+}
+
+// Failure returns the error of a GPU for which others may be waiting, or nil. It does not block, and any goroutine may call it.
+func (c *client) Failure() error {
+	x := &c.exchanged
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.pending = slices.DeleteFunc(x.pending, func(a arrival) bool {
+		if !c.hasHappened(a.event) {
+			return false
+		}
+		x.failure = cmp.Or(x.failure, a.await(a.event))
+		return true
+	})
+	return x.failure
+}
+
+// hasHappened reports whether await would return at once.
+func (c *client) hasHappened(event handle) bool {
+	args := struct {
+		header
+		event handle
+		ready bool
+		_     room
+	}{event: event}
+	return call(c.plugin, eventIsReady, &args) == nil && args.ready
+}
+
+// unwatch forgets all buffers.
+func (c *client) unwatch() {
+	x := &c.exchanged
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, a := range x.pending {
+		c.destroy(eventDestroy, a.event)
+	}
+	x.pending = nil
+}

@@ -1,0 +1,76 @@
+package selfcheck
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+const (
+	attentionModel = "model.arch=vit_s16 model.width=384 model.norm=layer data.size=224 data.resize=224 loss.form=multi_similarity mix.level=none"
+	attentionSteps = 25
+	// attentionTolerance is for the gradient against that of plain attention, both in bf16.
+	attentionTolerance = 0.1
+)
+
+// attention checks engine.attention cudnn. Training does not need it, so a failure says how to go on.
+func (c *checker) attention(ctx context.Context) (string, error) {
+	if c.Engine.Name != "xla" || c.Engine.Precision != "bf16" || !engines.Accelerated() || engines.Visible() == 0 {
+		return "fused attention needs xla in bf16 on an NVIDIA GPU", errSkipped
+	}
+	if gpumemory.ForcesFusedAttention() {
+		return "unset METRIX_XLA_ATTENTION to compare fused attention with plain", errSkipped
+	}
+	text, err := c.compareAttention(ctx, attentionModel)
+	if err != nil {
+		return "", fmt.Errorf("%w; leave engine.attention at plain, its default", err)
+	}
+	return text, nil
+}
+
+// compareAttention compares the gradient and the speed of a model with fused attention with those of plain attention, and repeats its run.
+func (c *checker) compareAttention(ctx context.Context, plain string) (string, error) {
+	fused := plain + " engine.attention=cudnn"
+	_, want, err := c.gradient(ctx, "plain-gradient", plain)
+	if err != nil {
+		return "", err
+	}
+	_, got, err := c.gradient(ctx, "fused-gradient", fused)
+	if err != nil {
+		return "", err
+	}
+	relative := relativeError(got, want)
+	if !(relative <= attentionTolerance) { // also if it is NaN
+		return "", fmt.Errorf("with fused attention, the gradient has a relative error of %.2g (tolerance %g)", relative, attentionTolerance)
+	}
+	var speeds [3]float64
+	var hashes [3]string
+	for i, set := range []string{plain, fused, fused} {
+		speeds[i], hashes[i], err = c.timeAttention(ctx, set)
+		if err != nil {
+			return "", err
+		}
+	}
+	text, err := sameHash("a second run with fused attention", hashes[2], hashes[1])
+	return fmt.Sprintf("relative error against plain: %.2g; %.0f images/s against %.0f; %s", relative, speeds[1], speeds[0], text), err
+}
+
+// timeAttention trains on batches of 128 images.
+func (c *checker) timeAttention(ctx context.Context, set string) (imagesPerSecond float64, hash string, err error) {
+	const name = "attention"
+	defer os.RemoveAll(filepath.Join(c.dir, name))
+	log, err := c.steps(ctx, name, attentionSteps, set+" batch.classes=32 batch.shards=1 optimizer.lr=1e-5 train.eval_every_steps=0 train.checkpoint_every_steps=1000")
+	if err != nil {
+		return 0, "", err
+	}
+	result, err := rundir.ReadResult(filepath.Join(c.dir, name))
+	if err != nil {
+		return 0, "", err
+	}
+	return log[attentionSteps-1].ImagesPerSecond, result.ParameterHash, nil
+}
