@@ -25,10 +25,13 @@ func (p *printer) plan(plan *dryrun.Plan) {
 // estimate shows that of metrix sweep.
 func (p *printer) estimate(e *sweep.Estimate) {
 	p.field("data", e.Data.String())
+	for _, fit := range e.GPUFit {
+		p.field("GPU fit", fit)
+	}
 	p.warnings(e.Advice)
 	fmt.Fprintln(p.out)
 	p.console.Columns(console.Plain, "estimate", e.Cells())
-	p.field("result", "This was a dry run, and nothing was trained. The hours are for one GPU per run, without a refit; the memory is that on CPUs.")
+	p.field("result", "This was a dry run, and nothing was trained. The hours are for one GPU per run, without a refit; the memory is the host's.")
 }
 
 // warnings shows those that it has not shown yet.

@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/facts"
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -13,12 +15,26 @@ import (
 // that of the workers which the recipe asks for.
 func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string {
 	fit := j.fit(count)
-	all := r.GPUAdvice(fit.GPUs)
+	all := slices.DeleteFunc(r.GPUAdvice(fit.GPUs), func(text string) bool {
+		return strings.HasPrefix(text, "shards of ") && !j.fitsLargerShards()
+	})
 	if fit.Idle == "" {
 		return all
 	}
 	all = slices.DeleteFunc(all, func(text string) bool { return strings.HasPrefix(text, fit.Idle) })
 	return append(all, fit.Idle+"; "+fit.Remedy)
+}
+
+// fitsLargerShards reports whether the GPUs have the memory for larger shards, as far as that is known.
+func (j *Job) fitsLargerShards() bool {
+	if j.Needs == nil {
+		return true
+	}
+	var cards []gpumemory.Card
+	if j.Purpose != Submit { // whose GPUs are elsewhere
+		cards, _ = engines.Cards() // without them, the common ones count
+	}
+	return j.Needs.FitsLargerShards(j.Recipe, max(1, j.Planned.GPUs), cards...)
 }
 
 // fit knows only the number of GPUs if the recipe was resolved elsewhere, or cannot be resolved again.

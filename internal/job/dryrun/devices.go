@@ -69,24 +69,49 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	if err != nil {
 		return err
 	}
-	run, err := d.onGPU(r, n, form, gpus)
-	if err != nil {
-		return err
-	}
+	run := d.onGPU(r, n, form, gpus)
 	d.Memory, d.Sent = d.memory(r, n, form, gpus), d.sent(r, n, run.MixesAll)
 	placed, _ := run.Within(largest.Limit)
 	for _, term := range placed.Terms() {
 		d.gpu = append(d.gpu, Bytes(term))
 	}
-	d.GPUFit = d.fits(run, cards)
+	d.GPUFit = d.fits(run, cards, !finishesShards(r))
 	run.Recompute = false // a worker skips the gradient cache if it has the room
 	fastest, _ := run.Within(largest.Limit)
-	d.addMemory(allocatorIndex(gpus, fastest.Bytes(), largest))
+	held := fastest.Bytes()
+	if fastest.Recompute && fastest.MixedImages == 0 && !finishesShards(r) { // it keeps as many shards as fit
+		held = max(held, run.Usable(largest.Limit))
+	}
+	d.addMemory(allocatorIndex(gpus, held, largest))
 	return nil
 }
 
+// finishesShards reports whether a step finishes each shard before the next, and so repeats no forward pass (step/earlyshards.go).
+func finishesShards(r *recipe.Recipe) bool {
+	form, err := r.Loss.NewForm()
+	plain := r.Mix.Level == metrix.LevelNone || r.Mix.Level == metrix.LevelEmbed
+	return err == nil && form.Candidates == metrix.Proxy && plain && r.Semi.Unlabelled == 0 && r.LossShards() == r.Batch.Shards
+}
+
+// FitsLargerShards reports whether shards of twice the size fit the smallest of some cards, or of the common ones.
+func (d *Plan) FitsLargerShards(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) bool {
+	if len(cards) == 0 {
+		cards = gpumemory.CommonCards()
+	}
+	n, networkErr := r.NewNetwork()
+	form, formErr := r.Loss.NewForm()
+	if networkErr != nil || formErr != nil {
+		return false
+	}
+	run := d.onGPU(r, n, form, gpus)
+	run.Rows *= 2
+	run.Shards = max(1, d.Batch.Shards/2/run.GPUs)
+	_, fits := run.Within(cards[0].Limit)
+	return fits
+}
+
 // fits says for each card whether the run fits. The first worker begins alone, and the last may end so, so it must fit with all shards.
-func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card) (all []string) {
+func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) (all []string) {
 	alone := run
 	alone.Shards = (d.Batch.Shards + run.GPUs - 1) / run.GPUs
 	for _, card := range cards {
@@ -100,7 +125,7 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card) (all []string) {
 				remedy = fmt.Sprintf("add --set batch.micro=%d", micro)
 			}
 			text = fmt.Sprintf("does not fit (needs %s, has %s usable); %s", BytesText(smallest.Bytes()), BytesText(run.Usable(card.Limit)), remedy)
-		case placed.Recompute && !run.Recompute:
+		case placed.Recompute && !run.Recompute && recomputes:
 			text = "fits, by recomputing activations"
 		}
 		all = append(all, card.Name+": "+text)
@@ -112,15 +137,12 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card) (all []string) {
 func (d *Plan) GPUBytes() int64 { return Total(d.gpu) }
 
 // onGPU describes the steps of the busiest GPU.
-func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) (gpumemory.Run, error) {
-	rate, err := r.NewRate()
-	if rate != nil {
-		n = n.Freeze(func(p model.Param) bool { return rate(p) == 0 })
-	}
+func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) gpumemory.Run {
 	images, maps := mixes(r)
 	return gpumemory.Run{
-		Network: n, BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampled),
-		Moments: int(moments(r)), EMA: r.Optimizer.Average > 0, ClipNorm: r.Optimizer.ClipNorm > 0,
+		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampled),
+		FusedAttention: r.Engine.Attention == "cudnn" || gpumemory.ForcesFusedAttention(),
+		Moments:        int(moments(r)), EMA: r.Optimizer.Average > 0, ClipNorm: r.Optimizer.ClipNorm > 0,
 		GPUs: min(gpus, d.Batch.Shards), ThroughHost: r.Workers > 1 || r.Train.Wire != "exact", ByteWire: r.Train.Wire == "byte",
 		Batch: gpumemory.Batch{
 			Rows: d.Batch.Rows / d.Batch.Shards, Shards: (d.Batch.Own + gpus - 1) / gpus,
@@ -128,7 +150,7 @@ func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus 
 			MixedImages: int(images), MixedMaps: int(maps), MixesAll: d.fusesMixup(r, n, form), WithinShards: r.Mix.Partners == "shard",
 			Recompute: r.Batch.GradientCache == "on",
 		},
-	}, err
+	}
 }
 
 // fusesMixup reports whether the GPUs mix feature maps with all negatives, which some settings prevent (docs/guides/gpu.md).

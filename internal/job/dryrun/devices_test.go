@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -57,8 +58,23 @@ func TestThePlanSaysWhichCardsFit(t *testing.T) {
 		return strings.Join(d.GPUFit, "\n")
 	}
 	require.Equal(t, "24 GB: fits\n40 GB: fits\n80 GB: fits", fit(8))
-	require.Regexp(t, "24 GB: does not fit.*micro=8\n40 GB: does not fit.*micro=32\n80 GB: fits, by recomputing", fit(1, "batch.micro=0", "batch.shards=2", "batch.gradient_cache=off"))
+	require.Regexp(t, "24 GB: does not fit.*micro=8\n40 GB: does not fit.*micro=32\n80 GB: fits, by recomputing", fit(1, "batch.micro=0", "batch.shards=2", "batch.gradient_cache=off", "loss.shards=1"))
 	require.Contains(t, fit(1, "workers=8"), "24 GB: does not fit", "a worker that is alone also holds exact sums")
+	require.Contains(t, fit(1, "workers=8", "engine.attention=cudnn"), "24 GB: fits")
+
+	d, r := planOnSOP(t, "sop/vit_l14_8gpu", "engine.precision=bf16")
+	require.False(t, d.FitsLargerShards(r, 1))
+	require.True(t, d.FitsLargerShards(r, 1, gpumemory.CommonCards()[2]))
+}
+
+func TestFrozenLayersSaveNoActivationsOnACPU(t *testing.T) {
+	saved := func(set ...string) int64 {
+		_, r := planOnSOP(t, "sop/contrastive_baseline", set...)
+		n, err := r.NewNetwork()
+		require.NoError(t, err)
+		return activations(r, n)
+	}
+	require.Less(t, saved("model.frozen=layer3"), saved()/4)
 }
 
 func TestTheTrafficFollowsTheWireAndFrozenWeights(t *testing.T) {

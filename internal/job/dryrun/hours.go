@@ -35,7 +35,7 @@ func (d *Plan) Hours(r *recipe.Recipe) (Hours, error) {
 		launches := launchSeconds / 3 * float64(len(n.Params)*shards) * float64(1+min(1, images))
 		pass := max(launches, forward*float64(d.Batch.Rows)*float64(1+images)/flops)
 		passes := 3.0 // the backward pass counts twice
-		if recomputes {
+		if recomputes && !finishesShards(r) {
 			passes++
 		}
 		training := steps*stepSeconds + pass*(headOnly+passes*(steps-headOnly))

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/training/loader"
@@ -128,11 +129,16 @@ func (d *Plan) held(r *recipe.Recipe) int64 {
 
 // activations is the bytes that the backward pass needs of a row.
 func activations(r *recipe.Recipe, n *model.Network) int64 {
-	width := int64(4)
-	if r.Engine.Precision == "bf16" {
-		width = 2
+	return gpumemory.Run{Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Batch: gpumemory.Batch{Rows: 1}}.SavedOnCPU()
+}
+
+// withFrozen marks the weights that steps do not train.
+func withFrozen(r *recipe.Recipe, n *model.Network) *model.Network {
+	rate, _ := r.NewRate() // Of has reported its error
+	if rate == nil || r.KeepsFeatures() {
+		return n
 	}
-	return width*outputs(n.Trunk, n.Input) + 4*outputs(n.Head, n.Features)
+	return n.Freeze(func(p model.Param) bool { return rate(p) == 0 })
 }
 
 // loss is the memory of the rows of the global batch, and of the similarities of one shard of the loss.
@@ -154,22 +160,6 @@ func (d *Plan) loss(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 		pair = int64(math.Ceil(float64(pair) * larger * larger))
 	}
 	return 24*rows*(1+max(images, maps))*dim + 4*memory*dim + 8*anchors*dim + pair*anchors*candidates
-}
-
-// outputs is about how many numbers of one row the backward pass needs: the outputs of all layers, but for those that are fused
-// with the next one.
-func outputs(layers []model.Layer, in model.Shape) (sum int64) {
-	for _, l := range layers {
-		switch l := l.(type) {
-		case *model.Residual:
-			sum += outputs(l.Main, in) + outputs(l.Shortcut, in)
-		case *model.ReLU, *model.MaxPool:
-			sum -= int64(in.Size())
-		}
-		in = l.Output(in)
-		sum += int64(in.Size())
-	}
-	return sum
 }
 
 // innerFeatureBytes is what a head search holds for an image only because it tries inner blocks: all its features, and a fit's copy of them.

@@ -40,8 +40,8 @@ type Plan struct {
 
 	sampled   int64   // of Proxies, in a step
 	whitened  int     // training images that a whitening embeds
+	averaged  int     // and those for the class means
 	trainable int     // of Parameters
-	frozen    bool    // steps compute layers that they do not train, whose activations the estimate for CPUs counts
 	elastic   bool    // further workers may join at any time
 	searches  bool    // the run is a head search
 	mixesSent int64   // mixed embeddings that workers gather for each row
@@ -103,6 +103,9 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.sampled = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
 	d.Steps = r.Steps(d.PerEpoch)
 	d.Rates, d.whitened = d.rates(r), len(headsearch.WhiteningSample(train.ByClass()))
+	if headsearch.StartsAtClassMeans(r) {
+		d.averaged = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
+	}
 	d.Evaluations = 2 // before the first step and after the last
 	if _, last := r.Whitening(); last && !r.DeliversLast() {
 		d.Evaluations++ // of the trained head, before the whitening
@@ -117,7 +120,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		}
 	}
 	d.trainable = min(d.trainable, network.NumParams())
-	d.frozen, d.searches = d.trainable < network.NumParams(), r.Searches()
+	d.searches = r.Searches()
 	d.sizes, d.Search = d.needs(r, network, form), d.search(r)
 	d.Stages = d.stages(r)
 	run, refit := d.work()
@@ -179,9 +182,6 @@ func (d *Plan) Print(out io.Writer) error {
 	}
 	for _, fit := range d.GPUFit {
 		line("GPU fit", "%s", fit)
-	}
-	if d.frozen && d.gpu == nil {
-		line("", "the activations are an upper bound, which counts frozen layers as trainable")
 	}
 	if d.Files > 0 {
 		line("files", "a worker writes at most %s during a step", BytesText(d.Files))

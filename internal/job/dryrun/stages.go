@@ -61,7 +61,7 @@ func evaluationsBetween(r *recipe.Recipe, steps int64, perEpoch int) (n int64) {
 // trainingStages is stages for a run that trains in steps.
 func (d *Plan) trainingStages(r *recipe.Recipe) []Stage {
 	plan, s := d.Data.plan, d.Search
-	training := Stage{Name: split.TrainingStage, Trained: d.Steps * int64(d.Batch.Rows)}
+	training := Stage{Name: split.TrainingStage, Trained: d.Steps * int64(d.Batch.Rows), Embedded: int64(d.averaged)}
 	first, last := r.Whitening()
 	for _, whitens := range []bool{first, last} {
 		if whitens {

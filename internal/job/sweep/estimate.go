@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -25,6 +26,7 @@ type Estimate struct {
 	Data   dryrun.Data `json:"data"` // of the first row
 	Rows   []Needs     `json:"rows"` // of one run of each
 	Total  Needs       `json:"total"`
+	GPUFit []string    `json:"gpu_fit,omitempty"` // a sentence for each kind of card, and for the rows that differ
 	Advice []string    `json:"advice,omitempty"`
 }
 
@@ -41,6 +43,7 @@ func (o Grid) Estimate(rows []*report.Row, jobs []*job.Job) (*Estimate, error) {
 		e.Rows = append(e.Rows, Needs{rows[i].Name, 0, hours.H100, hours.T4, j.Needs.MemoryBytes * int64(j.Recipe.Workers), j.Needs.Disk})
 		e.Advice = slices.Compact(slices.Sorted(slices.Values(append(e.Advice, j.Needs.Advice...))))
 	}
+	e.GPUFit = gpuFit(rows, jobs)
 	h100, t4 := make([]float64, slots), make([]float64, slots) // when each GPU is free
 	for _, r := range runs {
 		one := &e.Rows[slices.Index(rows, r.row)]
@@ -53,15 +56,42 @@ func (o Grid) Estimate(rows []*report.Row, jobs []*job.Job) (*Estimate, error) {
 	return e, nil
 }
 
+// gpuFit says once what holds for all rows. Other sentences name the first row for which they hold.
+func gpuFit(rows []*report.Row, jobs []*job.Job) []string {
+	names := map[string][]string{}
+	for i, j := range jobs {
+		for _, fit := range j.Needs.GPUFit {
+			names[fit] = append(names[fit], rows[i].Name)
+		}
+	}
+	fits := slices.Sorted(maps.Keys(names))
+	for i, fit := range fits {
+		switch own := names[fit]; len(own) {
+		case len(jobs):
+		case 1:
+			fits[i] += fmt.Sprintf(" (%s)", own[0])
+		default:
+			fits[i] += fmt.Sprintf(" (%s and %d more)", own[0], len(own)-1)
+		}
+	}
+	return fits
+}
+
 func (e *Estimate) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Dry run, nothing is trained: %v.\n", e.Data)
 	for _, note := range slices.Concat(e.Data.Notes, e.Advice) {
 		fmt.Fprintln(&b, "Note:", note)
 	}
+	for _, fit := range e.GPUFit {
+		fmt.Fprintln(&b, "GPU fit:", fit)
+	}
+	if e.GPUFit == nil && e.Total.H100 > 0 {
+		fmt.Fprintln(&b, "GPU fit: this plan is for CPUs; add --set engine.name=xla to see which cards it fits")
+	}
 	b.WriteString("\n")
 	_ = report.Print(&b, e.Cells()) // to memory
-	return b.String() + "\nHours are estimated for one GPU per run, without a refit (see 'metrix help docs/guides/scaling.md'). Memory is that of training on CPUs.\n"
+	return b.String() + "\nHours are estimated for one GPU per run, without a refit (see 'metrix help docs/guides/scaling.md'). Memory is that of the host.\n"
 }
 
 // Cells is the table of the estimate, its header first.
