@@ -72,7 +72,7 @@ func (r *Run) deliveredQueries() *scoring.Queries {
 }
 
 // compareRows compares the Recall@1 of the models that two rows deliver, over their common seeds if they have any. It is nil unless both
-// have scores of one kind of images.
+// have scores of one kind of images, and of the same queries and gallery.
 func compareRows(base, row *Row) *scoring.Comparison {
 	var ofBase, ofRow []*Run
 	var queries [][2]*scoring.Queries
@@ -85,11 +85,35 @@ func compareRows(base, row *Row) *scoring.Comparison {
 		ofBase, ofRow = base.Runs, row.Runs
 	}
 	a, b := deliveredBy(base, ofBase), deliveredBy(row, ofRow)
-	if a.images == "" || a.images != b.images {
+	if a.images == "" || a.images != b.images || !sameSearches(base, row) {
 		return nil
 	}
 	pairedError, _ := scoring.Paired(queries).Errors()
 	return scoring.Compare(a.recall, b.recall, pairedError)
+}
+
+// sameSearches reports whether the runs that compareRows compares were scored on the same queries in the same gallery.
+func sameSearches(base, row *Row) bool {
+	if common := pairs(base, row); common != nil {
+		return !slices.ContainsFunc(common, func(pair [2]*Run) bool { return searchesDiffer(pair[0], pair[1]) })
+	}
+	return !slices.ContainsFunc(base.Runs, func(a *Run) bool {
+		return slices.ContainsFunc(row.Runs, func(b *Run) bool { return searchesDiffer(a, b) })
+	})
+}
+
+// searchesDiffer reports whether two runs are known to have other queries or galleries. Without per-query scores, only the number of
+// queries tells.
+func searchesDiffer(a, b *Run) bool {
+	if a.State != Finished || b.State != Finished {
+		return false
+	}
+	if x, y := a.deliveredQueries(), b.deliveredQueries(); x != nil && y != nil {
+		return x.Digest != y.Digest || !slices.Equal(x.Class, y.Class)
+	}
+	_, x := summary.Delivered(a.Recipe, a.Result, a.Validates)
+	_, y := summary.Delivered(b.Recipe, b.Result, b.Validates)
+	return x != nil && y != nil && x.Metrics.Queries != y.Metrics.Queries
 }
 
 // conclude compares the two best rows, and states the result. That of the paper's rows is its claim.
@@ -105,6 +129,9 @@ func (t *Table) conclude() {
 		t.Result = claim
 	case t.Comparison != nil:
 		t.Result = t.Comparison.Sentence()
+	case len(all) > 1:
+		t.Result = fmt.Sprintf("%s and %s cannot be compared, since their queries or galleries differ. Score both on the same images with `metrix eval RUN IMAGES`.",
+			all[0].row.Name, all[1].row.Name)
 	case len(all) > 0:
 		t.Result = fmt.Sprintf("%s has a Recall@1 of %s %%.", all[0].row.Name, Percent(all[0].recall.Score))
 	default:

@@ -108,3 +108,18 @@ func TestOnlyOtherSeedsOnTheSameDataShareARow(t *testing.T) {
 	}
 	require.Equal(t, []string{"a, b", "again", "other"}, names)
 }
+
+func TestOtherGalleriesGetNoVerdict(t *testing.T) {
+	whole, sampled := scoredRow(t, "whole", onValidation, scores{2, 2, 1}), scoredRow(t, "sampled", onValidation, scores{2, 2, 9})
+	require.Equal(t, scoring.Better, Tabulate([]*Row{whole, sampled}).Comparison.Verdict)
+
+	writeQueries(t, filepath.Join(sampled.Runs[0].Out, rundir.TestedQueries), "a sample", 5, 9)
+	otherSeeds := scoredRow(t, "whole", onValidation, scores{2, 2, 1}, scores{2, 2, 1})
+	otherSeeds.Runs[0].Seed = 3
+	for _, base := range []*Row{whole, otherSeeds} {
+		table := Tabulate([]*Row{base, sampled})
+		require.Nil(t, table.Comparison)
+		require.Nil(t, table.Rows[1].Comparison)
+		require.Contains(t, table.Result, "sampled and whole cannot be compared, since their queries or galleries differ")
+	}
+}

@@ -46,7 +46,7 @@ func TestSweepMarkdown(t *testing.T) {
 - b\|x, seed 2, failed: out of a\|b
 - c, seed 1, has not been trained yet
 
-a and b\|x are level: their Recall@1 differs by +25.0 points, within two standard errors of 66.1.
+a and b\|x are level: their Recall@1 differs by +25.0 points (standard error 66.1), which may be chance.
 `, string(table.markdown()))
 	require.Equal(t, 1, table.Failed())
 }

@@ -69,7 +69,7 @@ func (c *Comparison) Points() float64 { return Points(c.Baseline.Score, c.Candid
 // Sentence states a comparison of Recall@1.
 func (c *Comparison) Sentence() string {
 	if c.Verdict == Level {
-		return fmt.Sprintf("%s and %s are level: their Recall@1 differs by %+.1f points, within two standard errors of %.1f.",
+		return fmt.Sprintf("%s and %s are level: their Recall@1 differs by %+.1f points (standard error %.1f), which may be chance.",
 			c.Candidate.Name, c.Baseline.Name, c.Points(), 100*c.StandardError)
 	}
 	verb := "leads"
