@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
@@ -54,4 +55,19 @@ func TestAnObjectThatChangedMeanwhileIsNotOverwritten(t *testing.T) {
 	other, err := Read(target.Address)
 	require.NoError(t, err)
 	require.Equal(t, 1, other.Len())
+}
+
+func TestATaskDoesNotPublishAFileWhileAnotherDoes(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "v.npy")
+	target, err := OpenTarget(t.Context(), file, parts.Task{Count: 2})
+	require.NoError(t, err)
+	defer target.Close()
+	p, err := target.Scratch(Maker{}, 1)
+	require.NoError(t, err)
+	defer p.Close()
+	release, err := disk.Claim(file)
+	require.NoError(t, err)
+	defer release()
+	require.ErrorContains(t, target.Publish(t.Context(), p, Table{}), "another command is writing")
+	require.NoFileExists(t, file)
 }

@@ -184,14 +184,12 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 		if _, err := p.copyTo(f, table); err != nil {
 			return err
 		}
-		changed, err := t.Changed(ctx)
-		if changed {
-			return fmt.Errorf("%s %w", t.Address, parts.ErrOvertaken)
+		if t.store == nil {
+			if err := t.claimFor(f); err != nil {
+				return err
+			}
 		}
-		if err == nil && t.InParts() { // An update may have replaced the parts.
-			_, err = t.Published(ctx, table.Plan)
-		}
-		return err
+		return t.checkUnchanged(ctx, table.Plan)
 	}
 	switch {
 	case t.store != nil:
@@ -200,7 +198,28 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	case t.InParts():
 		return t.replaceFolder(fill)
 	}
-	return disk.Write(t.Address, func(f *os.File) error { return errors.Join(fill(f), f.Sync()) })
+	return disk.Write(t.Address, fill)
+}
+
+// claimFor syncs the new file, and keeps other tasks from publishing theirs until Close.
+func (t *Target) claimFor(f *os.File) error {
+	err := f.Sync()
+	if err == nil && t.release == nil {
+		t.release, err = disk.Claim(t.Address)
+	}
+	return err
+}
+
+// checkUnchanged fails if a file has been written since OpenTarget, or parts of another plan.
+func (t *Target) checkUnchanged(ctx context.Context, plan string) error {
+	changed, err := t.Changed(ctx)
+	if changed {
+		return fmt.Errorf("%s %w", t.Address, parts.ErrOvertaken)
+	}
+	if err == nil && t.InParts() {
+		_, err = t.Published(ctx, plan)
+	}
+	return err
 }
 
 // replaceFolder puts a file in the place of the folder of parts. Between two renames, readers find the parts at asideOf.
@@ -210,7 +229,7 @@ func (t *Target) replaceFolder(fill func(*os.File) error) error {
 		return err
 	}
 	err := disk.Write(t.Address, func(f *os.File) error {
-		if err := errors.Join(fill(f), f.Sync()); err != nil {
+		if err := fill(f); err != nil {
 			return err
 		}
 		return os.Rename(t.Address, aside)
