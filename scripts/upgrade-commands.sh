@@ -139,8 +139,8 @@ pack_in_parts() {
     both "$old" data pack "$1" "$1.whole"
     both "$new" data pack "$1" "$1.whole"
     continued "$1.half" data pack "$1" "$1.half"
-    "$old" train run/recipe.yaml --data "$1.whole" --out "$1.whole.run"
-    "$new" train run/recipe.yaml --data "$1.half" --out "$1.half.run"
+    "$old" train small.yaml --data "$1.whole" --out "$1.whole.run"
+    "$new" train "$1.whole.run/recipe.yaml" --data "$1.half" --out "$1.half.run"
     [ "$(hash_of "$1.half.run")" = "$(hash_of "$1.whole.run")" ]
 }
 
