@@ -3,7 +3,9 @@
 usage: model_card.py FOLDER..., where FOLDER.npy has the embeddings of metrix, and FOLDER.txt their images, one a line
 """
 
+import copy
 import json
+import pickle
 import re
 import sys
 from pathlib import Path
@@ -11,6 +13,7 @@ from typing import Any
 
 import numpy
 import timm
+import torch
 from PIL import Image
 from sentence_transformers import SentenceTransformer
 from transformers import AutoModel, AutoModelForImageClassification
@@ -43,8 +46,27 @@ def differences(folder: str) -> list[float]:
     return largest
 
 
+def check_copies(folder: str) -> None:
+    """Fails unless copies of a model with inner blocks use their own head, and hidden states leave its embeddings alone."""
+    pixels = torch.rand(2, *json.loads(Path(folder, "config.json").read_text())["pretrained_cfg"]["input_size"])
+    wrapper = AutoModelForImageClassification.from_pretrained(folder, trust_remote_code=True).eval()
+    model = wrapper.timm_model
+    want = model(pixels)
+    detailed = wrapper(pixels, output_hidden_states=True)
+    assert torch.equal(detailed.logits, want) and len(detailed.hidden_states) > 1
+    # The last is what DataParallel makes for each GPU.
+    for other in (copy.deepcopy(model), pickle.loads(pickle.dumps(model)), model._replicate_for_data_parallel()):
+        for name, parameter in model.named_parameters(recurse=False):
+            setattr(other, name, parameter)
+        assert torch.equal(other(pixels), want)
+        other.embedding_head = torch.nn.Identity()
+        assert torch.equal(other(pixels), model.forward_features(pixels))
+
+
 if __name__ == "__main__":
-    for name in sys.argv[1:]:
-        if Path(name, "inner_blocks.py").exists():
-            require_code(name)
+    with_code = [name for name in sys.argv[1:] if Path(name, "inner_blocks.py").exists()]
+    for name in with_code:
+        require_code(name)
+    for name in with_code:  # before timm's card runs the code as a script, which pickle cannot import
+        check_copies(name)
     print(json.dumps({folder: differences(folder) for folder in sys.argv[1:]}))

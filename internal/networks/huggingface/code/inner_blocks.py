@@ -1,6 +1,6 @@
 """Registers the timm architecture metrix_inner_blocks: a backbone whose head also takes the means of some inner blocks."""
 
-from functools import partial
+from functools import cache
 from typing import Any
 
 import timm
@@ -8,22 +8,41 @@ import torch
 from timm.models import load_pretrained, register_model
 
 
-def forward_features(model: Any, indices: list[int], pixels: torch.Tensor) -> torch.Tensor:
-    """Returns the pooled features of the backbone, followed by the means."""
-    last, inner = model.forward_intermediates(pixels, indices=indices)
-    pooled = type(model).forward_head(model, last, pre_logits=True)
-    tokens = [x.flatten(2).mT for x in inner]
-    if hasattr(model, "inner_norm"):
-        tokens = [norm(x) for norm, x in zip([*model.inner_norm, model.norm], tokens)]
-    return torch.cat([pooled, *(x.mean(1) for x in tokens)], dim=1)
+class InnerBlocks:
+    """Replaces the methods of a backbone of timm. They belong to the class, so that a copy or a replica uses its own weights."""
+
+    def forward_features(self: Any, pixels: torch.Tensor) -> torch.Tensor:
+        """Returns the pooled features of the backbone, followed by the means."""
+        last, inner = self.backbone_class.forward_intermediates(self, pixels, indices=self.inner_indices)
+        pooled = self.backbone_class.forward_head(self, last, pre_logits=True)
+        tokens = [x.flatten(2).mT for x in inner]
+        if hasattr(self, "inner_norm"):
+            tokens = [norm(x) for norm, x in zip([*self.inner_norm, self.norm], tokens)]
+        return torch.cat([pooled, *(x.mean(1) for x in tokens)], dim=1)
+
+    def forward_intermediates(self: Any, x: torch.Tensor, *args: Any, **kwargs: Any) -> Any:
+        """Returns the features that the head takes, from a second forward pass, and the backbone's hidden states."""
+        result = self.backbone_class.forward_intermediates(self, x, *args, **kwargs)
+        return (self.forward_features(x), result[1]) if isinstance(result, tuple) else result
+
+    def forward_head(self: Any, features: torch.Tensor, pre_logits: bool = False) -> torch.Tensor:
+        return features if pre_logits else self.embedding_head(features)
+
+    def forward(self, pixels: torch.Tensor) -> torch.Tensor:
+        return self.forward_head(self.forward_features(pixels))
+
+    def __reduce__(self: Any) -> tuple[Any, ...]:
+        """Lets pickle rebuild the class, which it cannot import."""
+        return empty_model, (self.backbone_class,), self.__dict__
 
 
-def forward_head(model: Any, features: torch.Tensor, pre_logits: bool = False) -> torch.Tensor:
-    return features if pre_logits else model.embedding_head(features)
+@cache
+def with_inner_blocks(backbone_class: Any) -> Any:
+    return type(backbone_class.__name__, (InnerBlocks, backbone_class), {"backbone_class": backbone_class})
 
 
-def forward(model: Any, pixels: torch.Tensor) -> torch.Tensor:
-    return model.forward_head(model.forward_features(pixels))
+def empty_model(backbone_class: Any) -> Any:
+    return object.__new__(with_inner_blocks(backbone_class))
 
 
 @register_model
@@ -38,9 +57,8 @@ def metrix_inner_blocks(
         model.inner_norm = torch.nn.ModuleList(norms)
     model.embedding_head = torch.nn.Identity() if headless else torch.nn.Linear(in_features, out_features)
     model.num_classes = 0 if headless else out_features
-    model.forward_features = partial(forward_features, model, indices)
-    model.forward_head = partial(forward_head, model)
-    model.forward = partial(forward, model)
+    model.inner_indices = indices
+    model.__class__ = with_inner_blocks(model.__class__)
     if cfg:
         model.pretrained_cfg = model.default_cfg = cfg
     if pretrained:
