@@ -1,6 +1,6 @@
 """Prepares a dataset for short fine-tuning runs: a table of small PNG files, whose test classes are not among the training classes.
 
-    python3 bench/real/small_tables.py cars|cub|grocery|market CLONE OUT [--train IMAGES] [--test IMAGES]
+    python3 bench/real/small_tables.py cars|cub|grocery|market|market2 CLONE OUT [--train IMAGES] [--test IMAGES]
 
 CLONE is a clone of github.com/fmejbah/car_dataset1, github.com/vuniem131104/Fine-grained-Recognition-with-ViT (commit cee5248),
 github.com/marcusklasson/GroceryStoreDataset or github.com/sybernix/market1501. Needs Pillow.
@@ -42,15 +42,21 @@ def grocery(clone: Path) -> list[Row]:
     return [(root / path, int(label), "test" if int(label) % 2 else "train") for path, label, *_ in lines]
 
 
-def market(clone: Path) -> list[Row]:
+def market(clone: Path, first: int = 0) -> list[Row]:
     """Trains on 100 of the training identities and tests on 100 others, which leaves the usual test identities unseen."""
     paths = sorted((clone / "Market-1501-v15.09.15" / "bounding_box_train").glob("*.jpg"))
     rank = {identity: n for n, identity in enumerate(sorted({path.name[:4] for path in paths}))}
     ranked = [(path, rank[path.name[:4]]) for path in paths]
-    return [(path, n, "test" if n % 2 else "train") for path, n in ranked if n < 200]
+    return [(path, n, "test" if n % 2 else "train") for path, n in ranked if first <= n < first + 200]
 
 
-READERS: dict[str, Callable[[Path], list[Row]]] = {"cars": cars, "cub": cub, "grocery": grocery, "market": market}
+READERS: dict[str, Callable[[Path], list[Row]]] = {
+    "cars": cars,
+    "cub": cub,
+    "grocery": grocery,
+    "market": market,
+    "market2": lambda clone: market(clone, first=200),  # other identities, for choosing settings
+}
 
 
 def sample(rows: list[Row], limits: dict[str, int]) -> list[Row]:
