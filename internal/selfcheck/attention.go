@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	attentionModel = "model.arch=vit_s16 model.width=384 model.norm=layer data.size=224 data.resize=224 loss.form=multi_similarity mix.level=none"
+	// attentionModel has four blocks of a ViT-S, which compile fast, and 785 tokens, which keep a GPU busy.
+	attentionModel = "model.arch=vit4 model.width=384 model.norm=layer data.size=224 data.resize=224 loss.form=multi_similarity mix.level=none"
 	attentionSteps = 25
 	// attentionTolerance is for the gradient against that of plain attention, both in bf16.
 	attentionTolerance = 0.1
@@ -60,11 +61,11 @@ func (c *checker) compareAttention(ctx context.Context, plain string) (string, e
 	return fmt.Sprintf("relative error against plain: %.2g; %.0f images/s against %.0f; %s", relative, speeds[1], speeds[0], text), err
 }
 
-// timeAttention trains on batches of 128 images.
+// timeAttention trains on batches of 32 images.
 func (c *checker) timeAttention(ctx context.Context, set string) (imagesPerSecond float64, hash string, err error) {
 	const name = "attention"
 	defer os.RemoveAll(filepath.Join(c.dir, name))
-	log, err := c.steps(ctx, name, attentionSteps, set+" batch.classes=32 batch.shards=1 optimizer.lr=1e-5 train.eval_every_steps=0 train.checkpoint_every_steps=1000")
+	log, err := c.steps(ctx, name, attentionSteps, set+" batch.classes=8 batch.shards=1 optimizer.lr=1e-5 train.eval_every_steps=0 train.checkpoint_every_steps=1000")
 	if err != nil {
 		return 0, "", err
 	}
