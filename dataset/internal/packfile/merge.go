@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"iter"
 	"path"
 	"slices"
 	"strings"
@@ -47,6 +48,7 @@ type merger struct {
 // roleRows are the rows of a role.
 type roleRows struct {
 	spill          *record.Spill[*sortedRow]
+	cells          *record.Spill[Row] // cells has their lines and cells, which spill lacks, since only one file needs them.
 	listed, usable int
 	firstFault     *sortedRow
 	webP           []int // webP are those of the listed rows that only their contents show to be WebP.
@@ -69,6 +71,7 @@ func newMerger(plan *layouts.Plan, header Header) *merger {
 	m.labels = m.spillTexts(strings.Compare)
 	for r := range roles.Count {
 		m.byRole[r].spill = m.spillRows(nil)
+		m.byRole[r].cells = m.spillCells()
 		m.classes[r] = &classList{names: m.spillTexts(nil)}
 		if r > roles.Val && splitOf(r) == splitOf(r-1) {
 			m.classes[r] = m.classes[r-1]
@@ -89,6 +92,19 @@ func splitOf(r roles.Role) int {
 
 func (m *merger) spillRows(compare func(a, b *sortedRow) int) *record.Spill[*sortedRow] {
 	s := &record.Spill[*sortedRow]{Encode: encodeSorted, Decode: decodeSorted, Compare: compare, Buffer: bufferedRows}
+	m.spills = append(m.spills, s)
+	return s
+}
+
+func (m *merger) spillCells() *record.Spill[Row] {
+	s := &record.Spill[Row]{Buffer: bufferedRows}
+	s.Encode = func(w *record.Writer, row Row) {
+		w.Int(row.Line, m.headers.number(row.Cells.names))
+		w.Text(row.Cells.text)
+	}
+	s.Decode = func(r *record.Reader) Row {
+		return Row{Line: r.Int(), Cells: EncodedCells{names: m.headers.at(r.UpTo(len(m.headers.names))), text: r.Text()}}
+	}
 	m.spills = append(m.spills, s)
 	return s
 }
@@ -229,6 +245,8 @@ func (m *merger) divide(ctx context.Context) {
 		m.usable.Restricted = m.usable.Restricted || row.Camera > 0
 		m.copies.Add(row.Stored, row.Box, row.Label)
 		to.usable++
+		to.cells.Add(m.unpack(row))
+		row.Cells.text = ""
 		to.spill.Add(row)
 	}
 	m.byClass.Close()
@@ -252,26 +270,19 @@ func (m *merger) holdsWebP() bool {
 
 // split returns the rows of the roles from first to last.
 func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows) {
-	lists := slices.Compact(slices.Clone(m.classes[first : last+1]))
-	for _, list := range lists {
+	var names []*record.Spill[string]
+	for _, list := range slices.Compact(slices.Clone(m.classes[first : last+1])) {
+		names = append(names, list.names)
 		s.ClassCount += list.count
 	}
 	for _, list := range m.byRole[first : last+1] {
 		s.RowCount += list.usable
 	}
-	s.Classes = func(yield func(string) bool) {
-		for _, list := range lists {
-			for name := range list.names.All(ctx) {
-				if !yield(name) {
-					return
-				}
-			}
-		}
-	}
+	s.Classes = inTurn(ctx, names)
 	s.Rows = func(yield func(Row) bool) {
 		for r := first; r <= last; r++ {
 			for sorted := range m.byRole[r].spill.All(ctx) {
-				row := m.unpack(sorted)
+				row := sorted.Row
 				if r == roles.Val {
 					row.Class += m.classes[roles.Train].count
 				}
@@ -284,11 +295,22 @@ func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows
 	return s
 }
 
+// inTurn returns the values of some lists.
+func inTurn[T any](ctx context.Context, lists []*record.Spill[T]) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for _, list := range lists {
+			for value := range list.All(ctx) {
+				if !yield(value) {
+					return
+				}
+			}
+		}
+	}
+}
+
 func (m *merger) unpack(sorted *sortedRow) Row {
 	row := sorted.Row
-	if sorted.header > 0 {
-		row.Cells.names = m.headers.names[sorted.header-1]
-	}
+	row.Cells.names = m.headers.at(sorted.header)
 	return row
 }
 
@@ -308,7 +330,11 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	putWhole := func(name string, write func(io.Writer) error) error {
 		return put(name, func(out io.Writer) error { return cmp.Or(write(out), m.err()) })
 	}
-	if err := x.WriteColumns(putWhole, m.split(ctx, roles.Train, roles.Aside).Rows); err != nil {
+	var cells []*record.Spill[Row]
+	for _, list := range m.byRole {
+		cells = append(cells, list.cells)
+	}
+	if err := x.WriteColumns(putWhole, inTurn(ctx, cells)); err != nil {
 		return err
 	}
 	prefixes := x.Prefixes()

@@ -104,6 +104,13 @@ func (h *headerList) number(names []string) int {
 	return h.last
 }
 
+func (h *headerList) at(number int) []string {
+	if number == 0 {
+		return nil
+	}
+	return h.names[number-1]
+}
+
 func (run *sortedRun) encodeAbout(out io.Writer) error {
 	text, err := json.Marshal(run.runAbout)
 	w := record.NewLightWriter(out)

@@ -198,8 +198,12 @@ const maxLength = 1 << 30
 
 // Text reads a text.
 func (r *Reader) Text() string {
+	left := r.UpTo(maxLength)
+	if left <= bufferBytes {
+		return string(r.take(left))
+	}
 	var text strings.Builder
-	for left := r.UpTo(maxLength); left > 0 && r.err == nil; left -= bufferBytes {
+	for ; left > 0 && r.err == nil; left -= bufferBytes {
 		text.Write(r.take(min(left, bufferBytes)))
 	}
 	return text.String()
