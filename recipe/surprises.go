@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/recipes"
 )
 
@@ -57,6 +58,7 @@ func (in input) changedSinceEarlierVersions(s *resolution) (notes []string) {
 // changedSince lists the keys that have an effect, and had another value in an earlier version.
 func (in input) changedSince(version int, s *resolution) []string {
 	in.set = append(slices.Clone(in.set), fmt.Sprint("version=", version))
+	in.facts = withDataOfVersion(in.facts, s.Version)
 	earlier, err := in.resolve()
 	if err != nil {
 		return nil
@@ -70,6 +72,29 @@ func (in input) changedSince(version int, s *resolution) []string {
 		bound := slices.Contains(boundKeys(), key) // a run says where these take effect
 		return key == "version" || unused || sameMixes || sameSearch || sameLoss || bound
 	})
+}
+
+// withDataOfVersion returns facts that read the dataset by the rules of one version, so that no other version opens and hashes it again.
+func withDataOfVersion(known facts.All[Recipe], version int) facts.All[Recipe] {
+	pin := func(r *Recipe) *Recipe {
+		pinned := *r
+		pinned.Version = version
+		return &pinned
+	}
+	all := known
+	if known.Images != nil {
+		all.Images = func(r *Recipe) (facts.Images, error) { return known.Images(pin(r)) }
+	}
+	if known.AspectRatios != nil {
+		all.AspectRatios = func(r *Recipe) []float64 { return known.AspectRatios(pin(r)) }
+	}
+	if known.ClassSizes != nil {
+		all.ClassSizes = func(r *Recipe) ([]int, error) { return known.ClassSizes(pin(r)) }
+	}
+	if known.Supers != nil {
+		all.Supers = func(r *Recipe) (map[int]int, error) { return known.Supers(pin(r)) }
+	}
+	return all
 }
 
 // differsInUnusedParams reports whether other hyperparameters differ only in that of the mixed loss, and nothing is mixed.

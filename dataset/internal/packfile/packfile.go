@@ -39,7 +39,7 @@ const (
 //	1    classes for validation have a number of their own; before, their folder was called val
 //	2    images have cameras, episodes or bounding boxes; a pack without these is of version 1
 //	3    encoded packs
-//	4    packs of both kinds that have further rows, such as those without a label, or that are in parts (packparts.go)
+//	4    packs of both kinds that have further rows, such as those without a label, or that are in parts (parts.go)
 const Version, EncodedVersion, RecordsVersion = 4, 3, 4
 
 // StoreVersion is raised whenever fit would give other pixels.
