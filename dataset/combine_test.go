@@ -104,11 +104,11 @@ func TestWhatMayBeSeveralDatasetsIsNamed(t *testing.T) {
 		return fileMap{"1.ppm": tinyImage(key), "1.cls": "0", "2.ppm": tinyImage(key + "2"), "2.cls": "1"}
 	}
 	for archives, want := range map[string]string{
-		"a/000.tar a/001.tar b/000.tar":          "DIR/a DIR/b PACK",
-		"campus.tar station.tar":                 "DIR/campus.tar DIR/station.tar PACK",
+		"a/000.tar a/001.tar b/000.tar":              "DIR/a DIR/b PACK",
+		"campus.tar station.tar":                     "DIR/campus.tar DIR/station.tar PACK",
 		"campus-000.tar campus-001.tar yard-000.tar": "put each into a folder",
-		"shop-train-000.tar shop-test-000.tar":   "",
-		"train/000.tar train/001.tar test/0.tar": "",
+		"shop-train-000.tar shop-test-000.tar":       "",
+		"train/000.tar train/001.tar test/0.tar":     "",
 	} {
 		dir := t.TempDir()
 		for _, name := range strings.Fields(archives) {
