@@ -72,10 +72,15 @@ func statedSinceVersion5() map[string][]string {
 	}
 }
 
-// asInVersion4 returns the files without what version 5 has added to those that are built in.
-func asInVersion4(files []layer) []layer {
+// asInVersion returns the files without what later versions have added to those that are built in. The version is 7 or earlier.
+func asInVersion(version int, files []layer) []layer {
+	added := map[string][]string{}
+	if version <= 4 {
+		added = statedSinceVersion5()
+	}
+	added["sop/vit_l14_8gpu"] = []string{"model.drop_path", "batch.epoch"}
 	files = slices.Clone(files)
-	for name, keys := range statedSinceVersion5() {
+	for name, keys := range added {
 		for i := range files {
 			if isBuiltIn(name)(files[i]) {
 				files[i].ignored = keys

@@ -63,6 +63,9 @@ func TestOtherShippedRecipesKeepTheirLossAndHead(t *testing.T) {
 		released, err := Load("../"+path, "version=3", "model.search_images=200000")
 		require.NoError(t, err)
 		delete(now.Loss.Params, averageMixes) // none of them mixes with such a loss
+		if path == "recipes/sop/vit_l14_8gpu.yaml" {
+			now.Model.DropPath = 0 // see TestVersion7KeepsItsViTLRecipe
+		}
 		require.Equal(t, released.Loss, now.Loss, path)
 		require.Equal(t, released.Model, now.Model, path)
 	}

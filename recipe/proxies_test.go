@@ -52,3 +52,13 @@ func TestEachWarningOfMixupEndsWithItsRemedy(t *testing.T) {
 	}
 	require.Empty(t, parse(t, text, "loss.form=contrastive", "mix.hardest=3").Advice())
 }
+
+func TestVersion7KeepsItsViTLRecipe(t *testing.T) {
+	now, err := Load("sop/vit_l14_8gpu")
+	require.NoError(t, err)
+	earlier, err := Load("sop/vit_l14_8gpu", "version=7")
+	require.NoError(t, err)
+	require.Positive(t, now.Model.DropPath)
+	require.Zero(t, earlier.Model.DropPath)
+	require.NotEqual(t, now.Batch.Epoch, earlier.Batch.Epoch)
+}

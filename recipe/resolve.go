@@ -60,10 +60,12 @@ func (in input) resolveOnce() (*resolution, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Version <= 4 {
-		if s, err = in.stack(asInVersion4(in.files)); err != nil {
+	if s.Version <= 7 {
+		if s, err = in.stack(asInVersion(s.Version, in.files)); err != nil {
 			return nil, err
 		}
+	}
+	if s.Version <= 4 {
 		s.pinEarlierVersion(in.path, in.files)
 	}
 	s.pins = slices.Concat(s.pins, s.pinsOfVersion5(), s.pinsOfVersion6(), s.pinsOfVersion7())
