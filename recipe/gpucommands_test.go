@@ -65,7 +65,7 @@ func TestDocumentedCommandsUseAllTheirGPUs(t *testing.T) {
 				continue
 			}
 			sizes := equalClasses(31, 22) // the cartons of the first tutorial
-			if strings.Contains(line, "sop") || strings.Contains(line, "products") {
+			if strings.Contains(line, "sop") || strings.Contains(line, "products") || filepath.Base(file) == "large.md" {
 				sizes = equalClasses(11318, 5)
 			}
 			var set []string
