@@ -1,0 +1,199 @@
+// Package outbox decides what a worker writes to the output folder, and when. Events go in, and due writes come out. It has neither
+// a clock nor I/O.
+//
+// # Invariants
+//
+//   - A write stays due until it is stored, on every rank. Whoever becomes rank 0 makes up for its predecessor.
+//   - One batch of writes is in flight at a time. What becomes due meanwhile joins the next batch.
+//   - A checkpoint is taken only of a state that the workers have compared.
+//   - Rank 0 yields only if it has failed again after another worker could write.
+//
+// No decision here is needed for safety: package rundir lets any worker write at any time.
+package outbox
+
+import "time"
+
+// Writes is a set of things to store.
+type Writes uint8
+
+// The kinds of writes.
+const (
+	Log        Writes = 1 << iota // the step log, which every batch has
+	Scores                        // the files of evaluations, and the best model
+	Checkpoint                    // the whole state
+	Delivery                      // the check that the best model can be loaded
+	Result
+)
+
+// Has reports whether the set has any of some writes.
+func (w Writes) Has(some Writes) bool { return w&some != 0 }
+
+// Urgent reports whether the set has more than the step log.
+func (w Writes) Urgent() bool { return w.Has(^Log) }
+
+const (
+	logEvery   = 20 * time.Second       // between two batches of the step log alone
+	firstPause = 100 * time.Millisecond // after a failure; it doubles up to lastPause
+	lastPause  = 30 * time.Second
+)
+
+// Box holds the due writes of one worker. The zero value has none.
+type Box struct {
+	due, flying Writes
+	failed      Writes // not stored since they failed
+
+	began time.Time // the last batch
+	saved time.Time // when the last checkpoint was taken
+
+	since   time.Time // the first of the current failures
+	retry   time.Time // nothing begins earlier
+	pause   time.Duration
+	offered time.Time // when another worker could write during these failures; zero if none could
+	lost    bool      // an attempt has failed since
+	yields  int       // since this worker could last write
+}
+
+// Add makes writes due.
+func (b *Box) Add(w Writes) { b.due |= w }
+
+// Drop withdraws writes, such as those of a state that was given up.
+func (b *Box) Drop(w Writes) {
+	b.due &^= w
+	b.flying &^= w &^ Log
+	b.failed &^= w &^ Log
+}
+
+// Stepped makes the step log due, and a checkpoint if the last one is as old as the interval. An interval of 0 is no limit.
+func (b *Box) Stepped(now time.Time, interval time.Duration) {
+	b.due |= Log
+	if b.saved.IsZero() {
+		b.saved = now
+	}
+	if interval > 0 && now.Sub(b.saved) >= interval {
+		b.due |= Checkpoint
+	}
+}
+
+// Follow takes the unstored writes of rank 0 in place of this worker's own. Both must have the same state.
+func (b *Box) Follow(now time.Time, unstored Writes) {
+	b.due = unstored &^ Result // only rank 0 has one
+	b.failed = 0
+	if unstored.Has(Checkpoint) {
+		b.saved = now
+	}
+}
+
+// Due returns the writes that wait for a batch.
+func (b *Box) Due() Writes { return b.due }
+
+// Unstored returns the writes that are due or in flight.
+func (b *Box) Unstored() Writes { return b.due | b.flying }
+
+// Pauses reports whether a failure was too recent for another attempt.
+func (b *Box) Pauses(now time.Time) bool { return now.Before(b.retry) }
+
+// Hurry ends all waiting, for a worker that has no steps left to take.
+func (b *Box) Hurry() {
+	b.retry = time.Time{}
+	b.pause = 0
+}
+
+// Next returns the batch that may begin now, or none. compared says whether the workers have compared the current state.
+func (b *Box) Next(now time.Time, compared bool) Writes {
+	batch := b.due
+	if !compared {
+		batch &^= Checkpoint
+	}
+	switch {
+	case b.flying != 0 || b.Pauses(now):
+		return 0
+	case b.failed.Has(Log): // the cheapest write finds out whether the folder is back
+		return Log
+	case batch.Urgent():
+		return batch | Log
+	case b.due.Urgent() || now.Sub(b.began) < logEvery:
+		return 0
+	}
+	return batch
+}
+
+// Begin puts a batch in flight.
+func (b *Box) Begin(now time.Time, batch Writes) {
+	b.due &^= batch
+	b.flying = batch
+	b.began = now
+	if batch.Has(Checkpoint) {
+		b.saved = now
+	}
+}
+
+// Stored ends the batch in flight.
+func (b *Box) Stored() {
+	b.failed &^= b.flying
+	b.flying = 0
+	if b.failed == 0 {
+		b.pause = 0
+		b.yields = 0
+	}
+}
+
+// Deferred ends the batch in flight without a fault: the output is ahead of this worker. The batch is due again after a pause.
+func (b *Box) Deferred(now time.Time) {
+	b.due |= b.flying
+	b.flying = 0
+	b.failed = 0
+	b.backOff(now)
+}
+
+// Failed ends the batch in flight, which is due again after the returned pause.
+func (b *Box) Failed(now time.Time) time.Duration {
+	b.fail(b.began, now)
+	b.failed |= b.flying
+	b.due |= b.flying
+	b.flying = 0
+	return b.pause
+}
+
+// Faulted is Failed for an attempt outside a batch.
+func (b *Box) Faulted(now time.Time) time.Duration {
+	b.fail(now, now)
+	return b.pause
+}
+
+func (b *Box) fail(began, now time.Time) {
+	if b.failed == 0 {
+		b.since = now
+		b.offered = time.Time{}
+	}
+	b.failed |= Log
+	b.lost = !b.offered.IsZero() && !began.Before(b.offered)
+	b.backOff(now)
+}
+
+func (b *Box) backOff(now time.Time) {
+	b.pause = min(max(2*b.pause, firstPause), lastPause)
+	b.retry = now.Add(b.pause)
+}
+
+// Failing reports whether a write has failed, and is not stored since.
+func (b *Box) Failing() bool { return b.failed != 0 }
+
+// SeeksWriter reports whether the failures have outlasted the patience, which doubles with every yield.
+func (b *Box) SeeksWriter(now time.Time, patience time.Duration) bool {
+	return b.Failing() && now.Sub(b.since) >= patience<<min(b.yields, 10)
+}
+
+// Offer says that another worker can write, and reports whether to yield to it. The first offer only ends the pause, because an
+// outage of the whole store may just be over.
+func (b *Box) Offer(now time.Time) (yield bool) {
+	if b.offered.IsZero() {
+		b.offered = now
+		b.retry = now
+	}
+	if !b.lost {
+		return false
+	}
+	b.lost = false
+	b.yields++
+	return true
+}
