@@ -5,6 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/method"
 	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/analysis"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -40,8 +41,14 @@ func (t *trainer) analyse(ctx context.Context) error {
 			t.log.Warn("the report will have no error analysis", "panic", p)
 		}
 	}()
-	var err error
-	t.out.analysis, err = t.scored.Analyse(phase.With(ctx, t.showPhases()), t.cfg.Threads)
+	var files []rundir.File
+	found, err := t.scored.Analyse(phase.With(ctx, t.showPhases()), t.cfg.Threads)
+	if err == nil && found != nil {
+		files, err = rundir.AnalysisFiles(found)
+	}
+	for _, f := range files {
+		t.addFile(f)
+	}
 	if err != nil && ctx.Err() == nil {
 		t.log.Warn("the report will have no error analysis", "error", err)
 	}

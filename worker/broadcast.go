@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // outline describes contents without their values.
@@ -24,11 +25,11 @@ type tensorOutline struct {
 }
 
 // broadcastContents gives the contents of the root to all ranks.
-func (g *generation) broadcastContents(ctx context.Context, phase string, root int, c *contents) error {
-	own := outline{Manifest: c.manifest}
+func (g *generation) broadcastContents(ctx context.Context, phase string, root int, c *rundir.Contents) error {
+	own := outline{Manifest: c.Manifest}
 	var values [][]float32
-	for _, file := range slices.Sorted(maps.Keys(c.files)) {
-		for _, t := range c.files[file] {
+	for _, file := range slices.Sorted(maps.Keys(c.Files)) {
+		for _, t := range c.Files[file] {
 			own.Tensors = append(own.Tensors, tensorOutline{file, t.Name, t.Shape, len(t.Data)})
 			values = append(values, t.Data)
 		}
@@ -45,7 +46,7 @@ func (g *generation) broadcastContents(ctx context.Context, phase string, root i
 	if err := json.Unmarshal(text, &sent); err != nil {
 		return err
 	}
-	*c = contents{sent.Manifest, map[string][]checkpoint.Tensor{}}
+	*c = rundir.Contents{Manifest: sent.Manifest, Files: map[string][]checkpoint.Tensor{}}
 	for i, t := range sent.Tensors {
 		if root != int(g.Rank) {
 			values = append(values, bulk.Make[float32](t.Values))
@@ -53,7 +54,7 @@ func (g *generation) broadcastContents(ctx context.Context, phase string, root i
 		if err := g.ring.Broadcast(ctx, 0, phase, g.only(root), values[i]); err != nil {
 			return err
 		}
-		c.files[t.File] = append(c.files[t.File], checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: values[i]})
+		c.Files[t.File] = append(c.Files[t.File], checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: values[i]})
 	}
 	return nil
 }

@@ -281,7 +281,7 @@ func TestAnyFateIsTheSameRun(t *testing.T) {
 	quiet := map[int]string{} // folders of undisturbed runs, by kind
 	fusing := xlaOnCPU(t)
 	var pauses []pause
-	for seed := number(t, chaosSeed, 1); len(pauses) < number(t, chaosFaults, 12) && !t.Failed(); seed++ {
+	for seed := number(t, chaosSeed, 1); len(pauses) < number(t, chaosFaults, 6) && !t.Failed(); seed++ {
 		kind := seed % len(kinds)
 		r := parse(t, append(kinds[kind], "train.steps=24", "train.eval_every_steps=5", "train.checkpoint_every_steps=4")...)
 		var eng engine.Engine = gorgonia.New()

@@ -19,7 +19,7 @@ import (
 
 // What is in a checkpoint beside the network.
 const (
-	optimizerFile  = "optimizer"
+	optimizerFile  = rundir.OptimizerFile
 	proxiesName    = trained.ProxiesName
 	proxyStateName = "sampled_proxies"
 	floorKey       = "initial_scores"
@@ -98,42 +98,11 @@ func sampledTensors(now step.State) map[string][]float32 {
 	return map[string][]float32{proxiesName: now.Proxies, proxyStateName: now.ProxyState}
 }
 
-// restore sets the state to the newest checkpoint of this run, or to the beginning of the run.
-func (s *state) restore() error {
+// load sets the state to a checkpoint of this run. After an error, the state is empty.
+func (s *state) load(path, address string) error {
 	if err := s.initialize(); err != nil {
 		return err
 	}
-	path, skipped, err := s.cfg.folder.Newest()
-	for _, p := range skipped {
-		s.log.Warn("skipping a checkpoint that cannot be used", "reason", p.Reason)
-	}
-	if errors.Is(err, checkpoint.ErrNone) {
-		return s.loadPretrained()
-	}
-	if err != nil {
-		return err
-	}
-	return s.load(path)
-}
-
-// catchUp takes a checkpoint of a later step than the state's, if the output folder has one: others have
-// gone on, and are gone, since this worker began to wait or was no longer a member.
-func (s *state) catchUp() error {
-	path, err := s.cfg.folder.After(int64(s.step))
-	if err != nil {
-		s.log.Warn("the checkpoints cannot be read; continuing from the state in memory", "step", s.step, "error", err)
-	}
-	if path == "" {
-		return nil
-	}
-	if err := s.initialize(); err != nil {
-		return err
-	}
-	return s.load(path)
-}
-
-// load sets the state, which has just been initialized, to a checkpoint of this run.
-func (s *state) load(path string) error {
 	now, err := s.steps.State()
 	if err != nil {
 		return err
@@ -142,8 +111,12 @@ func (s *state) load(path string) error {
 	if err != nil {
 		return err
 	}
-	if m.RecipeHash != s.cfg.Recipe.Hash() && !continues(s.cfg.Recipe, m.Recipe) {
-		return fmt.Errorf("checkpoint %s %w", s.cfg.folder.Address(path), ErrOtherRecipe)
+	if err := s.takeDescription(address, rundir.Contents{Manifest: m, Files: files}); err != nil {
+		return err
+	}
+	lines, err := s.cfg.folder.LinesOf(m)
+	if err != nil {
+		return err
 	}
 	s.training.RestoreInnerBlocks(files[rundir.ModelFile])
 	optimizer := cutStoredMoments(files[optimizerFile], now.Optimizer)
@@ -156,7 +129,9 @@ func (s *state) load(path string) error {
 		return fmt.Errorf("checkpoint %s: %w", path, err)
 	}
 	s.step = run.Step(m.Step)
-	s.evaluated = m.Extra["evaluated"] == "true"
+	s.empty = false
+	s.evaluated = m.Extra["evaluated"] == "true" && lines.Has(s.step, true)
+	s.products = products{lines: lines, logged: s.step}
 	if best, err := strconv.ParseFloat(m.Extra["best_recall_at_1"], 64); err == nil {
 		s.best.Best = best
 	}
@@ -165,15 +140,24 @@ func (s *state) load(path string) error {
 	}
 	s.best.Merit, _ = strconv.ParseFloat(m.Extra[meritKey], 64)  // earlier versions have none
 	_ = json.Unmarshal([]byte(m.Extra[floorKey]), &s.best.Floor) // most runs have none
+	s.warnOfEngine(m)
+	s.log.Info("restored", "checkpoint", address, "step", s.step)
+	return nil
+}
+
+// takeDescription takes from a checkpoint what is not handed over with the weights: what the run has seen, and how it began.
+func (s *state) takeDescription(address string, c rundir.Contents) error {
+	m := c.Manifest
+	if m.RecipeHash != s.cfg.Recipe.Hash() && !continues(s.cfg.Recipe, m.Recipe) {
+		return fmt.Errorf("checkpoint %s %w", address, ErrOtherRecipe)
+	}
 	s.inherited = trained.ClassesOf(m)
-	if record := split.RecordOf(m, files[split.RecordFile]); record != nil {
+	if record := split.RecordOf(m, c.Files[split.RecordFile]); record != nil {
 		s.seenBefore = record.Before
 	}
-	s.cfg.images.remember(m, files)
-	s.warnOfEngine(m)
+	s.cfg.images.remember(m, c.Files)
 	s.keepPrediction(m)
-	s.lastCheckpoint = s.cfg.folder.Address(path)
-	s.log.Info("restored", "checkpoint", s.lastCheckpoint, "step", s.step)
+	s.lastCheckpoint = address
 	return nil
 }
 

@@ -23,24 +23,27 @@ var (
 	errOdd    = errors.New("its weights were not those of the other workers; its memory, processor or GPU may be faulty")
 )
 
-// compare compares the states of all workers if it is time to.
+// comparisonDue reports whether the timetable has the workers compare their states.
+func (t *trainer) comparisonDue() bool {
+	return t.step%compareEvery == 0 || t.times.saves(t.step) || t.evaluationDue()
+}
+
+// compare compares the states of all workers.
 func (t *trainer) compare(ctx context.Context, g *generation) error {
-	if g.World == 1 || t.step%compareEvery != 0 && !t.times.saves(t.step) && !t.evaluationDue() {
-		return nil
-	}
-	all, _, err := t.introduce(ctx, g, "comparison of the states")
+	all, err := t.introduce(ctx, g, "comparison of the states")
 	if err != nil {
 		return err
 	}
 	err = t.checkAlike(ctx, all, g, int(g.Rank))
+	g.compared = t.step
 	if errors.Is(err, errOdd) {
 		t.report()
 	}
 	return err
 }
 
-// checkAlike looks at the states of the ranks that have done as many steps as the given one. If they differ, it returns this
-// worker to the last checkpoint and says why the generation ends.
+// checkAlike looks at the states of the ranks that have done as many steps as the given one. If they differ, it gives up this
+// state, so that the next generation loads the last checkpoint, and says why this one ends.
 func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generation, as int) error {
 	step, total, largest := greetings[as].Step, 0, 0
 	alike := map[bits]int{}
@@ -55,9 +58,7 @@ func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generat
 	}
 	s.log.Error("the weights of the workers differ; they repeat the steps since the last checkpoint", "step", step, "workers", total, "alike", largest)
 	mine := alike[greetings[g.Rank].bits]
-	if err := s.restore(); err != nil {
-		return err
-	}
+	s.forget()
 	// All must know before the first one leaves the ring: who did not hear of it would go on from the wrong state. An
 	// error says that others know, and have left.
 	_ = g.ring.Barrier(ctx, 0, "return to the last checkpoint")

@@ -17,10 +17,10 @@
 // A member joins the run and follows the coordinator's plans. For each plan that it takes part in, its trainer trains for one generation.
 // A trainer has parts that can be read by themselves:
 //
-//	state      what all workers hold alike: weights, step, best score; how they compare and hand it over, save and load it
+//	state      what all workers hold alike: weights, step, scores, step log; how they compare and hand it over, save and load it
 //	method     what leads to the next state, and how the best one is tested (internal/method)
 //	timetable  after which steps an evaluation or a checkpoint is due, and when the run is over
-//	output     what is due in the output folder, and what happens if it cannot be written
+//	output     writes in the background what internal/results/outbox makes due
 //	shown      what people see while the run goes on
 //	figures    how fast this worker is, and for whom it waits
 //
@@ -31,4 +31,10 @@
 //     states, and the member that has done the most steps sends its state to the others. A lost worker therefore
 //     costs at most the step in progress.
 //   - No step calls the coordinator. The heartbeats have their own goroutine and their own connection.
+//   - While a member has the state, neither a step nor a new generation waits for an object store (output.go, catchup.go).
+//   - The step log, the scores and the best model are part of the state (products.go).
+//   - A join takes effect at the next boundary, and discards no work (boundary.go).
+//   - The output stays whole whichever workers write it, however far behind (internal/results/rundir).
+//
+// internal/simulation tests these in virtual time.
 package worker

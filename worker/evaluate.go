@@ -18,7 +18,7 @@ import (
 // evaluate embeds the test split and scores it, each worker a contiguous part: no image is padded
 // or counted twice, and what is averaged at the end is the same list of per-query results on every
 // rank, whatever the number of workers. Rank 0 also returns the neighbours of sample queries.
-func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, sample *history.Neighbours, err error) {
+func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, queries *scoring.Queries, sample *history.Neighbours, err error) {
 	begin := time.Now()
 	ctx = phase.With(ctx, t.showPhases())
 	e, err = t.method.Evaluate(ctx, t.group(g), func(test method.Embedded) (*Evaluation, error) {
@@ -29,18 +29,33 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, s
 		e.Images, e.Prediction = t.training.Evaluated, t.cfg.Recipe.Eval.Prediction
 		if g.Rank == 0 {
 			sample = t.sample(ctx, test.Split, test.Rows, results)
-			t.out.keepQueries(rundir.EvaluatedQueries, rundir.NewQueries(t.step, test.Split, test.Rows, results))
 		}
+		queries = rundir.NewQueries(t.step, test.Split, test.Rows, results)
 		if g.Rank == 0 && e.Images != scoring.OnTraining && t.isAnalysed(e) {
 			t.keepScored(t.step, e.Images, test, results)
 		}
 		return e, nil
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	e.Seconds = time.Since(begin).Round(time.Millisecond).Seconds()
-	return e, sample, nil
+	return e, queries, sample, nil
+}
+
+// addEvaluatedQueries adds the per-query scores of an evaluation. They outlast the next one if they are the test scores of the
+// initial or the best model, since comparisons pair these.
+func (s *state) addEvaluatedQueries(q *scoring.Queries, e *Evaluation, best bool) error {
+	err := s.addQueries(rundir.EvaluatedQueries, q)
+	switch {
+	case err != nil || e.Images != scoring.OnTest:
+		return err
+	case e.Step == 0:
+		return s.addQueries(rundir.InitialQueries, q)
+	case best:
+		return s.addQueries(rundir.TestedQueries, q)
+	}
+	return nil
 }
 
 // look scores the test images with all workers. Rank 0, which writes the result, adds what else their embeddings show.
@@ -55,9 +70,12 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 	if g.Rank != 0 {
 		return nil
 	}
-	t.out.keepQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results))
-	if f.InitialResults != nil {
-		t.out.keepQueries(rundir.InitialQueries, rundir.NewQueries(0, test.Split, test.Rows, f.InitialResults))
+	err = t.addQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results))
+	if err == nil && f.InitialResults != nil {
+		err = t.addQueries(rundir.InitialQueries, rundir.NewQueries(0, test.Split, test.Rows, f.InitialResults))
+	}
+	if err != nil {
+		return err
 	}
 	t.keepScored(t.best.BestAt, scoring.OnTest, test, results)
 	f.Searches.Rule = t.cfg.Recipe.Eval.Prediction

@@ -239,6 +239,7 @@ func (r hookedReplica) Forward(x engine.Input, n int, opt engine.Forward) (engin
 // An evaluation is left when the worker is asked to stop, and done when the run goes on. The test is not parallel, since the stop
 // takes a goroutine to arrive.
 func TestAStopEndsAnEvaluation(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that yielding runs that goroutine
 	r := parse(t, "train.eval_every_steps=10", "train.checkpoint_every_steps=0")
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 1)

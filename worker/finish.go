@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/method"
 	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
@@ -20,33 +21,32 @@ import (
 // before, the next generation has another. The result counts also if no coordinator is left to be told.
 func (t *trainer) finish(ctx context.Context, g *generation) error {
 	t.enter(phase.Writing)
-	if g.Rank == 0 {
-		if err := t.out.secureBest(ctx, g); err != nil {
-			return err
-		}
+	if err := t.settle(ctx, g, outbox.Delivery); err != nil {
+		return err
 	}
 	if err := t.test(ctx, g); err != nil {
 		return err
 	}
 	t.enter(phase.Writing)
+	if g.Rank == 0 {
+		if err := t.analyse(ctx); err != nil {
+			return err
+		}
+	}
+	t.out.box.Add(outbox.Scores)
+	if err := t.settle(ctx, g, outbox.Result); err != nil {
+		return err
+	}
 	if g.Rank != 0 {
 		return t.awaitResult(ctx, g)
 	}
-	if err := t.analyse(ctx); err != nil {
-		return err
-	}
-	t.out.result = t.result
-	err := t.out.insist(ctx, g)
-	t.out.result = nil
-	if err != nil {
-		return err
-	}
+	t.recallCourse()
 	t.shown.publish()
 	t.training.DeleteSavedFeatures(ctx)
 	t.out.notes.settle(lastNotes)
 	patient, cancel := context.WithTimeout(ctx, t.cfg.patience.word)
 	defer cancel()
-	err = t.cfg.Coordinator.Finish(patient, t.cfg.Run, t.step)
+	err := t.cfg.Coordinator.Finish(patient, t.cfg.Run, t.step)
 	var refusal *api.Error
 	switch {
 	case err != nil && ctx.Err() == nil && !errors.As(err, &refusal):

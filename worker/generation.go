@@ -9,8 +9,10 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/method"
 	phase "github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/outbox"
+	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
 )
@@ -22,10 +24,16 @@ type generation struct {
 	reason  string // why it began; empty once a record says it
 	ring    *allreduce.Ring
 	weights []float64       // speed by rank
-	journal *rundir.Journal // rank 0 only
+	workers []string        // by rank
 	sent    allreduce.Stats // by the ring, up to the last record
 	began   time.Time
-	asked   bool // for the next one, to write a checkpoint
+
+	protocol  int             // that all ranks know, once they have met
+	joined    context.Context // ends when a later plan adds workers
+	interrupt func()          // ends the generation for such a plan
+	committed run.Step        // of the last checkpoint that the coordinators know
+	compared  run.Step        // at which the ranks have last compared their states
+	outdated  bool            // rank 0 has asked for the next generation, to load a later checkpoint
 
 	networked bool // the ranks are on several machines
 	traffic   traffic
@@ -34,9 +42,13 @@ type generation struct {
 // newGeneration is the place of rank in a plan, whose shards have so many rows.
 func newGeneration(plan api.Plan, rank run.Rank, ring *allreduce.Ring, shardRows int) *generation {
 	g := &generation{number: plan.Generation, reason: plan.Reason, ring: ring, began: time.Now()}
+	if plan.Checkpoint != nil {
+		g.committed = plan.Checkpoint.Step
+	}
 	var owned []run.Shards
 	for _, m := range plan.Members[:plan.World()] {
 		owned, g.weights = append(owned, m.Shards), append(g.weights, m.Weight)
+		g.workers = append(g.workers, m.Worker)
 		g.networked = g.networked || m.Host != plan.Members[0].Host
 	}
 	g.Place = step.NewPlace(ring, rank, owned, shardRows)
@@ -49,43 +61,43 @@ func (g *generation) rows() int {
 	return hi - lo
 }
 
-// generation trains as one member of a fixed ring until the run is over or the ring breaks.
-func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) (err error) {
+// votes reports whether the ranks exchange votes at boundaries.
+func (g *generation) votes() bool { return g.World > 1 && g.protocol >= votesAtBoundaries }
+
+// exposeToJoins lets a join end the generation at once, until protect is called. Otherwise a join waits for the next boundary.
+func (g *generation) exposeToJoins() (protect func() bool) {
+	return context.AfterFunc(g.joined, g.interrupt)
+}
+
+// generation trains as one member of a fixed ring until the run is over or the ring breaks, or until the next boundary after joined has ended.
+func (t *trainer) generation(ctx, joined context.Context, plan api.Plan, rank run.Rank) (err error) {
 	ring, closeRing, err := t.cfg.connectRing(plan, rank)
 	if err != nil {
 		return fmt.Errorf("generation %d: %w", plan.Generation, err)
 	}
 	defer func() { err = errors.Join(err, closeRing()) }()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer func() {
+		if errors.Is(context.Cause(ctx), errJoined) { // the others may be past the point at which they would notice the join
+			ring.Barrier(ctx, 0, "join") //nolint:errcheck // it fails at once, and aborts their collectives
+		}
+	}()
 	ctx = counted{ctx, &t.progress.done}
 	t.progress.ring.Store(ring)
 	g := newGeneration(plan, rank, ring, t.sampler.Rows()/t.cfg.Recipe.Batch.Shards)
+	g.joined = joined
+	g.interrupt = func() { cancel(errJoined) }
 	defer func() {
 		stats := ring.Stats()
 		t.noteWaits(stats)
 		t.instruments.ringBytes.Add(context.Background(), stats.BytesSent)
 	}()
-	t.out.fault, t.out.pause = "", 0 // the next to say whether there is one is rank 0
-	t.instruments.fault.Record(ctx, 0)
+	t.instruments.fault.Record(ctx, int64(min(len(t.out.fault), 1)))
 	t.activity = activity{}
 	t.phases.beginGeneration()
-	if rank == 0 {
-		g.journal = t.cfg.folder.Journal()
-		if err := g.journal.Open(); err != nil {
-			t.out.alarm(err)
-		}
-		defer func() { err = errors.Join(err, g.journal.Close()) }()
-		defer t.out.endGeneration()
-	} else {
-		defer func() { t.evaluated = false }() // whether rank 0 came to write it down is not known here
-	}
-	if err := t.catchUp(); err != nil {
-		return err
-	}
-	if err := t.out.returnForBest(plan.Members[0].Worker); err != nil {
-		return err
-	}
-	if rank == 0 && t.evaluationIsLost() {
-		t.evaluated = false
+	if rank != 0 {
+		defer func() { t.evaluated = false }() // as the next rank 0, this worker would lack the sample neighbours and the analysis
 	}
 	if err := t.meet(ctx, g); err != nil {
 		return fmt.Errorf("generation %d: %w", g.number, err)
@@ -102,20 +114,44 @@ func (t *trainer) generation(ctx context.Context, plan api.Plan, rank run.Rank) 
 		return fmt.Errorf("run %s has a checkpoint of step %d (%s), but the newest state in the output folder %s is of step %d: "+
 			"give the folder that has the checkpoint, or start again with another run name", plan.Run, c.Step, c.Path, t.cfg.folder.Address(t.cfg.Out), t.step)
 	}
-	t.out.writes, t.out.current = rank == 0, true
-	t.out.checkpoint = t.out.checkpoint || rank == 0 && t.out.wanted && t.step > 0
 	t.log.Info("generation begins", "generation", g.number, "rank", rank, "workers", g.World, "shards", g.Own.Count, "step", t.step)
-	if rank == 0 && t.out.lacksBest() && !t.out.recoverBest() {
-		t.log.Warn("the output folder lacks the best model so far; the run fails at its end unless a later model is better", "step", t.best.BestAt)
-	}
-	if err := t.out.beginLog(ctx, g); err != nil {
+	t.instruments.generations.Add(ctx, 1)
+	g.compared = t.step
+	if err := t.assumeRank(g); err != nil {
 		return err
 	}
-	if rank == 0 {
-		t.shown.remember()
-	}
-	t.instruments.generations.Add(ctx, 1)
 	return t.train(ctx, g)
+}
+
+// assumeRank makes the products of the state due, and has rank 0 begin to write them.
+func (t *trainer) assumeRank(g *generation) error {
+	t.out.box.Add(outbox.Log)
+	if t.bestNetwork != nil || len(t.files) > 0 {
+		t.out.box.Add(outbox.Scores)
+	}
+	if g.Rank != 0 {
+		t.standing = follower
+		return nil
+	}
+	t.standing = writer
+	t.out.addEvents(tfevents.Begin(int64(t.step) + 1))
+	err := t.deliver(g)
+	t.recallCourse()
+	t.shown.publish()
+	return err
+}
+
+// startMethod readies the method for a generation. A join interrupts the extraction of features, which are saved as they are computed.
+func (t *trainer) startMethod(ctx context.Context, g *generation) (method.Stepper, error) {
+	if g.protocol >= votesAtBoundaries {
+		protect := g.exposeToJoins()
+		err := t.training.GatherFeatures(ctx, t.group(g))
+		protect()
+		if err != nil {
+			return nil, err
+		}
+	}
+	return t.method.Start(ctx, t.group(g))
 }
 
 // train runs the steps that are left, with evaluations and checkpoints between them.
@@ -131,7 +167,7 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 	t.world = g.World
 	t.inTraining = g
 	t.enter(phase.ReadingData)
-	stepper, err := t.method.Start(ctx, t.group(g))
+	stepper, err := t.startMethod(ctx, g)
 	t.report() // the long work of the start is over
 	if err != nil {
 		return err
@@ -144,6 +180,13 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 			return ctx.Err()
 		default:
 		}
+		votes, err := t.boundary(ctx, g)
+		if err != nil {
+			return err
+		}
+		if firstToSay(votes, knowsJoin) >= 0 && !t.worksAtStart {
+			return errJoined
+		}
 		if t.evaluationDue() {
 			t.enter(phase.Evaluation)
 			evaluate := func(ctx context.Context) error {
@@ -153,6 +196,7 @@ func (t *trainer) train(ctx context.Context, g *generation) error {
 				return err
 			}
 			t.rate.skip(time.Now())
+			continue
 		}
 		if t.times.over(&t.state) {
 			return t.finish(ctx, g)

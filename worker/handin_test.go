@@ -83,9 +83,9 @@ func TestAStoppedWorkerWaitsWhileItsUploadProgresses(t *testing.T) {
 			defer cfg.folder.Close()
 			tr.out.notes = unheardNotes(t)
 			tr.step = 1
-			tr.out.writes = true
+			tr.standing = writer
 			began := time.Now()
-			err = tr.out.handIn(t.Context())
+			err = tr.handIn(t.Context())
 			if failure != "" {
 				require.ErrorContains(t, err, failure)
 				return

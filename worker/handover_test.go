@@ -49,6 +49,15 @@ func dieAfter(frames int32, die func(), connect func(allreduce.Config) (allreduc
 	}
 }
 
+// meeting is a generation in which ranks can meet, and which nobody joins.
+func meeting(t *testing.T, transport allreduce.Transport, rank, world int) *generation {
+	cfg := allreduce.DefaultConfig()
+	cfg.Run, cfg.Generation, cfg.Rank, cfg.World = "tiny", 3, run.Rank(rank), world
+	ring, err := allreduce.New(cfg, transport)
+	require.NoError(t, err)
+	return &generation{Place: &step.Place{Rank: cfg.Rank, World: world}, ring: ring, joined: context.Background()}
+}
+
 // A generation may end at any frame of a handover: every rank still holds a whole state then, its own or
 // the one that it was to take over.
 func TestAHandoverLeavesEveryRankAWholeState(t *testing.T) {
@@ -70,13 +79,8 @@ func TestAHandoverLeavesEveryRankAWholeState(t *testing.T) {
 			if rank == 0 {
 				m.left.Store(frames)
 			}
-			cfg := allreduce.DefaultConfig()
-			cfg.Run, cfg.Generation, cfg.Rank, cfg.World = "tiny", 1, run.Rank(rank), len(all)
-			ring, err := allreduce.New(cfg, m)
-			require.NoError(t, err)
-			met.Go(func() {
-				_ = all[rank].meet(ctx, &generation{Place: &step.Place{Rank: run.Rank(rank), World: len(all)}, ring: ring})
-			})
+			g := meeting(t, m, rank, len(all))
+			met.Go(func() { _ = all[rank].meet(ctx, g) })
 		}
 		met.Wait()
 		end()

@@ -7,12 +7,13 @@ import (
 	"strconv"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
 )
 
 // The file of a checkpoint that has the sums of the images, and the key of the identity of their files.
 const (
-	imagesFile = "images"
+	imagesFile = rundir.ImagesFile
 	filesKey   = "files"
 )
 

@@ -7,16 +7,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // Steps go on while an object store takes its time with a checkpoint, and the run ends only when everything is there.
@@ -45,41 +42,6 @@ func TestTrainingGoesOnDuringUploadsToAnObjectStore(t *testing.T) {
 	newest, err := checkpoint.Newest(t.Context(), store, "checkpoints", 0)
 	require.NoError(t, err)
 	require.Equal(t, result.Checkpoint, newest)
-}
-
-// Workers of earlier releases join without the earlier lines of the step log. So a generation begins to upload them before its first step, also if a
-// checkpoint is due.
-func TestAGenerationUploadsTheStepLogAtOnce(t *testing.T) {
-	store, err := bucket.Open(t.Context(), buckettest.Folder(t))
-	require.NoError(t, err)
-	defer store.Close()
-	cfg := trainerConfig(t, t.TempDir())
-	cfg.Coordinator = newCluster(t, 1, patient).config(cfg.Run, "w0", cfg.Recipe, cfg.Out).Coordinator
-	cfg.patience = cfg.patience.orDefault()
-	cfg.Kept = store
-	cfg.folder = rundir.NewWriter(t.Context(), cfg.Out, store, "w0")
-	defer cfg.folder.Close()
-	tr, err := newTrainer(cfg)
-	require.NoError(t, err)
-	defer tr.close()
-	g := &generation{Place: &step.Place{}, journal: cfg.folder.Journal()}
-	defer g.journal.Close()
-	tr.out.notes = openNotes(t.Context(), discard())
-	defer tr.out.notes.close()
-	tr.step = 1
-	tr.last = StepRecord{Step: 1, Loss: &Loss{Total: 1}}
-	tr.out.checkpoint = true
-
-	require.NoError(t, tr.out.beginLog(t.Context(), g))
-	out := t.TempDir()
-	uploaded := func() bool {
-		if store.Get(t.Context(), "steps.jsonl", rundir.JournalFile(out)) != nil {
-			return false
-		}
-		records, err := rundir.ReadJournal(out)
-		return err == nil && len(records) == 1
-	}
-	require.Eventually(t, uploaded, 20*time.Second, 10*time.Millisecond)
 }
 
 // A checkpoint in an object store that is damaged, or lacks a file, costs the steps since the one before.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"slices"
+	"errors"
 	"strconv"
 	"time"
 
@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
@@ -24,19 +25,9 @@ const logEvery = 30 * time.Second
 // evaluationDue reports whether the state at hand is to be evaluated before the next step.
 func (t *trainer) evaluationDue() bool { return !t.evaluated && t.times.evaluates(t.step) }
 
-// evaluationIsLost reports whether the state is that of a checkpoint after an evaluation, whose line the step log lacks. A new rank 0
-// cuts that line off before it repeats the evaluation, and may be lost in between.
-func (t *trainer) evaluationIsLost() bool {
-	if !t.restored || !t.evaluated || t.step == 0 || !t.times.evaluates(t.step) {
-		return false
-	}
-	records, err := rundir.ReadJournal(t.cfg.Out)
-	return err == nil && !slices.ContainsFunc(records, func(r StepRecord) bool { return r.Step == t.step && r.Evaluation != nil })
-}
-
-// evaluation evaluates, and rank 0 notes the outcome: step log, coordinator, checkpoints.
+// evaluation evaluates, adds the outcome to the state, and has rank 0 store and report it.
 func (t *trainer) evaluation(ctx context.Context, g *generation) error {
-	e, sample, err := t.evaluate(ctx, g)
+	e, queries, sample, err := t.evaluate(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -45,26 +36,21 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	t.log.Info("evaluated", "step", t.step, "recall", e.Metrics.Recall, "queries", e.Metrics.Queries, "standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
 	best := t.best.Offer(t.cfg.Recipe, e)
 	rec := t.record(g, nil, e)
-	if err := t.out.lines.Add(rec); err != nil {
+	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queries, e, best)); err != nil {
 		return err
 	}
 	t.show(g, rec, sample)
 	t.evaluated = true
 	if best {
-		if err := t.out.holdBest(e); err != nil {
+		if err := t.holdBest(e); err != nil {
 			return err
 		}
 	}
-	if g.Rank != 0 {
-		t.out.bestNetwork.copy()
-		return nil
+	t.out.box.Add(outbox.Scores)
+	if t.step > 0 {
+		t.out.box.Add(outbox.Checkpoint)
 	}
-	t.out.keepComparedQueries(e, best)
-	t.out.evaluation, t.out.checkpoint = e, t.step > 0
-	err = t.out.deliver(ctx, g)
-	t.out.bestNetwork.copy()
-	if err != nil {
-		t.evaluated = false
+	if err := t.deliver(g); err != nil || g.Rank != 0 {
 		return err
 	}
 	metrics, err := json.Marshal(scoring.Reported{Metrics: e.Metrics, Images: e.Images})
@@ -90,30 +76,27 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	t.instruments.images.Add(ctx, int64(g.rows()))
 	t.instruments.loss.Record(ctx, t.lastLoss.Total)
 	t.report()
-	if now := time.Now(); now.Sub(t.logged) >= logEvery {
-		t.logged = now
+	if now := time.Now(); now.Sub(t.announced) >= logEvery {
+		t.announced = now
 		t.log.Info("training", "step", t.step, "of", t.times.total, "loss", t.lastLoss.Total, "images/s", round3(t.rate.perSecond()))
 	}
 	if t.cfg.OnStep != nil {
 		t.cfg.OnStep(t.step, t.lastLoss)
 	}
 	t.last = t.record(g, &out, nil)
-	if err := t.out.lines.Add(t.last); err != nil {
+	if err := t.addLine(t.last); err != nil {
 		return err
 	}
 	t.show(g, t.last, nil)
-	if n := t.out.bestNetwork; n != nil && g.Rank != 0 && t.cfg.folder.HasBest(n.manifest.Step) {
-		t.out.bestNetwork = nil
+	t.out.box.Stepped(time.Now(), t.cfg.CheckpointEvery)
+	asked := t.cfg.Checkpoint != nil && t.cfg.Checkpoint()
+	if asked || t.times.saves(t.step) {
+		t.out.box.Add(outbox.Checkpoint)
 	}
-	t.checkpointByClock(g)
-	if err := t.watchNetwork(ctx, g); err != nil {
+	if err := t.watchNetwork(ctx, g); err != nil || !t.comparisonDue() {
 		return err
 	}
-	if err := t.compare(ctx, g); err != nil || g.Rank != 0 {
-		return err
-	}
-	t.out.checkpoint = t.out.checkpoint || t.times.saves(t.step)
-	return t.out.deliver(ctx, g)
+	return t.compare(ctx, g)
 }
 
 // faultChanged tells that the output folder can no longer be written, or again.
@@ -175,7 +158,7 @@ func (f *figures) noteWaits(s allreduce.Stats) {
 	}
 }
 
-// result tells how far this worker came. Evaluations come from the step log, which outlives workers.
+// result tells how far this worker came.
 func (t *trainer) result() *Result {
 	r := &Result{
 		Run: t.cfg.Run, Steps: t.step, World: t.world, Finished: t.finished, FinalLoss: t.lastLoss,
@@ -190,15 +173,14 @@ func (t *trainer) result() *Result {
 		r.ImagesPerSecond = round3(float64(t.trained) * float64(t.sampler.Rows()) / s)
 	}
 	best := t.cfg.folder.Address(rundir.Best(t.cfg.Out))
-	if records, err := rundir.ReadJournal(t.cfg.Out); err == nil { // otherwise rank 0 wrote it elsewhere
-		scoring.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
-		for _, rec := range records { // a run that resumed after its last step has computed no loss
-			if rec.Step == t.step && rec.Loss != nil {
-				r.FinalLoss = *rec.Loss
-			}
+	records := t.records()
+	scoring.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
+	for _, rec := range records { // a run that resumed after its last step has computed no loss
+		if rec.Step == t.step && rec.Loss != nil {
+			r.FinalLoss = *rec.Loss
 		}
 	}
-	if r.Best == nil && t.best.Best >= 0 && t.findings != nil { // its line is damaged
+	if r.Best == nil && t.best.Best >= 0 && t.findings != nil { // the checkpoint is of an earlier release, and the line is damaged
 		if r.Best = t.storedBest(); r.Best != nil {
 			r.BestCheckpoint = best
 		}

@@ -28,17 +28,16 @@ type shown struct {
 // publishEvery is the least time between two courses that rank 0 publishes.
 const publishEvery = time.Second
 
-// maxEvents bounds the events for TensorBoard that are kept while the output folder cannot be written.
-const maxEvents = 16 << 20
-
-// remember takes over what was before this process became rank 0, and shows it.
-func (s *shown) remember() {
-	if !s.whole {
-		if c, err := rundir.ReadHistory(s.cfg.Out); err == nil {
-			s.course, s.whole = *c, true
-		}
+// recallCourse adds what was before this process became rank 0, as soon as it has read the stored log.
+func (t *trainer) recallCourse() {
+	if _, known := t.cfg.folder.StoredLog(); t.shown.whole || !known {
+		return
 	}
-	s.publish()
+	t.shown.whole = true
+	t.shown.course = history.Run{}
+	for _, rec := range t.records() {
+		rundir.AddTo(&t.shown.course, &rec)
+	}
 }
 
 // show adds a record to what people see.
@@ -47,11 +46,12 @@ func (t *trainer) show(g *generation, rec StepRecord, sample *history.Neighbours
 	if g.Rank != 0 {
 		return
 	}
-	if len(t.out.events) < maxEvents {
-		t.out.events = append(t.out.events, events(&rec, sample)...)
-	}
+	t.recallCourse()
+	t.out.addEvents(events(&rec, sample))
 	if sample != nil {
-		t.out.neighbours = sample
+		if f, err := rundir.NeighboursFile(sample); err == nil { // a run can do without it
+			t.addFile(f)
+		}
 		t.shown.tell(api.NewsNeighbours, struct {
 			Run string `json:"run"`
 			*history.Neighbours
@@ -124,6 +124,6 @@ func scoreEvents(step int64, images string, m retrieval.Metrics) []byte {
 // showTest adds the scores of the test stage to TensorBoard, unless the evaluations were of the test images already.
 func (t *trainer) showTest(scores *Evaluation) {
 	if scores != nil && t.training.Evaluated == scoring.OnValidation {
-		t.out.events = append(t.out.events, scoreEvents(int64(scores.Step), scoring.OnTest, scores.Metrics)...)
+		t.out.addEvents(scoreEvents(int64(scores.Step), scoring.OnTest, scores.Metrics))
 	}
 }

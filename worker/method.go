@@ -23,6 +23,7 @@ func (t *trainer) newMethod(cfg *Config) (method.Method, *method.Training, error
 		Log:   cfg.Logger, Monitor: monitor{t}, Loaded: &t.progress.done, Checkpoints: savedModels{&t.state},
 	}
 	if cfg.Recipe.Searches() {
+		t.worksAtStart = true
 		return probe.New(c)
 	}
 	return finetune.New(c)
@@ -78,13 +79,12 @@ func (m savedModels) HoldInitial() error {
 	}
 	now.Proxies = nil
 	manifest, err := s.manifest(nil)
-	s.standIn = &snapshot{manifest: manifest, tensors: s.modelTensors(now)}
-	s.standIn.copy()
+	s.standIn = &snapshot{manifest: manifest, tensors: cloned(s.modelTensors(now))}
 	return err
 }
 
 func (m savedModels) ReplaceInitial(manifest checkpoint.Manifest, tensors []checkpoint.Tensor, record *split.Record) {
-	m.s.standIn = &snapshot{manifest: manifest, tensors: tensors, record: record, copied: true}
+	m.s.standIn = &snapshot{manifest: manifest, tensors: tensors, record: record}
 }
 
 // Readable is true for all ranks that write to a disk: any of them may have been rank 0, with a folder of its own.

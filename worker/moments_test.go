@@ -37,7 +37,9 @@ func TestCheckpointsWithAndWithoutFrozenMoments(t *testing.T) {
 	_, err = checkpoint.Save(CheckpointDir(earlier), m, files, 1)
 	require.NoError(t, err)
 	for _, out := range []string{tr.cfg.Out, earlier} {
-		require.Equal(t, want.Blocks(), stateOf(t, newTestTrainer(t, out, frozenLayers)).Blocks())
+		resumed := newTestTrainer(t, out, frozenLayers)
+		require.NoError(t, resumed.restore(t.Context()))
+		require.Equal(t, want.Blocks(), stateOf(t, resumed).Blocks())
 	}
 }
 

@@ -1,291 +1,192 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
-	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/tfevents"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/run"
 )
 
-// output is what is due in the output folder, and how it gets there. A full disk, or one that is gone, does not end a run: rank 0
-// sounds the alarm, trains on and tries again.
+// output carries out the writes that its outbox makes due. All requests to an object store are made in the background, so neither a
+// step nor a generation waits for one. A full disk, or one that is gone, does not end a run either: rank 0 reports it and tries again.
 type output struct {
-	*state
-	writes  bool      // this worker was rank 0 of the last generation that began
-	writer  string    // the worker that was rank 0 of the last generation
-	current bool      // the run has not gone on without this worker since
-	wanted  bool      // a checkpoint, as soon as the workers have compared their states
-	askedAt time.Time // when it last asked for a generation in which they do
-	savedAt time.Time // when this worker last wrote one, or was not the one to write
+	state  *state
+	box    outbox.Box
+	notes  *notes
+	viewer outputViewer
 
-	lines       rundir.Lines // of the step log; the journal knows which it has
-	bestNetwork *snapshot
-	checkpoint  bool           // of the state at hand, or soon of a later one
-	evaluation  *Evaluation    // the last one
-	result      func() *Result // of the run, once it is over
-	neighbours  *history.Neighbours
-	analysis    *history.Analysis
-	queries     map[string]*scoring.Queries // by the name of their file
-	events      []byte                      // for TensorBoard
-	eventFile   *tfevents.File
-	saved       *api.Checkpoint // the coordinators are to hear of it
-	notes       *notes
-
-	saving *saving   // nil unless something is being written, or its outcome has not been taken
+	flight *flight   // nil unless a batch is being written, or its outcome has not been taken
 	copied []float32 // the memory of a checkpoint that is being written; each uses it again
+	fault  string    // why the folder cannot be written; empty if it can
+	ahead  run.Step  // of a stored checkpoint that is later than the state; 0 if none was seen
 
-	fault   string        // why the folder cannot be written; empty if it can
-	since   time.Time     // it cannot
-	pause   time.Duration // before the next try
-	next    time.Time     // when that is
-	given   int           // how often this worker has let another one write since it last could
-	changed func()        // is called when fault has changed
-
-	begin func(what string, total int) (add func(n int)) // see trainer.beginWriting
+	events    []byte // for TensorBoard
+	eventFile *tfevents.File
 }
 
-// The pause between two tries doubles from the first to the last.
-const (
-	firstPause = 100 * time.Millisecond
-	lastPause  = 30 * time.Second
-)
-
-// keepQueries makes a file of per-query scores due.
-func (o *output) keepQueries(name string, q *scoring.Queries) {
-	if o.queries == nil {
-		o.queries = map[string]*scoring.Queries{}
-	}
-	o.queries[name] = q
+// outputViewer is what output needs of the trainer.
+type outputViewer interface {
+	faultChanged()
+	beginWriting(what string, total int) (add func(n int))
+	result() *Result
 }
 
-// keepComparedQueries keeps the per-query scores of the last evaluation beyond the next one, if they are the test scores of the
-// initial or the best model. Comparisons pair these.
-func (o *output) keepComparedQueries(e *Evaluation, best bool) {
-	q := o.queries[rundir.EvaluatedQueries]
-	if q == nil || e.Images != scoring.OnTest {
-		return
-	}
-	if e.Step == 0 {
-		o.keepQueries(rundir.InitialQueries, q)
-	} else if best {
-		o.keepQueries(rundir.TestedQueries, q)
+// maxEvents bounds the events for TensorBoard that are kept while the output folder cannot be written.
+const maxEvents = 16 << 20
+
+func (o *output) addEvents(events []byte) {
+	if len(o.events) < maxEvents {
+		o.events = append(o.events, events...)
 	}
 }
 
-// urgent reports whether something is due that others wait for.
-func (o *output) urgent() bool { return o.bestNetwork != nil || o.checkpoint || o.result != nil }
+// deliver begins what is due. compared says whether the state may become a checkpoint. An error says that this worker cannot get
+// at its own state, or cannot deliver the best model. Any other is a fault, which is reported.
+func (o *output) deliver(compared bool) error {
+	if o.state.cfg.Kept == nil && o.box.Due().Urgent() { // a disk gets every checkpoint of the recipe
+		o.awaitStaged()
+	}
+	if err := o.collect(); err != nil || o.box.Pauses(time.Now()) {
+		return err
+	}
+	writes := o.box.Next(time.Now(), compared)
+	if writes.Has(outbox.Checkpoint) { // it waits for the sums anyway
+		o.state.noteSums()
+	}
+	if err := o.writeLocally(); err != nil {
+		o.alarm(err, o.box.Faulted(time.Now()))
+		return nil
+	}
+	if writes == 0 {
+		return nil
+	}
+	return o.launch(writes)
+}
 
-// beginLog makes the step log end where the run is: with the last step, also if another rank did that one.
-func (o *output) beginLog(ctx context.Context, g *generation) error {
-	if o.last.Loss != nil && o.last.Step == o.step && !o.lines.Has(o.step) {
-		if err := o.lines.Add(o.last); err != nil {
+// writeLocally writes the small files that go to the folder of this machine at once.
+func (o *output) writeLocally() error {
+	s := o.state
+	if o.flight.hangs(s.cfg.patience.hangs) {
+		return errors.New("the disk does not answer")
+	}
+	if err := s.cfg.folder.WriteLog(s.reached()); err != nil {
+		return err
+	}
+	if n := s.cfg.folder.DamagedLines(); n > 0 {
+		s.log.Warn("lines of the step log are damaged: their records are lost, and nothing else", "lines", n, "log", rundir.JournalFile(s.cfg.Out))
+	}
+	if plan := s.training.Plan; plan != nil && !plan.Stored {
+		if err := split.Store(s.cfg.Out, plan); err != nil {
 			return err
 		}
+		plan.Stored = true
 	}
-	if g.Rank != 0 {
+	if err := o.eventFile.Append(o.events); err != nil {
+		s.log.Warn("the TensorBoard events could not be written; trying again after the next step", "error", err)
 		return nil
 	}
-	o.events = append(o.events, tfevents.Begin(int64(o.step)+1)...)
-	// Workers of earlier releases join without the earlier lines, so an object store must get them before the next step. The upload
-	// begins only after a due checkpoint is written, which is why that is not left to the background here.
-	err := o.attempt(ctx, g, o.cfg.Kept != nil)
-	if n := g.journal.Damaged; n > 0 {
-		o.log.Warn("lines of the step log are damaged: their records are lost, and nothing else", "lines", n, "log", rundir.JournalFile(o.cfg.Out))
-	}
-	return err
-}
-
-// yield asks that another worker become rank 0 if this one has been unable to write for too long. It then joins again, behind the others; if
-// none can write, they take turns ever more slowly. Training continues until the coordinator answers, whose log may be on the same full disk.
-func (o *output) yield(current context.Context, g *generation) {
-	if o.fault == "" || g.Place == nil || g.World == 1 || time.Since(o.since) < o.cfg.patience.writes<<min(o.given, 10) {
-		return
-	}
-	o.given++
-	reason := o.fault + "; another worker takes over"
-	o.notes.add("request for another rank 0", func(ctx context.Context) error {
-		if current.Err() != nil {
-			return nil
-		}
-		return o.cfg.Coordinator.Leave(ctx, o.cfg.Run, o.cfg.Name, reason)
-	})
-}
-
-// deliver writes what is due, unless the folder could not be written a moment ago. The best model and checkpoints follow in the background.
-// An error says that this worker is not to write, cannot get at its own state, or cannot deliver the best model; any other is a fault, which the alarm tells.
-func (o *output) deliver(ctx context.Context, g *generation) error { return o.attempt(ctx, g, false) }
-
-// attempt is deliver, which may also wait for the best model and the checkpoint. While there is a fault it always does, to learn whether that is over.
-func (o *output) attempt(ctx context.Context, g *generation, wait bool) error {
-	o.yield(ctx, g)
-	if o.fault != "" && time.Now().Before(o.next) {
-		return nil
-	}
-	wait = wait || o.fault != ""
-	var err error
-	if o.saving != nil && (wait || o.urgent() || o.savingIsOver()) {
-		err = o.endSaving()
-	}
-	if err == nil && !o.cfg.folder.Copying() {
-		if o.checkpoint || o.bestNetwork != nil {
-			if _, err := o.steps.State(); err != nil {
-				return err
-			}
-		}
-		urgent := o.urgent()
-		err = o.writeDue(g, wait)
-		if err == nil && o.saving == nil {
-			o.cfg.folder.Copy(urgent)
-		}
-	}
-	if err == nil {
-		err = o.cfg.folder.Copied()
-	}
-	switch {
-	case errors.Is(err, rundir.ErrCopying):
-		return nil
-	case errors.Is(err, rundir.ErrReplaced), errors.Is(err, rundir.ErrBestLost):
-		return err
-	case err == nil:
-		o.commit()
-	}
-	o.alarm(err)
+	o.events = o.events[:0]
 	return nil
 }
 
-// endSaving waits for what is being written in the background, and passes it on: to the object store if there is one, and otherwise
-// to the coordinators.
-func (o *output) endSaving() error {
-	if err := o.awaitSaving(); err != nil {
-		return err
-	}
-	o.cfg.folder.Copy(true)
-	if !o.cfg.folder.Copying() {
-		o.commit()
-	}
-	return nil
-}
-
-// commit tells the coordinators of the last checkpoint, once.
-func (o *output) commit() {
-	if o.saved == nil {
-		return
-	}
-	saved := *o.saved
-	o.notes.add("checkpoint", func(ctx context.Context) error { return o.cfg.Coordinator.Commit(ctx, o.cfg.Run, saved) })
-	o.saved = nil
-}
-
-// endGeneration waits for what is being written: only one worker at a time may write, and the next generation may have another rank 0.
-func (o *output) endGeneration() {
-	if o.saving == nil {
-		return
-	}
-	if err := o.endSaving(); err != nil {
-		o.alarm(err)
-	}
-}
-
-// delivered reports whether everything is written.
-func (o *output) delivered() bool { return o.fault == "" && !o.urgent() && !o.cfg.folder.Copying() }
-
-// insist delivers until everything is written.
-func (o *output) insist(ctx context.Context, g *generation) error {
-	for {
-		if err := o.attempt(ctx, g, true); err != nil || o.delivered() {
-			return err
-		}
-		select {
-		case <-time.After(max(firstPause, time.Until(o.next))):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// handInTime is how long a worker that was asked to stop waits for an output folder that takes nothing.
-const handInTime = 20 * time.Second
-
-// handIn writes everything that is due, and the state at hand, before this worker leaves. Of several that were not rank 0, one does.
-func (o *output) handIn(ctx context.Context) error {
-	limit := handInTime
-	if o.fault != "" { // unlikely to end just now
-		limit, o.pause, o.next = handInTime/4, 0, time.Now()
-	}
-	ctx = context.WithoutCancel(ctx)
-	deadline := time.Now().Add(limit)
-	reserving, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	first, release := o.cfg.folder.Reserve(reserving, int64(o.step))
-	defer release()
-	if !first && !o.writes {
+// collect takes the outcome of the batch in flight, if that has ended.
+func (o *output) collect() error {
+	f := o.flight
+	if f == nil || !isClosed(f.done) {
 		return nil
 	}
-	if !o.writes && o.lacksBest() {
-		return fmt.Errorf("a checkpoint would name the best model of step %d, which has not reached the output folder", o.best.BestAt)
-	}
-	g := &generation{journal: o.cfg.folder.Journal()}
-	o.checkpoint = true
-	err := errors.Join(o.insistWhileMoving(ctx, g, deadline), g.journal.Close())
-	o.notes.settle(lastNotes) // who continues the run must know of it
-	return err
-}
-
-// insistWhileMoving is insist with a deadline, against which the time of writing or uploading a checkpoint does not count. What
-// fails after the deadline is not tried again.
-func (o *output) insistWhileMoving(ctx context.Context, g *generation, deadline time.Time) error {
-	for idle := time.Until(deadline); idle > 0; {
-		if err := o.attempt(ctx, g, true); err != nil || o.delivered() {
-			return err
-		}
-		if o.fault != "" && !o.cfg.folder.Copying() && time.Now().After(deadline) {
-			break
-		}
-		time.Sleep(firstPause)
-		if !o.cfg.folder.Uploading() {
-			idle -= firstPause
-		}
-	}
-	return errors.New(cmp.Or(o.fault, "the output folder does not answer"))
-}
-
-// handLogIn writes what is due before a rank 0 leaves for a while: a newcomer of an earlier release who takes its place has its state, but not its lines.
-// The others wait meanwhile, so it does not try for long.
-func (o *output) handLogIn(ctx context.Context) error {
-	if !o.writes || o.step == 0 || o.cfg.Kept == nil { // on a disk, each line is written at once
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	g := &generation{journal: o.cfg.folder.Journal()}
-	return errors.Join(o.insist(ctx, g), g.journal.Close())
-}
-
-// alarm tells everybody who may look that the output folder cannot be written, and why, or that it can again.
-func (o *output) alarm(err error) {
-	folder := o.cfg.folder.Address(o.cfg.Out)
+	o.flight = nil
+	o.state.noteStored(f)
 	switch {
-	case err != nil:
-		if o.fault == "" {
-			o.since = time.Now()
-		}
-		o.pause = min(max(2*o.pause, firstPause), lastPause)
-		o.next = time.Now().Add(o.pause)
-		o.fault = fmt.Sprintf("the output folder %s cannot be written: %v", folder, err)
-		o.log.Error("the output folder cannot be written: free space there or mount it again; training continues, and the output is kept in memory until then",
-			"folder", folder, "step", o.step, "next try in", o.pause, "error", err)
-	case o.fault != "":
-		o.fault, o.pause, o.given = "", 0, 0
-		o.log.Info("the output folder can be written again, and everything kept in memory has been written", "folder", folder, "step", o.step)
+	case errors.Is(f.err, rundir.ErrBestLost):
+		o.box.Failed(time.Now())
+		return f.err
+	case f.err != nil:
+		o.alarm(f.err, o.box.Failed(time.Now()))
+		return nil
+	case f.receipt.Ahead > 0:
+		o.box.Deferred(time.Now())
 	default:
-		return
+		o.box.Stored()
 	}
-	o.changed()
+	o.ahead = run.Step(f.receipt.Ahead)
+	if o.fault != "" && !o.box.Failing() {
+		o.state.log.Info("the output folder can be written again, and everything kept in memory has been written", "folder", o.address(), "step", o.state.step)
+		o.setFault("")
+	}
+	return nil
+}
+
+// follow takes over what rank 0 has yet to store. Only rank 0 reports faults.
+func (o *output) follow(unstored outbox.Writes) {
+	_ = o.collect() // a batch from a time as rank 0, whose writes are now those of the successor
+	o.box.Follow(time.Now(), unstored)
+	o.setFault("")
+}
+
+// isBehind reports whether the output folder has a checkpoint of a later step.
+func (o *output) isBehind() bool { return o.ahead > o.state.step }
+
+// takeAhead returns the step of a later checkpoint that was seen, once.
+func (o *output) takeAhead() run.Step {
+	step := o.ahead
+	o.ahead = 0
+	return step
+}
+
+// rest waits for the batch in flight, at most for a time.
+func (o *output) rest(ctx context.Context, limit time.Duration) {
+	var done <-chan struct{}
+	if o.flight != nil {
+		done = o.flight.done
+	}
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-time.After(limit):
+	}
+}
+
+// close gives up an upload, and lets a write to a disk end.
+func (o *output) close() error {
+	o.awaitStaged()
+	if f := o.flight; f != nil && isClosed(f.staged) {
+		o.state.cfg.folder.Close()
+		<-f.done
+	}
+	if err := o.state.cfg.folder.RepairLog(handInTime); err != nil {
+		o.state.log.Warn("the last upload of the step log could not be checked", "error", err)
+	}
+	return o.eventFile.Close()
+}
+
+func (o *output) address() string { return o.state.cfg.folder.Address(o.state.cfg.Out) }
+
+// alarm tells everybody who may look that the output folder cannot be written, and why.
+func (o *output) alarm(err error, pause time.Duration) {
+	o.state.log.Error("the output folder cannot be written: free space there or mount it again; training continues, and the output is kept in memory until then",
+		"folder", o.address(), "step", o.state.step, "next try in", pause, "error", err)
+	o.setFault(fmt.Sprintf("the output folder %s cannot be written: %v", o.address(), err))
+}
+
+func (o *output) setFault(fault string) {
+	if o.fault != fault {
+		o.fault = fault
+		o.viewer.faultChanged()
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,7 +13,6 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // bits are what ranks in the same state have in common.
@@ -20,6 +20,9 @@ type bits struct {
 	Step run.Step
 	Sum  uint32 // CRC-32C of the blocks
 }
+
+// noStep is the step of an empty state.
+const noStep run.Step = -1
 
 // greeting is what each rank tells the others when it meets them.
 type greeting struct {
@@ -33,6 +36,7 @@ const (
 	comparesImages = 1 + iota
 	omitsFrozenMoments
 	sharesUnstored
+	votesAtBoundaries
 )
 
 // handover is what a state has beside its blocks. It is not part of what is compared: figures of its
@@ -73,10 +77,10 @@ func (s *state) handOver(ctx context.Context, g *generation, step run.Step, root
 }
 
 // takeOver gives the state of a step to the ranks that lack it. They receive it beside their own, which it replaces
-// when all of it is there: whenever a generation breaks, every rank still holds a whole state.
+// when all of it is there: whenever a generation breaks, every rank still holds a whole state, or an empty one.
 func (s *state) takeOver(ctx context.Context, g *generation, blocks [][]float32, step run.Step, has []bool, h handover) error {
 	received := blocks
-	if !has[g.Rank] {
+	if !has[g.Rank] && !s.empty {
 		received = make([][]float32, len(blocks))
 		for i, b := range blocks {
 			received[i] = bulk.Make[float32](len(b))
@@ -90,9 +94,12 @@ func (s *state) takeOver(ctx context.Context, g *generation, blocks [][]float32,
 	if has[g.Rank] {
 		return nil
 	}
-	for i, b := range blocks {
-		bulk.Copy(b, received[i])
+	if !s.empty {
+		for i, b := range blocks {
+			bulk.Copy(b, received[i])
+		}
 	}
+	s.empty = false
 	s.steps.Written()
 	s.last = h.Last
 	if h.Last.Loss != nil {
@@ -107,20 +114,15 @@ func (t *trainer) meet(ctx context.Context, g *generation) error {
 	if err := t.continueWith(ctx); err != nil {
 		return err
 	}
+	all, err := t.greet(ctx, g)
+	if err != nil {
+		return err
+	}
 	if g.World == 1 {
 		t.cfg.images.begin() // for the first checkpoint, and those who join
 		return nil
 	}
-	all, now, err := t.introduce(ctx, g, "meeting")
-	if err != nil {
-		return err
-	}
-	root := 0
-	for r := range g.World {
-		if all[r].Step > all[root].Step {
-			root = r
-		}
-	}
+	root := mostAdvanced(all)
 	if err := t.compareImages(ctx, g, all, root); err != nil {
 		return err
 	}
@@ -132,7 +134,7 @@ func (t *trainer) meet(ctx context.Context, g *generation) error {
 	if err != nil {
 		return err
 	}
-	due, err := t.out.shareUnstored(ctx, g, all, root, h.Selection)
+	shared, err := t.shareProducts(ctx, g, all, root, h.Selection)
 	if err != nil {
 		return err
 	}
@@ -141,28 +143,67 @@ func (t *trainer) meet(ctx context.Context, g *generation) error {
 			return err
 		}
 		t.log.Info("the states of the workers differ; all continue from the state of one rank", "from rank", root, "step", step, "own step", t.step)
+		now, err := t.steps.State()
+		if err != nil {
+			return err
+		}
 		blocks := t.training.Blocks(now)
-		if !slices.ContainsFunc(all, func(other greeting) bool { return other.Protocol < omitsFrozenMoments }) {
+		if g.protocol >= omitsFrozenMoments {
 			blocks = withoutFrozenMoments(blocks, now.Optimizer)
 		}
 		if err := t.takeOver(ctx, g, blocks, step, has, h); err != nil {
 			return err
 		}
 	}
-	t.out.adopt(due)
+	t.products = shared
 	t.best = h.Selection // by which all ranks decide when the run ends
 	t.step = step
-	t.evaluated = all[0].Evaluated && all[0].Step == step // rank 0 writes it down
+	t.evaluated = all[0].Evaluated && all[0].Step == step // only rank 0 has the sample neighbours and the analysis
+	if t.last.Loss != nil && t.last.Step == step && !t.lines.Has(step, false) && g.protocol < sharesUnstored {
+		return t.addLine(t.last)
+	}
 	return nil
 }
 
-// introduce tells all ranks the step and the checksum of each other's state. It also returns this rank's state.
-func (s *state) introduce(ctx context.Context, g *generation, phase string) (all []greeting, now step.State, err error) {
-	now, err = s.steps.State()
+// greet returns the greetings of all ranks, at least one of which then has a state. Until all have entered this ring, a later plan
+// replaces it at once. That stays so with workers of an earlier release, which also load checkpoints by themselves.
+func (t *trainer) greet(ctx context.Context, g *generation) ([]greeting, error) {
+	protect := g.exposeToJoins()
+	all, err := t.introduce(ctx, g, "meeting")
 	if err != nil {
-		return nil, now, err
+		return nil, err
 	}
-	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: sharesUnstored}
+	g.protocol = slices.MinFunc(all, func(a, b greeting) int { return cmp.Compare(a.Protocol, b.Protocol) }).Protocol
+	if g.protocol < votesAtBoundaries {
+		return all, nil
+	}
+	protect()
+	return t.catchUp(ctx, g, all)
+}
+
+// mostAdvanced returns the rank that has done most steps, the lowest of several.
+func mostAdvanced(all []greeting) (rank int) {
+	for r := range all {
+		if all[r].Step > all[rank].Step {
+			rank = r
+		}
+	}
+	return rank
+}
+
+// introduce tells all ranks the step and the checksum of each other's state.
+func (s *state) introduce(ctx context.Context, g *generation, phase string) (all []greeting, err error) {
+	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: votesAtBoundaries}
+	if s.empty {
+		own.Step = noStep
+	}
+	if g.World == 1 {
+		return []greeting{own}, nil
+	}
+	now, err := s.steps.State()
+	if err != nil {
+		return nil, err
+	}
 	for _, b := range s.training.Blocks(now) {
 		for _, part := range bulk.Pieces(b) {
 			own.Sum = crc32.Update(own.Sum, crc32.MakeTable(crc32.Castagnoli), dtype.Bytes(part))
@@ -170,14 +211,14 @@ func (s *state) introduce(ctx context.Context, g *generation, phase string) (all
 	}
 	x, parts := make([]float32, g.World*greetingFloats), slices.Repeat([]int{greetingFloats}, g.World)
 	if err := pack(x[int(g.Rank)*greetingFloats:][:greetingFloats], own); err != nil {
-		return nil, now, err
+		return nil, err
 	}
 	if err := g.ring.AllGather(ctx, 0, phase, x, parts); err != nil { // step 0, as the steps may differ
-		return nil, now, err
+		return nil, err
 	}
 	all = make([]greeting, g.World)
 	for r := range all {
 		err = errors.Join(err, json.Unmarshal(dtype.Bytes(x[r*greetingFloats:][:greetingFloats]), &all[r]))
 	}
-	return all, now, err
+	return all, err
 }

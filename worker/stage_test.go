@@ -15,7 +15,7 @@ import (
 func TestHeartbeatsHaveTheStageAndTheTimeLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told api.Stage
-		tr := &trainer{times: timetable{total: 100}, onProgress: func(p api.Progress) { told = p.Stage }}
+		tr := &trainer{state: state{times: timetable{total: 100}}, onProgress: func(p api.Progress) { told = p.Stage }}
 		tr.log = slog.New(slog.DiscardHandler)
 		tr.phases = newPhases(nil)
 		ctx := monitor{tr}.WithProgress(t.Context())

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/metrix"
@@ -30,23 +31,43 @@ type state struct {
 	form       metrix.Form
 	steps      *step.Trainer // weights, statistics, the optimizer's state
 
-	step           run.Step // updates done
-	restored       bool     // the state comes from the output folder, or is the first; no step was done since
-	evaluated      bool     // the state at hand is, and as far as this worker knows that is written down, or will be
-	lastLoss       Loss
-	last           StepRecord        // of the last step, so that any rank can write it down
-	best           scoring.Selection // every rank knows it, as any may have to save the next one
-	standIn        *snapshot         // is saved as the best model of step 0, in place of the state at hand; nil for most runs
-	faults         int               // how often it was not what others had, and may have been wrong
-	doubt          string            // why this worker may be faulty, for people
-	lastCheckpoint string            // path of the checkpoint this process wrote last
+	times timetable
+
+	empty     bool     // the weights are yet to be loaded or received
+	step      run.Step // updates done
+	restored  bool     // the state comes from the output folder, or is the first; no step was done since
+	evaluated bool     // rank 0 has evaluated this step
+	lastLoss  Loss
+	last      StepRecord        // of the last step
+	best      scoring.Selection // every rank knows it, as any may have to save the next one
+	products
+
+	standIn        *snapshot // is saved as the best model of step 0, in place of the state at hand; nil for most runs
+	faults         int       // how often it was not what others had, and may have been wrong
+	doubt          string    // why this worker may be faulty, for people
+	lastCheckpoint string    // address of the checkpoint that this process has last read or written
 }
 
-// initialize sets the state of a run that has not begun.
+// initialize sets the state of a run that has not begun. It counts as empty until its weights are loaded.
 func (s *state) initialize() error {
-	s.step, s.evaluated, s.restored = 0, false, true
-	s.best = scoring.Selection{Best: -1}
+	s.forget()
 	return s.training.Initialize()
+}
+
+// forget gives up the state.
+func (s *state) forget() {
+	s.empty = true
+	s.step = 0
+	s.evaluated = false
+	s.restored = true
+	s.last = StepRecord{}
+	s.best = scoring.Selection{Best: -1}
+	s.products = products{}
+}
+
+// reached is how far the run has come.
+func (s *state) reached() rundir.Progress {
+	return rundir.Progress{Step: s.step, Lines: s.lines, Final: s.evaluated && s.times.over(s)}
 }
 
 // parameterHash is the SHA-256 of parameters and proxies as they are saved, as hexadecimal digits; empty if a device that

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/networks/hub"
@@ -25,6 +26,7 @@ import (
 func trainerConfig(t *testing.T, out string, set ...string) *Config {
 	t.Helper()
 	cfg := &Config{Run: "tiny", Recipe: parse(t, set...), Data: images(t), Engine: gorgonia.New(), Threads: 1, Out: out, Logger: discard()}
+	cfg.patience = cfg.patience.orDefault()
 	cfg.folder = rundir.NewWriter(t.Context(), out, nil, "")
 	require.NoError(t, cfg.openImages(t.Context()))
 	t.Cleanup(cfg.images.close)
@@ -33,7 +35,7 @@ func trainerConfig(t *testing.T, out string, set ...string) *Config {
 
 func newTestTrainer(t *testing.T, out string, set ...string) *trainer {
 	t.Helper()
-	tr, err := newTrainer(trainerConfig(t, out, set...))
+	tr, err := newTrainer(t.Context(), trainerConfig(t, out, set...))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, tr.close()) })
 	return tr
@@ -63,10 +65,10 @@ func TestCheckpointOfAnotherRecipeIsRefused(t *testing.T) {
 	out := t.TempDir()
 	tr := newTestTrainer(t, out)
 	store(t, tr, 7)
-	require.NoError(t, tr.restore())
+	require.NoError(t, tr.restore(t.Context()))
 	require.EqualValues(t, 7, tr.step)
 
-	_, err := newTrainer(trainerConfig(t, out, "seed=4"))
+	_, err := newTrainer(t.Context(), trainerConfig(t, out, "seed=4"))
 	require.ErrorIs(t, err, ErrOtherRecipe)
 }
 
@@ -103,7 +105,7 @@ func TestStartsFromAnotherRunsNetwork(t *testing.T) {
 		require.Equal(t, want[:trunk], got[:trunk], path)
 		require.Equal(t, start[trunk:], got[trunk:], path)
 
-		_, err := newTrainer(trainerConfig(t, t.TempDir(), "model.width=16", "model.pretrained="+path))
+		_, err := newTrainer(t.Context(), trainerConfig(t, t.TempDir(), "model.width=16", "model.pretrained="+path))
 		require.ErrorIs(t, err, ErrPretrained)
 		require.ErrorContains(t, err, path+": weights: they do not fit the model conv4")
 	}
@@ -119,7 +121,7 @@ func TestWeightsThatOthersMayHave(t *testing.T) {
 	t.Setenv("HF_ENDPOINT", s.URL)
 	t.Setenv("HF_HUB_CACHE", t.TempDir())
 	cfg := trainerConfig(t, t.TempDir(), "model.pretrained=owner/network")
-	_, err := newTrainer(cfg)
+	_, err := newTrainer(t.Context(), cfg)
 	require.ErrorIs(t, err, hub.ErrAway)
 	require.Equal(t, err, cfg.failRun(t.Context(), err), "there is no coordinator to ask")
 }
@@ -161,11 +163,13 @@ func TestCatchUpTakesALaterCheckpoint(t *testing.T) {
 	waited, others := newTestTrainer(t, out), newTestTrainer(t, out)
 	stateOf(t, others).Params[0] = 7
 	store(t, others, 7)
-	require.NoError(t, waited.catchUp())
+	g := meeting(t, allreduce.Memory(1)[0], 0, 1)
+	g.committed = 7
+	require.NoError(t, waited.meet(t.Context(), g))
 	require.EqualValues(t, 7, waited.step)
 	require.Equal(t, stateOf(t, others).Params, stateOf(t, waited).Params)
 	waited.step, stateOf(t, waited).Params[0] = 9, 9
-	require.NoError(t, waited.catchUp())
+	require.NoError(t, waited.meet(t.Context(), g))
 	require.EqualValues(t, 9, waited.step)
 	require.EqualValues(t, 9, stateOf(t, waited).Params[0])
 }

@@ -40,6 +40,9 @@ func (p *phases) done(name string) {
 	p.hist.Record(context.Background(), d.Seconds(), metric.WithAttributes(attribute.String("phase", name)))
 }
 
+// book adds time between two steps to a phase.
+func (p *phases) book(name string, d time.Duration) { p.total[name] += d }
+
 // seconds returns the totals so far.
 func (p *phases) seconds() map[string]float64 {
 	out := make(map[string]float64, len(p.total))

@@ -22,15 +22,15 @@ type stranding struct {
 
 // strand saves a checkpoint when the last worker has left for want of images, and returns how much longer the run waits for them.
 func (m *member) strand(ctx context.Context, cause error) time.Duration {
-	out := &m.trainer.out
+	t := m.trainer
 	reached := m.stepOfRun(ctx)
 	if m.stranded.since.IsZero() || m.stranded.step != reached {
 		m.stranded = stranding{since: time.Now(), step: reached}
 	}
-	if (out.writes || out.current) && out.step > 0 && !m.stranded.saved {
-		err := out.handIn(ctx)
+	if t.standing != outsider && t.step > 0 && !m.stranded.saved {
+		err := t.handIn(ctx)
 		if err != nil {
-			m.log.Error("the steps since the last checkpoint are lost unless the images come back", "error", err, event.Unsaved.Attr(fmt.Sprint(out.step)))
+			m.log.Error("the steps since the last checkpoint are lost unless the images come back", "error", err, event.Unsaved.Attr(fmt.Sprint(t.step)))
 		}
 		m.stranded.saved = err == nil
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // onEvaluated is a log handler that calls f once, when a worker has evaluated step.
@@ -119,12 +118,9 @@ func meetAll(t *testing.T, first, second *trainer) (rings []*allreduce.Ring) {
 		transport, err := allreduce.NATS(nc, cfg)
 		require.NoError(t, err)
 		defer func() { require.NoError(t, transport.Close()) }()
-		ring, err := allreduce.New(cfg, transport)
-		require.NoError(t, err)
-		rings = append(rings, ring)
-		go func() {
-			met <- tr.meet(context.Background(), &generation{Place: &step.Place{Rank: run.Rank(rank), World: 2}, ring: ring})
-		}()
+		g := meeting(t, transport, rank, 2)
+		rings = append(rings, g.ring)
+		go func() { met <- tr.meet(context.Background(), g) }()
 	}
 	require.NoError(t, <-met)
 	require.NoError(t, <-met)

@@ -18,6 +18,9 @@ type notes struct {
 	pending sync.WaitGroup // counts those that no coordinator has yet
 	cancel  context.CancelFunc
 	done    chan struct{}
+
+	mu     sync.Mutex // a batch of writes may add a note at any time
+	closed bool
 }
 
 type note struct {
@@ -49,6 +52,11 @@ func openNotes(ctx context.Context, log *slog.Logger) *notes {
 
 // add tells something as soon as it can be told.
 func (n *notes) add(what string, tell func(context.Context) error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
+		return
+	}
 	n.pending.Add(1)
 	for {
 		select {
@@ -73,7 +81,10 @@ func (n *notes) settle(limit time.Duration) {
 
 // close tells what is left, for a moment.
 func (n *notes) close() {
+	n.mu.Lock()
+	n.closed = true
 	close(n.queue)
+	n.mu.Unlock()
 	n.settle(lastNotes)
 	n.cancel()
 	<-n.done

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -16,8 +17,7 @@ import (
 
 // trainer takes a run from one step to the next. It outlives generations. Its parts can be read by themselves.
 type trainer struct {
-	state   // of the run
-	times   timetable
+	state          // of the run
 	out     output // what is due in the output folder
 	shown   shown  // what people see meanwhile
 	figures        // what it tells of its own part
@@ -28,14 +28,19 @@ type trainer struct {
 	findings    *evaluate.Findings // of the test stage, once it is done
 	scored      *analysis.Scored   // see keepScored
 	finished    bool
+	standing    standing
+	probe       writeProbe
 	collapse    collapse
 	activity    activity
 	instruments *instruments
 	progress    progress
 	onProgress  func(api.Progress)
+
+	// worksAtStart says that the method does its work as a generation starts. A newcomer would make all repeat it, and so waits for the end.
+	worksAtStart bool
 }
 
-func newTrainer(cfg *Config) (t *trainer, err error) {
+func newTrainer(ctx context.Context, cfg *Config) (t *trainer, err error) {
 	r := cfg.Recipe
 	t = &trainer{schedule: r.NewSchedule(), onProgress: func(api.Progress) {}}
 	if t.instruments, err = newInstruments(); err != nil {
@@ -47,20 +52,26 @@ func newTrainer(cfg *Config) (t *trainer, err error) {
 		return nil, err
 	}
 	t.sampler = training.Sampler
-	t.times = newTimetable(training)
 	t.state = state{
 		cfg: cfg, log: cfg.Logger, method: m, training: training, best: scoring.Selection{Best: -1},
-		network: training.Network, form: training.Loss, classes: training.Train, steps: training.Steps,
+		network: training.Network, form: training.Loss, classes: training.Train, steps: training.Steps, times: newTimetable(training),
 	}
-	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), changed: t.faultChanged, begin: t.beginWriting}
+	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), viewer: t}
 	if cfg.images != nil {
 		cfg.images.show = t.showPhases()
 	}
 	t.shown = shown{cfg: cfg, total: t.times.total}
-	return t, t.restore()
+	return t, t.start(ctx)
 }
 
-func (t *trainer) close() error { return errors.Join(t.steps.Close(), t.out.eventFile.Close()) }
+func (t *trainer) close() error {
+	err := t.out.close()
+	if t.probe.running() {
+		t.cfg.folder.Close()
+		t.probe.await()
+	}
+	return errors.Join(err, t.steps.Close())
+}
 
 // figures are what a worker tells of its own part in a run.
 type figures struct {
@@ -72,6 +83,6 @@ type figures struct {
 	generations int
 	world       int
 	rate        rate
-	logged      time.Time // a step, for people
+	announced   time.Time // when a step was last logged for people
 	slowNetwork networkWatch
 }

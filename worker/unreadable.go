@@ -76,9 +76,6 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 	pause := min(firstAbsence<<min(m.absences, 10), lastAbsence)
 	m.absences, m.absentAt = m.absences+1, m.trainer.step
 	m.log.Error("this worker cannot read its images; it leaves the run to the others, and joins again when it can", "host", m.cfg.Host, "next try in", pause, "error", cause)
-	if err := m.trainer.out.handLogIn(ctx); err != nil {
-		m.log.Warn("the last lines of the step log may not be in the output folder", "error", err)
-	}
 	reason := fmt.Sprintf("it cannot read its images on host %s: %.400v", m.cfg.Host, cause) // so that the code fits in api.MaxReason
 	m.stepAside(ctx, event.Event{Code: event.NoImages, Text: reason}.Tagged())
 	looks := time.NewTicker(pause)

@@ -22,7 +22,7 @@ type patience struct {
 	hangs  time.Duration // without progress of its own: then it leaves the run until it continues
 	stuck  time.Duration // after that, for a call that ignores its context: then Run returns, so that the process can be replaced
 	lost   time.Duration // while all wait for each other: then frames were lost, and they meet again
-	writes time.Duration // without the output folder, as rank 0: then another worker takes its place
+	writes time.Duration // without the output folder, as rank 0: then a worker that can write takes its place
 	alone  time.Duration // for others who can read the images that it cannot: then the run fails
 	word   time.Duration // for coordinators, once the result is written
 	result time.Duration // between two looks whether it is, while no coordinator says so
@@ -106,7 +106,10 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 		limit.hangs <<= min(w.progress.hung, 10)
 	}
 	switch {
-	case w.left || ctx.Err() != nil:
+	case w.left:
+	case ctx.Err() != nil: // it was asked to stop, and its heartbeats have ended
+		w.left = true
+		w.leftAt = now
 	case !waits && silence >= limit.hangs:
 		w.left, w.leftAt = true, now
 		w.progress.hung++

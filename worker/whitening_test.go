@@ -63,7 +63,7 @@ func TestTheTrainedHeadIsEvaluatedBeforeTheWhitening(t *testing.T) {
 	evaluated := func(settings ...string) (steps []run.Step) {
 		cfg := trainerConfig(t, t.TempDir())
 		cfg.Recipe = whiteningRecipe(t, slices.Concat(whitensTwice, []string{"train.steps=9", "train.eval_every_epochs=1"}, settings)...)
-		tr, err := newTrainer(cfg)
+		tr, err := newTrainer(t.Context(), cfg)
 		require.NoError(t, err)
 		require.NoError(t, tr.close())
 		times := tr.times

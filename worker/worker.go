@@ -57,16 +57,16 @@ func (otherNumerics) Error() string { return "the run began with an earlier rele
 // runAs opens a replica for the first of some builds, and trains.
 func (c *Config) runAs(ctx context.Context, builds []build) (*Result, error) {
 	c.asReleased = builds[0].asReleased
-	t, err := newTrainer(c)
+	t, err := newTrainer(ctx, c)
 	if err != nil {
 		return nil, c.failRun(ctx, err)
 	}
 	t.out.notes = openNotes(ctx, c.Logger)
 	w := &member{cfg: c, trainer: t, log: c.Logger, builds: builds, basis: c.basis(builds[0])}
+	defer t.out.notes.close()
 	if err = w.train(ctx); errors.Is(err, errStuck) { // the trainer is still in use
 		return nil, err
 	}
-	defer t.out.notes.close()
 	return t.result(), errors.Join(err, t.close())
 }
 
@@ -173,11 +173,10 @@ func (m *member) membership(ctx context.Context) (over bool, err error) {
 	}
 }
 
-// leaveOutput sees to it that a worker which was rank 0, and is asked to stop before it trains again, does not write its old state
-// and log in place of those of the workers that have gone on without it.
+// leaveOutput spares a worker the checkpoint of its old state, if it is asked to stop after others have gone on without it.
 func (m *member) leaveOutput(plan api.Plan) {
 	if len(plan.Members) > 0 && !plan.Has(m.cfg.Name) {
-		m.trainer.out.writes, m.trainer.out.current = false, false
+		m.trainer.standing = outsider
 	}
 }
 
@@ -234,8 +233,10 @@ func (m *member) follow(ctx context.Context, plan api.Plan, plans <-chan api.Pla
 	began := m.trainer.step
 	gctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	joined, join := context.WithCancel(context.Background())
+	defer join()
 	done := make(chan error, 1)
-	go func() { done <- m.trainer.generation(gctx, plan, rank) }()
+	go func() { done <- m.trainer.generation(gctx, joined, plan, rank) }()
 	looks := time.NewTicker(m.cfg.patience.every())
 	defer looks.Stop()
 	w := watch{progress: &m.trainer.progress, images: m.cfg.images}
@@ -258,7 +259,11 @@ func (m *member) follow(ctx context.Context, plan api.Plan, plans <-chan api.Pla
 			switch {
 			case !ok: // ctx has ended
 				plans = nil
-			case newer.Generation != plan.Generation || newer.Phase.Over(): // otherwise a spare came or went
+			case newer.Generation == cmp.Or(next, &plan).Generation && !newer.Phase.Over(): // a spare came or went
+			case onlyAdds(plan, *cmp.Or(next, &plan), newer):
+				next = &newer
+				join()
+			default:
 				next = &newer
 				cancel(nil)
 			}
@@ -270,10 +275,28 @@ func (m *member) follow(ctx context.Context, plan api.Plan, plans <-chan api.Pla
 	}
 }
 
+// onlyAdds reports whether the ring of the current plan can go on until its next boundary, although a newer plan has followed the
+// previous one. A new generation of the same workers says that the ring is broken.
+func onlyAdds(current, previous, newer api.Plan) bool {
+	return newer.Phase == api.Running && includes(newer, current) && !(includes(newer, previous) && includes(previous, newer))
+}
+
+// includes reports whether all workers with a rank in the second plan have one in the first.
+func includes(first, second api.Plan) bool {
+	ranked := map[string]bool{}
+	for _, m := range first.Members[:first.World()] {
+		ranked[m.Worker] = true
+	}
+	return !slices.ContainsFunc(second.Members[:second.World()], func(m api.Member) bool { return !ranked[m.Worker] })
+}
+
 // afterGeneration decides what the end of a generation that no newer plan caused means.
 func (m *member) afterGeneration(ctx context.Context, plan api.Plan, err error) error {
 	if err == nil || ctx.Err() != nil || fatal(err) {
 		return err
+	}
+	if errors.Is(err, errJoined) {
+		return nil // another rank has the next plan already
 	}
 	if errors.Is(err, errOdd) {
 		m.stepAside(ctx, err.Error())
@@ -298,7 +321,7 @@ func (m *member) afterGeneration(ctx context.Context, plan api.Plan, err error) 
 // fatal reports whether a generation ended for a reason of this worker's own, which the next
 // generation would meet again, rather than because a peer, the network or the coordinators' memory failed.
 func fatal(err error) bool {
-	passing := []error{context.Canceled, ErrStopped, rundir.ErrReplaced, errDiffer, errOdd, api.ErrUnknownRun}
+	passing := []error{context.Canceled, ErrStopped, errJoined, errDiffer, errOdd, api.ErrUnknownRun}
 	return err != nil && !errors.As(err, new(*allreduce.Error)) && !slices.ContainsFunc(passing, func(other error) bool { return errors.Is(err, other) })
 }
 
@@ -328,17 +351,17 @@ func (m *member) leave(ctx context.Context, cause error) error {
 		return cause
 	}
 	var err error
-	out := &m.trainer.out
-	if out.writes && out.step > 0 {
-		err = out.handIn(ctx)
+	t := m.trainer
+	if t.standing == writer && t.step > 0 {
+		err = t.handIn(ctx)
 	}
 	told := m.sendLeave(ctx, "")
-	if !out.writes && out.current && out.step > 0 && (!told || m.last(ctx)) {
-		err = out.handIn(ctx)
+	if t.standing == follower && t.step > 0 && (!told || m.last(ctx)) {
+		err = t.handIn(ctx)
 	}
 	if err != nil {
-		m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "unsaved_step", out.step, "error", err,
-			event.Unsaved.Attr(fmt.Sprint(out.step)))
+		m.log.Error("the steps since the last checkpoint are lost unless other workers continue", "unsaved_step", t.step, "error", err,
+			event.Unsaved.Attr(fmt.Sprint(t.step)))
 	}
 	return ErrStopped
 }

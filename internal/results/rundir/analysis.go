@@ -14,18 +14,16 @@ type analysisJSON struct {
 	*history.Analysis
 }
 
-// WriteAnalysis writes the error analysis of a run.
-func (w *Writer) WriteAnalysis(a *history.Analysis) error {
+// AnalysisFiles returns the files of a run's error analysis.
+func AnalysisFiles(a *history.Analysis) (files []File, err error) {
 	text, err := json.Marshal(analysisJSON{analysisFormat, a})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if a.HasPredictions {
-		if err := writeObject(filepath.Join(w.out, predictionsName), "table of predictions", a.Predictions); err != nil {
-			return err
-		}
+		files = append(files, File{predictionsName, a.Predictions})
 	}
-	return writeObject(filepath.Join(w.out, analysisName), "error analysis", text)
+	return append(files, File{analysisName, text}), nil
 }
 
 // ReadAnalysis reads the error analysis of the run in an output folder. Earlier releases wrote none.

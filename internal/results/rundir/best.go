@@ -32,18 +32,18 @@ func bestLost(address string, step int64) error {
 		"another folder. The last model is in %s", ErrBestLost, step, InFolder(address, bestName), InFolder(address, checkpointsName))
 }
 
-// SaveBest writes the network of the best evaluation beside the earlier ones.
-func (w *Writer) SaveBest(m checkpoint.Manifest, files map[string][]checkpoint.Tensor) error {
+// saveBest writes the network of the best evaluation, which may be nil, beside the earlier ones in the folder of this machine.
+func (w *Writer) saveBest(c *Contents) error {
+	if c == nil {
+		return nil
+	}
 	// An attempt that was killed before its next checkpoint may have had other images or other hardware.
-	if old := stepFolders(Best(w.out))[m.Step]; old != "" && holdsOtherModel(old, files[ModelFile]) {
+	if old := stepFolders(Best(w.out))[c.Manifest.Step]; old != "" && holdsOtherModel(old, c.Files[ModelFile]) {
 		if err := disk.Discard(old); err != nil {
 			return err
 		}
 	}
-	path, err := checkpoint.Save(Best(w.out), m, files, math.MaxInt)
-	if err == nil && w.kept != nil {
-		w.kept.saved[bestName] = saved{path: path, keep: math.MaxInt, best: m.Step}
-	}
+	_, err := checkpoint.Save(Best(w.out), c.Manifest, c.Files, math.MaxInt)
 	return err
 }
 
@@ -70,60 +70,56 @@ func (w *Writer) FindBest(step int64) (path string, err error) {
 // HasBest reports whether the folder of this machine has the best network of a step.
 func (w *Writer) HasBest(step int64) bool { return stepFolders(Best(w.out))[step] != "" }
 
-// LacksBest reports whether the output is within reach, and does not have the best network of a step. It reads only names.
-func (w *Writer) LacksBest(step int64) bool {
-	if w.kept == nil {
-		return HasJournal(w.out) && !w.HasBest(step)
-	}
-	has, err := w.kept.hasBest(step)
-	return err == nil && !has
-}
-
-// UploadedBest reports whether the output is an object store that is known to have the best network of a step.
-func (w *Writer) UploadedBest(step int64) bool {
-	if w.kept == nil {
-		return false
-	}
-	has, err := w.kept.hasBest(step)
-	return err == nil && has
-}
-
-func (k *kept) hasBest(step int64) (bool, error) {
-	var steps []int64
-	err := k.patience.ask(k.ctx, func(ctx context.Context) (err error) {
-		steps, err = storedBest(ctx, k.Folder)
+// keepBest restores a missing best model while the checkpoint of its step exists. It reads only names unless the model is missing.
+func (w *Writer) keepBest(step int64, r *Receipt) error {
+	steps, err := w.steps(bestName)
+	if step < 0 || err != nil || slices.Contains(steps, step) {
 		return err
-	})
-	return slices.Contains(steps, step), err
+	}
+	err = w.secureBest(step)
+	if !errors.Is(err, ErrBestLost) {
+		return err
+	}
+	lost := fmt.Errorf("the best model so far, of step %d, is missing; the run fails at its end unless a later model is better", step)
+	r.Warning = errors.Join(r.Warning, lost)
+	return nil
 }
 
-// settleBest leaves only the best model that a result reports. No copy to the store may be going on.
-func (w *Writer) settleBest(r *scoring.Result) error {
-	if r.Best == nil {
-		return nil
+// secureBest makes sure that both this machine and the output have the best model of a step. The error is ErrBestLost if it is gone.
+func (w *Writer) secureBest(step int64) error {
+	_, err := w.FindBest(step)
+	lost := errors.Is(err, ErrBestLost)
+	if lost {
+		err = w.recoverBest(step)
 	}
-	step := int64(r.Best.Step)
-	path, err := w.FindBest(step)
+	if err != nil || w.kept == nil {
+		return err
+	}
+	steps, err := w.steps(bestName)
+	if err != nil || !lost && slices.Contains(steps, step) {
+		return err
+	}
+	return w.kept.publish(bestName, step, math.MaxInt)
+}
+
+// recoverBest takes the best model from the checkpoint of its evaluation.
+func (w *Writer) recoverBest(step int64) error {
+	path, err := w.find(checkpointsName, step)
 	if err != nil {
 		return err
 	}
-	others := func(other int64) bool { return other != step }
-	if k := w.kept; k != nil {
-		if err := k.owns(); err != nil {
-			return err
-		}
-		steps, err := storedBest(k.ctx, k.Folder)
-		if err == nil && !slices.Contains(steps, step) {
-			err = checkpoint.Publish(k.ctx, k.Folder, bestName, path, math.MaxInt)
-		}
-		if err == nil {
-			err = k.dropBest(others)
-		}
-		if err != nil {
-			return err
-		}
+	lost := bestLost(w.Address(w.out), step)
+	if path == "" {
+		return lost
 	}
-	return w.dropBest(others)
+	m, files, err := checkpoint.Load(path)
+	if err != nil || m.Metrics == nil {
+		return lost
+	}
+	delete(m.Extra, excerptKey)
+	delete(files, OptimizerFile)
+	delete(files, ImagesFile)
+	return w.saveBest(&Contents{m, files})
 }
 
 // CheckDelivery returns ErrBestLost unless other commands would take the model that a result reports from the run at an address.
@@ -134,7 +130,7 @@ func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error
 	var steps []int64
 	if bucket.Is(address) {
 		err := inStore(ctx, address, func(f *bucket.Folder, _ string) (err error) {
-			steps, err = storedBest(ctx, f)
+			steps, err = storedSteps(ctx, f, bestName)
 			return err
 		})
 		if err != nil {
@@ -172,6 +168,9 @@ func (w *Writer) dropBest(selects func(step int64) bool) error {
 
 // dropBest deletes the best models of some steps from the store.
 func (k *kept) dropBest(selects func(step int64) bool) error {
+	if k == nil {
+		return nil
+	}
 	objects, err := k.List(k.ctx, bestName+"/")
 	if err != nil {
 		return err
@@ -196,9 +195,9 @@ func manifestsFirst(objects []string) []string {
 	return append(manifests, others...)
 }
 
-// storedBest lists the steps of the best models that a store has whole.
-func storedBest(ctx context.Context, out *bucket.Folder) (steps []int64, err error) {
-	objects, err := out.List(ctx, bestName+"/")
+// storedSteps lists the steps of the checkpoints or best models that a store has whole.
+func storedSteps(ctx context.Context, out *bucket.Folder, dir string) (steps []int64, err error) {
+	objects, err := out.List(ctx, dir+"/")
 	for _, object := range objects {
 		if step, ok := stepOfObject(object); ok && path.Base(object) == manifestName {
 			steps = append(steps, step)

@@ -2,136 +2,161 @@ package rundir
 
 import (
 	"errors"
-	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"fmt"
+	"slices"
+	"sync/atomic"
 
-	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
 
-// Journal is the step log of a run, one JSON object a line. Only rank 0 holds one open.
-type Journal struct {
-	path string
-	kept *kept
-	file *os.File // a rename gave it its path; nil as long as that was not possible
-	size int64    // of the lines that are written whole
-	last int64    // position of the last of them; -1 before the file was looked through
+// The step log has no owner. Any worker may merge its lines into it, by these rules:
+//
+//   - Missing lines are added. The lines after the writer's last stay. So does a stored line with the same values, unless only
+//     the new one says why a generation began.
+//   - A stored line with other values is of a lost history, as after a rollback or a resume on other hardware. It is replaced, and the
+//     lines after the writer's last are removed. So is an evaluation that the writer has passed without one, and what follows the
+//     end of a run that was shortened.
+//   - A writer that is behind the newest checkpoint replaces and removes nothing.
+//   - A merge is stored only if the log is still the one that was read.
 
-	// A replaced rank 0 may complete a checkpoint after its lines were cut off. The run then skips to it, and needs them back.
-	cut     *Lines // by all journals of this worker
-	skipped Lines  // those of them that the log lacked when it was looked through
-
-	Damaged int // lines among them that cannot be read
+// Progress is how far a run has come in a worker's state.
+type Progress struct {
+	Step  run.Step
+	Lines Lines
+	Final bool // no step follows
 }
 
-// Open makes the log this writer's: a new file with the lines of the old one. A rank 0 of an earlier
-// generation that still trains, cut off from the coordinators, learns by it that it was replaced
-// (ErrReplaced).
-func (j *Journal) Open() error {
-	if err := os.MkdirAll(filepath.Dir(j.path), 0o777); err != nil {
-		return err
+// logFile is the stored step log, on a disk or in an object store.
+type logFile interface {
+	// read returns the text of the log, unless it is unchanged since the last read or write.
+	read() (text []byte, changed bool, err error)
+	// write stores lines, of which the first so many are stored already. The error is errChanged if another writer was faster.
+	write(all Lines, stored int) error
+	close() error
+}
+
+var errChanged = errors.New("another worker has written it meanwhile")
+
+// writeTries bounds how often a write is repeated because another writer was faster.
+const writeTries = 5
+
+// journal merges lines into a logFile. One goroutine at a time calls write.
+type journal struct {
+	file   logFile
+	name   string
+	behind func(run.Step) (bool, error)
+
+	stored  atomic.Pointer[Lines] // as last read or written; nil before
+	invalid error                 // why the text that was last read must not be replaced
+	merged  Lines                 // what was last merged into stored
+	damaged atomic.Int64          // lines that could not be read
+}
+
+// write merges the lines of a state into the log.
+func (j *journal) write(p Progress) (err error) {
+	for range writeTries {
+		err = j.merge(p)
+		if !errors.Is(err, errChanged) {
+			break
+		}
 	}
-	if err := j.kept.take(); err != nil {
-		return err
-	}
-	f, err := renewLog(j.path)
 	if err != nil {
-		return err
+		return fmt.Errorf("step log: %w", err)
 	}
-	j.file, j.last = f, -1
 	return nil
 }
 
-// Write brings the log up to a step, or to the evaluation of its state, with the lines that it lacks of those remembered, at once: a
-// log is there to be followed. At first, lines behind that position, left by a rank that died after writing them,
-// are cut off, so that each step stands there once. What failed half-way is made up for by the next call.
-// A rank 0 writes checkpoints and results after the log, so that one which was replaced comes to none of
-// them.
-func (j *Journal) Write(step run.Step, evaluated bool, remembered Lines) (err error) {
-	done := position(step, evaluated)
-	if j.file == nil {
-		err = j.Open()
-	} else {
-		err = j.check()
-	}
-	if err == nil && j.last < 0 {
-		err = j.look(done)
-	}
+func (j *journal) merge(p Progress) error {
+	stored, err := j.refresh()
 	if err != nil {
 		return err
 	}
-	due := j.skipped.between(j.last+1, done).With(remembered.between(j.last+1, done))
-	text, last := due.Text(), j.last
-	if len(due) > 0 {
-		last = due[len(due)-1].position
-	}
-	if err := j.file.Truncate(j.size); err != nil {
-		return err
-	}
-	if _, err := j.file.WriteAt(text, j.size); err != nil {
-		return err
-	}
-	j.size, j.last = j.size+int64(len(text)), last
-	return j.check() // or the lines may be in a file that nobody sees, and a checkpoint would follow
-}
-
-// look finds the lines of the log that belong to what is done. Damaged lines between them stay.
-func (j *Journal) look(done int64) error {
-	if _, err := j.file.Seek(0, io.SeekStart); err != nil {
-		return err
-	}
-	read, damaged := int64(0), 0
-	j.size, j.last, j.Damaged = 0, 0, 0
-	var later Lines
-	err := eachLine(j.file, j.path, func(text []byte, rec *scoring.StepRecord) {
-		read += int64(len(text))
-		if rec == nil {
-			damaged++
-			return
+	unmerged := p.Lines.since(j.merged)
+	news, conflicts := stored.lacking(unmerged)
+	skipped := stored.skippedBy(unmerged)
+	all, kept := stored, len(stored)
+	switch {
+	case conflicts || len(skipped) > 0 || p.Final && len(stored.UpTo(p.Step)) < len(stored):
+		behind, err := j.behind(p.Step)
+		if behind || err != nil {
+			return err
 		}
-		switch at := position(rec.Step, rec.Evaluation != nil); {
-		case text[len(text)-1] != '\n': // a crash has cut the line short
-		case at <= done:
-			j.size, j.last, j.Damaged = read, max(j.last, at), damaged
-		case len(later) < maxLines:
-			later = append(later, line{at, text})
-		}
-	})
-	if err != nil {
-		j.last = -1
+		last := position(p.Step, p.Lines.Has(p.Step, true))
+		all = stored[:stored.from(last+1)].With(news)
+		all = slices.DeleteFunc(all, func(l line) bool { return slices.Contains(skipped, l.position) })
+		kept = 0
+	case len(news) > 0 && stored.from(news[0].position) < len(stored):
+		all = stored.With(news)
+		kept = 0
+	default:
+		all = append(all, news...)
+	}
+	if err := j.file.write(all, kept); err != nil {
 		return err
 	}
-	*j.cut = j.cut.With(later)
-	j.skipped = j.cut.between(j.last+1, done)
+	j.stored.Store(&all)
+	j.merged = p.Lines
 	return nil
 }
 
-// ErrReplaced ends the generation of a rank 0 in whose output folder another one writes: this worker is no longer a member of the
-// run, and its shards have gone to others.
-var ErrReplaced = errors.New("another worker writes the step log now, as rank 0 of a later generation, or the step log was deleted")
-
-// check returns ErrReplaced if the log is another file by now, or gone.
-func (j *Journal) check() error {
-	there, err := os.Stat(j.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return ErrReplaced
-	}
+// refresh returns the stored lines.
+func (j *journal) refresh() (Lines, error) {
+	text, changed, err := j.file.read()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	mine, err := j.file.Stat()
-	if err == nil && !os.SameFile(there, mine) {
-		err = ErrReplaced
+	if changed {
+		lines, damaged, err := parseLog(text, j.name)
+		j.stored.Store(&lines)
+		j.damaged.Store(int64(damaged))
+		j.invalid = err
+		j.merged = nil
 	}
-	return err
+	return *j.stored.Load(), j.invalid
 }
 
-// Close closes the file.
-func (j *Journal) Close() error {
-	if j.file == nil {
-		return nil
+// lacking returns those of some lines that l lacks or has with other values, and whether there are any of the second kind.
+func (l Lines) lacking(others Lines) (news Lines, conflicts bool) {
+	for _, other := range others {
+		i, found := l.find(other.position)
+		differs := found && l[i].values != other.values
+		if !found || differs || other.begins && !l[i].begins {
+			news = append(news, other)
+		}
+		conflicts = conflicts || differs
 	}
-	return j.file.Close()
+	return news, conflicts
 }
+
+// skippedBy returns the positions of the evaluations of l that other lines lack between two consecutive steps.
+func (l Lines) skippedBy(others Lines) (positions []int64) {
+	for i := 1; i < len(others); i++ {
+		between := others[i].position - 1
+		if others[i].isEvaluation() || others[i-1].position != between-1 {
+			continue
+		}
+		if _, found := l.find(between); found {
+			positions = append(positions, between)
+		}
+	}
+	return positions
+}
+
+// since returns the last line of an earlier copy of l and those that were appended, or all if l has changed otherwise.
+func (l Lines) since(earlier Lines) Lines {
+	if len(earlier) > 0 && len(l) >= len(earlier) && &l[0] == &earlier[0] {
+		return l[len(earlier)-1:]
+	}
+	return l
+}
+
+// StoredLog returns the step log as this worker has last read or written it, and whether it has.
+func (w *Writer) StoredLog() (Lines, bool) {
+	if stored := w.log.stored.Load(); stored != nil {
+		return slices.Clip(*stored), true
+	}
+	return nil, false
+}
+
+// DamagedLines returns how many lines of the stored log could not be read, once.
+func (w *Writer) DamagedLines() int64 { return w.log.damaged.Swap(0) }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,46 +41,18 @@ func logged(t *testing.T, generation uint64, steps ...run.Step) (l Lines) {
 	return l
 }
 
-// writeLog has a new writer bring the log up to done.
-func writeLog(t *testing.T, out string, done run.Step, evaluated bool, l Lines) *Journal {
+// writeLog has a new writer merge lines into the log.
+func writeLog(t *testing.T, out string, done run.Step, l Lines) *Writer {
 	t.Helper()
-	j := NewWriter(t.Context(), out, nil, "").Journal()
-	require.NoError(t, j.Write(done, evaluated, l))
-	return j
-}
-
-// A rank that takes over, or resumes, finds lines of steps that are not done in its own state, and lacks
-// others: each step must stand in the log once.
-func TestJournalHoldsWhatIsDone(t *testing.T) {
-	out := t.TempDir()
-	var all Lines
-	require.NoError(t, all.Add(scoring.StepRecord{Step: 0, Evaluation: &scoring.Evaluation{}}))
-	all = append(all, logged(t, 1, 1, 2, 3, 4)...)
-	require.NoError(t, all.Add(scoring.StepRecord{Step: 4, Evaluation: &scoring.Evaluation{Step: 4}}))
-	require.Len(t, all, 6)
-	for _, c := range []struct {
-		step      run.Step
-		evaluated bool
-		known     Lines
-		want      []run.Step
-	}{
-		{4, true, all, []run.Step{0, 1, 2, 3, 4, 4}},
-		{4, true, nil, []run.Step{0, 1, 2, 3, 4, 4}},
-		{4, false, nil, []run.Step{0, 1, 2, 3, 4}},
-		{4, false, all, []run.Step{0, 1, 2, 3, 4}},
-		{2, false, nil, []run.Step{0, 1, 2}},
-		{4, true, all[3:], []run.Step{0, 1, 2, 3, 4, 4}},
-		{1, false, nil, []run.Step{0, 1}},
-		{7, false, logged(t, 1, 6, 7), []run.Step{0, 1, 6, 7}}, // the others wrote elsewhere
-	} {
-		require.NoError(t, writeLog(t, out, c.step, c.evaluated, c.known).Close())
-		require.Equal(t, c.want, stepsIn(t, out))
-	}
+	w := NewWriter(t.Context(), out, nil, "")
+	t.Cleanup(w.Close)
+	require.NoError(t, w.WriteLog(Progress{Step: done, Lines: l}))
+	return w
 }
 
 func TestJournalSurvivesALineCutByACrash(t *testing.T) {
 	out := t.TempDir()
-	require.NoError(t, writeLog(t, out, 1, false, logged(t, 1, 1)).Close())
+	writeLog(t, out, 1, logged(t, 1, 1))
 	f, err := os.OpenFile(JournalFile(out), os.O_APPEND|os.O_WRONLY, 0)
 	require.NoError(t, err)
 	_, err = f.WriteString(`{"step":2,"lo`)
@@ -87,21 +60,20 @@ func TestJournalSurvivesALineCutByACrash(t *testing.T) {
 	require.NoError(t, f.Close())
 
 	require.Equal(t, []run.Step{1}, stepsIn(t, out))
-	require.NoError(t, writeLog(t, out, 2, false, logged(t, 1, 2)).Close())
+	writeLog(t, out, 2, logged(t, 1, 2))
 	require.Equal(t, []run.Step{1, 2}, stepsIn(t, out))
 }
 
 // A damaged line costs what it said, also for the next writer, and a line of a newer version costs nothing: it is refused.
 func TestADamagedLineCostsThatLine(t *testing.T) {
 	out := t.TempDir()
-	require.NoError(t, writeLog(t, out, 5, false, logged(t, 1, 1, 2, 3, 4, 5)).Close())
+	writeLog(t, out, 5, logged(t, 1, 1, 2, 3, 4, 5))
 	text, err := os.ReadFile(JournalFile(out))
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(JournalFile(out), bytes.Replace(text, []byte(`{"step":3`), []byte("\x00\x00\x00"), 1), 0o644))
 	require.Equal(t, []run.Step{1, 2, 4, 5}, stepsIn(t, out))
-	j := writeLog(t, out, 6, false, logged(t, 1, 6))
-	require.NoError(t, j.Close())
-	require.Equal(t, 1, j.Damaged)
+	w := writeLog(t, out, 6, logged(t, 1, 6))
+	require.EqualValues(t, 1, w.DamagedLines())
 	require.Equal(t, []run.Step{1, 2, 4, 5, 6}, stepsIn(t, out))
 
 	text, err = os.ReadFile(JournalFile(out))
@@ -112,9 +84,9 @@ func TestADamagedLineCostsThatLine(t *testing.T) {
 	_, err = ReadJournal(out)
 	require.ErrorContains(t, err, refusal)
 	require.ErrorContains(t, NewWriter(t.Context(), out, nil, "").Check(), refusal)
-	j = NewWriter(t.Context(), out, nil, "").Journal()
-	require.ErrorContains(t, j.Write(6, false, nil), refusal)
-	require.NoError(t, j.Close())
+	for range 2 {
+		require.ErrorContains(t, w.WriteLog(Progress{Step: 7, Lines: logged(t, 1, 7)}), refusal)
+	}
 	after, err := os.ReadFile(JournalFile(out))
 	require.NoError(t, err)
 	require.Equal(t, text, after)
@@ -140,66 +112,33 @@ func TestResultsOfOtherVersions(t *testing.T) {
 }
 
 func TestLinesOfALostStateAreForgotten(t *testing.T) {
-	l := logged(t, 1, 1, 2, 3, 4, 2)
-	require.Len(t, l, 2)
-	require.EqualValues(t, position(2, false), l[1].position)
-	for s := run.Step(3); s < maxLines+10; s++ {
-		l = append(l, line{position: position(s, false)})
-	}
-	require.NoError(t, l.Add(scoring.StepRecord{Step: maxLines + 10}))
-	require.EqualValues(t, position(2, false), l[0].position, "the oldest goes")
+	l := logged(t, 1, 1, 2, 3, 4)
+	copied := l
+	require.NoError(t, l.Add(scoring.StepRecord{Step: 2}))
+	require.Equal(t, []run.Step{1, 2}, stepsOf(l.Records()))
+	require.Equal(t, logged(t, 1, 1, 2, 3, 4), copied)
 }
 
-// A rank 0 that is no longer a member writes no more once another has taken its place.
-func TestAWriterThatWasReplacedDoesNoHarm(t *testing.T) {
+// Writers with different lines write at once. Every line that one of them has written stays.
+func TestConcurrentWritersLoseNoLine(t *testing.T) {
+	const writers, steps = 3, 300
 	out := t.TempDir()
-	replaced := writeLog(t, out, 1, false, logged(t, 1, 1))
-	writer := writeLog(t, out, 1, false, nil)
-	for s := run.Step(2); s <= 3; s++ {
-		require.ErrorIs(t, replaced.Write(s, false, logged(t, 1, s)), ErrReplaced)
-		require.NoError(t, writer.Write(s, false, logged(t, 2, s)))
-	}
-	require.NoError(t, replaced.Close())
-	records, err := ReadJournal(out)
-	require.NoError(t, err)
-	require.Equal(t, []run.Step{1, 2, 3}, stepsOf(records))
-	require.EqualValues(t, 2, records[2].Generation)
-	require.NoFileExists(t, JournalFile(out)+".tmp")
-	require.NoError(t, os.Remove(JournalFile(out)))
-	require.ErrorIs(t, writer.Write(4, false, logged(t, 2, 4)), ErrReplaced)
-	require.NoError(t, writer.Close())
-}
-
-// A rank 0 that is cut off from the coordinators goes on writing until it notices that it was replaced. What it wrote before, and
-// may have followed by a checkpoint, is in the log of its successor.
-func TestAReplacedWriterLosesNoLine(t *testing.T) {
-	out := t.TempDir()
-	const steps = 4000
-	all := logged(t, 1, slices.Collect(func(yield func(run.Step) bool) {
-		for s := run.Step(1); s <= steps && yield(s); s++ {
-		}
-	})...)
-	for done := run.Step(1); done < steps; {
-		j, begun, written := writeLog(t, out, done, false, all), make(chan struct{}), make(chan run.Step)
-		go func() {
-			last := done
-			for s := done + 1; s <= steps && j.Write(s, false, all) == nil; s++ {
-				if last = s; s == done+3 {
-					close(begun)
+	written := make([][]run.Step, writers)
+	var all sync.WaitGroup
+	for i := range writers {
+		w := writeLog(t, out, 0, nil)
+		all.Go(func() {
+			for s := run.Step(i); s < steps; s += writers {
+				if w.WriteLog(Progress{Step: s, Lines: logged(t, 1, s)}) == nil {
+					written[i] = append(written[i], s)
 				}
 			}
-			written <- last
-		}()
-		if done+3 < steps {
-			<-begun
-		}
-		successor := NewWriter(t.Context(), out, nil, "").Journal()
-		require.NoError(t, successor.Open())
-		done = <-written
-		require.Contains(t, stepsIn(t, out), done)
-		require.NoError(t, errors.Join(successor.Close(), j.Close()))
-		done++
+		})
 	}
+	all.Wait()
+	require.NotEmpty(t, slices.Concat(written...))
+	require.IsIncreasing(t, stepsIn(t, out))
+	require.Subset(t, stepsIn(t, out), slices.Concat(written...))
 }
 
 func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {

@@ -14,7 +14,20 @@ import (
 // line is a record as it stands in the log.
 type line struct {
 	position int64
+	values   [2]float64 // equal in the lines of all workers that have computed the same
+	begins   bool       // a generation, and says why
 	text     []byte
+}
+
+func newLine(rec *scoring.StepRecord, text []byte) line {
+	l := line{position: position(rec.Step, rec.Evaluation != nil), begins: rec.Reason != "", text: text}
+	switch {
+	case rec.Evaluation != nil:
+		l.values = [2]float64{rec.Evaluation.RecallAt1(), rec.Evaluation.Metrics.MAPAtR}
+	case rec.Loss != nil:
+		l.values = [2]float64{rec.Loss.Total, rec.LearningRate}
+	}
+	return l
 }
 
 // position orders the lines of a log: that of a step, then that of the evaluation of its state.
@@ -25,54 +38,68 @@ func position(step run.Step, evaluated bool) int64 {
 	return 2 * int64(step)
 }
 
-// maxLines bounds what a worker remembers of the log: about 20 MB.
-const maxLines = 1 << 16
+func (l line) isEvaluation() bool { return l.position%2 == 1 }
 
-// Lines are the last of a run's log, in their order. Every rank has them, so that whoever is rank 0 writes
-// those that the log lacks: its writer died, or the folder could not be written.
+// Lines are lines of a run's log, in their order. A copy of the slice never changes, so another goroutine can read it.
 type Lines []line
 
-// Add appends a record. Those of its position and behind, of a state that was lost, are forgotten.
+// Add appends a record. Those of its position and later, of a state that was lost, are forgotten.
 func (l *Lines) Add(rec scoring.StepRecord) error {
 	rec.Format = logFormat
 	text, err := json.Marshal(rec)
 	if err != nil {
 		return fmt.Errorf("worker: record of step %d: %w", rec.Step, err)
 	}
-	at := position(rec.Step, rec.Evaluation != nil)
-	*l = append((*l)[:l.from(at)], line{at, append(text, '\n')})
-	if len(*l) > maxLines {
-		*l = (*l)[1:]
+	added := newLine(&rec, append(text, '\n'))
+	if n := l.from(added.position); n < len(*l) {
+		*l = (*l)[:n:n]
 	}
+	*l = append(*l, added)
 	return nil
 }
 
-// Has reports whether the line of a step is among them, or one behind it.
-func (l Lines) Has(step run.Step) bool { return l.from(position(step, false)) < len(l) }
+// Has reports whether there is a line of a step, or of its evaluation.
+func (l Lines) Has(step run.Step, evaluation bool) bool {
+	_, found := l.find(position(step, evaluation))
+	return found
+}
 
-// from returns the index of the first line at a position or behind.
+// from returns the index of the first line at a position or later.
 func (l Lines) from(at int64) int {
-	i, _ := slices.BinarySearchFunc(l, at, func(x line, at int64) int { return cmp.Compare(x.position, at) })
+	i, _ := l.find(at)
 	return i
 }
 
-// between returns the lines from one position to another, both included.
-func (l Lines) between(first, last int64) Lines {
-	l = l[:l.from(last+1)]
-	return l[l.from(first):]
+func (l Lines) find(at int64) (int, bool) {
+	return slices.BinarySearchFunc(l, at, func(x line, at int64) int { return cmp.Compare(x.position, at) })
 }
 
-// OfSteps returns the lines of the steps from first to last, and of their evaluations.
-func (l Lines) OfSteps(first, last run.Step) Lines {
-	return l.between(position(first, false), position(last, true))
+// UpTo returns the lines up to a step and its evaluation.
+func (l Lines) UpTo(step run.Step) Lines { return slices.Clip(l[:l.from(position(step+1, false))]) }
+
+// Excerpt returns the lines from a step on, and the earlier ones that a result reports: the first, the best and the last evaluation.
+func (l Lines) Excerpt(first, best run.Step) Lines {
+	last := int64(-1)
+	for _, one := range l {
+		if one.isEvaluation() {
+			last = one.position
+		}
+	}
+	reported := []int64{position(0, true), position(best, true), last}
+	var kept Lines
+	for _, one := range l {
+		if one.position >= position(first, false) || slices.Contains(reported, one.position) {
+			kept = append(kept, one)
+		}
+	}
+	return kept
 }
 
 // With returns the lines of both. Where both have one, that of the others counts.
 func (l Lines) With(others Lines) Lines {
 	all := slices.Concat(others, l)
 	slices.SortStableFunc(all, func(a, b line) int { return cmp.Compare(a.position, b.position) })
-	all = slices.CompactFunc(all, func(a, b line) bool { return a.position == b.position })
-	return all[max(0, len(all)-maxLines):]
+	return slices.CompactFunc(all, func(a, b line) bool { return a.position == b.position })
 }
 
 // Text returns the lines as they stand in a log.
@@ -83,13 +110,29 @@ func (l Lines) Text() (text []byte) {
 	return text
 }
 
+// Records returns what the lines say.
+func (l Lines) Records() []scoring.StepRecord {
+	records := make([]scoring.StepRecord, len(l))
+	for i, one := range l {
+		_ = json.Unmarshal(one.text, &records[i]) // every line was made from a record
+	}
+	return records
+}
+
 // ParseLines is the inverse of Text.
 func ParseLines(text []byte) (Lines, error) {
-	var l Lines
-	err := eachLine(bytes.NewReader(text), "the step log of another worker", func(text []byte, rec *scoring.StepRecord) {
-		if rec != nil && text[len(text)-1] == '\n' {
-			l = append(l, line{position(rec.Step, rec.Evaluation != nil), text})
+	l, _, err := parseLog(text, "the step log of another worker")
+	return l, err
+}
+
+// parseLog returns the whole lines of a log, and the number of damaged ones.
+func parseLog(text []byte, name string) (l Lines, damaged int, err error) {
+	err = eachLine(bytes.NewReader(text), name, func(text []byte, rec *scoring.StepRecord) {
+		if rec == nil {
+			damaged++
+		} else if text[len(text)-1] == '\n' {
+			l = append(l, newLine(rec, text))
 		}
 	})
-	return l.With(nil), err
+	return l.With(nil), damaged, err
 }

@@ -6,27 +6,49 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
 
 func TestLinesOfAnotherWorkerFillTheGaps(t *testing.T) {
-	received, err := ParseLines(logged(t, 2, 1, 2, 3, 5, 6).OfSteps(2, 5).Text())
+	received, err := ParseLines(logged(t, 2, 1, 2, 3, 5, 6).Excerpt(2, 0).UpTo(5).Text())
 	require.NoError(t, err)
 	want := slices.Concat(logged(t, 1, 1), logged(t, 2, 2, 3), logged(t, 1, 4), logged(t, 2, 5))
 	require.Equal(t, want, logged(t, 1, 1, 2, 4).With(received))
 }
 
-// A replaced rank 0 completes the checkpoint of step 4 when its successor has already cut the log back to step 1.
-func TestALateCheckpointGetsItsLinesBack(t *testing.T) {
-	out := t.TempDir()
-	require.NoError(t, writeLog(t, out, 5, false, logged(t, 1, 1, 2, 3, 4, 5)).Close())
-	successor := NewWriter(t.Context(), out, nil, "")
-	for _, want := range [][]run.Step{{1}, {1, 2, 3, 4}} {
-		j := successor.Journal()
-		require.NoError(t, j.Write(want[len(want)-1], false, nil))
-		require.NoError(t, j.Close())
-		require.Equal(t, want, stepsIn(t, out))
+// The excerpt of a long log is as small as that of a short one, has the reported scores, and does not depend on timings.
+func TestTheExcerptOfACheckpoint(t *testing.T) {
+	excerpt := func(steps run.Step, workers int) checkpoint.Manifest {
+		var log Lines
+		for s := range steps + 1 {
+			require.NoError(t, log.Add(scoring.StepRecord{Step: s, Workers: workers, Loss: &scoring.Loss{}}))
+			if s%300 == 0 {
+				require.NoError(t, log.Add(scoring.StepRecord{Step: s, Evaluation: &scoring.Evaluation{Seconds: float64(workers)}}))
+			}
+		}
+		m := checkpoint.Manifest{Step: int64(steps), Extra: map[string]string{}}
+		require.NoError(t, writeExcerpt(&m, log, 300))
+		return m
 	}
+	for _, steps := range []run.Step{899, 8999} {
+		lines, err := readExcerpt(excerpt(steps, 1))
+		require.NoError(t, err)
+		require.Len(t, lines, 3+RecentSteps)
+		require.Equal(t, []run.Step{0, 300, steps - 299}, stepsOf(lines[:3].Records()))
+	}
+	require.Equal(t, excerpt(899, 1), excerpt(899, 2))
+}
+
+func FuzzReadExcerpt(f *testing.F) {
+	seed := checkpoint.Manifest{Extra: map[string]string{}}
+	require.NoError(f, writeExcerpt(&seed, Lines{{text: []byte(`{"step":0}`)}}, 0))
+	f.Add(seed.Extra[excerptKey])
+	f.Fuzz(func(t *testing.T, text string) {
+		lines, _ := readExcerpt(checkpoint.Manifest{Extra: map[string]string{excerptKey: text}})
+		require.Len(t, lines.With(nil), len(lines), "no line stands twice")
+	})
 }
 
 func FuzzParseLines(f *testing.F) {

@@ -32,13 +32,10 @@ func NewQueries(step run.Step, split *dataset.Split, rows retrieval.Rows, result
 	return q
 }
 
-// WriteQueries writes one of the files with per-query scores.
-func (w *Writer) WriteQueries(name string, q *scoring.Queries) error {
+// QueriesFile returns one of the files with per-query scores.
+func QueriesFile(name string, q *scoring.Queries) (File, error) {
 	text, err := json.Marshal(q)
-	if err != nil {
-		return err
-	}
-	return writeObject(filepath.Join(w.out, name), "per-query scores", text)
+	return File{name, text}, err
 }
 
 // ReadQueries reads one, which must be of the given step.

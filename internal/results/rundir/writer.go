@@ -2,46 +2,52 @@ package rundir
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/metrixml/metrix/checkpoint"
-	"github.com/metrixml/metrix/internal/results/history"
-	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/run"
 )
 
-// Writer is the output folder as a worker has it. Any worker reads there, and the one of rank 0 writes.
+// Writer is the output folder as a worker has it. batch.go and journal.go have the rules by which it writes.
 type Writer struct {
 	out  string // folder of this machine
 	kept *kept  // nil if that is the output folder
-	cut  Lines  // see Journal
+	log  journal
+
+	damaged       sync.Map // has the steps of the checkpoints that could not be loaded
+	earlierResult string   // that the output had when this worker started
 }
 
 // NewWriter returns the writer of a folder. If a store is given, that has the output, and the folder is the worker's own and empty at
 // first. Close must be called.
 func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker string) *Writer {
 	w := &Writer{out: out}
+	w.log.file = &diskLog{path: JournalFile(out)}
 	if store != nil {
-		w.kept = &kept{Mirror: Mirror{store, out}, name: worker, saved: map[string]saved{}}
+		w.kept = &kept{Mirror: Mirror{store, out}, name: worker, uploaded: map[string]fs.FileInfo{}}
 		w.kept.ctx, w.kept.cancel = context.WithCancel(ctx)
+		w.log.file = &bucketLog{store: w.kept}
+	}
+	w.log.name = w.Address(JournalFile(out))
+	w.log.behind = func(step run.Step) (bool, error) {
+		newest, err := w.ahead(step)
+		return newest > 0, err
 	}
 	return w
 }
 
-// Close ends what is being copied.
+// Close ends all requests to an object store. It may be called again.
 func (w *Writer) Close() {
-	if k := w.kept; k != nil {
-		k.cancel()
-		if k.copying != nil {
-			<-k.copying
-		}
+	if w.kept != nil {
+		w.kept.cancel()
 	}
+	_ = w.log.file.close() // Store syncs the lines that a checkpoint relies on
 }
 
 // Address is where others find a file or folder of the output, or the output itself.
@@ -54,6 +60,16 @@ func (w *Writer) Address(path string) string {
 
 // Check makes sure, before a worker joins, that it could write what a rank 0 has to, and may.
 func (w *Writer) Check() error {
+	if err := w.Probe(); err != nil {
+		return err
+	}
+	result, _, _ := w.read(resultName) // one that cannot be read is reported when it is replaced
+	w.earlierResult = string(result)
+	return checkLog(w.out)
+}
+
+// Probe writes and deletes a small file. It may run beside Store.
+func (w *Writer) Probe() error {
 	err := os.MkdirAll(w.out, 0o777)
 	if err == nil {
 		var f *os.File
@@ -65,50 +81,10 @@ func (w *Writer) Check() error {
 	if err != nil {
 		return fmt.Errorf("the output folder %s cannot be written: free space there or choose another folder: %w", w.out, err)
 	}
-	return errors.Join(checkLog(w.out), w.kept.writable())
+	return w.kept.writable()
 }
 
-// Journal returns the step log, which is not open yet.
-func (w *Writer) Journal() *Journal {
-	return &Journal{path: JournalFile(w.out), kept: w.kept, cut: &w.cut}
-}
-
-// Save writes a checkpoint, of which so many are kept, and returns its address. best is the step of the best model that it names.
-// Earlier best models are deleted only now, because a run that resumes from the previous checkpoint may have to deliver one.
-func (w *Writer) Save(m checkpoint.Manifest, files map[string][]checkpoint.Tensor, keep int, best int64) (address string, err error) {
-	if err := w.syncLog(); err != nil {
-		return "", err
-	}
-	path, err := checkpoint.Save(Checkpoints(w.out), m, files, keep)
-	if err != nil {
-		return "", err
-	}
-	if w.kept != nil {
-		w.kept.saved[checkpointsName] = saved{path, keep, best}
-		if w.kept.saved[bestName].best < best { // another rank 0 has stored a better model, and this one is deleted below
-			delete(w.kept.saved, bestName)
-		}
-	}
-	return w.Address(path), w.dropBest(before(best))
-}
-
-// syncLog makes the step log outlast the loss of this host. A checkpoint does, and a run that resumes from it cannot write the earlier lines.
-func (w *Writer) syncLog() error {
-	if w.kept != nil {
-		return nil
-	}
-	if err := disk.Sync(JournalFile(w.out)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("step log: %w", err)
-	}
-	return nil
-}
-
-// FindCheckpoint returns the path of the checkpoint of a step, which it may fetch from the store; "" if there is none that can be used.
-func (w *Writer) FindCheckpoint(step int64) (path string, err error) {
-	return w.find(checkpointsName, step)
-}
-
-// find is FindCheckpoint in a folder of the output.
+// find returns the path of the checkpoint or best model of a step, which it may fetch from the store; "" if there is none that can be used.
 func (w *Writer) find(dir string, step int64) (path string, err error) {
 	if path := stepFolders(filepath.Join(w.out, dir))[step]; path != "" {
 		_, err := checkpoint.Verify(path)
@@ -128,48 +104,4 @@ func (w *Writer) find(dir string, step int64) (path string, err error) {
 	}
 	path, _, err = checkpoint.Fetch(w.kept.ctx, w.kept.Folder, dir, w.out, step, step)
 	return path, err
-}
-
-// Newest returns the path of the newest checkpoint that can be used, or checkpoint.ErrNone.
-func (w *Writer) Newest() (path string, skipped []checkpoint.Skipped, err error) {
-	passed, err := w.kept.fetch()
-	if err != nil {
-		return "", nil, err
-	}
-	path, skipped, err = checkpoint.Find(Checkpoints(w.out))
-	return path, append(passed, skipped...), err
-}
-
-// After returns the path of the newest checkpoint of a later step than the one given, or "". It may do so with an error.
-func (w *Writer) After(step int64) (path string, err error) {
-	err = w.kept.catchUp(step)
-	path, failed := checkpoint.After(Checkpoints(w.out), step)
-	return path, errors.Join(err, failed)
-}
-
-// WriteResult writes the result of the run. The error is ErrBestLost if the output lacks the best model that it reports.
-func (w *Writer) WriteResult(r *scoring.Result) error {
-	if err := w.settleBest(r); err != nil {
-		return err
-	}
-	text, err := encodeResult(r)
-	if err != nil {
-		return err
-	}
-	return writeObject(ResultFile(w.out), "result", text)
-}
-
-func encodeResult(r *scoring.Result) ([]byte, error) {
-	r.Finished, r.Format = r.Pending == "", resultFormat
-	text, err := json.MarshalIndent(r, "", "  ")
-	return append(text, '\n'), err
-}
-
-// WriteNeighbours writes the sample neighbours of an evaluation.
-func (w *Writer) WriteNeighbours(n *history.Neighbours) error {
-	b, err := json.Marshal(neighboursJSON{n, neighboursFormat})
-	if err != nil {
-		return err
-	}
-	return writeObject(filepath.Join(w.out, neighboursName), "sample neighbours", b)
 }

@@ -1,0 +1,190 @@
+package rundir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/run"
+)
+
+// Any worker may store a batch at any time, also a former rank 0, and may be lost after any write. Three rules make that safe:
+//
+//   - Each write follows those that it relies on: the step log, the small files, the best model, the checkpoint, the result.
+//   - Nothing is replaced by something of an earlier step. A writer that is behind the newest checkpoint only adds missing log lines.
+//   - A checkpoint or best model is deleted only after a later checkpoint, which does not need it, is stored.
+
+// Contents are those of a checkpoint's folder.
+type Contents struct {
+	Manifest checkpoint.Manifest
+	Files    map[string][]checkpoint.Tensor
+}
+
+// Batch is what a worker stores of its state. All but the Progress may be missing.
+type Batch struct {
+	Progress
+	Files      []File
+	BestAt     int64 // the step of the state's best model; negative if there is none
+	Best       *Contents
+	Checkpoint *Contents
+	Keep       int  // how many checkpoints stay
+	Delivers   bool // the best model must be loadable, or the error is ErrBestLost
+	Result     *scoring.Result
+
+	// Staged, if not nil, is called before the first request to an object store. The tensors are no longer needed then.
+	Staged func()
+}
+
+// Receipt says how far a batch has come, also after an error.
+type Receipt struct {
+	Logged     bool
+	Best       bool   // is stored
+	Checkpoint string // its address, if it is stored
+	Ahead      int64  // the step of a later checkpoint, for which the rest was left out; 0 if there is none
+	Warning    error
+}
+
+// WriteLog merges lines into the step log if that is on a disk, where people follow it. It must precede Store, and may run beside it.
+func (w *Writer) WriteLog(p Progress) error {
+	if w.kept != nil {
+		return nil
+	}
+	return w.log.write(p)
+}
+
+// Store writes a batch. One goroutine at a time may call it.
+func (w *Writer) Store(b Batch) (r Receipt, err error) {
+	stages := []func(*Batch, *Receipt) error{w.syncLog, w.lookAhead, w.writeFiles, w.saveModels, w.deliver}
+	if w.kept != nil {
+		stages = []func(*Batch, *Receipt) error{w.stageModels, w.uploadLog, w.lookAhead, w.writeFiles, w.publishModels, w.deliver}
+	}
+	for _, stage := range stages {
+		err = stage(&b, &r)
+		if err != nil || r.Ahead > 0 {
+			break
+		}
+	}
+	return r, err
+}
+
+// syncLog makes the step log outlast the loss of this host.
+func (w *Writer) syncLog(_ *Batch, r *Receipt) error {
+	err := disk.Sync(currentLog(JournalFile(w.out)))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // otherwise it is being replaced by a file that is synced
+		return fmt.Errorf("step log: %w", err)
+	}
+	r.Logged = true
+	return nil
+}
+
+func (w *Writer) uploadLog(b *Batch, r *Receipt) error {
+	err := w.log.write(b.Progress)
+	r.Logged = err == nil
+	return err
+}
+
+// lookAhead finds out whether this writer is behind.
+func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
+	r.Ahead, err = w.ahead(b.Step)
+	if err != nil || w.kept == nil {
+		return err
+	}
+	return w.repairLog(r.Ahead)
+}
+
+func (w *Writer) writeFiles(b *Batch, r *Receipt) error {
+	for _, f := range b.Files {
+		err := w.writeFile(f, b.Progress)
+		if w.kept == nil && f.isForPeople() {
+			r.Warning = errors.Join(r.Warning, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return w.kept.uploadLocalFiles()
+}
+
+// saveModels writes the best model and the checkpoint to a disk.
+func (w *Writer) saveModels(b *Batch, r *Receipt) (err error) {
+	if err := w.saveBest(b.Best); err != nil {
+		return err
+	}
+	r.Best = true
+	if b.Checkpoint == nil {
+		return nil
+	}
+	if err := w.keepBest(b.BestAt, r); err != nil {
+		return err
+	}
+	r.Checkpoint, err = w.saveCheckpoint(b, b.Keep)
+	return err
+}
+
+// stageModels writes the best model and the checkpoint to this worker's own folder.
+func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
+	if b.Staged != nil {
+		defer b.Staged()
+	}
+	if err := w.saveBest(b.Best); err != nil || b.Checkpoint == nil {
+		return err
+	}
+	_, err := w.saveCheckpoint(b, 1)
+	return err
+}
+
+// saveCheckpoint writes the checkpoint to the folder of this machine. Earlier best models are deleted only now, because a run that
+// resumes from the previous checkpoint may have to deliver one.
+func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
+	m := b.Checkpoint.Manifest
+	if err := writeExcerpt(&m, b.Lines, run.Step(b.BestAt)); err != nil {
+		return "", err
+	}
+	path, err = checkpoint.Save(Checkpoints(w.out), m, b.Checkpoint.Files, keep)
+	if err != nil {
+		return "", err
+	}
+	return path, w.dropBest(before(b.BestAt))
+}
+
+// publishModels uploads what stageModels has written.
+func (w *Writer) publishModels(b *Batch, r *Receipt) error {
+	k := w.kept
+	if b.Best != nil {
+		if err := k.publish(bestName, b.BestAt, math.MaxInt); err != nil {
+			return err
+		}
+	}
+	r.Best = true
+	if b.Checkpoint == nil {
+		return nil
+	}
+	if err := w.keepBest(b.BestAt, r); err != nil {
+		return err
+	}
+	if err := k.publish(checkpointsName, int64(b.Step), b.Keep); err != nil {
+		return err
+	}
+	r.Checkpoint = k.Folder.Address(stepName(checkpointsName, int64(b.Step)))
+	return k.dropBest(before(b.BestAt))
+}
+
+// deliver makes sure of the best model, and writes the result. Only the model that the result reports stays.
+func (w *Writer) deliver(b *Batch, _ *Receipt) error {
+	if b.BestAt >= 0 && (b.Delivers || b.Result != nil) {
+		if err := w.secureBest(b.BestAt); err != nil {
+			return err
+		}
+	}
+	if b.Result == nil {
+		return nil
+	}
+	others := func(step int64) bool { return b.BestAt >= 0 && step != b.BestAt }
+	if err := errors.Join(w.kept.dropBest(others), w.dropBest(others)); err != nil {
+		return err
+	}
+	return w.writeResult(b.Result)
+}

@@ -1,0 +1,178 @@
+package rundir
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// diskLog is the step log on a disk. A writer appends only to a file that it has made itself, so the lines of two never mix.
+//
+// Replacing the file is a compare-and-swap without locks. A writer makes a draft, deletes the drafts of all others, checks that the log
+// is the one that it has read, and renames its draft. Of two that overlap, one sees the other's log or has lost its draft.
+type diskLog struct {
+	path  string
+	known bool        // the next field is valid
+	seen  fs.FileInfo // of the last read or write; nil if there was no log
+	own   *os.File    // nil unless this writer has made the file that it has seen
+}
+
+// What follows the name of the step log in those of its successor and its predecessor.
+const (
+	draftMark = ".next-"
+	asideMark = ".old-"
+)
+
+// isSeen reports whether a path has the file of the last read or write, without any further line.
+func (d *diskLog) isSeen(path string) bool {
+	now, err := os.Stat(path)
+	if err != nil || d.seen == nil {
+		return d.seen == nil && errors.Is(err, fs.ErrNotExist)
+	}
+	return os.SameFile(now, d.seen) && now.Size() == d.seen.Size()
+}
+
+func (d *diskLog) read() (text []byte, changed bool, err error) {
+	path := currentLog(d.path)
+	if d.known && d.isSeen(path) {
+		return nil, false, nil
+	}
+	_ = d.close() // its lines are checked by the next merge
+	d.seen, err = os.Stat(path)
+	if err == nil {
+		text, err = os.ReadFile(path)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		d.seen = nil
+		err = nil
+	}
+	d.known = err == nil
+	return text, true, err
+}
+
+func (d *diskLog) write(all Lines, stored int) (err error) {
+	inPlace := d.seen != nil && d.isSeen(d.path) && (stored > 0 || d.seen.Size() == 0)
+	switch {
+	case inPlace && stored == len(all):
+		return nil
+	case inPlace && d.own != nil:
+		_, err = d.own.WriteAt(all[stored:].Text(), d.seen.Size())
+	default:
+		err = d.replace(all.Text())
+	}
+	if err == nil {
+		d.seen, err = d.own.Stat()
+	}
+	if err == nil && !d.isSeen(d.path) {
+		err = errChanged
+	}
+	d.known = err == nil
+	return err
+}
+
+// replace makes a new file the log, and keeps it open.
+func (d *diskLog) replace(text []byte) error {
+	_ = d.close() // the text has its lines
+	if err := os.MkdirAll(filepath.Dir(d.path), 0o777); err != nil {
+		return err
+	}
+	draft, err := os.Create(d.path + draftMark + rand.Text() + ".tmp")
+	if err != nil {
+		return err
+	}
+	_, err = draft.Write(text)
+	err = errors.Join(err, draft.Sync())
+	if err == nil {
+		err = d.swap(draft.Name())
+	}
+	if err == nil {
+		d.own = draft
+		return nil
+	}
+	_ = draft.Close()
+	_ = os.Remove(draft.Name()) // or the next writer deletes it
+	if errors.Is(err, fs.ErrNotExist) {
+		return errChanged
+	}
+	return err
+}
+
+// swap gives a draft the name of the log, if that is unchanged.
+//
+// It never renames over the log, which an earlier writer or a reader may hold open. On an SMB share, Linux before 6.17 then fails
+// and deletes the target. The log is moved aside first, where currentLog finds it if this process dies between the two renames.
+func (d *diskLog) swap(draft string) error {
+	for _, other := range besideLog(d.path, draftMark) {
+		if other == draft {
+			continue
+		}
+		if err := os.Remove(other); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	current := currentLog(d.path)
+	if !d.isSeen(current) {
+		return errChanged
+	}
+	outdated := besideLog(d.path, asideMark)
+	if d.seen != nil {
+		// The name is new each time: on SMB, that of a deleted file stays taken while somebody has it open.
+		aside := fmt.Sprintf("%s%s%020d-%s.tmp", d.path, asideMark, time.Now().UnixNano(), rand.Text())
+		if err := os.Rename(current, aside); err != nil {
+			return err
+		}
+		if !d.isSeen(aside) { // its writer has appended before it could notice
+			return errChanged
+		}
+		outdated = append(outdated, aside)
+	}
+	if err := os.Rename(draft, d.path); err != nil {
+		return err
+	}
+	for _, aside := range outdated {
+		_ = os.Remove(aside) // one that stays is in nobody's way
+	}
+	return nil
+}
+
+func (d *diskLog) close() error {
+	own := d.own
+	d.own = nil
+	if own == nil {
+		return nil
+	}
+	return own.Close()
+}
+
+// besideLog lists the files whose names are that of the step log and a mark, in the order of their names.
+func besideLog(path, mark string) (found []string) {
+	entries, _ := os.ReadDir(filepath.Dir(path)) // opening the log says what is wrong
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), filepath.Base(path)+mark) {
+			found = append(found, filepath.Join(filepath.Dir(path), e.Name()))
+		}
+	}
+	return found
+}
+
+// currentLog returns the file that has the lines of the step log at a path.
+func currentLog(path string) string {
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return path
+	}
+	if aside := besideLog(path, asideMark); len(aside) > 0 {
+		return aside[len(aside)-1]
+	}
+	return path
+}
+
+// HasJournal reports whether an output folder has a step log.
+func HasJournal(out string) bool {
+	_, err := os.Stat(currentLog(JournalFile(out)))
+	return err == nil
+}

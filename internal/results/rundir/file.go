@@ -1,0 +1,91 @@
+package rundir
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// File is a small file of the output that describes one step.
+type File struct {
+	Name string
+	Text []byte
+}
+
+// NeighboursFile returns the file of an evaluation's sample neighbours.
+func NeighboursFile(n *history.Neighbours) (File, error) {
+	text, err := json.Marshal(neighboursJSON{n, neighboursFormat})
+	return File{neighboursName, text}, err
+}
+
+// isForPeople reports whether a run can do without the file.
+func (f File) isForPeople() bool {
+	return f.Name == neighboursName || f.Name == analysisName || f.Name == predictionsName
+}
+
+// writeFile stores a file, unless the stored one is of a step that the run has yet to reach.
+func (w *Writer) writeFile(f File, p Progress) error {
+	return w.replace(f, func(stored []byte) bool {
+		var of struct{ Step int64 }
+		return !p.Final && json.Unmarshal(stored, &of) == nil && of.Step > int64(p.Step)
+	})
+}
+
+// writeResult stores the result, unless another worker has done so since this one started. A refit may have completed that one.
+func (w *Writer) writeResult(r *scoring.Result) error {
+	text, err := encodeResult(r)
+	if err != nil {
+		return err
+	}
+	return w.replace(File{resultName, text}, func(stored []byte) bool {
+		var other scoring.Result
+		return string(stored) != w.earlierResult && json.Unmarshal(stored, &other) == nil &&
+			other.Steps == r.Steps && other.ParameterHash == r.ParameterHash
+	})
+}
+
+func encodeResult(r *scoring.Result) ([]byte, error) {
+	r.Finished, r.Format = r.Pending == "", resultFormat
+	text, err := json.MarshalIndent(r, "", "  ")
+	return append(text, '\n'), err
+}
+
+// replace stores a file, unless the stored one is equal or is to stay.
+func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
+	for range writeTries {
+		stored, version, unread := w.read(f.Name)
+		if unread != nil || string(stored) == string(f.Text) || stays(stored) {
+			return unread
+		}
+		if w.kept == nil {
+			return writeObject(filepath.Join(w.out, f.Name), f.Name, f.Text)
+		}
+		err = w.kept.WriteIf(w.kept.ctx, f.Name, f.Text, version)
+		if !errors.Is(err, bucket.ErrChanged) {
+			break
+		}
+	}
+	return err
+}
+
+// read returns a file of the output, which is empty if it is missing, and its version in an object store.
+func (w *Writer) read(name string) (text []byte, version string, err error) {
+	if w.kept != nil {
+		return w.kept.read(name)
+	}
+	path := filepath.Join(w.out, name)
+	if name == logName {
+		path = currentLog(path)
+	}
+	text, err = os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return text, "", err
+}

@@ -1,0 +1,120 @@
+package rundir
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/run"
+)
+
+// The files of a checkpoint that a best model lacks.
+const (
+	OptimizerFile = "optimizer"
+	ImagesFile    = "images"
+)
+
+// stepName is the name of a checkpoint's folder below the output.
+func stepName(dir string, step int64) string { return fmt.Sprintf("%s/step-%08d", dir, step) }
+
+// steps lists the checkpoints or best models of the output, by their names alone.
+func (w *Writer) steps(dir string) (steps []int64, err error) {
+	if w.kept == nil {
+		return slices.Collect(maps.Keys(stepFolders(filepath.Join(w.out, dir)))), nil
+	}
+	return storedSteps(w.kept.ctx, w.kept.Folder, dir)
+}
+
+// ahead returns the step of the newest checkpoint if that is later than the given one, and otherwise 0. Those that this worker has
+// found damaged do not count.
+func (w *Writer) ahead(of run.Step) (newest int64, err error) {
+	steps, err := w.steps(checkpointsName)
+	for _, step := range steps {
+		if _, damaged := w.damaged.Load(step); step > int64(of) && !damaged {
+			newest = max(newest, step)
+		}
+	}
+	return newest, err
+}
+
+// manifest reads that of the checkpoint of a step.
+func (w *Writer) manifest(step int64) (m checkpoint.Manifest, err error) {
+	text, _, err := w.read(path.Join(stepName(checkpointsName, step), manifestName))
+	if err != nil {
+		return m, err
+	}
+	err = json.Unmarshal(text, &m)
+	if err == nil && (m.Format != checkpoint.Format || m.Step != step) {
+		err = fmt.Errorf("the manifest of step %d has format %d and step %d", step, m.Format, m.Step)
+	}
+	return m, err
+}
+
+// Describe returns the address and the manifest of the newest checkpoint, with some of its small files. It reads no weights.
+func (w *Writer) Describe(groups ...string) (address string, c Contents, err error) {
+	step, err := w.ahead(0)
+	if step == 0 {
+		return "", c, errors.Join(err, checkpoint.ErrNone)
+	}
+	c.Manifest, err = w.manifest(step)
+	if err != nil {
+		return "", c, err
+	}
+	folder := stepName(checkpointsName, step)
+	c.Files = map[string][]checkpoint.Tensor{}
+	for _, group := range groups {
+		name := group + ".safetensors"
+		if want, listed := c.Manifest.Files[name]; listed && err == nil {
+			c.Files[group], err = w.readTensors(path.Join(folder, name), want)
+		}
+	}
+	return w.Address(filepath.Join(w.out, folder)), c, err
+}
+
+func (w *Writer) readTensors(name string, want checkpoint.File) ([]checkpoint.Tensor, error) {
+	content, _, err := w.read(name)
+	if err != nil {
+		return nil, err
+	}
+	if sum := sha256.Sum256(content); hex.EncodeToString(sum[:]) != want.SHA256 {
+		return nil, fmt.Errorf("%s is missing or corrupt", name)
+	}
+	return checkpoint.ReadTensors(bytes.NewReader(content), int64(len(content)))
+}
+
+// Load calls load with the folder of the newest usable checkpoint, if that is of a later step than the given one. Otherwise the error
+// is checkpoint.ErrNone. It returns the newer checkpoints that cannot be used, and may run beside Store.
+func (w *Writer) Load(ctx context.Context, after run.Step, load func(folder, address string) error) (skipped []checkpoint.Skipped, err error) {
+	var folder string
+	if w.kept == nil {
+		folder, skipped, err = checkpoint.Find(Checkpoints(w.out))
+	} else {
+		copies := filepath.Join(w.out, "loading")
+		defer os.RemoveAll(copies) //nolint:errcheck // the worker's own folder is temporary
+		folder, skipped, err = checkpoint.Fetch(ctx, w.kept.Folder, checkpointsName, copies, int64(after)+1, math.MaxInt64)
+	}
+	for _, s := range skipped {
+		if step, ok := checkpoint.StepOf(filepath.Base(s.Path)); ok {
+			w.damaged.Store(step, true)
+		}
+	}
+	if err != nil {
+		return skipped, err
+	}
+	step, ok := checkpoint.StepOf(filepath.Base(folder))
+	if !ok || step <= int64(after) {
+		return skipped, checkpoint.ErrNone
+	}
+	return skipped, load(folder, w.Address(filepath.Join(w.out, stepName(checkpointsName, step))))
+}

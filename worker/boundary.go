@@ -1,0 +1,145 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/outbox"
+	"github.com/metrixml/metrix/run"
+)
+
+// A boundary lies before each step and each evaluation. All ranks have the same state there, and each tells the others a few bits. So
+// they decide alike what only one of them can know: that a worker waits to join, that a checkpoint is due, or what is stored.
+
+// errJoined ends a generation in favour of a plan with more workers.
+var errJoined = errors.New("workers have joined")
+
+// vote is what a rank says at a boundary.
+type vote struct {
+	signals  signals
+	unstored outbox.Writes
+	logged   run.Step // see state.logged
+}
+
+type signals uint8
+
+const (
+	knowsJoin       signals = 1 << iota // it has a plan that adds workers
+	canWrite                            // it has answered seeksWriter by writing a file
+	cannotWrite                         // rank 0 has failed to write
+	seeksWriter                         // for longer than its patience
+	wantsComparison                     // rank 0 is ready to write a checkpoint
+)
+
+func (v vote) says(s signals) bool { return v.signals&s != 0 }
+
+func (v *vote) say(s signals, holds bool) {
+	if holds {
+		v.signals |= s
+	}
+}
+
+// firstToSay returns the lowest rank with a signal, or -1.
+func firstToSay(votes []vote, s signals) int {
+	return slices.IndexFunc(votes, func(v vote) bool { return v.says(s) })
+}
+
+// gatherVotes returns the votes of all ranks. In a ring with an earlier release, the others count as able to write.
+func (g *generation) gatherVotes(ctx context.Context, own vote) ([]vote, error) {
+	votes := slices.Repeat([]vote{{signals: canWrite, unstored: outbox.Log | outbox.Scores}}, g.World)
+	votes[g.Rank] = own
+	if !g.votes() {
+		return votes, nil
+	}
+	all, err := g.gatherSums(ctx, "boundary", uint64(own.signals)|uint64(own.unstored)<<8|uint64(own.logged)<<16)
+	for rank, word := range all {
+		votes[rank] = vote{signals(word), outbox.Writes(word >> 8), run.Step(word >> 16)}
+	}
+	return votes, err
+}
+
+// boundary has rank 0 begin its due writes, and returns the votes.
+func (t *trainer) boundary(ctx context.Context, g *generation) ([]vote, error) {
+	if err := t.deliver(g); err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	votes, err := g.gatherVotes(ctx, t.vote(g))
+	if err != nil {
+		return nil, err
+	}
+	if g.votes() && t.activity.stage == phase.Training {
+		t.phases.book("gather", time.Since(began))
+	}
+	lead := votes[0]
+	t.release(lead)
+	if g.Rank != 0 {
+		t.out.follow(lead.unstored)
+	}
+	t.findWriter(ctx, g, votes)
+	if !lead.says(wantsComparison) {
+		return votes, nil
+	}
+	if err := t.compare(ctx, g); err != nil {
+		return nil, err
+	}
+	return votes, t.deliver(g)
+}
+
+func (t *trainer) vote(g *generation) vote {
+	box, now := &t.out.box, time.Now()
+	v := vote{unstored: box.Unstored(), logged: t.logged}
+	v.say(knowsJoin, g.joined.Err() != nil)
+	if g.Rank != 0 {
+		v.say(canWrite, t.probe.succeeded())
+		return v
+	}
+	v.say(cannotWrite, box.Failing())
+	v.say(seeksWriter, box.SeeksWriter(now, t.cfg.patience.writes))
+	v.say(wantsComparison, g.votes() && !t.evaluationDue() && box.Next(now, true).Has(outbox.Checkpoint))
+	return v
+}
+
+// deliver has rank 0 begin what is due. A checkpoint waits for a due evaluation, unless the recipe asks for it.
+func (t *trainer) deliver(g *generation) error {
+	if g.Rank != 0 {
+		return nil
+	}
+	compared := g.compared == t.step || !g.votes()
+	err := t.out.deliver(compared && (!t.evaluationDue() || t.times.saves(t.step)))
+	if t.out.isBehind() && !g.outdated {
+		g.outdated = true
+		t.out.notes.add("request to load a later checkpoint", func(ctx context.Context) error {
+			return t.cfg.Coordinator.Regroup(ctx, t.cfg.Run, t.cfg.Name, g.number, "the output folder has a later checkpoint")
+		})
+	}
+	return err
+}
+
+// settleEvery is the time between two boundaries while the workers wait for rank 0 to write.
+const settleEvery = 250 * time.Millisecond
+
+// settle returns on all ranks when rank 0 has stored some writes and all earlier ones. Only the end of a run waits like this.
+func (t *trainer) settle(ctx context.Context, g *generation, writes outbox.Writes) error {
+	if g.Rank != 0 && !g.votes() {
+		return nil
+	}
+	t.out.box.Add(writes)
+	defer t.out.box.Drop(writes)
+	for ctx.Err() == nil {
+		votes, err := t.boundary(ctx, g)
+		if err != nil || !votes[0].unstored.Urgent() {
+			return err
+		}
+		if votes[0].says(cannotWrite) && firstToSay(votes, knowsJoin) >= 0 {
+			return errJoined
+		}
+		if g.Rank == 0 {
+			t.out.rest(ctx, settleEvery)
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,138 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/outbox"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/run"
+)
+
+// Workers meet first, and load a checkpoint only if it is ahead of all of them. Whether one is, they know without asking the store: from
+// the plan, or from rank 0's last batch of writes.
+
+// start prepares the state of a worker that has not joined yet. If the run has a checkpoint, the state stays empty until the workers meet.
+func (s *state) start(ctx context.Context) error {
+	address, c, err := s.cfg.folder.Describe(rundir.ImagesFile, split.RecordFile)
+	if err != nil { // restore passes over damaged checkpoints, and words the other errors
+		return s.restore(ctx)
+	}
+	if err := s.initialize(); err != nil {
+		return err
+	}
+	return s.takeDescription(address, c)
+}
+
+// restore sets the state to the newest checkpoint of this run, or to the beginning of the run.
+func (s *state) restore(ctx context.Context) error {
+	err := s.loadAfter(ctx, noStep)
+	if !errors.Is(err, checkpoint.ErrNone) {
+		return err
+	}
+	if err := s.initialize(); err != nil {
+		return err
+	}
+	err = s.loadPretrained()
+	s.empty = err != nil
+	return err
+}
+
+// loadAfter loads the newest checkpoint of a later step than the given one. The error is checkpoint.ErrNone if there is none.
+func (s *state) loadAfter(ctx context.Context, step run.Step) error {
+	skipped, err := s.cfg.folder.Load(ctx, step, s.load)
+	for _, p := range skipped {
+		s.log.Warn("skipping a checkpoint that cannot be used", "reason", p.Reason)
+	}
+	return err
+}
+
+// catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. It returns the new greetings.
+func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([]greeting, error) {
+	known, err := g.gatherSums(ctx, "newest checkpoint", uint64(max(g.committed, t.out.takeAhead())))
+	if err != nil {
+		return nil, err
+	}
+	newest := run.Step(slices.Max(known))
+	var failure error
+	for _, loads := range []bool{g.Rank == 0, g.Rank != 0} {
+		reached := all[mostAdvanced(all)].Step
+		if reached >= newest {
+			break
+		}
+		if loads {
+			failure = t.loadPatiently(ctx, reached)
+		}
+		all, err = t.introduce(ctx, g, "meeting after a checkpoint")
+		if err != nil {
+			return nil, err
+		}
+	}
+	reached := all[mostAdvanced(all)].Step
+	if errors.Is(failure, checkpoint.ErrNone) {
+		failure = nil
+	}
+	if failure != nil && reached <= 0 || errors.Is(failure, ErrOtherRecipe) {
+		return nil, failure
+	}
+	if reached == noStep {
+		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave") // which these never enter
+	}
+	if failure != nil {
+		t.log.Warn("the checkpoints cannot be read; continuing from the state in memory", "step", reached, "error", failure)
+	}
+	return all, t.continueWith(ctx)
+}
+
+const (
+	longestLoad = time.Hour       // after which the watchdog takes loading for a hang
+	reloadPause = 2 * time.Second // while the store is away
+)
+
+// loadPatiently loads a checkpoint after the step that the workers have reached. If they have not trained, it waits for a store that is away.
+func (t *trainer) loadPatiently(ctx context.Context, reached run.Step) (err error) {
+	defer t.progress.busyFor(longestLoad, t.cfg.patience.every())()
+	for end := time.Now().Add(t.cfg.patience.hangs); ; {
+		if reached == noStep {
+			err = t.restore(ctx)
+		} else {
+			err = t.loadAfter(ctx, reached)
+		}
+		if err == nil {
+			t.out.box.Drop(outbox.Scores | outbox.Checkpoint)
+		}
+		if reached > 0 || !errors.Is(err, bucket.ErrAway) || time.Now().After(end) {
+			return err
+		}
+		t.log.Warn("no worker has the state of the run, and its checkpoint cannot be read; trying again", "error", err)
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(reloadPause):
+		}
+	}
+}
+
+// busyFor counts as progress until the returned function is called, at most for a time.
+func (p *progress) busyFor(limit, every time.Duration) (end func()) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	var counting sync.WaitGroup
+	counting.Go(func() {
+		for ticks := time.Tick(every); ctx.Err() == nil; p.done.Add(1) {
+			select {
+			case <-ctx.Done():
+			case <-ticks:
+			}
+		}
+	})
+	return func() {
+		cancel()
+		counting.Wait()
+	}
+}

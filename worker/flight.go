@@ -1,0 +1,147 @@
+package worker
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
+	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/results/outbox"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/run"
+)
+
+// flight is a batch on its way to the output folder. It outlives its generation, and training goes on meanwhile.
+type flight struct {
+	step    run.Step
+	best    *snapshot
+	size    int          // MiB of the checkpoint
+	written atomic.Int64 // MiB
+	moved   atomic.Pointer[time.Time]
+
+	staged chan struct{} // is closed once this machine's disk has done its part
+	done   chan struct{}
+
+	receipt rundir.Receipt
+	err     error
+}
+
+// hangs reports whether the disk has taken nothing for a time. The flight may be nil.
+func (f *flight) hangs(limit time.Duration) bool {
+	return f != nil && !isClosed(f.staged) && time.Since(*f.moved.Load()) >= limit
+}
+
+// launch begins to store some writes in the background.
+func (o *output) launch(writes outbox.Writes) error {
+	s := o.state
+	b := rundir.Batch{Progress: s.reached(), BestAt: -1, Keep: s.cfg.Recipe.Train.Keep, Delivers: writes.Has(outbox.Delivery)}
+	f := &flight{step: s.step, staged: make(chan struct{}), done: make(chan struct{})}
+	if s.best.Best >= 0 {
+		b.BestAt = int64(s.best.BestAt)
+	}
+	if writes.Has(outbox.Scores) {
+		b.Files = s.files
+	}
+	if n := s.bestNetwork; writes.Urgent() && s.holdsBest(s.best.BestAt) && !n.stored {
+		if n.record == nil {
+			n.record = s.recordAt(n.manifest.Step)
+		}
+		f.best = n
+		b.Best = new(n.contents())
+	}
+	if writes.Has(outbox.Result) {
+		b.Result = o.viewer.result()
+	}
+	if !writes.Has(outbox.Checkpoint) || s.step == 0 {
+		o.fly(f, writes, b, nil)
+		return nil
+	}
+	return s.steps.Averaged(s.step, func() error { return o.launchCheckpoint(f, writes, b) })
+}
+
+// launchCheckpoint adds a copy of the state to a batch. Sampled proxies can fill most of the memory, so training waits for the disk instead.
+func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batch) error {
+	s := o.state
+	now, err := s.steps.State()
+	if err != nil {
+		return err
+	}
+	c, err := s.checkpointOf(now)
+	if err != nil {
+		return err
+	}
+	values, copies := valuesOf(c), len(now.ProxyState) == 0
+	if copies {
+		if values > len(o.copied) {
+			o.copied = bulk.Make[float32](values)
+		}
+		copyTo(c, o.copied, s.cfg.Threads)
+	}
+	f.size = 4 * values >> 20
+	c.Manifest.Progress = phase.Mebibytes(func(n int) {
+		f.written.Add(int64(n))
+		f.moved.Store(new(time.Now()))
+	})
+	b.Checkpoint = c
+	o.fly(f, writes, b, hashedOf(c.Files[rundir.ModelFile], len(s.training.Whole(now).Network.Params)))
+	if !copies {
+		o.awaitStaged()
+		<-f.staged // the watchdog deals with a disk that hangs
+	}
+	return nil
+}
+
+// fly stores a batch in the background, and tells the coordinators of its checkpoint. hashed are the tensors of the parameter hash.
+func (o *output) fly(f *flight, writes outbox.Writes, b rundir.Batch, hashed []checkpoint.Tensor) {
+	cfg := o.state.cfg
+	o.box.Begin(time.Now(), writes)
+	o.flight = f
+	f.moved.Store(new(time.Now()))
+	b.Staged = sync.OnceFunc(func() { close(f.staged) })
+	go func() {
+		defer b.Staged()
+		defer close(f.done)
+		sum := sha256.New()
+		for _, t := range hashed {
+			sum.Write(dtype.Bytes(t.Data))
+		}
+		f.receipt, f.err = cfg.folder.Store(b)
+		if f.receipt.Warning != nil {
+			cfg.Logger.Warn("the output folder is incomplete", "error", f.receipt.Warning)
+		}
+		if f.receipt.Checkpoint != "" {
+			saved := api.Checkpoint{Step: b.Step, Path: f.receipt.Checkpoint, Hash: hex.EncodeToString(sum.Sum(nil))}
+			o.notes.add("checkpoint", func(ctx context.Context) error { return cfg.Coordinator.Commit(ctx, cfg.Run, saved) })
+		}
+	}()
+}
+
+// awaitStaged waits for this machine's disk unless that hangs, and shows the progress of a checkpoint.
+func (o *output) awaitStaged() {
+	f, limit := o.flight, o.state.cfg.patience
+	if f == nil || isClosed(f.staged) {
+		return
+	}
+	add := o.viewer.beginWriting("MiB of the checkpoint written", f.size)
+	defer add(f.size)
+	looks := time.NewTicker(min(100*time.Millisecond, limit.every()))
+	defer looks.Stop()
+	for shown := int64(0); !f.hangs(limit.hangs); {
+		select {
+		case <-f.staged:
+			return
+		case <-looks.C:
+		}
+		if written := f.written.Load(); written > shown {
+			add(int(written - shown))
+			shown = written
+		}
+	}
+}

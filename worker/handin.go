@@ -1,0 +1,106 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/results/outbox"
+)
+
+// A worker that is asked to stop saves its state if it was rank 0, or if it is the last. That only decides who works: the output folder
+// is safe if any number of workers do so, however far behind.
+
+// standing is what a worker was in the last generation that began.
+type standing int
+
+const (
+	outsider standing = iota // it has not trained, or the run has gone on without it
+	follower
+	writer // rank 0
+)
+
+// handInTime is how long a worker that was asked to stop waits for an output folder that takes nothing.
+const handInTime = 20 * time.Second
+
+// handIn writes everything that is due, and the state at hand, before this worker leaves. Of several that were not rank 0, one does.
+func (t *trainer) handIn(ctx context.Context) error {
+	o, limit := &t.out, handInTime
+	if o.fault != "" { // unlikely to end just now
+		limit /= 4
+	}
+	ctx = context.WithoutCancel(ctx)
+	deadline := time.Now().Add(limit)
+	reserving, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	first, release := t.cfg.folder.Reserve(reserving, int64(t.step))
+	defer release()
+	if !first && t.standing != writer {
+		return nil
+	}
+	o.box.Add(outbox.Scores | outbox.Checkpoint)
+	o.box.Hurry()
+	err := o.flush(ctx, deadline)
+	o.notes.settle(lastNotes) // who continues the run must know of it
+	return err
+}
+
+// flush delivers until everything is stored. The time of writing or uploading a checkpoint does not count against the deadline. What
+// fails after the deadline is not tried again.
+func (o *output) flush(ctx context.Context, deadline time.Time) error {
+	const look = 100 * time.Millisecond
+	for idle := time.Until(deadline); idle > 0; {
+		if err := o.deliver(true); err != nil || o.isBehind() || !o.box.Unstored().Urgent() {
+			return err
+		}
+		if o.fault != "" && o.flight == nil && time.Now().After(deadline) {
+			break
+		}
+		o.awaitStaged()
+		o.rest(ctx, look)
+		if !o.state.cfg.folder.Uploading() {
+			idle -= look
+		}
+	}
+	return errors.New(cmp.Or(o.fault, "the output folder does not answer"))
+}
+
+// lastPatience bounds how long a worker that has left waits to learn whether others are alive: longer than a lease.
+const lastPatience = 3 * time.Second
+
+// statusPause is the time between two requests for the status, for each worker of the run. The status lists them all, and all may ask.
+const statusPause = 4 * time.Millisecond
+
+// last reports, after this worker has left, that no member with its state has sent a heartbeat since: all are stopped or dead.
+func (m *member) last(ctx context.Context) bool {
+	left := time.Now()
+	pause := min(time.Duration(m.trainer.world)*statusPause, lastPatience/2)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPatience)
+	defer cancel()
+	for ; ; pause = max(pause, api.Interval/2) {
+		select {
+		case <-ctx.Done():
+			return true
+		case <-time.After(pause):
+		}
+		since := time.Since(left).Seconds()
+		s, err := m.cfg.Coordinator.Status(ctx)
+		i := slices.IndexFunc(s.Runs, func(r api.RunStatus) bool { return r.Run == m.cfg.Run })
+		if err != nil || i < 0 {
+			return true
+		}
+		r := s.Runs[i]
+		continues := func(other api.MemberStatus) bool {
+			return other.Silence < since && other.Progress.Step >= m.trainer.step-1
+		}
+		if r.Phase.Over() || slices.ContainsFunc(r.Members, continues) {
+			return false
+		}
+		if len(r.Members) == 0 {
+			return true
+		}
+	}
+}

@@ -1,0 +1,179 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"os"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/outbox"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/run"
+)
+
+// products are what steps and evaluations leave for the output folder. They are part of the state: every rank holds them at least
+// until they are stored, and hands them to those who join.
+type products struct {
+	lines       rundir.Lines  // the end of the step log, and the evaluations that the result reports
+	logged      run.Step      // up to which the stored log is known to reach
+	files       []rundir.File // never changed in place, since a batch in flight may have them
+	bestNetwork *snapshot
+}
+
+// A worker keeps the lines of keptSteps stored steps, about 20 MB, and of up to mostSteps in all while the log cannot be written.
+const (
+	keptSteps = 1 << 16
+	mostSteps = 1 << 20
+	trimEvery = 1 << 12
+)
+
+// addLine adds a record to the step log.
+func (s *state) addLine(rec StepRecord) error {
+	if s.step%trimEvery == 0 {
+		s.lines = s.lines.Excerpt(max(s.logged-keptSteps, s.step-mostSteps), s.best.BestAt)
+	}
+	return s.lines.Add(rec)
+}
+
+// addFile adds a file in place of an earlier one of its name.
+func (p *products) addFile(f rundir.File) {
+	others := slices.DeleteFunc(slices.Clone(p.files), func(other rundir.File) bool { return other.Name == f.Name })
+	p.files = append(others, f)
+}
+
+// addQueries adds a file of per-query scores.
+func (p *products) addQueries(name string, q *scoring.Queries) error {
+	f, err := rundir.QueriesFile(name, q)
+	if err == nil {
+		p.addFile(f)
+	}
+	return err
+}
+
+// holdsBest reports whether the best model of a step is in memory.
+func (p *products) holdsBest(step run.Step) bool {
+	return p.bestNetwork != nil && p.bestNetwork.manifest.Step == int64(step)
+}
+
+// hasBestOnDisk reports whether the output is a disk on which this worker sees the best model of a step. Other hosts may have other disks.
+func (s *state) hasBestOnDisk(step run.Step) bool {
+	return s.cfg.Kept == nil && s.cfg.folder.HasBest(int64(step))
+}
+
+// noteStored takes the receipt of a batch.
+func (s *state) noteStored(f *flight) {
+	if f.receipt.Logged {
+		s.logged = min(f.step, s.step)
+	}
+	if f.best != nil && f.receipt.Best {
+		f.best.stored = true
+	}
+	s.lastCheckpoint = cmp.Or(f.receipt.Checkpoint, s.lastCheckpoint)
+}
+
+// release frees what rank 0 has stored.
+func (s *state) release(lead vote) {
+	s.logged = lead.logged
+	if lead.unstored.Has(outbox.Scores) {
+		return
+	}
+	s.files = nil
+	if s.bestNetwork != nil && (s.cfg.Kept != nil || s.hasBestOnDisk(s.best.BestAt)) {
+		s.bestNetwork = nil
+	}
+}
+
+// records returns the step log up to this state, as far as this worker knows it.
+func (s *state) records() []StepRecord {
+	stored, known := s.cfg.folder.StoredLog()
+	if !known {
+		text, _ := os.ReadFile(rundir.JournalFile(s.cfg.Out)) // only a disk has it
+		stored, _ = rundir.ParseLines(text)
+	}
+	return s.lines.With(stored).UpTo(s.step).Records()
+}
+
+// shareProducts returns those of the root's state, joined with this rank's own. selected is the root's best model.
+func (s *state) shareProducts(ctx context.Context, g *generation, all []greeting, root int, selected scoring.Selection) (p products, err error) {
+	p = s.products
+	if g.protocol < sharesUnstored {
+		return p, nil
+	}
+	var text []byte
+	if root == int(g.Rank) {
+		oldest := slices.MinFunc(all, func(a, b greeting) int { return cmp.Compare(a.Step, b.Step) }).Step
+		text = s.lines.Excerpt(max(oldest, s.logged-rundir.RecentSteps), selected.BestAt).Text()
+	}
+	text, err = g.broadcastBytes(ctx, "step log", root, text)
+	if err != nil {
+		return p, err
+	}
+	lines, err := rundir.ParseLines(text)
+	if err != nil {
+		return p, err
+	}
+	p.lines = p.lines.With(lines)
+	if selected.Best >= 0 {
+		p.bestNetwork, err = s.shareBest(ctx, g, selected.BestAt)
+	}
+	if err == nil && g.protocol >= votesAtBoundaries {
+		p.files, err = s.shareFiles(ctx, g, root)
+	}
+	return p, err
+}
+
+// shareFiles returns the unstored files of the root.
+func (s *state) shareFiles(ctx context.Context, g *generation, root int) (files []rundir.File, err error) {
+	var text []byte
+	if root == int(g.Rank) && len(s.files) > 0 {
+		text, _ = json.Marshal(s.files) // of names and bytes
+	}
+	text, err = g.broadcastBytes(ctx, "unstored files", root, text)
+	if err == nil && len(text) > 0 {
+		err = json.Unmarshal(text, &files)
+	}
+	return files, err
+}
+
+// shareBest returns the best model of a step, unless it is known to be stored.
+func (s *state) shareBest(ctx context.Context, g *generation, step run.Step) (held *snapshot, err error) {
+	if s.holdsBest(step) {
+		held = s.bestNetwork
+	}
+	var own uint64
+	if held != nil || s.hasBestOnDisk(step) {
+		own = 1
+	}
+	has, err := g.gatherSums(ctx, "holders of the best model", own)
+	if err != nil || alike(has) {
+		return held, err
+	}
+	root := slices.Index(has, 1)
+	var model rundir.Contents
+	if root == int(g.Rank) {
+		model, err = s.contentsOfBest(step)
+		if err != nil {
+			s.log.Warn("the best model cannot be read, so the other workers do not receive it", "step", step, "error", err)
+		}
+	}
+	err = g.broadcastContents(ctx, "best model", root, &model)
+	if err != nil || own == 1 || len(model.Files) == 0 {
+		return held, err
+	}
+	return snapshotOf(model), nil
+}
+
+// contentsOfBest returns the best model of a step, from memory or from the disk.
+func (s *state) contentsOfBest(step run.Step) (c rundir.Contents, err error) {
+	if s.holdsBest(step) {
+		return s.bestNetwork.contents(), nil
+	}
+	path, err := s.cfg.folder.FindBest(int64(step))
+	if err == nil {
+		c.Manifest, c.Files, err = checkpoint.Load(path)
+	}
+	return c, err
+}

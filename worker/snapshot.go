@@ -1,0 +1,134 @@
+package worker
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/step"
+)
+
+// snapshot is a network to be saved.
+type snapshot struct {
+	manifest checkpoint.Manifest
+	tensors  []checkpoint.Tensor
+	record   *split.Record // nil for that of this run
+	stored   bool          // by this worker
+}
+
+// snapshotOf returns the network of a best model.
+func snapshotOf(c rundir.Contents) *snapshot {
+	record := split.RecordOf(c.Manifest, c.Files[split.RecordFile])
+	return &snapshot{manifest: c.Manifest, tensors: c.Files[rundir.ModelFile], record: record}
+}
+
+// contents returns the snapshot as it is saved.
+func (n *snapshot) contents() rundir.Contents {
+	c := rundir.Contents{Manifest: n.manifest, Files: map[string][]checkpoint.Tensor{rundir.ModelFile: n.tensors}}
+	c.Manifest.Extra = maps.Clone(n.manifest.Extra) // a batch in flight may read the original
+	n.record.Write(&c.Manifest, c.Files)
+	return c
+}
+
+// cloned replaces views of the state, which the next step will change, by copies.
+func cloned(tensors []checkpoint.Tensor) []checkpoint.Tensor {
+	for i := range tensors {
+		tensors[i].Data = bulk.Clone(tensors[i].Data)
+	}
+	return tensors
+}
+
+// holdBest holds the network at hand as that of the best evaluation. All ranks do until it is written: whoever is rank 0 by then has it.
+func (s *state) holdBest(e *Evaluation) error {
+	now, err := s.steps.State()
+	if err != nil {
+		return err
+	}
+	if len(now.ProxyState) > 0 { // too many for a copy, and of use only to a checkpoint
+		now.Proxies = nil
+	}
+	m, err := s.manifest(e)
+	n := s.standIn
+	if n != nil && s.step == 0 {
+		trained.ClassesOf(n.manifest).Write(&m, nil)
+	} else {
+		n = &snapshot{tensors: cloned(append(s.modelTensors(now), s.method.Heads(s.step)...))}
+	}
+	n.manifest, s.bestNetwork, s.standIn = m, n, nil
+	return err
+}
+
+// recordAt says which images the model of a step has seen; nil if this worker is to stop before it knows them.
+func (s *state) recordAt(step int64) *split.Record {
+	if step == 0 {
+		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, nil)
+	}
+	if sums := s.cfg.images.known(); sums != nil {
+		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, s.method.Fitted(sums))
+	}
+	return nil
+}
+
+// noteSums tells the split what is in the files, so that the stored split identifies the data. It waits until they are hashed.
+func (s *state) noteSums() {
+	if s.training.Plan != nil {
+		s.training.Plan.NoteSums(s.cfg.Data, s.cfg.images.known())
+	}
+}
+
+// checkpointOf returns views of the whole state.
+func (s *state) checkpointOf(now step.State) (*rundir.Contents, error) {
+	var e *Evaluation
+	if s.lines.Has(s.step, true) {
+		e = s.lines[len(s.lines)-1:].Records()[0].Evaluation
+	}
+	m, err := s.manifest(e)
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(s.modelTensors(now), s.method.Heads(s.step)...), optimizerFile: s.optimizerTensors(now)}
+	s.cfg.images.describe(&m, files)
+	s.recordAt(m.Step).Write(&m, files)
+	return &rundir.Contents{Manifest: m, Files: files}, nil
+}
+
+// valuesOf is the number of floats in a checkpoint.
+func valuesOf(c *rundir.Contents) (n int) {
+	for _, tensors := range c.Files {
+		for _, t := range tensors {
+			n += len(t.Data)
+		}
+	}
+	return n
+}
+
+// copyTo replaces the views of the state by copies in room, which has enough values.
+func copyTo(c *rundir.Contents, room []float32, threads int) {
+	const piece = 1 << 20
+	var from, to [][]float32
+	for _, tensors := range c.Files {
+		for i, t := range tensors {
+			n := len(t.Data)
+			tensors[i].Data, room = room[:n], room[n:]
+			from = slices.AppendSeq(from, slices.Chunk(t.Data, piece))
+			to = slices.AppendSeq(to, slices.Chunk(tensors[i].Data, piece))
+		}
+	}
+	parallel.For(threads, len(from), func(_, i int) { bulk.Copy(to[i], from[i]) })
+}
+
+// hashedOf returns the parameters, which come first among the tensors of a model, and the proxies.
+func hashedOf(model []checkpoint.Tensor, params int) []checkpoint.Tensor {
+	hashed := slices.Clone(model[:params])
+	for _, t := range model[params:] {
+		if t.Name == proxiesName {
+			hashed = append(hashed, t)
+		}
+	}
+	return hashed
+}

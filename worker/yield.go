@@ -1,0 +1,73 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// A rank 0 that cannot write the output folder asks the others to try, and yields only to one that can. If the store is down for
+// all, the ring stays as it is.
+
+// findWriter has the other ranks probe the output folder while rank 0 seeks a writer. The ranks before the first that can write then
+// leave, and join again behind it. Training continues until the coordinator answers, whose log may be on the same full disk.
+func (t *trainer) findWriter(current context.Context, g *generation, votes []vote) {
+	sought := votes[0].says(seeksWriter)
+	if g.Rank != 0 {
+		t.probe.keepUp(sought, t.cfg.patience.writes, t.cfg.folder.Probe)
+		return
+	}
+	heir := firstToSay(votes, canWrite)
+	if !sought || heir < 0 || !t.out.box.Offer(time.Now()) {
+		return
+	}
+	reason := t.out.fault + "; another worker takes over"
+	t.out.notes.add("request for another rank 0", func(ctx context.Context) error {
+		if current.Err() != nil {
+			return nil
+		}
+		for _, worker := range slices.Backward(g.workers[:heir]) {
+			if err := t.cfg.Coordinator.Leave(ctx, t.cfg.Run, worker, reason); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// writeProbe finds out in the background whether this worker can write the output folder.
+type writeProbe struct {
+	done  chan struct{} // of the last attempt; nil before the first
+	began time.Time
+	wrote atomic.Bool
+}
+
+// keepUp begins an attempt if one is wanted and the last is older than the interval. An outcome counts only while it is wanted.
+func (p *writeProbe) keepUp(wanted bool, interval time.Duration, write func() error) {
+	if !wanted {
+		p.wrote.Store(false)
+		return
+	}
+	if p.running() || time.Since(p.began) < interval {
+		return
+	}
+	done := make(chan struct{})
+	p.done = done
+	p.began = time.Now()
+	go func() {
+		defer close(done)
+		p.wrote.Store(write() == nil)
+	}()
+}
+
+func (p *writeProbe) running() bool   { return p.done != nil && !isClosed(p.done) }
+func (p *writeProbe) succeeded() bool { return p.wrote.Load() }
+
+// await waits for the last attempt, unless that hangs.
+func (p *writeProbe) await() {
+	select {
+	case <-p.done:
+	case <-time.After(handInTime):
+	}
+}
