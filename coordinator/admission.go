@@ -30,7 +30,7 @@ type admission struct {
 // recordBeat renews the lease of a member and records its progress.
 func (a *admission) recordBeat(lease api.Lease, b api.Beat, now time.Time) {
 	if a.leases.beat(lease, b.Progress, now) {
-		a.paces.step(b.Run, now)
+		a.paces.step(b.Run)
 	}
 }
 

@@ -79,15 +79,6 @@ func TestPaces(t *testing.T) {
 		return time.Unix(1000, 0).Add(time.Duration(seconds * float64(time.Second)))
 	}
 	var p paces
-	require.False(t, p.rests("r", at(0), at(0.9)))
-	require.True(t, p.rests("r", at(0), at(1)), "no step is known: it may be an evaluation")
-	p.step("r", at(10))
-	p.step("r", at(14))
-	require.False(t, p.rests("r", at(15), at(17)), "a newcomer waits for the end of the step")
-	require.True(t, p.rests("r", at(15), at(23)), "for two steps at most")
-	p.step("r", at(18))
-	require.True(t, p.rests("r", at(15), at(18.1)))
-
 	for gen, second := range []float64{20, 21, 22} {
 		failed, enough := p.breaks("r", run.Generation(gen+1), map[string]string{"a": "b"}, at(second))
 		require.Equal(t, gen+1, failed)
@@ -100,7 +91,7 @@ func TestPaces(t *testing.T) {
 	require.True(t, enough)
 	require.Equal(t, "b", p.worst("r", []string{"a", "b", "c"}))
 	require.Equal(t, "c", p.worst("r", []string{"c", "d"}))
-	p.step("r", at(41))
+	p.step("r")
 	failed, _ = p.breaks("r", 5, nil, at(50))
 	require.Equal(t, 1, failed, "a step proves the ring")
 }
@@ -126,6 +117,7 @@ func TestAbsences(t *testing.T) {
 	require.Equal(t, 2*leftOutFor, a.leaveOut(here, "w", "why", now.Add(leftOutFor)))
 	require.True(t, a.onTrial(here, now.Add(3*leftOutFor)))
 	for range 20 {
+		now = now.Add(a.wait(here, now))
 		a.leaveOut(here, "w", "why", now)
 	}
 	require.Equal(t, longestWait, a.wait(here, now))
@@ -160,21 +152,28 @@ func TestRoomForAnotherRun(t *testing.T) {
 	require.ErrorIs(t, err, api.ErrUnknownRun)
 }
 
-// TestABrokenRingWaitsForNoStep: a newcomer waits for the end of a long step. If the ring breaks meanwhile, all go on at once.
-func TestABrokenRingWaitsForNoStep(t *testing.T) {
+func TestPlansOfJoinsAndLeavesAreMerged(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	node := c.nodes["n0"]
-	require.NoError(t, c.client().Create(c.ctx(), demo()))
-	a, _ := c.join("a"), c.join("b")
-	plan := a.until("two train", world(2))
-	for _, ago := range []time.Duration{time.Hour, 0} { // a step takes an hour
-		node.service.admission.paces.step("demo", time.Now().Add(-ago))
+	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
+	var h heldPlans
+	for ms := 0; ms < 1000; ms += 100 {
+		h.hold("r", at(ms))
+		require.Empty(t, h.due(at(ms+99)))
 	}
-	c.join("c")
-	c.agree(members("demo", 3))
-	require.False(t, node.service.admission.paces.rests("demo", time.Now(), time.Now().Add(time.Minute)))
-	require.True(t, node.service.proposer.held.contains("demo"))
-	require.NoError(t, a.client.Regroup(c.ctx(), "demo", "a", plan.Generation, "ring: stalled"))
-	a.until("three train", world(3))
+	require.Len(t, h.due(at(1000)), 1, "a burst of joins waits at most a second")
+	h.release("r")
+	h.published("r", 4, at(1000))
+	require.False(t, h.holdLeave("r", at(1001)), "small plans do not wait")
+	h.published("r", 256, at(2000))
+	require.True(t, h.holdLeave("r", at(2001)))
+	require.Empty(t, h.due(at(2999)))
+	require.Len(t, h.due(at(3000)), 1)
+}
+
+func TestWorkersOfAHostShareOneBackoff(t *testing.T) {
+	t.Parallel()
+	var b backoffs
+	for _, worker := range []string{"a", "b", "c", "d"} {
+		require.Equal(t, leftOutFor, b.leaveOut(place{"r", "host"}, worker, "", time.Unix(1000, 0)))
+	}
 }

@@ -39,11 +39,14 @@ const (
 	grace       = time.Minute // a worker that lives longer did not die soon
 )
 
-// leaveOut begins a wait of a host with which the ring broke, and returns how long it is.
+// leaveOut begins a wait of a host with which the ring broke, and returns how long it is. Its workers count once together.
 func (b *backoffs) leaveOut(at place, worker, reason string, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.at(at, now)
+	if h.silent && h.until.After(now) {
+		return h.until.Sub(now).Round(time.Second)
+	}
 	h.silent = true
 	return h.begin(worker, reason, leftOutFor, now)
 }

@@ -29,9 +29,6 @@ func (s *service) command(data []byte) api.Reply {
 		return s.consensus.notLeader() // the client repeats it under the same id
 	}
 	startBackoff()
-	if cmd.Op == api.OpRegroup && s.proposer.held.contains(cmd.Run) { // the ring for whose sake it was held back is broken
-		s.proposer.publish(cmd.Run)
-	}
 	return api.Reply{Error: result.Err}
 }
 

@@ -68,7 +68,7 @@ func (l *leadership) tick(now time.Time) {
 		l.consensus.transferLeadership()
 	default:
 		l.admission.expireLeases(*l.service.lastEcho.Load())
-		for _, id := range l.proposer.held.due(now, l.admission.paces.rests) {
+		for _, id := range l.proposer.held.due(now) {
 			l.proposer.publish(id)
 		}
 	}

@@ -15,18 +15,16 @@ type paces struct {
 }
 
 type pace struct {
-	stepped time.Time      // when a step was last heard of
-	took    time.Duration  // from the one before to that
-	broken  run.Generation // the last that broke before a step
-	failed  int            // how many did in a row
-	since   time.Time      // when the first of them broke
-	blame   map[string]int // of workers, in these generations
+	broken run.Generation // the last that broke before a step
+	failed int            // how many did in a row
+	since  time.Time      // when the first of them broke
+	blame  map[string]int // of workers, in these generations
 }
 
 const (
-	enoughBroken = 3                // generations in a row that break before a worker is left out
-	enoughTime   = 8 * time.Second  // that they take at least, in which a network may recover
-	longestStep  = 10 * time.Minute // for whose end a newcomer waits
+	enoughBroken = 3               // generations in a row that break before a worker is left out
+	enoughTime   = 8 * time.Second // that they take at least, in which a network may recover
+
 )
 
 // of returns the pace of a run. The caller holds mu.
@@ -41,23 +39,12 @@ func (p *paces) of(id run.ID) *pace {
 }
 
 // step notes that a member has done a step.
-func (p *paces) step(id run.ID, now time.Time) {
+func (p *paces) step(id run.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.of(id)
-	if !r.stepped.IsZero() {
-		r.took = now.Sub(r.stepped)
-	}
-	r.stepped, r.failed, r.blame = now, 0, nil
-}
-
-// rests reports whether a run can begin a new ring cheaply: a step has ended since then, or none has for longer than two
-// steps take.
-func (p *paces) rests(id run.ID, since, now time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	r := p.of(id)
-	return r.stepped.After(since) || now.Sub(since) >= min(max(joinPatience, 2*r.took), longestStep)
+	r.failed = 0
+	r.blame = nil
 }
 
 // breaks notes that a generation has broken, in which some workers waited for others, by name, and returns how many have

@@ -24,7 +24,7 @@ type proposer struct {
 	metrics instruments
 }
 
-// propose commits a command and publishes the plans that it changed; after a join it holds them back (joinburst.go). After an
+// propose commits a command and publishes the plans that it changed; it merges those of joins and leaves (heldplans.go). After an
 // error it is unknown whether another leader will commit the command.
 func (p *proposer) propose(cmd Command) (Result, error) {
 	start := time.Now()
@@ -45,7 +45,7 @@ func (p *proposer) propose(cmd Command) (Result, error) {
 	for _, id := range result.Changed {
 		if result.Joined {
 			p.held.hold(id, start)
-		} else {
+		} else if cmd.Op != api.OpLeave || !p.held.holdLeave(id, time.Now()) {
 			p.publish(id)
 		}
 	}
@@ -59,6 +59,7 @@ func (p *proposer) publish(id run.ID) {
 	if !ok {
 		return
 	}
+	p.held.published(id, len(plan.Members), time.Now())
 	p.log.Info(fmt.Sprintf("run %s is %s: %s", id, plan.Phase, plan.Reason), "generation", plan.Generation, "workers", plan.World(), "members", len(plan.Members))
 	payload, err := api.Encode(plan)
 	if err == nil {
