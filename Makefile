@@ -96,6 +96,7 @@ fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 
 chaos: ## train runs whose workers, tasks, servers, connections and disks suffer FAULTS random faults (default 300); all must give the same result
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -run Simulated ./internal/storage/parts ./internal/embeddings/indexer
+	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -v ./worker/internal/simulation
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
 	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/app
 	@METRIX_CHAOS_FAULTS=all $(GO) test -race -count=1 -timeout 0 -run SurvivesAWorker ./worker

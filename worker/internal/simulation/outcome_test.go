@@ -1,0 +1,54 @@
+package simulation
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/worker"
+)
+
+// outcome lists what all runs of a recipe must have in common: the step log, the scores, the weights and the stored models.
+func (c *cluster) outcome() (facts []string) {
+	add := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
+	out := c.output()
+	records, err := worker.ReadJournal(out)
+	require.NoError(c.t, err)
+	for _, r := range records {
+		if r.Evaluation != nil {
+			add("evaluation %d: %v", r.Step, r.Evaluation.RecallAt1())
+		} else {
+			add("step %d: %v", r.Step, r.Loss.Total)
+		}
+	}
+	result, err := worker.ReadResult(out)
+	require.NoError(c.t, err)
+	add("weights: %s", result.ParameterHash)
+	for _, e := range []*worker.Evaluation{result.Untrained, result.Best, result.Final} {
+		require.NotNil(c.t, e, "the result lacks a score")
+		add("score %d: %v, by query: %t", e.Step, e.RecallAt1(), rundir.FindQueries(out, e) != nil)
+	}
+	for _, folder := range []string{rundir.Best(out), rundir.Checkpoints(out)} {
+		path, _, err := checkpoint.Find(folder)
+		require.NoError(c.t, err)
+		m, err := checkpoint.Verify(path)
+		require.NoError(c.t, err)
+		add("model %d: %s", m.Step, m.Files["model.safetensors"].SHA256)
+	}
+	return facts
+}
+
+// undisturbed is the outcome of one worker without faults.
+func undisturbed(t *testing.T, data *dataset.Set, set []string) (facts []string) {
+	simulate(t, data, setup{set: set}, func(c *cluster) {
+		w := c.hire()
+		c.await("the end of the run", c.allEnded)
+		require.NoError(c.t, w.err)
+		facts = c.outcome()
+	})
+	return facts
+}
