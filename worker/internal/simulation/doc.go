@@ -10,5 +10,5 @@
 //	METRIX_CHAOS_SEEDS=3000 go test ./worker/internal/simulation -run 'Schedules/seed=17$' -count 5 -artifacts
 //
 // A seed fixes the cluster and its faults, but not the order of goroutines or Raft's random timeouts. Sleeping takes no real time here.
-// Virtual time stands still while a goroutine waits for a mutex, so look for one if a test hangs.
+// Virtual time does not advance while a goroutine waits for a mutex, so look for one if a test hangs.
 package simulation

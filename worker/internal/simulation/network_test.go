@@ -57,7 +57,7 @@ type packet struct {
 }
 
 // conn is one end of a connection. As with TCP, a cut delays bytes and loses none. Writes never block, because callers hold a
-// mutex meanwhile, and virtual time stands still while a goroutine waits for a mutex.
+// mutex meanwhile, and virtual time does not advance while a goroutine waits for a mutex.
 type conn struct {
 	owner   *process
 	peer    *conn
