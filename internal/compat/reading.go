@@ -10,7 +10,7 @@ import (
 // Reading returns how the run of a recipe reads its dataset: where the labels are, and by the rules of which version.
 func Reading(r *recipe.Recipe) dataset.Reading {
 	reading := r.Data.Reading()
-	if r.Version < 8 {
+	if r.Version < 9 {
 		reading.Version = r.Version
 	}
 	return reading
@@ -21,7 +21,7 @@ func Reading(r *recipe.Recipe) dataset.Reading {
 func LaterReading(r *recipe.Recipe) dataset.Reading {
 	reading := Reading(r)
 	if reading.Version > 0 {
-		reading.Version = 7
+		reading.Version = max(reading.Version, 7)
 	}
 	return reading
 }
