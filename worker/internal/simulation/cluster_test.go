@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,13 +11,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/cluster/simnet"
 	"github.com/metrixml/metrix/internal/storage/simstore"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -57,9 +56,9 @@ type cluster struct {
 	dir     string
 	data    *dataset.Set
 	recipe  *recipe.Recipe
-	network network
+	network simnet.Network
 	store   *simstore.Store
-	nats    *server.Server
+	nats    *simnet.Broker
 	broker  process // of the NATS server
 	nodes   []*node
 	running sync.WaitGroup
@@ -93,8 +92,6 @@ func images(t *testing.T, classes, testClasses int) *dataset.Set {
 
 // simulate runs a scenario on a cluster that has a run, and no workers yet.
 func simulate(t *testing.T, data *dataset.Set, s setup, scenario func(*cluster)) {
-	runtime.GC() // twice, which empties the NATS client's pool of timers: one of another bubble is a fatal error
-	runtime.GC()
 	c := &cluster{setup: s, dir: t.TempDir(), data: data, rings: map[run.Generation]bool{}}
 	defer func() {
 		if t.Failed() {
@@ -102,6 +99,7 @@ func simulate(t *testing.T, data *dataset.Set, s setup, scenario func(*cluster))
 			c.print(t, t.ArtifactDir())
 		}
 	}()
+	defer simnet.IsolateTimers()()
 	synctest.Test(t, func(t *testing.T) {
 		c.t = t
 		c.began = time.Now()
@@ -146,7 +144,6 @@ func (c *cluster) close() {
 		nc.Close()
 	}
 	c.nats.Shutdown()
-	c.broker.reset()
 	c.running.Wait()
 	time.Sleep(time.Minute) // for goroutines that only sleep
 }
@@ -161,7 +158,7 @@ func (c *cluster) startNode(i int) {
 			cfg.Peers[fmt.Sprint("c", k)] = fmt.Sprint("127.0.0.1:", k+1)
 		}
 		cfg.DataDir = filepath.Join(c.dir, p.name)
-		cfg.Listener = c.network.listen(p, i+1)
+		cfg.Listener = c.network.Listen(p, i+1)
 	}
 	n, err := coordinator.Start(context.Background(), cfg)
 	require.NoError(c.t, err)

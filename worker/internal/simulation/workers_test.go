@@ -82,7 +82,7 @@ func (c *cluster) runWorker(ctx context.Context, w *member) (err error) {
 
 // transports returns what connects a worker to the ring of each generation.
 func (c *cluster) transports(w *member, nc *nats.Conn) func(allreduce.Config) (allreduce.Transport, error) {
-	dial := func(_ context.Context, address string) (net.Conn, error) { return c.network.dial(&w.process, address) }
+	dial := func(_ context.Context, address string) (net.Conn, error) { return c.network.Dial(&w.process, address) }
 	links := &allreduce.Links{NATS: nc, Dial: dial, Logger: c.logger(w.name)}
 	return func(rc allreduce.Config) (allreduce.Transport, error) {
 		w.rank.Store(int64(rc.Rank))
