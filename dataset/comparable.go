@@ -36,6 +36,17 @@ func (s *Set) noteDifferences() {
 	}
 }
 
+// noteOtherLayout warns if a benchmark was asked for, and a table, shards or a pack have given other splits than the published ones.
+func (s *Set) noteOtherLayout(asked string) {
+	published, err := PublishedCounts(asked)
+	found := cmp.Or(s.packedAs, s.Layout)
+	if err != nil || found == asked || s.forEmbedding || !s.Halved && len(published.Differences(s)) == 0 {
+		return
+	}
+	s.note("%sthe dataset has the layout %s and not %s, so it lacks the published split of %s; give a copy as in `metrix help docs/reference/datasets.md`, "+
+		"or pass --layout auto for other data", notComparable, found, asked, published.Name)
+}
+
 // onlyBorrows reports whether a dataset has the layout of a benchmark without being a copy of it or a stand-in for it. DukeMTMC-reID
 // and others have the folders of Market-1501, and the generated handwriting of the demo has the index of SOP.
 func (s *Set) onlyBorrows(layout string) bool {

@@ -121,6 +121,7 @@ func (r Reading) open(path string, o layouts.Reader, v viewer) (set *Set, err er
 		return nil, cmp.Or(err, set.Close())
 	}
 	set.noteDifferences()
+	set.noteOtherLayout(r.Layout)
 	set.noteSlowReads(o.FS)
 	return set, nil
 }

@@ -59,7 +59,10 @@ func newSet(v *layouts.View, o layouts.Reader, path string) (*Set, error) {
 	}
 	val := v.Train.Rows[len(v.Train.Rows)-v.Validating:]
 	for i := range val {
-		val[i].Class.Number = 1 // Those for training have 0, and so come first.
+		val[i].Class.Number += 1 << 40 // The training classes come first.
+		if o.ValSharesANumber {
+			val[i].Class.Number = 1
+		}
 	}
 	s.Train = newSplit(v.Train.Root, v.Train.Rows)
 	s.Train.validation = len(rows.ClassesOf(val))

@@ -30,6 +30,10 @@ type Rules struct {
 	DropsLooseImages      bool // An image beside the class folders of a split is no row.
 	HiddenOnlyInFolders   bool // Elsewhere, a split whose only label is "unknown" has that class.
 	UnlabelledOnlyInLists bool // Only the unlabelled rows of a single table and of the folder "unlabelled" are trained on.
+
+	// The benchmarks:
+	ImagesBesideIndex bool // The images of SOP and Cars196 are looked for only where the original download has them.
+	ValSharesANumber  bool // The validation classes of a copy of SOP sort among its training classes.
 }
 
 // Of returns the rules of a recipe's version. 0 is the latest.
@@ -51,5 +55,7 @@ func Of(version int, legacy bool) Rules {
 		DropsLooseImages:      before(8),
 		HiddenOnlyInFolders:   before(8),
 		UnlabelledOnlyInLists: before(8),
+		ImagesBesideIndex:     before(9),
+		ValSharesANumber:      before(9),
 	}
 }

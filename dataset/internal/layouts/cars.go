@@ -39,8 +39,11 @@ func (t Reader) inner(dir, name string) string {
 }
 
 func (t Reader) listCars(d *Survey) error {
-	if file := filepath.Join(d.Root, CarsIndex); t.IsFile(file) {
+	if file := filepath.Join(d.Root, CarsIndex); t.IsFile(file) && !t.hasOnlyOtherCars(d.Root) {
 		items, err := t.readCars(file, "relative_im_path", "", nil)
+		if outer := filepath.Join(d.Root, CarsFolder); err == nil && !t.ImagesBesideIndex && t.IsFile(filepath.Join(outer, items[0].Path)) {
+			d.Root = outer
+		}
 		d.addHalves(".", items)
 		return err
 	}
@@ -51,6 +54,12 @@ func (t Reader) listCars(d *Survey) error {
 		return t.listSorted(d, dir, rows.PartTrain, rows.PartTest)
 	}
 	return t.listSorted(d, filepath.Join(d.Root, CarsFolder), ".")
+}
+
+// hasOnlyOtherCars reports whether a folder lacks the images that CarsIndex lists, and has them in another form.
+func (t Reader) hasOnlyOtherCars(dir string) bool {
+	has := func(folder string) bool { return t.IsFolder(filepath.Join(dir, folder)) }
+	return !t.ImagesBesideIndex && !has(CarsFolder) && (has(carsKit) || has(carsSorted))
 }
 
 // listKit lists the development kit: all images of both folders, split by class.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
@@ -36,7 +37,27 @@ func (t Reader) listSOP(d *Survey) error {
 		}
 		d.add(index[1], ".", items)
 	}
+	if !t.ImagesBesideIndex {
+		t.findSOPImages(d)
+	}
 	return nil
+}
+
+// findSOPImages moves the root to the folder that holds the categories. Much research code keeps the index in Info_Files, beside images.
+func (t Reader) findSOPImages(d *Survey) {
+	category, _, _ := strings.Cut(d.items[0].Path, "/")
+	for _, folder := range []string{".", "images", SOPFolder, "../images", "../" + SOPFolder, ".."} {
+		if !t.IsFolder(filepath.Join(d.Root, folder, category)) {
+			continue
+		}
+		if strings.HasPrefix(folder, "..") {
+			d.Name = listing.BaseName(filepath.Join(d.Root, ".."))
+		}
+		if folder != "." {
+			d.Root = filepath.Join(d.Root, folder)
+		}
+		return
+	}
 }
 
 // parseIndex reads a whole SOP index.
