@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // TestTapsAreSound: for any sizes, weights of a result sum to exactly one and lie inside the source,
@@ -101,7 +102,7 @@ func TestAWindowIsPartOfTheWhole(t *testing.T) {
 }
 
 func TestTrainingViewsAllocateNothing(t *testing.T) {
-	if raceEnabled {
+	if testenv.UnderRace {
 		t.Skip("the race detector empties pools on purpose")
 	}
 	tr := defaultTransform()

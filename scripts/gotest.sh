@@ -4,7 +4,6 @@
 # scripts/gpu-test.sh. Each test's seconds, package and name are appended to the file TEST_TIMES, and the report of
 # failures to TEST_FAILURES, if those are set.
 set -u -o pipefail
-export AWS_EC2_METADATA_DISABLED=true
 log=$(mktemp)
 trap 'rm -f "$log" "$log.out"' EXIT
 code=0

@@ -7,7 +7,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }
 
 func TestTheManualHasTheEstimatesOfTheModel(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guides/scaling.md")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/proxytest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -37,7 +38,7 @@ func build(t *testing.T) string {
 	script.Env = append(os.Environ(), "REGISTRY=registry.example/Team/metrix", "VERSION=1.2.3", "TAG=")
 	ldflags, err := script.Output()
 	require.NoError(t, err)
-	out, err := exec.Command("go", "build", "-ldflags=-s "+string(ldflags), "-o", dir+"/", "github.com/metrixml/metrix/cmd/...").CombinedOutput()
+	out, err := testenv.Tool("go", "build", "-ldflags=-s "+string(ldflags), "-o", dir+"/", "github.com/metrixml/metrix/cmd/...").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return dir
 }

@@ -2,7 +2,6 @@ package k8s
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -10,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // dockerfile is one image: where it is described, the program it runs, and how that is built.
@@ -36,7 +37,7 @@ func TestEveryImageHasADockerfile(t *testing.T) {
 }
 
 func TestDockerfilesBuildWithTheModulesGo(t *testing.T) {
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.GoVersion}}").Output()
+	out, err := testenv.Tool("go", "list", "-m", "-f", "{{.GoVersion}}").Output()
 	require.NoError(t, err)
 	version := strings.Join(strings.Split(strings.TrimSpace(string(out)), ".")[:2], ".")
 	for image, d := range dockerfiles {
@@ -75,7 +76,7 @@ func TestDockerfilesAgreeWithThePods(t *testing.T) {
 func TestDockerfilesHaveTheLoaderThatTheirBinaryNeeds(t *testing.T) {
 	for image, d := range dockerfiles {
 		command := "github.com/metrixml/metrix/cmd/" + d.program
-		deps, err := exec.Command("go", "list", "-deps", command).Output()
+		deps, err := testenv.Tool("go", "list", "-deps", command).Output()
 		require.NoError(t, err)
 		if strings.Contains(string(deps), "github.com/ebitengine/purego\n") {
 			assert.NotRegexp(t, `(?m)^FROM (scratch|\S*/static)`, read(t, d.path), image)

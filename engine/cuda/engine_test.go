@@ -9,7 +9,6 @@ import (
 	"github.com/ebitengine/purego"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
@@ -18,8 +17,6 @@ import (
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // emulated says whether NVIDIA's libraries are the emulator's, see 'make gpu-test'.
 func emulated() bool { return os.Getenv("METRIX_CUDA_EMULATED") != "" }

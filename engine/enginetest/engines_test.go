@@ -7,17 +7,17 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/longtest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/model"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 
 func TestGorgonia(t *testing.T) {
 	e := gorgonia.New()

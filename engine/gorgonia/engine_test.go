@@ -1,6 +1,7 @@
 package gorgonia
 
 import (
+	"os"
 	"testing"
 
 	"github.com/metrixml/metrix/engine"
@@ -9,10 +10,11 @@ import (
 	"github.com/metrixml/metrix/model"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 
 // With gonum's products the engine computes the same as with a native library.
 func TestPureGoAgrees(t *testing.T) {

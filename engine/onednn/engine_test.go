@@ -1,6 +1,7 @@
 package onednn
 
 import (
+	"os"
 	"runtime"
 	"testing"
 
@@ -11,10 +12,11 @@ import (
 	"github.com/metrixml/metrix/model"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 
 // available returns the engine, or skips the test where oneDNN is not installed or does without bfloat16.
 func available(t testing.TB, p engine.Precision) engine.Engine {

@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/coordinatorcmd"
-	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/usererror"
 )
 
@@ -31,10 +31,7 @@ func TestMain(m *testing.M) {
 	}
 	switch program {
 	case "":
-		withoutAWSCredentials()
-		defer withoutCluster()()
-		m.Run()
-		return
+		os.Exit(testenv.Run(m))
 	case "metrix":
 		os.Exit(cli.Main(NewMetrix()))
 	case "coordinator":
@@ -45,35 +42,6 @@ func TestMain(m *testing.M) {
 		os.Exit(serveNATS(os.Args[1]))
 	}
 	panic(program)
-}
-
-// withoutCluster keeps metrix job from asking the developer's cluster. Its kubectl answers as one without a configuration does, but starts faster.
-func withoutCluster() (remove func()) {
-	dir, err := os.MkdirTemp("", "kubectl")
-	if err != nil {
-		panic(err)
-	}
-	script := "#!/bin/sh\necho 'error: current-context is not set' >&2\nexit 1\n"
-	if err := os.WriteFile(filepath.Join(dir, "kubectl"), []byte(script), 0o755); err != nil {
-		panic(err)
-	}
-	_ = os.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	_ = os.Setenv("KUBECONFIG", os.DevNull)
-	_ = os.Unsetenv("KUBERNETES_SERVICE_HOST")
-	return func() { _ = os.RemoveAll(dir) }
-}
-
-// withoutAWSCredentials keeps tests that name a made-up bucket from asking the metadata service of EC2, or Amazon S3 with the developer's keys.
-func withoutAWSCredentials() {
-	for _, entry := range os.Environ() {
-		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, "AWS_") && !isOfTestServer(name) {
-			_ = os.Unsetenv(name)
-		}
-	}
-	_ = os.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	_ = os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
-	_ = os.Setenv("AWS_CONFIG_FILE", os.DevNull)
 }
 
 // program prepares the test binary to run as one of the programs.
@@ -266,10 +234,4 @@ func ExampleNewMetrix() {
 	// train
 	// version
 	// worker
-}
-
-// isOfTestServer reports whether a variable has the address or the keys of the local S3 server of scripts/store-check.sh.
-func isOfTestServer(name string) bool {
-	local := os.Getenv(buckettest.Variable) != "" && strings.HasPrefix(os.Getenv("AWS_ENDPOINT_URL"), "http://127.0.0.1:")
-	return local && (name == "AWS_ENDPOINT_URL" || name == "AWS_ACCESS_KEY_ID" || name == "AWS_SECRET_ACCESS_KEY")
 }

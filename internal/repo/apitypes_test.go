@@ -8,13 +8,14 @@ import (
 	"go/types"
 	"io"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // compiled returns the public packages as the compiler sees them, by folder.
@@ -27,7 +28,7 @@ func compiled(t *testing.T) map[string]*types.Package {
 		}
 	}
 	var complaints strings.Builder
-	cmd := exec.Command("go", args...)
+	cmd := testenv.Tool("go", args...)
 	cmd.Dir, cmd.Stderr = root, &complaints
 	out, err := cmd.Output()
 	require.NoError(t, err, complaints.String())

@@ -38,7 +38,7 @@ func variablesInCode(t *testing.T) map[string]string {
 	}
 	for _, s := range sources(t) {
 		dir := path.Dir(s.path)
-		if s.test || strings.HasSuffix(dir, "test") || below(dir, "bench", "examples", "deploy", "scripts", "internal/standin", "internal/storage/simstore") {
+		if s.test || strings.HasSuffix(dir, "test") || below(dir, "bench", "examples", "deploy", "scripts", "internal/standin", "internal/testenv", "internal/storage/simstore") {
 			continue
 		}
 		for node := range ast.Preorder(s.tree) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/standin"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 const gpuPackages = "deploy/gpu-packages.txt"
@@ -36,7 +37,7 @@ func TestTheWheelsExtrasAreThePinnedGPUPackages(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("needs python3")
 	}
-	python := exec.Command("python3", "-c", `import runpy; print(runpy.run_path("deploy/wheel/build.py")["metadata"]("1", ""))`)
+	python := testenv.Tool("python3", "-c", `import runpy; print(runpy.run_path("deploy/wheel/build.py")["metadata"]("1", ""))`)
 	python.Dir = root
 	metadata, err := python.Output()
 	require.NoError(t, err)

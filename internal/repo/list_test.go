@@ -8,7 +8,6 @@ import (
 	"go/token"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 const module = "github.com/metrixml/metrix"
@@ -45,7 +46,7 @@ func packages(t *testing.T) map[string]pkg {
 
 // listPackages asks the go command, with the build tags of a plain build.
 func listPackages() (map[string]pkg, error) {
-	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Name,Dir,Imports,Deps", "./...")
+	cmd := testenv.Tool("go", "list", "-e", "-json=ImportPath,Name,Dir,Imports,Deps", "./...")
 	cmd.Dir = root
 	out, err := cmd.Output()
 	if err != nil {

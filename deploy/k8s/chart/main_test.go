@@ -19,7 +19,10 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/testenv"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }
 
 type object = map[string]any
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // asChild makes the test binary print what Look finds: libraries are looked for when a process starts.
@@ -17,7 +19,7 @@ const asChild = "METRIX_PROBE_TEST"
 func TestMain(m *testing.M) {
 	switch os.Getenv(asChild) {
 	case "":
-		os.Exit(m.Run())
+		os.Exit(testenv.Run(m))
 	case "free":
 		fmt.Print(FreeCard())
 		return

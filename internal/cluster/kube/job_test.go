@@ -164,7 +164,6 @@ func TestTheSmallStoreInARecipe(t *testing.T) {
 		require.Equal(t, want, o.ReadsSmallStore())
 	}
 	t.Setenv("AWS_ENDPOINT_URL", "")
-	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	r := Planned{ID: "run", Pretrained: "s3://metrix/w", Out: "s3://b/run"}
 	scripted(t, "")
 	_, err := Pods{Say: t.Logf}.Job(t.Context(), r)

@@ -54,7 +54,6 @@ esac`, installed, file(t, string(text))))
 func TestWhichJobsAreSelfContained(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("AWS_ENDPOINT_URL", "")
-	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	volume := func(mode string) Pods { return Pods{Volumes: []Volume{{Claim: "claim-" + mode, Path: "/v"}}} }
 	for name, test := range map[string]struct {
 		s                Submission

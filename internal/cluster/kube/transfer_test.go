@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // asPod makes the test binary be metrix job --in-pod.
@@ -21,7 +23,7 @@ const asPod = "METRIX_TEST_POD"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asPod) == "" {
-		os.Exit(m.Run())
+		os.Exit(testenv.Run(m))
 	}
 	if err := Serve(os.Stdin, os.Stdout, nil); err != nil {
 		fmt.Fprintln(os.Stderr, err, "\ncommand terminated with exit code 1")

@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -57,7 +58,7 @@ func TestMain(m *testing.M) {
 		<-cli.Leashed()
 		os.Exit(cli.ExitFailure)
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.Run(m))
 }
 
 // waiting is a cluster with a run that waits for two workers.

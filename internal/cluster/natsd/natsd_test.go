@@ -3,6 +3,7 @@ package natsd_test
 import (
 	"bytes"
 	"net"
+	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -10,12 +11,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 
 // One client in the process and one over TCP exchange a chunk of 1 MiB and its header.
 func TestBothWaysCarryAChunk(t *testing.T) {

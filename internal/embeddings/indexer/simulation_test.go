@@ -25,6 +25,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/storage/simstore"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
@@ -123,7 +124,7 @@ func rowsNow(t *testing.T, store *simstore.Store, address string) int {
 
 // Images arrive while the tasks of overlapping updates start, for an index in parts and for one file.
 func TestSimulatedUpdatesLeaveAWholeIndex(t *testing.T) {
-	simstore.Seeds(t, 6, func(t *testing.T, seed uint64) {
+	testenv.Seeds(t, 6, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			const first = 33
 			c, store := newCatalogue(t, first), simstore.New(simstore.AnyService(seed), seed)

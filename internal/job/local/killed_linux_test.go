@@ -30,6 +30,7 @@ import (
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/disk/disktest"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // tinyRecipe has validation, a test and a refit. Its rate is constant, so that a resume may change the number of steps.
@@ -59,7 +60,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	m.Run()
+	os.Exit(testenv.Run(m))
 }
 
 type silence struct{}

@@ -3,13 +3,15 @@ package parallel
 import (
 	"context"
 	"errors"
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 
 func TestEveryCallIsMadeOnce(t *testing.T) {
 	for _, threads := range []int{0, 1, 2, 7} {

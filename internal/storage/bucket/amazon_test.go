@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -115,8 +114,8 @@ func (a *amazon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (a *amazon) open(calculation string) *Folder {
 	t := a.t
 	for variable, value := range map[string]string{
-		"AWS_ENDPOINT_URL": "", "AWS_ENDPOINT_URL_S3": "", "AWS_CONFIG_FILE": os.DevNull, "AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "key",
-		"AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true", "AWS_REQUEST_CHECKSUM_CALCULATION": calculation,
+		"AWS_ENDPOINT_URL": "", "AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "key",
+		"AWS_SECRET_ACCESS_KEY": "secret", "AWS_REQUEST_CHECKSUM_CALCULATION": calculation,
 	} {
 		t.Setenv(variable, value)
 	}

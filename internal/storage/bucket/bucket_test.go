@@ -77,8 +77,6 @@ func TestAddresses(t *testing.T) {
 	for _, variable := range []string{"AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL"} {
 		t.Setenv(variable, "")
 	}
-	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	_, err := open(t, "s3://bucket/run").List(t.Context(), "")
 	require.EqualError(t, err, "cannot list s3://bucket/run: the region of the bucket is not known; set AWS_REGION")
 }

@@ -38,7 +38,7 @@ func TestKeysInAFileAreReadAgain(t *testing.T) {
 	defer server.Close()
 	for variable, value := range map[string]string{
 		"AWS_ENDPOINT_URL": server.URL, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "",
-		"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_CONFIG_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_SHARED_CREDENTIALS_FILE": file,
 	} {
 		t.Setenv(variable, value)
 	}

@@ -19,12 +19,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/simstore"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // Updates overlap, their tasks see three versions of the data, and faults strike mostly where results are published or deleted.
 func TestSimulatedUpdatesLeaveAWholeResult(t *testing.T) {
-	simstore.Seeds(t, 100, func(t *testing.T, seed uint64) {
+	testenv.Seeds(t, 100, func(t *testing.T, seed uint64) {
 		simulate(t, simstore.AnyService(seed), seed, func(w *world) {
 			w.partTime = time.Second
 			w.finishTime = time.Second

@@ -3,18 +3,19 @@ package loader
 import (
 	"context"
 	"log/slog"
+	"os"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/sampler"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 
 func source(t *testing.T, byShard bool) *Source {
 	dir := t.TempDir() + "/set"

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/simstore"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/worker"
 )
 
@@ -181,7 +182,7 @@ func TestSchedules(t *testing.T) {
 	}
 	data, injected := images(t, 8, 4), 0
 	wanted := map[uint64][]string{} // outcomes, by the kind of recipe
-	simstore.Seeds(t, seeds, func(t *testing.T, seed uint64) {
+	testenv.Seeds(t, seeds, func(t *testing.T, seed uint64) {
 		r, kind := random.Of(seed, random.Test), seed%5
 		set := []string{fmt.Sprint("seed=", kind), "train.eval_every_steps=6", fmt.Sprint("train.checkpoint_every_steps=", kind%2*4)}
 		if wanted[kind] == nil {

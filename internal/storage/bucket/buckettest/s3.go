@@ -44,7 +44,7 @@ func EndingKeys(t *testing.T) *Keys {
 	t.Cleanup(server.Close)
 	for variable, value := range map[string]string{
 		"AWS_ENDPOINT_URL": server.URL, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "",
-		"AWS_SHARED_CREDENTIALS_FILE": k.file, "AWS_CONFIG_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_SHARED_CREDENTIALS_FILE": k.file,
 	} {
 		t.Setenv(variable, value)
 	}

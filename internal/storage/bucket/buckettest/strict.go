@@ -44,8 +44,7 @@ func StrictStore(t *testing.T) *Strict {
 	require.NoError(t, os.WriteFile(authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	for variable, value := range map[string]string{
 		"AWS_ENDPOINT_URL": server.URL, "AWS_CA_BUNDLE": authority, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret",
-		"AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_CONFIG_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true", "XDG_CACHE_HOME": t.TempDir(),
-		strictVariable: "yes",
+		"XDG_CACHE_HOME": t.TempDir(), strictVariable: "yes",
 	} {
 		t.Setenv(variable, value)
 	}
