@@ -10,9 +10,6 @@ PKG      ?= ./...
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
 build demo compile onnx-check workflow-check release: export GOGC = 400
 
-# Short tests that only `make test` runs: they are slow, need XLA's plugin, or repeat a run for each of many faults or settings.
-NOT_QUICK = XLA|FusedSteps|Accelerators|AnyFate|SurvivesAWorker|WhoeverOwnsWhat|ScalingUp|FromASlowStore
-
 CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/networks/huggingface/code metrix/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
@@ -53,7 +50,7 @@ demo: setup bin/libmetrix_onednn.so ## train on a cluster of local processes whi
 # The packages that take longest begin.
 quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a change affects; Go's test cache answers for the others
 	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
-		-short -skip '$(NOT_QUICK)' $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
+		-short $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
 
 test: setup bin/libmetrix_onednn.so ## run the tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
 	@GO="$(GO)" scripts/test.sh $(PKG)

@@ -114,6 +114,7 @@ func (p program) hash(t *testing.T, args []string) string {
 // and after an interruption. An architecture made of metrix's layers takes the fastest engine, a Gorgonia graph
 // the one that computes it.
 func TestProgramOfAnotherModule(t *testing.T) {
+	testenv.Long(t)
 	p := build(t)
 	for _, arch := range []string{"plain", "perceptron"} {
 		t.Run(arch, func(t *testing.T) {

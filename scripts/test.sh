@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests of the given packages (default all of them). The last line is the count of everything.
 #
-# METRIX_TEST_ALL=yes, as in CI, adds the tests of scripts/long-tests.txt and the slow subtests of others. There are then three passes, of
+# METRIX_TEST_ALL=yes, as in CI, adds the tests that -short leaves out. There are then three passes, of
 # which PASSES can name some:
 #
 #   plain   the tests, except those that the next pass runs unchanged
@@ -18,14 +18,14 @@ code=0 all=${METRIX_TEST_ALL:-} tools=()
 export GOGC=400 # saves a fifth of the time of the compiler, and of the many small processes that tests start
 if [ -n "$all" ]; then
     passes=${PASSES:-plain race gpu} always=(-count=1)
-    long='^TestEveryModelInEveryConsumer$' # make onnx-check runs it, with its consumers in Python
+    elsewhere='^TestEveryModelInEveryConsumer$' # make onnx-check runs it, with its consumers in Python
     # Compiler and linker are fastest without garbage collection, which the tests get back. With -exec, Go would cache no result.
     always+=(-exec "env GOGC=$GOGC GOMEMLIMIT=")
     tools=(GOGC=off GOMEMLIMIT=1GiB)
     export METRIX_BROWSER=${METRIX_BROWSER:-chromium} # without it, the tests of pages in a browser are skipped
 else
-    passes=plain long="^($(grep '^Test' scripts/long-tests.txt | paste -sd '|'))\$" always=()
-    export METRIX_TEST_QUICK=yes # internal/longtest
+    passes=plain elsewhere='^$' always=(-short)
+    export HIDE=skipped
 fi
 shim=$PWD/bin/libmetrix_onednn.so # so that not every package compiles one
 [ ! -f "$shim" ] || export METRIX_ONEDNN_SHIM=$shim
@@ -36,11 +36,7 @@ scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || [ -z "$al
 
 # Most of the time of a test on XLA's CPU plugin goes to compiling, which the plugin's older code generator does faster.
 cpu=(env "XLA_FLAGS=--xla_backend_extra_options=xla_cpu_disable_new_fusion_emitters --xla_cpu_parallel_codegen_split_count=1")
-# The ordinary tests expect a CPU. After make install-gpu, they would find the GPU plugin beside the metrix in PATH.
-if [ -d "$(dirname "$(readlink -f "$(command -v metrix)")")/xla" ]; then
-    mkdir -p .gpu/hidden && ln -sf "$(type -P false)" .gpu/hidden/metrix
-    cpu+=("PATH=$PWD/.gpu/hidden:$PATH" CUDA_VISIBLE_DEVICES=)
-fi
+[ ! -e /dev/nvidiactl ] || cpu+=(CUDA_VISIBLE_DEVICES=) # the ordinary tests expect a CPU
 
 # run [FLAGS...] runs the tests of the packages on standard input, more at a time than there are cores: many wait for elections,
 # leases or processes. The packages that take longest begin, so that none of them is left alone at the end.
@@ -59,7 +55,7 @@ classify() {
     go list -f '{{.Dir}} {{.ImportPath}}' "$@" | while read -r dir package; do
         if [ -z "$all" ] || ! grep -qsE '^\s*go [a-z]|parallel\.(For|Each)\(|\.Go\(' "$dir"/*.go; then
             echo "plain $package"
-        elif grep -qsE 'testing\.Short\(|UnderRace|^//go:build.*race' "$dir"/*_test.go; then
+        elif grep -qsE 'testing\.Short\(|testenv\.Long\(|UnderRace|^//go:build.*race' "$dir"/*_test.go; then
             printf '%s\n' "plain $package" "race $package"
         else
             echo "race $package"
@@ -77,12 +73,12 @@ repeated() {
             others+=("$dir")
         fi
     done < <(go list -f '{{.ImportPath}} {{.Dir}}' "$@")
-    go run ./internal/longtest/repeated "${both[@]}" -- "${others[@]}"
+    go run ./internal/testenv/repeated "${both[@]}" -- "${others[@]}"
 }
 
 # Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
 plain() {
-    local commands='/internal/app$' half='^Test[E-S]' skip=$long first second failed=0
+    local commands='/internal/app$' half='^Test[E-S]' skip=$elsewhere first second failed=0
     scripts/compile.sh "$@" || return
     [ -z "$all" ] || skip+="|^($(repeated "$@" | paste -sd '|'))\$" || return
     go tool gotestsum --version >/dev/null # builds it once for the three processes
@@ -134,7 +130,7 @@ for pass in $passes; do
         ;;
     esac
 done
-[ -n "$all" ] || echo "METRIX_TEST_ALL=yes adds the tests of scripts/long-tests.txt."
+[ -n "$all" ] || echo "METRIX_TEST_ALL=yes adds the long tests."
 echo "Together:"
 awk '/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/ { passed += $1; failed += $3; skipped += $5 }
     END { print passed + 0 " passed, " failed + 0 " failed, " skipped + 0 " skipped" }' "$log"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
@@ -95,6 +96,7 @@ func TestAllNegativesEqualMaterialisedMixesForEveryLoss(t *testing.T) {
 }
 
 func TestAllNegativesEqualMaterialisedMixesOnEveryEngine(t *testing.T) {
+	testenv.Long(t)
 	network := func(s model.Spec) func(*Config) {
 		s.Side, s.Width = testSide, 8
 		if s.Dim = 6; s.Head == "none" || s.Head == "residual" {
@@ -148,6 +150,7 @@ func onOneDNN(t testing.TB) engine.Engine {
 
 // A fused step has the same bits wherever its shards are, and nearly those of the host's pooling.
 func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
+	testenv.Long(t)
 	one, two := onXLA(t, 1), onXLA(t, 2)
 	for name, edit := range map[string]func(*Config){
 		"pairs": func(c *Config) {

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/run"
 )
@@ -121,6 +122,7 @@ func (x cluster) train(t *testing.T, c Config) (state []float32, done *counts) {
 // Mixing, clipping by norm and the EMA on accelerators give the bits of mixing and averaging on the host, for any number of workers and
 // devices, with and without the gradient cache. Rows come to the host only for other workers.
 func TestAcceleratorsMixWithTheBitsOfTheHost(t *testing.T) {
+	testenv.Long(t)
 	one, three := onXLA(t, 1), onXLA(t, 3)
 	for name, c := range map[string]Config{
 		"feature maps": testConfig(t, metrix.LevelFeature, func(c *Config) { c.Mix.Hardest, c.Mix.Per, c.ClipNorm, c.Average = 3, "pair", 0.01, 0.9 }),

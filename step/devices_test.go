@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/run"
 )
@@ -39,6 +40,7 @@ func onXLA(t *testing.T, devices int) engine.Engine {
 
 // Workers with several devices of XLA's plugin for CPUs take the steps of one with one device, to the bit.
 func TestDevicesOfXLA(t *testing.T) {
+	testenv.LongConcurrent(t)
 	one, three := onXLA(t, 1), onXLA(t, 3)
 	require.Equal(t, one.Description(), three.Description())
 

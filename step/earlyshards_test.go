@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 )
 
@@ -55,6 +56,7 @@ func TestTheHostRepeatsOnlyTheForwardPassesThatItMust(t *testing.T) {
 }
 
 func TestAcceleratorsRepeatOnlyTheForwardPassesThatTheyMust(t *testing.T) {
+	testenv.LongConcurrent(t)
 	one, three := onXLA(t, 1), onXLA(t, 3)
 	all := []int{testShards}
 	c := testConfig(t, metrix.LevelEmbed, withProxies("arcface", map[string]float64{"average_mixes": 1}))

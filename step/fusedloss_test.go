@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
@@ -19,6 +20,7 @@ func withLoss(t *testing.T, name string) func(*Config) {
 
 // Without mixed images or feature maps, a step has the same bits whether or not it is fused, for any workers and devices.
 func TestAFusedLossOnXLAHasTheBitsOfTheHostsPath(t *testing.T) {
+	testenv.Long(t)
 	one, three := onXLA(t, 1), onXLA(t, 3)
 	for name, c := range map[string]Config{
 		"the default of fine-tuning": testConfig(t, metrix.LevelNone, transformer, withLoss(t, "supcon")),
@@ -66,6 +68,7 @@ func (e updatedOnHost) Open(c engine.Config) (engine.Replica, error) {
 
 // A device has no sums, moments or EMA of frozen weights, and makes the host's update all the same.
 func TestFrozenWeightsOnXLA(t *testing.T) {
+	testenv.Long(t)
 	one, three := onXLA(t, 1), onXLA(t, 3)
 	everyOther := func(c *Config) {
 		c.Average, c.Schedule.HeadOnlyEpochs = 0.9, 0.2

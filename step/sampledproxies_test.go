@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
@@ -165,6 +166,7 @@ func trainSampled(t *testing.T, c Config, from [][]float32, first, end run.Step,
 }
 
 func TestSampledProxiesHaveTheSameBitsForAnyWorkers(t *testing.T) {
+	testenv.Long(t)
 	onEngines(t, func(t *testing.T, e engine.Engine) {
 		configs := map[string]Config{
 			"mixed proxies": sampledConfig(t, e, "arcface", metrix.LevelEmbed, func(c *Config) {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
@@ -126,7 +126,7 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 	quick := regexp.MustCompile(`/(\w+_per_class|feature,_all_negatives|embed,_averages_of_all)$`)
 	check := func(t *testing.T, c Config) {
 		if !quick.MatchString(t.Name()) {
-			longtest.Skip(t)
+			testenv.Long(t)
 		}
 		want, losses := train(c, testShards)
 		cached := c

@@ -10,8 +10,8 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
@@ -96,6 +96,7 @@ func TestScaledGradientsDoNotDependOnTheWorkers(t *testing.T) {
 }
 
 func TestScaledGradientsOnXLA(t *testing.T) {
+	testenv.Long(t)
 	one, two := onXLA(t, 1), onXLA(t, 2)
 	all := scaledCases(t)
 	cases := map[string]func(*Config){
@@ -141,7 +142,7 @@ func TestAScaledUpdate(t *testing.T) {
 	}
 	t.Run("host", func(t *testing.T) { check(t, testConfig(t, metrix.LevelNone).Engine) })
 	t.Run("XLA", func(t *testing.T) {
-		longtest.Skip(t)
+		testenv.Long(t)
 		check(t, onXLA(t, 1))
 	})
 }
@@ -161,7 +162,7 @@ func TestClippingDoesNotInflateScaledGradients(t *testing.T) {
 	}
 	t.Run("host", func(t *testing.T) { check(t, testConfig(t, metrix.LevelNone).Engine) })
 	t.Run("XLA", func(t *testing.T) {
-		longtest.Skip(t)
+		testenv.Long(t)
 		check(t, onXLA(t, 1))
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -33,6 +34,7 @@ func xlaOnCPU(t *testing.T) engine.Engine {
 
 // A lone worker's fused step leaves a check to the next one, and that of two workers does not.
 func TestFusedStepsSurviveFaults(t *testing.T) {
+	testenv.LongConcurrent(t)
 	e := xlaOnCPU(t)
 	if e == nil {
 		t.Skip("compiles with XLA's plugin for the CPU, which 'make test' fetches")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/onednn"
-	"github.com/metrixml/metrix/internal/longtest"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // losses are the global losses by step.
@@ -95,7 +95,7 @@ func TestSameRunOnOneDNN(t *testing.T) {
 		for _, p := range []engine.Precision{engine.F32, engine.BF16} {
 			t.Run(fmt.Sprint(name, " ", p), func(t *testing.T) {
 				if name != "group norm" {
-					longtest.Skip(t)
+					testenv.Long(t)
 				}
 				e, err := onednn.Find(p)
 				if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -82,6 +83,7 @@ func TestTheTrainedHeadIsEvaluatedBeforeTheWhitening(t *testing.T) {
 
 // A worker dies at a frame of either whitening or of a step, and the other one finishes.
 func TestWhiteningSurvivesAWorker(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	r, set := whiteningRecipe(t, append([]string{"optimizer.average=0.5", "optimizer.lr=1e-3"}, whitensTwice...)...), lit(t)
 	_, want := written(t, trainSet(t, set, gorgonia.New(), 1, r, 1))

@@ -57,6 +57,7 @@ func flags(t *testing.T, dir string, command ...string) map[string]bool {
 }
 
 func TestManifestsAgreeWithTheBinaries(t *testing.T) {
+	testenv.Long(t)
 	dir := build(t)
 	t.Run("environment", func(t *testing.T) { checkEnvironment(t, dir) })
 	t.Run("certificates", func(t *testing.T) { checkCertificates(t, dir) })

@@ -12,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/engine/xla"
-	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/model"
 )
@@ -22,20 +21,10 @@ func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 func TestGorgonia(t *testing.T) {
 	e := gorgonia.New()
 	t.Log(e.Description())
-	if longtest.Skipped() {
-		conformQuickly(t, e)
-		return
-	}
 	conform(t, e, single())
 	conformWithNonSquareImages(t, e, single())
 	conformWithTokens(t, e, single())
 	stepsOfTransformer(t, e)
-}
-
-// conformQuickly is what make test asks of a slow engine: the reference's values on one network, and the host's sums and updates.
-func conformQuickly(t *testing.T, e engine.Engine) {
-	t.Run("reference", func(t *testing.T) { testReference(t, e, pieces(t), single()) })
-	conformExactly(t, e)
 }
 
 // onOneDNN returns the engine, or skips the test where oneDNN is not installed or does without bfloat16.
@@ -61,9 +50,7 @@ func TestOneDNN(t *testing.T) {
 
 // The kernels for large weights keep the contract, and the bits of a row depend on neither the other rows nor the threads.
 func TestOneDNNWithBatchedKernels(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	testenv.Long(t)
 	e, m := onOneDNN(t, engine.F32), largeWeights(t)
 	plain := compute(t, e, m)
 	m.BatchedKernels = true
@@ -79,9 +66,7 @@ func TestOneDNNWithBatchedKernels(t *testing.T) {
 
 // A transformer's linear layers take these kernels with AVX-512, or if there are few tokens. They read recomputed activations.
 func TestOneDNNWithBatchedKernelsAndTokens(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	testenv.Long(t)
 	e := onOneDNN(t, engine.F32)
 	m, err := model.Build(model.Spec{Arch: "vit_s14", Side: 28, Dim: 128, Width: 256})
 	require.NoError(t, err)
@@ -174,6 +159,7 @@ func TestOneDNNWithChannelsLast(t *testing.T) {
 }
 
 func TestOneDNNWithChannelsLastInBF16(t *testing.T) {
+	testenv.LongConcurrent(t)
 	e, own := channelsLast(onOneDNN(t, engine.BF16)), wholeBlocks(t)
 	if testing.Short() { // the race detector needs the threads, but not the slow reference
 		testBits(t, e, own, 9)
@@ -207,6 +193,7 @@ func TestNoToleranceAcceptsAGradientOfZero(t *testing.T) {
 // decision is off by a whole value. So networks with decisions are held to the contract, and each gradient
 // to about the size of the true one, within the limits of wrongGradients; smooth ones are held to 2 %.
 func TestOneDNNInBF16(t *testing.T) {
+	testenv.Long(t)
 	e := onOneDNN(t, engine.BF16)
 	coarse := tolerance{Output: 5e-2, Gradient: 1.5}
 	conform(t, e, coarse)
@@ -235,12 +222,11 @@ func onXLA(t *testing.T, p engine.Precision) engine.Engine {
 
 func TestXLA(t *testing.T) {
 	e, most := onXLA(t, engine.F32), single()
-	if longtest.Skipped() {
-		conformQuickly(t, e)
-		return
-	}
 	most.Compiles = true
 	conform(t, e, most)
+	if testing.Short() {
+		return
+	}
 	conformWithNonSquareImages(t, e, most)
 	conformWithTokens(t, e, most)
 	conformInShort(t, e)
@@ -250,10 +236,9 @@ func TestXLA(t *testing.T) {
 }
 
 func TestXLAInBF16(t *testing.T) {
+	testenv.Long(t)
 	e := onXLA(t, engine.BF16)
 	conformSmoothly(t, e, 2e-2)
 	conformExactly(t, e)
-	if !testing.Short() {
-		testReference(t, e, transformers(t)[0], tolerance{Output: 2e-2, Gradient: 5e-2})
-	}
+	testReference(t, e, transformers(t)[0], tolerance{Output: 2e-2, Gradient: 5e-2})
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/model"
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // The reference is held to finite differences of its own forward in double precision, value by value
 // for a sample of parameters and inputs.
 func TestReferenceGradients(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts no goroutine")
-	}
+	testenv.Long(t)
 	for _, m := range append(networks(t)[:4], transformers(t)...) {
 		for _, s := range []model.Stage{model.Trunk, model.Head} {
 			for name, mode := range map[string]engine.Mode{"train": engine.Train, "frozen": engine.Frozen} {
@@ -62,8 +62,6 @@ func abs(x float64) float64 { return max(x, -x) }
 
 // The reference also keeps the engine contract.
 func TestReferenceConforms(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	testenv.Long(t)
 	keepContract(t, newReference(), single())
 }

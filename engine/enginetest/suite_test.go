@@ -13,6 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 )
@@ -51,10 +52,13 @@ func (x tolerance) rows() int {
 // single is the tolerance of single precision.
 func single() tolerance { return tolerance{Output: 2e-5, Gradient: 5e-4} }
 
-// conform holds an engine to the contract of package engine. With -short, as under the race detector, it only goes through what
-// starts goroutines: the reference would take minutes.
+// conform holds an engine to the contract of package engine. With -short, it checks what starts goroutines, and one network against
+// the reference, which would take minutes under the race detector.
 func conform(t *testing.T, e engine.Engine, tol tolerance) {
 	if testing.Short() {
+		if !testenv.UnderRace {
+			t.Run("reference", func(t *testing.T) { testReference(t, e, pieces(t), tol) })
+		}
 		conformExactly(t, e)
 		return
 	}

@@ -8,15 +8,14 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
 
 // Whole architectures have the same gradients with and without the batched kernels, up to rounding.
 func TestBatchedKernelsAgreeWithTheOthers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	testenv.Long(t)
 	e := available(t, engine.F32)
 	for _, spec := range []model.Spec{
 		{Arch: "resnet18", Side: 64, Dim: 128, Norm: "group"},

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
 	"github.com/metrixml/metrix/engine/lower"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -21,9 +22,7 @@ const envISA = "ONEDNN_MAX_CPU_ISA"
 // No convolution of any architecture is left to oneDNN's reference, a loop that takes 10 to 100 times as long as what
 // it has for other shapes: in no direction, for images of any size, and on older processors, too.
 func TestNothingIsLeftToTheReference(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	testenv.Long(t)
 	lib := *available(t, engine.F32).(*opener).lib
 	if os.Getenv(envISA) == "" {
 		for _, isa := range []string{"SSE41", "AVX2"} { // oneDNN reads it once in the life of a process

@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
@@ -24,9 +25,7 @@ const envCores = "METRIX_XLA_TEST_CORES"
 
 // Processes that compile and run the same steps with different numbers of cores get the same bits.
 func TestBitsDoNotDependOnCores(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	testenv.Long(t)
 	if cores := os.Getenv(envCores); cores != "" {
 		if cores == "1" {
 			useOneCore(t)

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
 	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
@@ -20,6 +21,7 @@ import (
 // The gradients of the last layers are at home before the programs for the first layers are started, with one device and
 // with several.
 func TestGradientsLeaveDuringTheWayBack(t *testing.T) {
+	testenv.LongConcurrent(t)
 	available(t, engine.F32) // skips the test where there is no plugin, and sets its place
 	found, err := Look()
 	require.NoError(t, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/internal/cluster/proxytest"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -151,6 +152,7 @@ const endless = "train.steps=1000000"
 // Three coordinators and three workers, started by hand. A worker is killed, a new one joins, the
 // leader of the coordinators is killed: the run has the bits of an undisturbed one.
 func TestByHandWithWorkerAndLeaderKilled(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	c, out := startByHand(t, w, 3), filepath.Join(w.dir, "run")
 	flags := []string{"--set", endless, "--min-workers", "3"}
@@ -174,6 +176,7 @@ func TestByHandWithWorkerAndLeaderKilled(t *testing.T) {
 // Coordinators are added and removed by command while a worker trains, the leader among them. A removed one stops and
 // does not come back, and the run has the bits of an undisturbed one.
 func TestByHandCoordinatorsComeAndGo(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	c, out := startByHand(t, w, 1), filepath.Join(w.dir, "run")
 	trains := c.worker("w0", out, "--set", endless, "--min-workers", "1")
@@ -238,6 +241,7 @@ func TestByHandAWorkerThatComesTooLate(t *testing.T) {
 
 // A worker that freezes loses its shards to the others, and gets some back when it wakes up.
 func TestByHandWithWorkerFrozen(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	c, out := startByHand(t, w, 1), filepath.Join(w.dir, "run")
 	flags := []string{"--set", endless, "--min-workers", "2"}

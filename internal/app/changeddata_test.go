@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // refusal runs a command that must end with a usage error, and returns its text.
@@ -24,6 +25,7 @@ func refusal(t *testing.T, args ...string) string {
 // Each command that reuses or combines results runs twice, and the dataset changes in between. No stale result comes back unremarked,
 // and a dataset that was only moved or packed is accepted.
 func TestEveryCommandNoticesChangedData(t *testing.T) {
+	testenv.Long(t)
 	for _, layout := range []struct{ name, train, test string }{{"drawn", "", ""}, {"given", "train/", "test/"}} {
 		t.Run(layout.name, func(t *testing.T) {
 			w := newWorkspace(t)

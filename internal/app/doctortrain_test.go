@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/selfcheck"
 	"github.com/metrixml/metrix/internal/standin"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -29,6 +30,7 @@ func doctorReport(t *testing.T, dir string) (r selfcheck.Report, verdicts map[st
 }
 
 func TestDoctorTrainPassesInATaskOfSlurm(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	cmd, temporary := program(t, "metrix", "doctor", "--train", "--json"), t.TempDir()
 	cmd.Dir, cmd.Env = t.TempDir(), append(cmd.Env, "TMPDIR="+temporary, "SLURM_JOB_ID=1", "SLURM_STEP_NUM_TASKS=2", "SLURM_PROCID=1")
@@ -45,6 +47,7 @@ func TestDoctorTrainPassesInATaskOfSlurm(t *testing.T) {
 
 // A script in the place of metrix disturbs the run that each check judges. Clipping changes the gradient and not the loss.
 func TestDoctorTrainFindsEachFault(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	t.Setenv(asProgram, "metrix")
 	dir := t.TempDir()

@@ -3,7 +3,6 @@ package app
 import (
 	"encoding/json"
 	"math/bits"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +13,7 @@ import (
 )
 
 // Every input is tried with every set of the flags that choose what is measured. Each gives scores, unless it has a flag that is known to
-// be refused there. Without METRIX_TEST_ALL, the sets have at most two flags.
+// be refused there. Under -short, the sets have at most two flags.
 func TestEveryCombinationOfEvalsInputsAndFlags(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/train/c%d/%d.png", 0, 3, 0, 2)
@@ -40,7 +39,7 @@ func TestEveryCombinationOfEvalsInputsAndFlags(t *testing.T) {
 	flags := []string{"--far=0.5", "--threshold=0.5", "--map --predictions=p.csv", "--rerank", "--nmi", "--geometry", "--split=all", "--json"}
 	for input, refused := range inputs {
 		for set := range 1 << len(flags) {
-			if bits.OnesCount(uint(set)) > 2 && os.Getenv("METRIX_TEST_ALL") == "" {
+			if bits.OnesCount(uint(set)) > 2 && testing.Short() {
 				continue
 			}
 			args := append([]string{"eval", "--threads=1"}, strings.Fields(input)...)

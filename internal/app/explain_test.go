@@ -7,11 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipes"
 )
 
 // A built-in recipe fits its batches to the data by name and as the file of a checkout, and --explain says where that came from.
 func TestExplainABuiltInRecipe(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	plan := func() string {
 		text, _, _, err := execute(NewMetrix(), "train", "recipes/oml.yaml", "--data", w.data, "--dry-run", "--explain", "--set=model.pretrained=", "--set=model.arch=vit4", "--set=data.size=32")

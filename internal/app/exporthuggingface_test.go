@@ -20,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
@@ -92,6 +93,7 @@ func patterned(t *testing.T) (folder string, files []string) {
 // metrix loads what it has exported, and computes the same bits. With METRIX_TIMM_PYTHON (make huggingface-check), timm, transformers
 // and sentence-transformers run the code of the model card, and come within 1e-4.
 func TestExportToHuggingFace(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	images, files := patterned(t)
 	embedded := func(network, file string) []float32 {

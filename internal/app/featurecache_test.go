@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 )
 
@@ -76,6 +77,7 @@ func TestCommandsShareCachedFeatures(t *testing.T) {
 }
 
 func TestElongatedImagesAreSqueezed(t *testing.T) {
+	testenv.Long(t)
 	inFolder(t)
 	tiled(t, "square/%d/%d.png", 0, 4, 0, 5)
 	for i := range 20 {

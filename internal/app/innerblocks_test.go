@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // searchOnViT is the command of a head search on a small backbone.
@@ -31,7 +31,7 @@ func TestInnerBlocksOfEveryFamilyOnEveryEngine(t *testing.T) {
 		for _, engine := range []string{"auto", "xla"} {
 			t.Run(family+"/"+engine, func(t *testing.T) {
 				if engine == "xla" {
-					longtest.Skip(t)
+					testenv.Long(t)
 					onXLA(t)
 				}
 				inFolder(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -24,6 +25,7 @@ import (
 // TestDifferentProcessorsTrainOneRun: a run computes with the instructions of the worker that created it. One
 // that has more gives the same bits; one that has fewer is refused.
 func TestDifferentProcessorsTrainOneRun(t *testing.T) {
+	testenv.Long(t)
 	e := recipe.Engine{Precision: "f32", ISA: "auto"}
 	if engines.FixISA(&e); e.ISA != "avx512_core" {
 		t.Skip("this needs a processor with AVX-512, which can also do as if it had none")

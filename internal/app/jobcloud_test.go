@@ -10,10 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // What the clouds do differently, as emptyNamespace imitates it.
 func TestAJobOnACloud(t *testing.T) {
+	testenv.Long(t)
 	job, _ := localJob(t)
 
 	t.Run("a class that ignores fsGroup is named, and another can be given", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // emptyNamespace is a kubectl whose namespace has no control plane. The file "claim" is the command's claim, the file "pod" its temporary
@@ -179,6 +180,7 @@ func TestAJobWithNothingInstalled(t *testing.T) {
 
 // The client dies in a random call of kubectl, in each round in another part of its course.
 func TestAKilledJobIsFinishedByItsRepetition(t *testing.T) {
+	testenv.Long(t)
 	job, _ := localJob(t)
 	finish := func(t *testing.T) {
 		out, err := program(t, "metrix", job...).CombinedOutput()

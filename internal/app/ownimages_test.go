@@ -20,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // tiles writes an image of 4 x 4 tiles whose colours follow from its class, under a light that follows from its number.
@@ -116,6 +117,7 @@ func TestKnownClassesFromTrainingToAnAnswer(t *testing.T) {
 }
 
 func TestAFolderWithoutSplitsIsValidatedTestedAndRefitted(t *testing.T) {
+	testenv.Long(t)
 	inFolder(t)
 	tiled(t, "photos/%[2]d-of-%02[1]d.png", 0, 20, 0, 6)
 	train := append([]string{"train", "photos", "--pattern", `of-(\d+)`}, tinyTrunk...)

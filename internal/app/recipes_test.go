@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -44,6 +45,7 @@ func planned(t *testing.T, file, data string, set ...string) *dryrun.Plan {
 // with its own loss, mixing and schedule, and is evaluated: In-Shop's by its queries. Of recipes that then differ only in
 // positive numbers or in their layout, one is trained, and of every layout at least one.
 func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	trained, loaded := map[string]bool{}, map[string]bool{"facebook/dinov2-large": true} // too large to download
 	for _, layout := range []string{dataset.LayoutSOP, dataset.LayoutInShop, dataset.LayoutCUB, dataset.LayoutCars} {
@@ -99,6 +101,7 @@ func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
 
 // The recipes of other publications need their name and a folder, however few its classes are. Only the network is made small here.
 func TestPublishedRecipesStartFromANameAndAFolder(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	dir := filepath.Join(t.TempDir(), "images")
 	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 8, Images: 5, Side: 24, Seed: 1}))

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )
@@ -71,6 +72,7 @@ func initialModel(t *testing.T, file, from string, set []string) (folder, said s
 
 // A model keeps its embeddings, its threshold and its classes through every export and through --from, or the difference is stated.
 func TestAModelStaysTheSameModel(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	images, _ := patterned(t)
 	embedded := func(model string) []float32 {
@@ -169,6 +171,7 @@ func (*keptNotes) Arrived(string, int64, int64) {}
 
 // Both default recipes take a smaller model.dim, with one hash for any number of workers, and the model can go on.
 func TestShortEmbeddings(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	pretrained := disturbed(t, "arch: vit4, width: 48, head: none, pretrained: elsewhere", "size: 16, resize: 16")
 	for _, w.recipe = range []string{"features", "finetune"} {

@@ -20,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // sweep runs metrix sweep --json of the tiny recipe, shortened, and returns its object.
@@ -125,6 +126,7 @@ func TestSweepGoesOnAfterAFailure(t *testing.T) {
 
 // Ctrl-C stops the run in flight with a checkpoint, and the same command ends with the same bits.
 func TestSweepStopsAndGoesOn(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "sweep")
@@ -175,6 +177,7 @@ func TestSweepRefusesWhatCannotBeRun(t *testing.T) {
 
 // The paper's table: planned, refused for a damaged image, and trained two rows at a time.
 func TestSweepOfThePaper(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	inFolder(t)
 	paper := []string{"sweep", "paper/sop", "--set=model.pretrained="}
@@ -207,6 +210,7 @@ func TestSweepOfThePaper(t *testing.T) {
 
 // Of two tasks, the second is killed in its first run. The other one resumes that, and writes the table of a sweep on one machine.
 func TestASweepOutlivesATask(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	w := newWorkspace(t)
 	out, flags := filepath.Join(w.dir, "shared"), []string{"--seeds=2", "--set=train.steps=40", "--json"}

@@ -22,6 +22,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // task is a metrix train in a process of its own.
@@ -94,6 +95,7 @@ func TestTasksMakeOneRun(t *testing.T) {
 // On plain machines: the leading command is killed, another takes over with the workers that it has, and a new one joins. All are stopped
 // as Slurm does it, twice. A job of another size finishes the run with the bits of an undisturbed one.
 func TestTasksOutliveTheirLeader(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "job")
 	start := func(more ...string) task {

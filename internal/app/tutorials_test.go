@@ -17,6 +17,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 var (
@@ -81,6 +82,7 @@ func TestTutorialFromImagesToASearchPage(t *testing.T) {
 }
 
 func TestTutorialFromOneMachineToSeveral(t *testing.T) {
+	testenv.Long(t)
 	if _, err := exec.LookPath("pkill"); err != nil {
 		t.Skip(err)
 	}
@@ -97,6 +99,7 @@ func TestTutorialFromOneMachineToSeveral(t *testing.T) {
 }
 
 func TestTutorialOfThePapersTable(t *testing.T) {
+	testenv.Long(t)
 	output := followTutorial(t, "paper.md", func() {
 		require.NoError(t, dataset.Synth(t.Context(), "sop", dataset.SynthConfig{Classes: 20, Images: 5, Side: 24, Seed: 1}))
 	}, "--set=train.steps=2")

@@ -17,11 +17,13 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/weights"
 )
 
 // train, sweep, standalone workers, which are what a Kubernetes Job runs, and a Go program all test, refit and deliver alike.
 func TestEveryWayToTrainDeliversTheSameModel(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	inFolder(t)
 	tiled(t, "photos/c%02d/%d.png", 0, 20, 0, 6)
@@ -85,6 +87,7 @@ func (s stopAt) Write(b []byte) (int, error) {
 }
 
 func TestARunWhoseRefitIsPendingIsNotFinished(t *testing.T) {
+	testenv.Long(t)
 	w := newWorkspace(t)
 	inFolder(t)
 	tiled(t, "photos/c%02d/%d.png", 0, 20, 0, 6)
@@ -113,6 +116,7 @@ func TestARunWhoseRefitIsPendingIsNotFinished(t *testing.T) {
 }
 
 func TestFineTuningThatDoesNotHelpDeliversTheEarlierModel(t *testing.T) {
+	testenv.Long(t)
 	for name, write := range map[string]func(*testing.T){
 		"without splits": func(t *testing.T) { tiled(t, "photos/c%02d/%d.png", 0, 20, 0, 8) },
 		"given splits": func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // onXLA makes XLA's plugin for the CPU the one that is installed.
@@ -60,6 +61,7 @@ func TestXLARuns(t *testing.T) {
 
 // The engine xla resumes from a checkpoint that does not name it, as those of version 0.1.0, and says so in one line.
 func TestXLAResumesAnEarlierCheckpoint(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	onXLA(t)
 	w := newWorkspace(t)
@@ -114,6 +116,7 @@ func TestXLAOnTheCPUIsOnlyTakenByName(t *testing.T) {
 // A worker whose card fails leaves the run with code 1, and the other goes on to the same bits. The card is XLA's plugin
 // for the CPU behind a library that refuses to run programs after some time.
 func TestXLAWorkerWithALostCardLeaves(t *testing.T) {
+	testenv.Long(t)
 	trains(t)
 	onXLA(t)
 	if _, err := exec.LookPath("gcc"); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
 )
@@ -80,6 +81,7 @@ func TestFromInheritsLabelsAndProtocolIndependently(t *testing.T) {
 }
 
 func TestAHighRateOfAPretrainedTrunkGetsAWarning(t *testing.T) {
+	testenv.Long(t)
 	warning := func(r *recipe.Recipe, err error) []string {
 		require.NoError(t, err)
 		return newPreparation(Request{Recipe: r}).highTrunkRate()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -19,9 +20,7 @@ const mostMixedGradient = 2
 
 // Every loss is taken at its defaults, without the whitening, which would improve the model by itself.
 func TestEveryLossLearns(t *testing.T) {
-	if testing.Short() {
-		t.Skip("trains a model for each loss")
-	}
+	testenv.Long(t)
 	common := []string{"model.search=none", "batch={classes: 8, images: 3, shards: 1}", "data.augment={scale: [1, 1], ratio: [1, 1], flip: 0}", "data.validation=0"}
 	data := photosOf(t, 120)
 	data.weights = pretrain(t, setup{data, failingFineTuning, append(common, "train.steps=20")})

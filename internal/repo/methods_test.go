@@ -62,7 +62,7 @@ func TestTrainingKnowsScoresButNotTheOutputFolder(t *testing.T) {
 	assert.ElementsMatch(t, []string{"internal/compat", "recipe", "retrieval", "run", "gonum.org/v1/gonum/stat"}, all["internal/results/scoring"].imports)
 	for _, s := range sources(t) {
 		for _, imported := range s.tree.Imports {
-			if path.Dir(s.path) == "internal/results/scoring" {
+			if !s.test && path.Dir(s.path) == "internal/results/scoring" {
 				assert.NotRegexp(t, `^"(os|io|net|log)\b`, imported.Path.Value, s.path)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/engine/cuda/kernels"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // noise is n values of a normal distribution.
@@ -109,6 +110,7 @@ func TestPTXHasTheEntriesOfTheHeader(t *testing.T) {
 }
 
 func TestElementwise(t *testing.T) {
+	testenv.Long(t)
 	each(t, func(t *testing.T, c *card, a activations) {
 		for _, n := range []int{1, 7, 64, 4099} {
 			x, xs := a.put(c, noise(1, n))

@@ -78,6 +78,7 @@ func requireCopy(t *testing.T, folder string) {
 
 // No connection carries a whole file, and there are more of them than tries, so the copies can only succeed by continuing.
 func TestCopiesContinueWhereTheyBroke(t *testing.T) {
+	testenv.Long(t)
 	source := someTree(t)
 	const cut = "dd bs=1 count=55000 2>/dev/null"
 	up := linked(t, cut+" | $POD")

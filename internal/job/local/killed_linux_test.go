@@ -22,7 +22,6 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/longtest"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -214,11 +213,7 @@ func TestARunThatIsKilledAfterAnyWrite(t *testing.T) {
 				})
 			}
 			dir, shortened := t.TempDir(), 0
-			lengths := []int{firstSteps, allSteps}
-			if longtest.Skipped() {
-				lengths = lengths[:1]
-			}
-			for _, steps := range lengths {
+			for _, steps := range []int{firstSteps, allSteps} {
 				for i, s := range statesOf(t, inputs, dir, scheme+dir, steps) {
 					resume(fmt.Sprintf("%d steps, write %d", steps, i), s, int64(steps))
 					if saved := newestStep(s, "checkpoints"); saved > 0 && newestStep(s, "best") > saved {
@@ -227,13 +222,14 @@ func TestARunThatIsKilledAfterAnyWrite(t *testing.T) {
 					}
 				}
 			}
-			require.True(t, shortened > 0 || longtest.Skipped(), "with this seed, no best model replaces another")
+			require.Positive(t, shortened, "with this seed, no best model replaces another")
 		})
 	}
 }
 
 // A best model that is gone is taken from the checkpoint of its step. Without that, the run fails and writes no result.
 func TestABestModelThatIsGone(t *testing.T) {
+	testenv.Long(t)
 	inputs := writeInputs(t)
 	for place, scheme := range map[string]string{"folder": "", "bucket": "file://"} {
 		t.Run(place, func(t *testing.T) {

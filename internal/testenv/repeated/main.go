@@ -1,6 +1,6 @@
 // Command repeated lists the tests that the plain pass of scripts/test.sh can skip, since the race pass runs them unchanged.
 //
-//	go run ./internal/longtest/repeated FOLDERS OF BOTH PASSES... -- FOLDERS OF THE PLAIN PASS ALONE...
+//	go run ./internal/testenv/repeated FOLDERS OF BOTH PASSES... -- FOLDERS OF THE PLAIN PASS ALONE...
 package main
 
 import (
@@ -37,7 +37,7 @@ func repeated(both, plainOnly []string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		differs := uses.reaching("Short", "UnderRace")
+		differs := uses.reaching("Short", "Long", "UnderRace")
 		all := i >= len(both) || differs["TestMain"] || differs["init"] || differs["_"]
 		for name := range uses {
 			if name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz")) {

@@ -27,6 +27,7 @@ func TestOnlyWhatTheRacePassRunsUnchangedIsSkipped(t *testing.T) {
 		func FuzzSame() {}
 		func harmless() { harmless() }
 		func TestDirect() { testing.Short() }
+		func TestLong() { testenv.Long(t) }
 		func TestHelper() { outer() }
 		func outer() { inner() }
 		var inner = func() { testing.Short() }
