@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // ErrNone is returned by Find for a folder without any checkpoint: a fresh start.
@@ -44,7 +46,7 @@ type saved struct {
 
 // list returns the checkpoints of dir by name only, newest first.
 func list(dir string) ([]saved, error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(disk.Fresh(dir))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}

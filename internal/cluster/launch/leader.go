@@ -3,7 +3,6 @@ package launch
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -127,7 +126,6 @@ func (l *leadership) assign(ctx context.Context, t *Run, _ Screen) (<-chan struc
 
 // complete looks for the result, which another node may have written just now.
 func (*leadership) complete(t *Run) bool {
-	_, _ = os.ReadDir(t.Out) // an NFS client notices new files when it opens their folder
 	return rundir.Finished(t.Out)
 }
 

@@ -84,7 +84,7 @@ func (r request) keepAlive(ctx context.Context) (withdraw func()) {
 
 // others returns the paths of the requests of lower and of higher ranks.
 func (r request) others() (lower, higher []string) {
-	entries, _ := os.ReadDir(r.folder)
+	entries, _ := os.ReadDir(disk.Fresh(r.folder))
 	for _, e := range entries {
 		number, _, _ := strings.Cut(e.Name(), ".")
 		rank, err := strconv.Atoi(number)
@@ -111,7 +111,7 @@ func (r request) awaitAnswer(ctx context.Context, deadline time.Time) (answer []
 				changed = time.Now()
 			}
 		}
-		answer, _ = os.ReadFile(r.path + answerSuffix)
+		answer, _ = os.ReadFile(disk.Fresh(r.path + answerSuffix))
 		lowest := r.rank == 0 || len(lower) == 0 && time.Now().After(deadline)
 		return answer != nil || lowest || time.Since(changed) > onceSilence
 	})

@@ -74,7 +74,7 @@ type State struct {
 
 // Read returns the state, or none and why it cannot be read.
 func (f Folder) Read() (s State, err error) {
-	entries, err := os.ReadDir(string(f))
+	entries, err := os.ReadDir(disk.Fresh(string(f)))
 	if err != nil {
 		return State{}, err
 	}
@@ -88,8 +88,7 @@ func (f Folder) Read() (s State, err error) {
 			s.Tasks = append(s.Tasks, name)
 		}
 	}
-	_, _ = os.ReadDir(f.term(s.Term)) // an NFS client notices replaced files when it opens their folder
-	text, err := os.ReadFile(filepath.Join(f.term(s.Term), leaderName))
+	text, err := os.ReadFile(disk.Fresh(filepath.Join(f.term(s.Term), leaderName)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return State{}, err
 	}
@@ -139,7 +138,7 @@ func (f Folder) End(task string, o Outcome) error { return write(f.Path(outcomeP
 
 // Outcome reads one that State names.
 func (f Folder) Outcome(name string) (o Outcome, err error) {
-	text, err := os.ReadFile(f.Path(name))
+	text, err := os.ReadFile(disk.Fresh(f.Path(name)))
 	if err == nil {
 		err = json.Unmarshal(text, &o)
 	}

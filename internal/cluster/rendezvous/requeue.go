@@ -29,7 +29,7 @@ func NoteOf(getenv func(string) string, dir string, command []string) *Note {
 
 // Folder returns the folder from before the job's last restart, or "". A command that is repeated without a restart gets none.
 func (n *Note) Folder() string {
-	text, _ := os.ReadFile(n.path) // without the file, there is no folder
+	text, _ := os.ReadFile(disk.Fresh(n.path)) // without the file, there is no folder
 	count, folder, _ := strings.Cut(string(text), " ")
 	restarts, err := strconv.Atoi(count)
 	if err != nil || restarts >= n.restarts {

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
@@ -44,14 +45,14 @@ func versionOf(ctx context.Context, address string) (v version, err error) {
 }
 
 func localVersion(name string) (version, error) {
-	info, err := os.Stat(name)
+	info, err := os.Stat(disk.Fresh(name))
 	if err != nil {
 		return "", err
 	}
 	if !info.IsDir() {
 		return fileVersion(info), nil
 	}
-	if manifest, err := os.Stat(filepath.Join(name, parts.ManifestName)); err == nil { // the parts of the next index do not count
+	if manifest, err := os.Stat(disk.Fresh(filepath.Join(name, parts.ManifestName))); err == nil { // the parts of the next index do not count
 		return fileVersion(manifest), nil
 	}
 	glob := func(pattern string) []string {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
@@ -68,7 +69,7 @@ func Clean(address string) string {
 }
 
 func isDir(address string) bool {
-	info, err := os.Stat(address)
+	info, err := os.Stat(disk.Fresh(address))
 	return err == nil && info.IsDir()
 }
 

@@ -90,7 +90,7 @@ func (t *Target) survey(ctx context.Context) (err error) {
 // look returns the version of the file, which is empty if there is none.
 func (t *Target) look(ctx context.Context) (string, error) {
 	if t.store == nil {
-		info, err := os.Lstat(t.Address)
+		info, err := os.Lstat(disk.Fresh(t.Address))
 		if err != nil || path.Ext(t.Address) == PartExtension && isDir(t.Address) {
 			return "", nil // whoever writes there meets the error, too
 		}

@@ -56,7 +56,7 @@ type onDisk string
 func (d onDisk) path(name string) string { return filepath.Join(string(d), name+extension) }
 
 func (d onDisk) list(context.Context) (names []string, err error) {
-	entries, err := os.ReadDir(string(d))
+	entries, err := os.ReadDir(disk.Fresh(string(d)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -69,7 +69,7 @@ func (d onDisk) list(context.Context) (names []string, err error) {
 }
 
 func (d onDisk) read(_ context.Context, name string) ([]byte, error) {
-	return os.ReadFile(d.path(name))
+	return os.ReadFile(disk.Fresh(d.path(name)))
 }
 
 func (d onDisk) write(_ context.Context, name string, text []byte) (err error) {

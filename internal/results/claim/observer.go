@@ -32,7 +32,7 @@ func NewObserver(folder *Folder) *Observer { return &Observer{folder, map[string
 func (o *Observer) All(ctx context.Context) (all []Seen, err error) {
 	names, err := o.folder.files.list(ctx)
 	for _, name := range names {
-		if s, ok := o.look(ctx, name); ok {
+		if s, ok := o.One(ctx, name); ok {
 			all = append(all, s)
 			continue
 		}
@@ -41,14 +41,8 @@ func (o *Observer) All(ctx context.Context) (all []Seen, err error) {
 	return all, err
 }
 
-// One returns a claim, if it is there and has not expired.
-func (o *Observer) One(ctx context.Context, name string) (Seen, bool) {
-	_, _ = o.folder.files.list(ctx) // an NFS client notices replaced files when it opens their folder
-	return o.look(ctx, name)
-}
-
-// look reads a claim. One that cannot be read counts as unchanged.
-func (o *Observer) look(ctx context.Context, name string) (_ Seen, ok bool) {
+// One returns a claim, if it is there and has not expired. A claim that cannot be read counts as unchanged.
+func (o *Observer) One(ctx context.Context, name string) (_ Seen, ok bool) {
 	text, err := o.folder.files.read(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Seen{}, false

@@ -25,12 +25,24 @@ func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holde
 	var taken *claim.Taken
 	switch {
 	case errors.As(err, &taken):
-		return nil, usererror.Mark(fmt.Errorf("a run is active in %s (%s); metrix status %s shows it. Stop it, or choose another folder with --out",
-			out, taken.By, usertext.Quote(out)))
+		return nil, usererror.Mark(activeRun{out, taken})
 	case err != nil && ctx.Err() == nil:
 		return nil, fmt.Errorf("the output folder %s cannot be written: free space there or choose another folder: %w", out, err)
 	}
 	return c, err
+}
+
+// activeRun words a *claim.Taken for the user.
+type activeRun struct {
+	out   string
+	taken *claim.Taken
+}
+
+func (a activeRun) Unwrap() error { return a.taken }
+
+func (a activeRun) Error() string {
+	return fmt.Sprintf("a run is active in %s (%s); metrix status %s shows it. Stop it, or choose another folder with --out",
+		a.out, a.taken.By, usertext.Quote(a.out))
 }
 
 // Writing returns a process that has a claim on an output folder in a file system, or nil.
@@ -72,7 +84,7 @@ func ReadCluster(out string) (c Cluster, err error) {
 		return c, fmt.Errorf("%s is in an object store, which does not say where a run is active; give the NATS server with --nats", out)
 	}
 	path := filepath.Join(out, clusterName)
-	b, err := os.ReadFile(path)
+	b, err := os.ReadFile(disk.Fresh(path))
 	if err != nil {
 		return c, fmt.Errorf("no run is active in %s%s", out, leftIn(out))
 	}

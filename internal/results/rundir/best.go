@@ -213,7 +213,7 @@ func stepOfObject(object string) (step int64, ok bool) {
 
 // stepFolders returns the paths of the checkpoints in a folder by their steps. A folder that cannot be read has none.
 func stepFolders(dir string) map[int64]string {
-	entries, _ := os.ReadDir(dir)
+	entries, _ := os.ReadDir(disk.Fresh(dir))
 	folders := map[int64]string{}
 	for _, e := range entries {
 		if step, ok := checkpoint.StepOf(e.Name()); ok {

@@ -24,7 +24,7 @@ func Vacant(dir string) bool {
 
 // contents lists an output folder without what says who writes there, and without what a killed process has not finished.
 func contents(out string) ([]fs.DirEntry, error) {
-	entries, err := os.ReadDir(out)
+	entries, err := os.ReadDir(disk.Fresh(out))
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
 		return e.Name() == claim.Dir || e.Name() == clusterName || disk.Unfinished(e.Name())
 	}), err

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // diskLog is the step log on a disk. A writer appends only to a file that it has made itself, so the lines of two never mix.
@@ -162,7 +164,7 @@ func besideLog(path, mark string) (found []string) {
 
 // currentLog returns the file that has the lines of the step log at a path.
 func currentLog(path string) string {
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(disk.Fresh(path)); !errors.Is(err, fs.ErrNotExist) {
 		return path
 	}
 	if aside := besideLog(path, asideMark); len(aside) > 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // File is a small file of the output that describes one step.
@@ -89,7 +90,7 @@ func (w *Writer) read(name string) (text []byte, version string, err error) {
 	if name == logName {
 		path = currentLog(path)
 	}
-	text, err = os.ReadFile(path)
+	text, err = os.ReadFile(disk.Fresh(path))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}

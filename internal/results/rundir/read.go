@@ -117,7 +117,7 @@ func ReadHistory(out string) (*history.Run, error) {
 
 // readObject reads a file that holds one JSON object, of which what names it to people.
 func readObject(path, what string, newest int, into any) error {
-	b, err := os.ReadFile(path)
+	b, err := os.ReadFile(disk.Fresh(path))
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // reservation names the file that says that a stopped worker is writing the checkpoint of a step.
@@ -22,7 +23,7 @@ func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release f
 	}
 	path := func(step int64) string { return filepath.Join(w.out, reservation(step)) }
 	for _, other := range []int64{step - 1, step + 1} {
-		if _, err := os.Stat(path(other)); err == nil {
+		if _, err := os.Stat(disk.Fresh(path(other))); err == nil {
 			return false, func() {}
 		}
 	}

@@ -56,7 +56,7 @@ func Twin(out string) string        { return filepath.Join(out, twinName) }
 // Holds reports whether a run was begun in a folder.
 func Holds(out string) bool {
 	for _, name := range []string{recipeName, coordinatorName, checkpointsName} {
-		if _, err := os.Stat(filepath.Join(out, name)); err == nil {
+		if _, err := os.Stat(disk.Fresh(filepath.Join(out, name))); err == nil {
 			return true
 		}
 	}
@@ -66,7 +66,7 @@ func Holds(out string) bool {
 // ReadRecipe reads the recipe of a run.
 func ReadRecipe(out string) (*recipe.Recipe, error) {
 	path := filepath.Join(out, recipeName)
-	src, err := os.ReadFile(path)
+	src, err := os.ReadFile(disk.Fresh(path))
 	if err != nil {
 		return nil, err
 	}

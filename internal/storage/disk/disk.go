@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -117,10 +118,12 @@ func WriteDurably(path string, data []byte) error {
 const Discarded = ".old-"
 
 // Discard deletes a folder. It is renamed first, so that it is never seen half deleted.
+//
+// NFS and SMB keep files that are open. These stay in the renamed folder, which is no error.
 func Discard(path string) error {
 	aside := filepath.Join(filepath.Dir(path), Discarded+filepath.Base(path))
-	if err := os.RemoveAll(aside); err != nil {
-		return err
+	if os.RemoveAll(aside) != nil {
+		aside += "-" + rand.Text()
 	}
 	if _, err := os.Lstat(path); err != nil { // on a read-only file system, the rename would not say that it is missing
 		return err
@@ -128,7 +131,11 @@ func Discard(path string) error {
 	if err := os.Rename(path, aside); err != nil {
 		return err
 	}
-	return os.RemoveAll(aside)
+	err := os.RemoveAll(aside)
+	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.ENOTEMPTY) {
+		return nil
+	}
+	return err
 }
 
 // MkdirTemp is os.MkdirTemp for a folder that will be renamed and kept: its permissions follow the umask.

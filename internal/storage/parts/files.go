@@ -44,7 +44,7 @@ func (f *Folder) readVersion(ctx context.Context, name string, limit int64) (con
 	if f.store != nil {
 		return f.store.ReadVersion(ctx, name, limit)
 	}
-	file, _, err := disk.Open(f.Address(name))
+	file, _, err := disk.Open(disk.Fresh(f.Address(name)))
 	if err != nil {
 		return nil, "", err
 	}

@@ -54,7 +54,7 @@ func (f *Folder) list(ctx context.Context) ([]string, error) {
 	if f.store != nil {
 		return f.store.List(ctx, "")
 	}
-	entries, err := os.ReadDir(f.address)
+	entries, err := os.ReadDir(disk.Fresh(f.address))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -146,7 +146,7 @@ func (f *File) Close() error {
 // Read opens a file, which can be read until ctx ends.
 func (f *Folder) Read(ctx context.Context, name string) (*File, error) {
 	if f.store == nil {
-		local, size, err := disk.Open(f.Address(name))
+		local, size, err := disk.Open(disk.Fresh(f.Address(name)))
 		if err != nil {
 			return nil, err
 		}
