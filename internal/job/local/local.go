@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/watch"
@@ -74,6 +75,11 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		var release func()
 		ctx, release = o.Cluster.Guard(ctx)
 		defer release()
+		defer func() {
+			if err != nil && errors.As(context.Cause(ctx), new(*claim.Taken)) { // whatever that has interrupted
+				err = cli.Usage(context.Cause(ctx))
+			}
+		}()
 	}
 	waiting, release := cli.Until(ctx, stop)
 	defer release()

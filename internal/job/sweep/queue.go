@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -29,6 +28,7 @@ type queue struct {
 
 	mu      sync.Mutex // guards the rest, and the states of the runs
 	waiting []pending
+	taken   map[string]*claim.Observer // of the runs in whose folders another process was found, by those folders
 
 	leases   *claim.Folder // nil if this process trains alone
 	observer *claim.Observer
@@ -44,7 +44,7 @@ type turn struct {
 }
 
 func (o Grid) newQueue(rows []*report.Row, stored *rundir.Mirror) *queue {
-	q := &queue{out: o.Out, rows: rows, stored: stored, waiting: o.left(rows)}
+	q := &queue{out: o.Out, rows: rows, stored: stored, waiting: o.left(rows), taken: map[string]*claim.Observer{}}
 	if o.Tasks.Size > 1 {
 		q.leases = stored.Claims(o.Out)
 		q.observer = claim.NewObserver(q.leases)
@@ -63,7 +63,7 @@ func (q *queue) next(ctx context.Context) (*turn, error) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(q.leases.Renewal):
+		case <-time.After(q.stored.Claims(q.out).Renewal):
 		}
 	}
 	q.mu.Lock()
@@ -82,7 +82,7 @@ func (q *queue) take(ctx context.Context) (_ *turn, left int, err error) {
 	first := min(q.first, len(q.waiting))
 	q.first = 0
 	for _, r := range slices.Concat(q.waiting[first:], q.waiting[:first]) {
-		if held[filepath.Base(r.Out)] {
+		if held[filepath.Base(r.Out)] || q.isActive(ctx, r) {
 			continue
 		}
 		t := &turn{pending: r}
@@ -144,7 +144,6 @@ func (q *queue) drop(r pending) {
 
 // readResult makes a run finished if its folder says so.
 func readResult(r *report.Run) {
-	_, _ = os.ReadDir(r.Out) // an NFS client notices new files when it opens their folder
 	result, err := rundir.ReadResult(r.Out)
 	if err == nil && result.Finished {
 		r.State, r.Result, r.Failure = report.Finished, result, ""
@@ -189,6 +188,25 @@ func (q *queue) giveBack(t *turn) {
 	t.release()
 }
 
+// leaveToOther is giveBack of a run that another process trains, as a task does whose lease has expired during a stall. The run is handed
+// out again once its folder is free.
+func (q *queue) leaveToOther(t *turn) {
+	q.mu.Lock()
+	q.taken[t.Out] = claim.NewObserver(q.stored.Claims(t.Out))
+	q.mu.Unlock()
+	q.giveBack(t)
+}
+
+// isActive reports whether a run that was left to another process still has a claim on its folder.
+func (q *queue) isActive(ctx context.Context, r pending) bool {
+	observer := q.taken[r.Out]
+	if observer == nil {
+		return false
+	}
+	claims, _ := observer.All(ctx) // training says what is wrong
+	return len(claims) > 0
+}
+
 // awaitOthers is for a process that cannot train any more. It waits while other tasks train the runs, because a launcher may end them
 // when this one exits. It returns how many runs are left.
 func (q *queue) awaitOthers(ctx context.Context) (left int) {
@@ -198,7 +216,7 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 		held := q.observe(ctx)
 		q.readOthers()
 		q.waiting = slices.DeleteFunc(q.waiting, func(r pending) bool { return r.State == report.Finished })
-		if slices.ContainsFunc(q.waiting, func(r pending) bool { return held[filepath.Base(r.Out)] }) {
+		if slices.ContainsFunc(q.waiting, func(r pending) bool { return held[filepath.Base(r.Out)] || q.isActive(ctx, r) }) {
 			idle = 0
 		}
 		left = len(q.waiting)

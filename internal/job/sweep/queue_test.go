@@ -6,11 +6,15 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -90,4 +94,34 @@ func TestATaskGivesItsRunBack(t *testing.T) {
 		require.NoError(t, b.end(t.Context(), r, &scoring.Result{Finished: true}, ""))
 	}
 	require.Zero(t, a.awaitOthers(t.Context()))
+}
+
+// Another task trains the first run, and has lost the sweep's lease for it.
+func TestATakenRunHasNotFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := queueOf(t.TempDir(), 0)
+		out := q.waiting[0].Out
+		require.NoError(t, os.Mkdir(out, 0o777))
+		other, err := claim.Acquire(t.Context(), claim.OnDisk(out), claim.Holder{Owner: "other"}, nil)
+		require.NoError(t, err)
+		defer other.Release()
+		time.AfterFunc(time.Minute, func() {
+			assert.NoError(t, os.WriteFile(rundir.ResultFile(out), []byte(`{"finished": true}`), 0o666))
+			other.Release()
+		})
+		var tried []int
+		s := &schedule{queue: q}
+		s.Say = t.Logf
+		s.train = func(r *turn, _ launch.Settings) (_ *scoring.Result, err error) {
+			tried = append(tried, r.number)
+			if r.Out == out {
+				_, err = rundir.Claim(t.Context(), claim.OnDisk(out), out, claim.Holder{}, nil)
+			}
+			return &scoring.Result{Finished: true}, err
+		}
+		require.NoError(t, s.all(t.Context(), t.Context(), []launch.Settings{{}}))
+		q.close(t.Context())
+		require.Equal(t, []int{1, 2, 3}, tried)
+		require.Equal(t, report.Finished, q.rows[0].Runs[0].State)
+	})
 }

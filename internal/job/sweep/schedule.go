@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -72,6 +73,12 @@ func (s *schedule) one(ctx, waiting context.Context, share launch.Settings) (ret
 			return false, err
 		}
 		result, err := s.train(r, share)
+		var taken *claim.Taken
+		if errors.As(err, &taken) {
+			s.Say("Run %d is left to %s, which trains it.", r.number, taken.By)
+			s.queue.leaveToOther(r)
+			continue
+		}
 		if err == nil || errors.Is(err, launch.ErrFailed) || usererror.Is(err) {
 			crashes = 0
 		} else {

@@ -2,7 +2,7 @@
 //
 // A claim is a lease: a file in the folder's Dir that its process renews. A process writes its own claim first and then reads all others,
 // so of two that come at once, at least one sees the other. The processes of one run share the folder. A claim whose process is dead, or that
-// is not renewed for Folder.Expiry, is removed by whoever finds it.
+// is not renewed for Folder.Expiry, is removed by whoever finds it. A holder whose renewal was late therefore reads the others again.
 package claim
 
 import (
@@ -16,6 +16,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -55,8 +56,14 @@ type Claim struct {
 	end    context.CancelCauseFunc
 	renews sync.WaitGroup
 
-	mu sync.Mutex
-	me Holder
+	// expired has the names of the granted claims that this one has waited out. Should their holders return, it is they who give way.
+	expired sync.Map
+	lapsed  atomic.Bool // others may have seen this claim expire, and rivals are not ruled out yet
+	granted atomic.Bool
+
+	mu      sync.Mutex
+	me      Holder
+	written time.Time // when the last successful write began
 }
 
 // Acquire claims a folder, or returns a *Taken. It blocks for up to Folder.Expiry while it cannot tell whether a process on another host
@@ -64,7 +71,7 @@ type Claim struct {
 func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder) bool) (*Claim, error) {
 	me.Name, me.Process = strings.ToLower(rand.Text()[:12]), thisProcess()
 	me.Host, _ = os.Hostname() // only people read it
-	c := &Claim{folder: folder, me: me}
+	c := &Claim{folder: folder, me: me, written: time.Now()}
 	c.shares = func(h Holder) bool { return h.Owner == me.Owner || shares != nil && shares(h) }
 	if err := c.write(ctx); err != nil {
 		return nil, err
@@ -76,6 +83,7 @@ func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder)
 		return nil, err
 	}
 	c.Update(func(h *Holder) { h.Granted = true })
+	c.granted.Store(true)
 	return c, nil
 }
 
@@ -110,35 +118,67 @@ func (c *Claim) Release() {
 func (c *Claim) write(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.me.Renewed = time.Now().UTC()
+	began := time.Now()
+	c.me.Renewed = began.UTC()
 	text, err := json.Marshal(c.me)
 	if err != nil {
 		return err
 	}
-	return c.folder.files.write(ctx, c.me.Name, text)
+	err = c.folder.files.write(ctx, c.me.Name, text)
+	if time.Since(c.written) > c.folder.Expiry/2 { // a write that hung restores a claim that others have removed
+		c.lapsed.Store(true)
+	}
+	if err == nil {
+		c.written = began
+	}
+	return err
 }
 
 // renew renews the claim until it ends. A folder that cannot be written for a while does not end a run.
 func (c *Claim) renew() {
 	tick := time.NewTicker(c.folder.Renewal)
 	defer tick.Stop()
+	observer := NewObserver(c.folder)
 	for {
 		select {
 		case <-c.ended.Done():
 			return
 		case <-tick.C:
 		}
-		if _, err := c.folder.files.read(c.ended, c.me.Name); errors.Is(err, fs.ErrNotExist) { // it has expired, or the folder was deleted
-			others, _ := NewObserver(c.folder).All(c.ended)
-			for _, other := range others {
-				if other.Granted && !c.shares(other.Holder) {
-					c.end(&Taken{other.Holder})
-					return
-				}
-			}
+		_, err := c.folder.files.read(c.ended, c.me.Name)
+		if errors.Is(err, fs.ErrNotExist) { // it has expired, or the folder was deleted
+			c.lapsed.Store(true)
+			c.lookForRivals(observer)
+		}
+		if c.ended.Err() != nil {
+			return
 		}
 		_ = c.write(c.ended)
+		if c.lapsed.Swap(false) && !c.lookForRivals(observer) {
+			c.lapsed.Store(true)
+		}
 	}
+}
+
+// lookForRivals ends the claim if another owner was granted the folder. It reports whether there is certainly no rival: one that still
+// contends may have missed this claim.
+func (c *Claim) lookForRivals(observer *Observer) (alone bool) {
+	if !c.granted.Load() {
+		return false
+	}
+	others, err := observer.All(c.ended)
+	alone = err == nil
+	for _, other := range others {
+		_, givesWay := c.expired.Load(other.Name)
+		if givesWay || c.shares(other.Holder) {
+			continue
+		}
+		if other.Granted {
+			c.end(&Taken{other.Holder})
+		}
+		alone = false
+	}
+	return alone
 }
 
 // contend returns once no other owner has a claim. Of two that are not granted yet, the first in the order of owners stays.
@@ -156,6 +196,9 @@ func (c *Claim) contend(ctx context.Context) error {
 			}
 			if other.Alive && (other.Granted || cmp.Less(other.Owner, c.me.Owner)) {
 				return &Taken{other.Holder}
+			}
+			if other.Granted {
+				c.expired.Store(other.Name, true)
 			}
 			rivals++
 		}

@@ -1,0 +1,71 @@
+package claim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// mount is one node's view of the claims, in which the processes of all holders are on other machines.
+type mount struct {
+	files
+	stall    atomic.Int64 // nanoseconds for which the next write hangs
+	unlisted atomic.Bool  // listings fail
+}
+
+func (m *mount) write(ctx context.Context, name string, text []byte) error {
+	time.Sleep(time.Duration(m.stall.Swap(0)))
+	return m.files.write(ctx, name, bytes.Replace(text, []byte(`"namespace":"`), []byte(`"namespace":"far`), 1))
+}
+
+func (m *mount) list(ctx context.Context) ([]string, error) {
+	if m.unlisted.Load() {
+		return nil, errors.New("the server is away")
+	}
+	return m.files.list(ctx)
+}
+
+// holdOnNode claims a folder through a mount of its own, and returns the context that the claim guards.
+func holdOnNode(t *testing.T, out, owner string) (*mount, context.Context) {
+	f := OnDisk(out)
+	m := &mount{files: f.files}
+	f.files = m
+	c, err := Acquire(t.Context(), f, Holder{Owner: owner}, nil)
+	require.NoError(t, err)
+	t.Cleanup(c.Release)
+	ctx, cancel := c.Guard(t.Context())
+	t.Cleanup(cancel)
+	return m, ctx
+}
+
+func TestAfterAStallOnlyTheLaterHolderContinues(t *testing.T) {
+	for name, meanwhile := range map[string]func(first, second *mount){
+		"one stalls":         func(_, _ *mount) {},
+		"both stall":         func(_, second *mount) { second.stall.Store(int64(52 * time.Second)) },
+		"listings fail, too": func(first, _ *mount) { first.unlisted.Store(true) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			out := t.TempDir()
+			first, earlier := holdOnNode(t, out, "a")
+			first.stall.Store(int64(time.Minute))
+			time.Sleep(2 * time.Minute)
+			require.NoError(t, earlier.Err(), "a stall without a rival ends nothing")
+
+			first.stall.Store(int64(time.Minute))
+			time.Sleep(2 * time.Second)
+			second, later := holdOnNode(t, out, "b")
+			meanwhile(first, second)
+			time.Sleep(time.Minute)
+			first.unlisted.Store(false)
+			time.Sleep(2 * time.Second)
+			require.ErrorAs(t, context.Cause(earlier), new(*Taken), name)
+			require.NoError(t, later.Err(), name)
+		})
+	}
+}
