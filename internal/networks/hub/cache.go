@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // The umask alone limits who may write, so that a group can share the cache.
@@ -33,7 +35,7 @@ func (c *Client) lastCommit() string {
 	if c.commit != "" {
 		return c.commit
 	}
-	text, _ := os.ReadFile(c.ref()) // without it the server must be asked
+	text, _ := os.ReadFile(disk.Fresh(c.ref())) // without it the server must be asked
 	return strings.TrimSpace(string(text))
 }
 
@@ -43,7 +45,7 @@ func (c *Client) kept(commit, file string) (string, error) {
 		return "", nil
 	}
 	path := filepath.Join(c.folder(), "snapshots", commit, file)
-	if _, err := os.Stat(path); err == nil {
+	if _, err := os.Stat(disk.Fresh(path)); err == nil {
 		return path, nil
 	}
 	if _, err := os.Stat(c.absence(commit, file)); err == nil {
@@ -65,7 +67,7 @@ func remember(path, text string) {
 }
 
 // private is a name beside path that no other process has, on any machine.
-func private(path string) string { return path + "." + rand.Text() + ".incomplete" }
+func private(path string) string { return path + "." + rand.Text() + incomplete }
 
 // unwritable says so of the cache. It is no fs.ErrNotExist, which would be one of the network.
 func unwritable(err error) error {

@@ -143,16 +143,14 @@ func (c *Client) fetch(ctx context.Context, file string, a about) error {
 	if err != nil {
 		return err
 	}
-	partial := blob + ".incomplete"
+	partial := partialOfHost(blob)
 	if release == nil { // others may be downloading the same file
 		partial = private(blob)
 		release = func() { _ = os.Remove(partial) }
 	}
 	defer release()
-	if _, err := os.Stat(blob); err != nil {
-		if err := c.download(ctx, file, a, partial, blob); err != nil {
-			return err
-		}
+	if err := c.obtain(ctx, file, a, partial, blob); err != nil {
+		return err
 	}
 	to, err := filepath.Rel(filepath.Dir(link), blob)
 	if err != nil {
@@ -273,9 +271,10 @@ func (c *Client) finish(file string, a about, part *os.File, path string) error 
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != a.etag {
 		_ = os.Remove(part.Name())
-		return fmt.Errorf("%s of %s arrived damaged; repeat the command to fetch it again", file, c.name)
+		return fmt.Errorf("%s of %s %w; repeat the command to fetch it again", file, c.name, errDamaged)
 	}
-	if err = errors.Join(part.Sync(), part.Close()); err == nil {
+	err = errors.Join(part.Sync(), part.Close())
+	if err == nil && !exists(path) { // another node may be reading its own copy
 		err = os.Rename(part.Name(), path)
 	}
 	if err != nil {

@@ -4,7 +4,7 @@
 //
 //	HF_HUB_CACHE/models--OWNER--NAME/
 //	  refs/main                    the commit that a branch or tag was when it was last looked up
-//	  blobs/ETAG                   contents, named by their hash; ETAG.incomplete while they arrive
+//	  blobs/ETAG                   contents, named by their hash; ETAG.HOST.incomplete while they arrive
 //	  snapshots/COMMIT/config.json links to blobs
 //	  .no_exist/COMMIT/FILE        the server has said that the commit has no such file
 //	HF_HUB_CACHE/.locks/...        held by whoever writes a blob
