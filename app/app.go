@@ -5,6 +5,7 @@
 //
 //	func main() {
 //		metrix.Register(...)   // a loss
+//		sampler.Register(...)  // a way to choose the classes of a batch
 //		model.Register(...)    // an architecture
 //		gorgonia.Register(...) // what an architecture's model.External layer computes
 //		optim.Register(...)    // an optimizer

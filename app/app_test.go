@@ -44,9 +44,20 @@ func build(t *testing.T) program {
 	files, err := filepath.Glob(filepath.Join(p.dir, "*.go"))
 	require.NoError(t, err)
 	goIn(t, p.dir, "list", "-deps", ".")
+	goIn(t, root, append([]string{"test", "-vet=off", "-ldflags=-s", "-count=1"}, examined(files)...)...)
 	goIn(t, root, append([]string{"build", "-ldflags=-s", "-o", filepath.Join(p.dir, "extend")}, files...)...)
 	p.makeData(t)
 	return p
+}
+
+// examined returns the example's tests and their subjects, which link much faster than the whole program.
+func examined(files []string) (some []string) {
+	for _, file := range files {
+		if subject, isTest := strings.CutSuffix(file, "_test.go"); isTest {
+			some = append(some, file, subject+".go")
+		}
+	}
+	return some
 }
 
 func goIn(t *testing.T, dir string, args ...string) {
@@ -95,6 +106,9 @@ func (p program) run(t *testing.T, args ...string) string {
 
 // training is the command that trains a few steps into a folder.
 func training(arch, out string, args ...string) []string {
+	if arch == "plain" {
+		args = append(args, "--set", "batch.sampler=by_dataset", "--set", "loss.form=weighted_circle")
+	}
 	return append([]string{"train", "recipe.yaml", "--data", "data", "--set", "model.arch=" + arch, "--set", "train.steps=100",
 		"--set", "data.size=16", "--json", "--out", out}, args...)
 }
@@ -137,7 +151,7 @@ func TestProgramOfAnotherModule(t *testing.T) {
 	}
 }
 
-// docs/guides/extending.md shows the example's main.
+// docs/guides/extending.md shows the example's code.
 func TestPageShowsTheProgram(t *testing.T) {
 	page, err := os.ReadFile("../docs/guides/extending.md")
 	require.NoError(t, err)
@@ -145,6 +159,12 @@ func TestPageShowsTheProgram(t *testing.T) {
 	require.NoError(t, err)
 	_, main, _ := strings.Cut(string(code), "\npackage main")
 	require.Contains(t, string(page), "```go\npackage main"+main+"```")
+	for _, file := range []string{"listwise.go", "listwise_test.go", "sampler.go"} {
+		code, err := os.ReadFile("../examples/extend/" + file)
+		require.NoError(t, err)
+		_, functions, _ := strings.Cut(string(code), "\nfunc ")
+		require.Contains(t, string(page), "```go\nfunc "+functions+"```")
+	}
 }
 
 // interrupt stops a run after its first steps.

@@ -13,6 +13,14 @@ import (
 
 // NewSampler draws the batches that the recipe asks for from a training split.
 func (r *Recipe) NewSampler(train *dataset.Split) (*sampler.Sampler, error) {
+	batches, err := r.balancedSampler(train)
+	if err != nil {
+		return nil, err
+	}
+	return batches, batches.Use(r.Batch.Sampler, train.Classes)
+}
+
+func (r *Recipe) balancedSampler(train *dataset.Split) (*sampler.Sampler, error) {
 	if n := len(train.Classes); n >= 2 && n < r.Batch.Classes {
 		return nil, fmt.Errorf("there are %d classes to train on, too few for batches of %d; --set batch.classes=%d --set batch.shards=%d makes smaller ones",
 			n, r.Batch.Classes, n, n)

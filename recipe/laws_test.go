@@ -100,7 +100,8 @@ func lawRecipes(t *testing.T) []string {
 // otherValues are values of keys for which the schema names none, or none that make rules apply.
 func otherValues() map[string][]string {
 	return map[string][]string{
-		"version": {"5"}, "name": {"other"}, "engine.used": {"xla"}, "data.path": {"elsewhere"}, "data.pattern": {`""`, `"(..)"`}, "data.label": {`""`, "kind", "colour"},
+		"batch.sampler": {`""`},
+		"version":       {"5"}, "name": {"other"}, "engine.used": {"xla"}, "data.path": {"elsewhere"}, "data.pattern": {`""`, `"(..)"`}, "data.label": {`""`, "kind", "colour"},
 		"data.size": {"56", "112"}, "data.width": {"0", "56"}, "data.resize": {"256"}, "data.mean": {"[0, 0, 0]"}, "data.std": {"[1, 1, 1]"},
 		"data.augment.scale": {"[0.5, 1]"}, "data.augment.ratio": {"[1, 1]"}, "data.synth.classes": {"100"},
 		"model.arch": {"conv4", "resnet18", "vit_s14"}, "model.dim": {"24", "384", "512"}, "model.width": {"16", "64"}, "model.frozen": {"layer1"}, "model.cut": {"pool"},

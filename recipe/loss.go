@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/sampler"
 )
 
 // Loss chooses the loss and its hyperparameters; docs/reference/losses.md lists them.
@@ -50,6 +51,8 @@ type Batch struct {
 	Epoch         string // length of an epoch: whole passes over the "classes", as many as see about every image once; or as many batches as fit into the training "images", as in PyTorch with drop_last, and one more if over a tenth would be left out
 
 	GPUs int // number of GPUs for which the batch is sized: it chooses batch.classes, batch.images and batch.shards (docs/guides/scaling.md). The run still trains on any number; 0 sizes nothing
+
+	Sampler string // your own rule for the classes of a batch (docs/guides/extending.md); without one, all classes are visited equally often
 }
 
 // Memory is the cross-batch memory (XBM): embeddings of earlier steps, with which the anchors are also compared.
@@ -130,8 +133,19 @@ func (b *Batch) fields() []field {
 		choice("gradient_cache", &b.GradientCache, "off", "on").outsideRun(),
 		intField("micro", &b.Micro, 0, maxShards).outsideRun(),
 		intField("super_classes", &b.SuperClasses, 0, maxShards).addedWith("0"),
+		samplerField(&b.Sampler).addedWith(`""`),
 		choice("epoch", &b.Epoch, "classes", "images").addedWith("classes"),
 	}
+}
+
+func samplerField(name *string) field {
+	names := sampler.Names()
+	f := choice("sampler", name, append([]string{""}, names...)...)
+	f.domain = described("empty, or a sampler that the program has registered", nil)
+	if len(names) > 0 {
+		f.domain = described("empty, or one of "+strings.Join(names, ", "), nil)
+	}
+	return f
 }
 
 func (m *Memory) fields() []field {

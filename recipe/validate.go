@@ -91,6 +91,8 @@ func sizesFit(r *Recipe) *problem {
 		return refuse("batch.shards batch.classes", "batch.shards is %d; it must divide batch.classes, which is %d", b.Shards, b.Classes)
 	case b.SuperClasses > 0 && b.Classes%b.SuperClasses != 0:
 		return refuse("batch.super_classes batch.classes", "batch.super_classes is %d; it must divide batch.classes, which is %d", b.SuperClasses, b.Classes)
+	case b.SuperClasses > 0 && b.Sampler != "":
+		return refuse("batch.super_classes batch.sampler", "batch.sampler %s and batch.super_classes both choose the classes; add --set batch.super_classes=0", b.Sampler)
 	case r.Workers > b.Shards:
 		return refuse("workers batch.shards batch.classes",
 			"workers is %d; it must be at most batch.shards, which is %d, since each worker owns a shard", r.Workers, b.Shards)

@@ -21,6 +21,10 @@ func (s *Sampler) newPlan(epoch int) []pick {
 		sizes[c] = len(images)
 		cursors[c] = cursor{seed: s.cfg.Seed, epoch: epoch, class: c, size: len(images)}
 	}
+	if s.rule != nil {
+		s.walkRule(plan, epoch, cursors)
+		return plan
+	}
 	if s.supers != nil {
 		s.walkSupers(plan, epoch, cursors)
 		return plan

@@ -54,10 +54,11 @@ type Sampler struct {
 	classes    [][]int // images of each class that has any
 	numbers    []int   // of these classes, as given to New
 	unlabelled []int
-	supers     [][]int // classes of each super class, if batches are balanced over these
-	steps      int     // per pass
-	passes     int     // per epoch
-	cut        int     // steps that are left out of the last pass
+	supers     [][]int    // classes of each super class, if batches are balanced over these
+	steps      int        // per pass
+	passes     int        // per epoch
+	cut        int        // steps that are left out of the last pass
+	rule       *builtRule // nil for the built-in sampling
 
 	plans  recent[[]pick] // by epoch
 	rounds recent[[]int]  // orders of the unlabelled images, by round

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
 	"github.com/metrixml/metrix/step"
 )
 
@@ -325,7 +326,7 @@ func fatal(err error) bool {
 	return err != nil && !errors.As(err, new(*allreduce.Error)) && !slices.ContainsFunc(passing, func(other error) bool { return errors.Is(err, other) })
 }
 
-// failRun ends the run for all workers if err would meet each of them: the loss has diverged, an image
+// failRun ends the run for all workers if err would meet each of them: the loss has diverged, the sampler has failed, an image
 // cannot be loaded, the weights to start from do not fit, the best model is lost. What only this machine's disk may lack is no such error.
 func (c *Config) failRun(ctx context.Context, err error) error {
 	missing := errors.As(err, new(*fs.PathError)) || errors.Is(err, fs.ErrNotExist)
@@ -336,7 +337,7 @@ func (c *Config) failRun(ctx context.Context, err error) error {
 	if dataset.Unusable(err) {
 		err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files", err)
 	}
-	if noImage || errors.Is(err, step.ErrDiverged) || errors.Is(err, rundir.ErrBestLost) || errors.Is(err, ErrPretrained) && !missing {
+	if noImage || errors.Is(err, step.ErrDiverged) || errors.Is(err, sampler.ErrRule) || errors.Is(err, rundir.ErrBestLost) || errors.Is(err, ErrPretrained) && !missing {
 		return errors.Join(err, c.Coordinator.Fail(ctx, c.Run, err.Error()))
 	}
 	return err

@@ -1,4 +1,4 @@
-// Extend is the metrix command with one of each extension: a loss, two architectures (one made of metrix's
+// Extend is the metrix command with each kind of extension: two losses, a sampler, two architectures (one made of metrix's
 // layers, one a Gorgonia graph), an optimizer and the layout of a data set. Recipes name them like the
 // built-in ones; recipe.yaml does. docs/guides/extending.md explains it.
 package main
@@ -12,10 +12,13 @@ import (
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
+	"github.com/metrixml/metrix/sampler"
 )
 
 func main() {
 	metrix.Register(circle())
+	metrix.Register(weightedCircle())
+	sampler.Register(byDataset(map[string]int{"campus": 3}))
 	model.Register(plain())
 	model.Register(perceptron())
 	gorgonia.Register("mlp", mlp)

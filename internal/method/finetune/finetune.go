@@ -65,6 +65,9 @@ func (s *stepper) Advance(ctx context.Context, g *method.Group) (out step.Outcom
 
 // update trains on the next batch.
 func (s *stepper) update(ctx context.Context, g *method.Group) (out step.Outcome, err error) {
+	if err := s.Sampler.Check(g.Step); err != nil {
+		return out, err
+	}
 	var batch *step.Batch
 	var recycle func()
 	load := func() (err error) {

@@ -80,6 +80,9 @@ func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bo
 	place := step.NewPlace(ring, 0, []run.Shards{{Count: 1}}, c.Rows)
 	err = trainer.Initialize()
 	for done := int64(1); done <= steps && err == nil; done++ {
+		if err := batches.Check(run.Step(done - 1)); err != nil {
+			return err
+		}
 		if err = trainOnce(ctx, trainer, place, l); err == nil && slices.Contains(t.Search.Stops, done) {
 			err = trainer.Averaged(run.Step(done), func() error {
 				now, err := trainer.State()
