@@ -94,7 +94,7 @@ in, which must not contain the queries.`,
 	f.BoolVar(&o.calibrate, "calibrate", false, "with --index, calibrate the threshold on the images and store it in the model")
 	f.StringVar(&o.predictions, "predictions", "", "write every query with its label, predicted class, similarity and nearest image to this CSV `file`")
 	o.thresholdFlag(f)
-	f.StringVar(&o.split, "split", "", "images to evaluate: test, train or all (default: test, or all if there are no splits)")
+	f.StringVar(&o.split, "split", "", "images to evaluate: test, val, train or all; on a run's own data, as that run split it (default: test, or all if there are no splits)")
 	readingFlags(f, &o.reading)
 	f.Float64SliceVar(&o.far, "far", nil, "false accept `rates` at which to report the TAR (default: 0.001,0.01,0.1 if the model has a threshold)")
 	f.Lookup("far").DefValue = "" // not "[]"
@@ -189,7 +189,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	}
 	report.Gallery = choice.DescribeGallery()
 	if o.geometry {
-		train, err := n.EmbedSplit(ctx, all, set.Train, o.threads)
+		train, err := n.EmbedSplit(ctx, all, choice.Train, o.threads)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -110,6 +111,20 @@ func (s scores) rows(title string) [][]string {
 	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets})
 }
 
+// imbalances are sentences with the mean over classes, where large classes decide Recall@1.
+func (s scores) imbalances() (sentences []string) {
+	clauses := []string{scoring.Imbalance(&s.Metrics, "queries")}
+	if s.Known != nil {
+		clauses = []string{scoring.Imbalance(s.Known, "queries of seen classes"), scoring.Imbalance(s.New, "queries of unseen classes")}
+	}
+	for _, clause := range clauses {
+		if clause != "" {
+			sentences = append(sentences, usertext.Sentence(clause))
+		}
+	}
+	return sentences
+}
+
 // printRanking prints the retrieval metrics and the accuracy.
 func (s scores) printRanking(out io.Writer) error {
 	table := append([][]string{report.Header(s.Metrics)}, s.rows("")...)
@@ -118,6 +133,9 @@ func (s scores) printRanking(out io.Writer) error {
 	}
 	if err := report.Print(out, report.Telling(table)); err != nil {
 		return err
+	}
+	for _, sentence := range s.imbalances() {
+		fmt.Fprintln(out, sentence)
 	}
 	if s.NMI != nil {
 		fmt.Fprintf(out, "NMI %.2f%%\n", 100**s.NMI)

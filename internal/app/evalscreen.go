@@ -63,6 +63,9 @@ func (p *printer) scores(s scores) {
 	}
 	fmt.Fprintln(p.out)
 	p.console.Columns(console.Plain, "scores", table)
+	for _, sentence := range s.imbalances() {
+		p.field("note", sentence)
+	}
 	if s.NMI != nil {
 		p.field("NMI", report.Percent(*s.NMI))
 	}

@@ -22,6 +22,10 @@ import (
 func (p *preparation) announce(context.Context) error {
 	if p.Purpose == Work || p.Purpose == Submit {
 		p.tell(event.Warn(""), p.highTrunkRate()...)
+		if p.parent != nil {
+			parent, _ := p.parent() // Whoever has needed the parent has met the error.
+			p.tell(event.Warn(""), p.missingClasses(parent)...)
+		}
 		return nil
 	}
 	r, plan, repeated := p.Recipe, p.Split, ""
@@ -31,7 +35,8 @@ func (p *preparation) announce(context.Context) error {
 	if p.Purpose == DryRun {
 		p.Needs.Advice = append(p.Needs.Advice, p.highTrunkRate()...)
 		if p.Fault == nil {
-			_, err := tryPretrained(r, r.Model)
+			begun, err := tryPretrained(r, r.Model)
+			p.Needs.Advice = append(p.Needs.Advice, p.missingClasses(&begun.From)...)
 			p.Fault = cmp.Or(err, p.checkEngine())
 		}
 		if p.Fault != nil && p.Images == nil { // it could not begin anyway
@@ -74,6 +79,9 @@ func (p *preparation) announce(context.Context) error {
 		leak.Remedy = "Score images that it has not seen, with `metrix eval RUN IMAGES`."
 		leak.Lasting = true
 		p.tell(leak, append(seenByParent(r, plan, start, head), p.seenByExport(begun.From.Manifest))...)
+		forgetting := event.Advice("")
+		forgetting.Lasting = true
+		p.tell(forgetting, p.missingClasses(&begun.From)...)
 	}
 	if errors.Is(err, hub.ErrAway) { // a Job may try again
 		return err
@@ -122,6 +130,20 @@ func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head s
 		leaks = append(leaks, text)
 	}
 	return leaks
+}
+
+// missingClasses warns if the initial model was trained on classes that the dataset lacks.
+func (p *preparation) missingClasses(initial *trained.Network) []string {
+	if initial == nil || p.Split == nil {
+		return nil
+	}
+	earlier := trained.ClassesOf(initial.Manifest)
+	missing := len(earlier) - len(earlier.Among(p.Split.Pool.Classes))
+	if missing <= 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("this dataset lacks %d of the earlier run's %d classes, so the model can forget them, and no score shows that; "+
+		"to keep them, train on the old and the new images together", missing, len(earlier))}
 }
 
 // seenByExport says so if the run begins from an export that may have been trained on what is tested.

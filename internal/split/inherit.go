@@ -1,11 +1,9 @@
 package split
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -159,25 +157,4 @@ func (p *Plan) ChangesSinceParent() string {
 		text += fmt.Sprintf("; the changes include %d of the test images, so the test scores of the two runs may not be comparable", p.ChangedTests)
 	}
 	return text
-}
-
-// HeldOut returns the plan whose test images the run of a model drew from a set. It is nil if the set is another one, or has a given
-// test split, or if the model was refitted on those images.
-func (c *Record) HeldOut(ctx context.Context, set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
-	if c == nil || len(c.images) == 0 {
-		return nil, nil
-	}
-	plan, err := New(set, r)
-	if err != nil || plan.Given { // images that cannot be split can still be scored
-		return nil, nil
-	}
-	sums, err := Hash(ctx, set)
-	if err != nil {
-		return nil, err
-	}
-	plan, err = c.Apply(plan.WithSums(sums), r)
-	if err != nil || !plan.Inherited || c.Seen.Among(pick(sums, plan.Test.Queries)) > 0 {
-		return nil, nil
-	}
-	return plan, nil
 }

@@ -186,6 +186,11 @@ func (s *storedSplit) apply(set *dataset.Set, out string, r *recipe.Recipe) (*Pl
 	if err != nil {
 		return nil, err
 	}
+	return s.restore(plan, out)
+}
+
+// restore gives a newly drawn plan the stored groups and roles.
+func (s *storedSplit) restore(plan *Plan, out string) (*Plan, error) {
 	plan.Stored = true
 	plan.copyMark = s.Copy
 	plan.unlabelled = s.Unlabelled
@@ -212,7 +217,7 @@ func (s *storedSplit) apply(set *dataset.Set, out string, r *recipe.Recipe) (*Pl
 		return plan, nil
 	}
 	plan.Grouped, plan.Ungrouped = s.Grouped, s.Ungrouped
-	if s.DrawnBy == drawnBy(r) {
+	if s.DrawnBy == drawnBy(plan.recipe) {
 		plan.Settled, plan.Inherited = s.Settled, s.Inherited
 	} else {
 		roles = nil

@@ -3,11 +3,11 @@
 package evalset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/checkpoint"
@@ -20,26 +20,22 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// What --split takes.
-const (
-	splitTest  = "test"
-	splitTrain = "train"
-	SplitAll   = "all"
-)
-
 const seenImages = "The model was trained on %d of these %d queries, so the scores are higher than those of new images."
 
 // Images are what eval measures: a split, or all images of a set together.
 type Images struct {
 	*dataset.Split
 	Name, Note string
-	Known      int // of the queries, the first, are of classes that the gallery has training images of
+	Known      int            // of the queries, the first, are of classes that the gallery has training images of
+	Train      *dataset.Split // the training images that belong to these, for the geometry
+
+	recorded bool // the model's run has recorded this split
 }
 
 // Choose opens a data set and chooses the images to evaluate. With geometry, its training split will be embedded, too.
 func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.Reading, which string, geometry bool) (*dataset.Set, Images, error) {
-	if !slices.Contains([]string{"", splitTest, splitTrain, SplitAll}, which) {
-		return nil, Images{}, fmt.Errorf("--split is %q; it must be test, train or all", which)
+	if err := checkSplit(which); err != nil {
+		return nil, Images{}, err
 	}
 	if geometry && which == SplitAll {
 		return nil, Images{}, errors.New("--geometry compares the test split with the training split: leave out --split all")
@@ -59,7 +55,7 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 		all, other := reading.OpenImages(data)
 		queries := other == nil && all.Test.QueryImages > 0 && all.Test.QueryImages < len(all.Test.Images) && len(all.Train.Images) == 0
 		switch {
-		case other != nil || geometry || which == splitTrain || len(all.Train.Classes)+len(all.Test.Classes) < 2:
+		case other != nil || geometry || which == splitTrain || which == splitVal || len(all.Train.Classes)+len(all.Test.Classes) < 2:
 			return nil, Images{}, err
 		case queries && which != SplitAll:
 			which = splitTest
@@ -83,30 +79,43 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 			return nil, Images{}, err
 		}
 	}
-	c := Images{Name: which}
-	if which == "" {
-		c = unseen(set, n, division, geometry)
+	var c Images
+	switch {
+	case which == SplitAll:
+		c = Images{Name: SplitAll, Split: everything(set)}
+	case which != "" || geometry && set.Halved:
+		c, err = named(ctx, n, set, cmp.Or(which, splitTest))
+	default:
+		c, err = byDefault(ctx, n, record, set, division, geometry)
 	}
-	if (which == "" || which == splitTest) && !geometry {
+	if err != nil {
+		return nil, Images{}, err
+	}
+	err = c.noteLeaks(ctx, n, record)
+	return set, c, err
+}
+
+// byDefault chooses the images without --split: if possible, those that the model has not seen.
+func byDefault(ctx context.Context, n *trained.Network, record *split.Record, set *dataset.Set, division compat.Options, geometry bool) (Images, error) {
+	if !geometry {
 		plan, err := record.HeldOut(ctx, set, n.Recipe)
 		if err != nil {
-			return nil, Images{}, err
+			return Images{}, err
 		}
 		if plan != nil {
-			c = heldOut(plan)
+			return heldOut(plan), nil
 		}
 	}
+	c := unseen(set, n, division)
+	c.Train = set.Train
 	switch {
 	case c.Split != nil:
 	case c.Name == splitTest:
 		c.Split = set.Test
-	case c.Name == splitTrain:
-		c.Split = set.Train
 	default:
 		c.Split = everything(set)
 	}
-	err = c.noteLeaks(ctx, n, record)
-	return set, c, err
+	return c, nil
 }
 
 // isAllHeldOut reports whether a table names splits, and none for training.
@@ -123,9 +132,7 @@ func isAllHeldOut(reading dataset.Reading, data string) bool {
 func heldOut(plan *split.Plan) Images {
 	test := Images{Split: plan.Split(plan.Test), Name: splitTest, Known: plan.Test.Known}
 	test.note("These are the images that the model's run held out; --split all scores all.")
-	if !plan.SinceParent.None() {
-		test.note(fmt.Sprintf("Since that run, %v, so the scores can differ from the run's.", plan.SinceParent))
-	}
+	test.noteChanges(plan)
 	return test
 }
 
@@ -196,7 +203,7 @@ func everything(set *dataset.Set) *dataset.Split {
 
 // unseen chooses what a model is tested with: the test split, as training takes it, or all images of a set without splits, unless the
 // run has halved it.
-func unseen(set *dataset.Set, n *trained.Network, division compat.Options, geometry bool) Images {
+func unseen(set *dataset.Set, n *trained.Network, division compat.Options) Images {
 	halves := division.Halves
 	if !set.Halved {
 		r := recipe.Default()
@@ -217,12 +224,12 @@ func unseen(set *dataset.Set, n *trained.Network, division compat.Options, geome
 		}
 	}
 	switch trainedOn := n.Manifest.Extra[checkpoint.TrainedOn]; {
-	case geometry, halves && (trainedOn == train.ClassDigest() || trainedOn == set.Train.ClassDigest()):
+	case halves && (trainedOn == train.ClassDigest() || trainedOn == set.Train.ClassDigest()):
 		return Images{Name: splitTest}
 	case halves && (trainedOn == "" && n.Manifest.Step > 0 || n.Recipe.Model.Parent != "" || trained.ClassesOf(n.Manifest) != nil):
 		return Images{Name: splitTest, Note: "Only the second half of the sorted classes is scored, as in the model's run; --split all scores all."}
 	}
-	return Images{Name: SplitAll, Note: "All classes are scored; --split test takes the second half of them."}
+	return Images{Name: SplitAll, Note: "All classes are scored; --split test takes those that the model's run held out here, or else the second half."}
 }
 
 // seenClasses says how many of the scored classes the model was trained on. unseen says that it is known to have seen none of the queries.

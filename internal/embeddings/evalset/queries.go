@@ -26,8 +26,8 @@ type Queries struct {
 // OpenQueries opens the labelled images at a path: those of the split which, or by default the test split if there is one. Of several
 // ways to read their labels, it takes the first that gives a class of the index.
 func OpenQueries(ctx context.Context, n *trained.Network, index *vectors.Table, data, which string, readings []dataset.Reading) (*Queries, error) {
-	if !slices.Contains([]string{"", splitTest, splitTrain, SplitAll}, which) {
-		return nil, fmt.Errorf("--split is %q; it must be test, train or all", which)
+	if err := checkSplit(which); err != nil {
+		return nil, err
 	}
 	classes := map[string]bool{}
 	for _, label := range index.Labels {
@@ -37,12 +37,12 @@ func OpenQueries(ctx context.Context, n *trained.Network, index *vectors.Table, 
 	if len(classes) == 0 {
 		return nil, errors.New("the index has no labels, so no class can be predicted; embed a folder with one folder per class")
 	}
-	q, err := readQueries(n, classes, data, which, readings[0])
+	q, err := readQueries(ctx, n, classes, data, which, readings[0])
 	for _, reading := range readings[1:] {
 		if err == nil && q.Known > 0 {
 			break
 		}
-		other, failed := readQueries(n, classes, data, which, reading)
+		other, failed := readQueries(ctx, n, classes, data, which, reading)
 		if failed == nil && other.Known > 0 {
 			q, other, err = other, q, nil
 		}
@@ -59,8 +59,36 @@ func OpenQueries(ctx context.Context, n *trained.Network, index *vectors.Table, 
 	return q, nil
 }
 
-// readQueries opens the queries in one way, and puts those of the given classes first.
-func readQueries(n *trained.Network, classes map[string]bool, data, which string, reading dataset.Reading) (*Queries, error) {
+// ofRun opens the split which as the model's run has recorded it. It returns nil for other data, unless which is val: only a dataset that
+// can be trained on has that split.
+func ofRun(ctx context.Context, n *trained.Network, data, which string, reading dataset.Reading) (*Queries, error) {
+	if which == "" || which == SplitAll || n.Published && which != splitVal {
+		return nil, nil
+	}
+	opened, err := reading.Open(data)
+	if err != nil && which != splitVal {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	set, err := opened.With(trained.Delivery(n.Recipe, opened))
+	if err != nil {
+		return nil, errors.Join(err, opened.Close())
+	}
+	images, err := named(ctx, n, set, which)
+	if err != nil || !images.recorded && which != splitVal {
+		return nil, errors.Join(err, set.Close())
+	}
+	return &Queries{Images: images, Set: set}, nil
+}
+
+// openSplit opens the images that --split names, with their gallery and the unlabelled ones.
+func openSplit(ctx context.Context, n *trained.Network, data, which string, reading dataset.Reading) (*Queries, error) {
+	q, err := ofRun(ctx, n, data, which, reading)
+	if q != nil || err != nil {
+		return q, err
+	}
 	opened, err := reading.OpenImages(data)
 	if err != nil {
 		return nil, err
@@ -69,19 +97,28 @@ func readQueries(n *trained.Network, classes map[string]bool, data, which string
 	if err != nil {
 		return nil, errors.Join(err, opened.Close())
 	}
-	q := &Queries{Set: set}
+	q = &Queries{Set: set}
 	hasSplits := set.Test.QueryImages > 0 || !set.Halved && len(set.Train.Images) > 0
-	var from *dataset.Split
 	switch {
 	case which == SplitAll || which == "" && !hasSplits:
-		q.Name, from = SplitAll, everything(set)
+		q.Images = Images{Name: SplitAll, Split: everything(set)}
 	case !hasSplits:
 		return nil, errors.Join(fmt.Errorf("%s has no splits: leave out --split", data), set.Close())
 	case which == splitTrain:
-		q.Name, from = splitTrain, set.Train
+		q.Images = Images{Name: splitTrain, Split: set.Train}
 	default:
-		q.Name, from = splitTest, set.Test
+		q.Images = Images{Name: splitTest, Split: set.Test}
 	}
+	return q, nil
+}
+
+// readQueries opens the queries in one way, and puts those of the given classes first.
+func readQueries(ctx context.Context, n *trained.Network, classes map[string]bool, data, which string, reading dataset.Reading) (*Queries, error) {
+	q, err := openSplit(ctx, n, data, which, reading)
+	if err != nil {
+		return nil, err
+	}
+	from := q.Split
 	var known, strangers []int
 	unlabelled := 0
 	for i, im := range from.Images[:from.Queries()] {
@@ -97,7 +134,7 @@ func readQueries(n *trained.Network, classes map[string]bool, data, which string
 	}
 	if len(known)+len(strangers) == 0 {
 		err := fmt.Errorf("%s has no labelled queries; put them into one folder per class, or say with --pattern or --label where the labels are", data)
-		return nil, errors.Join(err, set.Close())
+		return nil, errors.Join(err, q.Set.Close())
 	}
 	if unlabelled > 0 {
 		q.note(fmt.Sprintf("%d images have no label and are left out.", unlabelled))

@@ -195,8 +195,10 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 		wanted = func(part string) bool { return part == "train" || part == "val" }
 	case which == splitTest, which == "" && slices.ContainsFunc(set.Splits, tests):
 		wanted = tests
+	case which == splitVal:
+		wanted = func(part string) bool { return part == "val" }
 	case which != "" && which != SplitAll:
-		return s, fmt.Errorf("--split is %q; it must be test, train or all", which)
+		return s, checkSplit(which)
 	}
 	s.rows.Dim, s.stored = set.Dim, set.Len()
 	s.maker, s.restricted = &origin{set.Maker, cmp.Or(set.CheckpointAddress, set.Checkpoint)}, set.Restricted

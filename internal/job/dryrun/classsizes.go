@@ -42,7 +42,7 @@ func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, all int) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
-		"all images; train for more epochs, or split the largest classes", drawn, largest, 100*unseen/all)}
+		"all images; train for more epochs", drawn, largest, 100*unseen/all)}
 }
 
 // singleImages warns of classes without a positive pair. The remedy depends on whether the dataset or its split is the cause.

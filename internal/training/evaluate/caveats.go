@@ -93,11 +93,11 @@ func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 	}
 	for _, kind := range []string{recipe.ProtocolKnown, recipe.ProtocolNew} {
 		m := kinds[kind]
-		if m != nil && m.Classes > 1 && m.LargestClass > max(0.5, 1.5/float64(m.Classes)) {
+		if clause := scoring.Imbalance(m, "queries of "+terms[kind]+" classes"); clause != "" {
 			all = append(all, caveat{
 				code:   "imbalance",
-				clause: fmt.Sprintf("one class has %.0f %% of the queries of %s classes; the mean over classes of Recall@1 is %.1f", 100*m.LargestClass, terms[kind], 100*m.MacroRecall),
-				remedy: "Quote that mean, or add images of the other classes.",
+				clause: clause,
+				remedy: "Report that mean too, or add images of the other classes.",
 			})
 		}
 		if m != nil && kind == recipe.ProtocolNew && m.Classes < fewUnits {

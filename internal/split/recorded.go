@@ -1,0 +1,75 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Recorded returns the plan that the run in an output folder has stored for a set. It is nil if there is none, or if the set has changed
+// by more than added images.
+func Recorded(ctx context.Context, out string, set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
+	var stored storedSplit
+	err := rundir.ReadSplit(ctx, out, &stored)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if digest(set, r) != stored.Digest {
+		set = stored.restrict(set)
+	}
+	if set == nil {
+		return nil, nil
+	}
+	plan, err := New(set, r)
+	if err != nil { // Images that cannot be split can still be scored.
+		return nil, nil
+	}
+	plan, err = stored.restore(plan, out)
+	if err != nil {
+		return nil, err
+	}
+	_, err = plan.Divide()
+	return plan, err
+}
+
+// Plan returns the recorded split of a set, which may have changed since. It is nil if the set is another one.
+func (c *Record) Plan(ctx context.Context, set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
+	return c.planIf(ctx, set, r, func(*Plan) bool { return true })
+}
+
+// HeldOut returns the plan whose test images the run of a model drew from a set. It is nil if the set is another one, or has a given
+// test split, or if the model was refitted on those images.
+func (c *Record) HeldOut(ctx context.Context, set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
+	plan, err := c.planIf(ctx, set, r, func(p *Plan) bool { return !p.Given })
+	if plan == nil || c.Seen.Among(pick(plan.Sums, plan.Test.Queries)) > 0 {
+		return nil, err
+	}
+	return plan, nil
+}
+
+// planIf is Plan, but reads no file unless the plan that follows from the set's index is wanted.
+func (c *Record) planIf(ctx context.Context, set *dataset.Set, r *recipe.Recipe, wanted func(*Plan) bool) (*Plan, error) {
+	if c == nil || len(c.images) == 0 {
+		return nil, nil
+	}
+	plan, err := New(set, r)
+	if err != nil || !wanted(plan) { // Images that cannot be split can still be scored.
+		return nil, nil
+	}
+	sums, err := Hash(ctx, set)
+	if err != nil {
+		return nil, err
+	}
+	plan, err = c.Apply(plan.WithSums(sums), r)
+	if err != nil || !plan.Inherited {
+		return nil, nil
+	}
+	return plan, nil
+}
