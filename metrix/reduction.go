@@ -15,6 +15,11 @@ func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
 	return [4]float64{e.cleanBy.positive, e.cleanBy.negative, e.mixedBy.positive, e.mixedBy.negative}
 }
 
+// CountsMixes reports whether Loss.Factors depends on the pairs in mix.Rows. If not, these may be left empty.
+func (f Form) CountsMixes(mix Mix) bool {
+	return f.Reduction == MeanOverTerms || f.Reduction == MeanOverAnchors && f.averages(mix)
+}
+
 // reduce sets the factors of the two parts: 1 for the mean over all anchors; anchors/present for a
 // mean over the anchors that have a positive, of the mixed part those that have a mix; anchors/terms
 // for a mean over the terms, or over the strictly positive ones.
@@ -28,7 +33,7 @@ func (l *Loss) reduce() {
 	var n [4]int
 	switch l.form.Reduction {
 	case MeanOverAnchors:
-		if l.form.averages(e.mix) {
+		if l.form.CountsMixes(e.mix) {
 			e.mixedBy.positive = ratio(anchors, e.countTerms()[2])
 		}
 		return

@@ -16,6 +16,7 @@ func (r *Recipe) GPUAdvice(gpus int) (found []string) {
 	if r.Engine.Precision == "f32" {
 		found = append(found, "engine.precision is f32, which does not use tensor cores; bf16 is an estimated 2.5 times as fast on GPUs that have it")
 	}
+	found = append(found, r.hostMixup()...)
 	shards, rows := r.Batch.Shards, r.rows()/r.Batch.Shards
 	switch idle := r.idleGPUs(gpus); {
 	case idle != "":

@@ -20,15 +20,22 @@ func (r *Recipe) mixAdvice() (found []string) {
 			found = slices.Concat(found, r.singleMix(level), r.summedMixes(level))
 		}
 	}
-	return found
+	return append(found, r.droppedMixes()...)
 }
 
 // singleMix warns of what metrix.CheckMix refuses for CosFace. ArcFace passes that check only by the curvature of its margin.
 func (r *Recipe) singleMix(level string) []string {
-	if r.Loss.Form != "arcface" || level != metrix.LevelEmbed || r.Mix.Embed.Hardest != 1 {
+	cosFace, err := metrix.NewForm("cosface", nil)
+	alone := r.Mix.Config()
+	alone.Level = level
+	if err != nil || r.Loss.Form != "arcface" || metrix.CheckMix(cosFace, alone, r.Batch.Images) == nil {
 		return nil
 	}
-	return []string{"arcface compares a single mix only with itself, so mixup teaches it nothing; add --set mix.embed.hardest=0"}
+	hardest := 2
+	if level == metrix.LevelEmbed { // where all negatives cost no more
+		hardest = 0
+	}
+	return []string{fmt.Sprintf("arcface compares a single mix only with itself, so mixup teaches it nothing; add --set mix.%s.hardest=%d", level, hardest)}
 }
 
 // summedMixes warns of a mixed loss that is a plain sum, with a term for each negative where the clean loss has one.

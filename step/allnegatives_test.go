@@ -148,7 +148,7 @@ func onOneDNN(t testing.TB) engine.Engine {
 	return e
 }
 
-// A fused step has the same bits wherever its shards are, and nearly those of the host's pooling.
+// A fused step has the same bits wherever its shards are, and nearly those of the host's pooling. TestRandomRecipes has each loss.
 func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
 	testenv.Long(t)
 	one, two := onXLA(t, 1), onXLA(t, 2)
@@ -157,12 +157,10 @@ func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
 			c.Schedule.HeadOnlyEpochs, c.Average, c.GradientCache, c.Scratch = 0.2, 0.9, true, t.TempDir()
 			c.AverageWarmup = true
 		},
-		"mean over non-zero terms": func(c *Config) { c.Loss, _ = metrix.NewForm("contrastive_euclidean", nil) },
 		"mean over non-zero terms of proxies": func(c *Config) {
 			c.Loss, _ = metrix.NewForm("contrastive", map[string]float64{"margin": 0.1})
 			c.Loss.Anchors, c.Loss.Reduction, c.Shards = metrix.Proxy, metrix.MeanOverNonZero, 2
 		},
-		"a draw for each class": func(c *Config) { c.Mix.Per, c.Mix.Pairs = "class", "both" },
 		"a draw for each class, non-zero terms, within shards": func(c *Config) {
 			c.Loss, _ = metrix.NewForm("contrastive_euclidean", nil)
 			c.Mix.WithinShards, c.Mix.Per, c.Mix.Pairs, c.Shards = true, "class", "both", 2

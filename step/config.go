@@ -72,6 +72,8 @@ type Mix struct {
 	Wire         allreduce.Wire // of feature maps
 	// EmbeddingsWithinShards is WithinShards for embedding mixup, to which that field does not apply.
 	EmbeddingsWithinShards bool
+	// FusedMeanIsZero repeats a fault of recipe version 8: a fused step counts no mixes, so a mean over them is 0.
+	FusedMeanIsZero bool
 }
 
 // Memory is the cross-batch memory (XBM, Wang et al. 2020).
@@ -103,6 +105,6 @@ type Batch struct {
 	Loaded bool
 	// Next, if not nil, returns the batch of the next step if that has been loaded, and nil otherwise. It does not wait.
 	Next func() *Batch
-	// Replaced is how many own images have taken the place of broken ones, once all have been asked for.
+	// Replaced is how many own images have taken the place of broken ones, once all have been asked for. Nil stands for none.
 	Replaced func() int
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/metrixml/metrix/internal/numeric/exact"
-	"github.com/metrixml/metrix/metrix"
 )
 
 // If images are compared only with proxies, the gradient of a shard depends on no other shard. In place of the gradient cache, the step
@@ -20,13 +19,8 @@ func (s *step) earlyShards() int {
 	return turns[len(turns)-1][0]
 }
 
-// hasIndependentShards reports whether the loss of each shard can be evaluated alone, as long as no images or feature maps are mixed.
-func (t *Trainer) hasIndependentShards() bool {
-	form := t.cfg.Loss
-	_, lossShards, _ := t.settings.LossShard(0)
-	ownLoss := form.Candidates == metrix.Proxy && form.Reduction != metrix.MeanOverNonZero && !form.Virtual
-	return t.interleaves && ownLoss && t.semi == nil && lossShards == t.cfg.Shards
-}
+// hasIndependentShards reports whether the replica can finish a shard before the next, as long as no images or feature maps are mixed.
+func (t *Trainer) hasIndependentShards() bool { return t.interleaves && t.setup(0).IndependentShards() }
 
 // fillRows gives all embeddings of the batch a unit length, which the loss demands even of those that it does not use.
 func (s *step) fillRows() {

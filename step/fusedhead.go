@@ -16,13 +16,24 @@ import (
 // Where nothing is mined, accelerators can compute head, mixup and loss without the host (mixpool.Device). With feature mixup of all negatives,
 // whether they do follows from the recipe and the batch alone, because it changes the rounding. Without mixed images or feature maps it does not.
 
-// canFuseMixup reports whether the accelerators fuse steps with all negatives.
-func (t *Trainer) canFuseMixup() bool {
-	if len(t.devices) == 0 || t.all.Pooling == nil || t.cfg.Memory.Size > 0 || t.cfg.Mix.Level != metrix.LevelFeature || t.hardest(metrix.LevelFeature) > 0 {
+// setup describes the steps for batches whose classes have so many rows.
+func (t *Trainer) setup(classRows int) mixpool.Setup {
+	c := &t.cfg
+	_, lossShards, _ := t.settings.LossShard(0)
+	return mixpool.Setup{
+		Network: c.Network, Loss: c.Loss, Mix: c.Mix.MixConfig, WithinShards: c.Mix.WithinShards,
+		Rows: c.Rows, ClassRows: classRows, Shards: c.Shards, LossShards: lossShards,
+		Memory: c.Memory.Size, Proxies: t.blocks.Proxies.Len() / t.dim, Semi: t.semi != nil, AsReleased: t.settings.AsReleased,
+	}
+}
+
+// canFuseMixup reports whether the accelerators fuse steps with all negatives, if classes have so many rows.
+func (t *Trainer) canFuseMixup(classRows int) bool {
+	if len(t.devices) == 0 {
 		return false
 	}
-	d, ok := t.devices[0].(mixpool.Device)
-	return ok && d.Fuses(t.cfg.Rows/t.cfg.Shards, t.partners())
+	_, ok := t.devices[0].(mixpool.Device)
+	return ok && mixpool.Place(t.setup(classRows)).Fused
 }
 
 // partners is the number of rows that a row can be mixed with.
@@ -51,7 +62,7 @@ func classRows(labels []int32) int {
 // fuses reports whether the accelerators fuse this step, which mixes with all negatives.
 func (s *step) fuses() bool {
 	k := classRows(s.batch.Labels)
-	return s.canFuseMixup() && k > 0 && k < s.partners() && s.place.shardRows%k == 0
+	return s.canFuseMixup(k) && k > 0 && k < s.partners() && s.place.shardRows%k == 0
 }
 
 // fusesLoss reports whether the accelerators fuse this step, which mixes no images or feature maps.
@@ -69,6 +80,9 @@ func (s *step) fuseMixup(ctx context.Context) (finish func() error, err error) {
 	return s.fuse(ctx, mixpool.Step{
 		ClassRows: classRows(s.batch.Labels), WithinShards: s.cfg.Mix.WithinShards, BFloat16: s.cfg.Mix.Wire == allreduce.BFloat16,
 		Pairs: func() *metrix.MixedRows {
+			if s.cfg.Mix.FusedMeanIsZero {
+				return &metrix.MixedRows{}
+			}
 			m := s.mixed
 			_ = m.pairAll(ctx) // fuses has seen that there are negatives
 			return &metrix.MixedRows{First: m.first, Second: m.second, Lambda: m.lambda}

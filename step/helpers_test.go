@@ -72,7 +72,7 @@ func batch(place *Place, at run.Step) *Batch { return batchOf(place, at, testRow
 // batchOf is batch with so many rows, and images of each class.
 func batchOf(place *Place, at run.Step, rows, images int) *Batch {
 	const size = 3 * testSide * testSide
-	b := &Batch{Step: at, Replaced: func() int { return 0 }}
+	b := &Batch{Step: at}
 	for i := range rows {
 		b.Items = append(b.Items, sampler.Item{Image: i, Class: i / images})
 		b.Labels = append(b.Labels, int32(i/images))

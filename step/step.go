@@ -307,7 +307,12 @@ func (s *step) addLoss(values []engine.Value, err error) error {
 	return err
 }
 
-func (s *step) addReplaced() error { return s.add(extraReplaced, float64(s.batch.Replaced())) }
+func (s *step) addReplaced() error {
+	if s.batch.Replaced == nil {
+		return nil
+	}
+	return s.add(extraReplaced, float64(s.batch.Replaced()))
+}
 
 // add adds a summand to one of the step's own sums.
 func (s *step) add(i int, v float64) error {

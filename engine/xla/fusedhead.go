@@ -12,17 +12,6 @@ import (
 // pass; and the backward pass of the head. They are the same for any number of workers and devices. A mean
 // over the non-zero terms takes a fourth program, which counts them first.
 
-// Fuses implements mixpool.Device.
-func (a accelerator) Fuses(rows, partners int) bool {
-	l, t := a.loss, a.training
-	if l == nil || t.AsReleased || l.lists || l.Virtual || l.Anchors == metrix.Proxy && l.Centers > 1 {
-		return false
-	}
-	_, shards, _ := t.LossShard(0)
-	_, fits := mixpool.Workspace(a.network, rows, partners)
-	return fits && shards == t.Shards
-}
-
 // fuseMixup is Fuse of such a step.
 func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
@@ -115,7 +104,7 @@ func (f *fusion) crossesShards() bool { return !f.WithinShards && f.training.Sha
 // dealMixup gives each device the comparison of mixes that it makes itself.
 func (f *fusion) dealMixup() {
 	f.Mix.Rows = &metrix.MixedRows{}
-	if f.loss.Reduction == metrix.MeanOverTerms || f.loss.MeanOverPresent {
+	if f.loss.CountsMixes(f.Mix) {
 		f.Mix.Rows = f.Pairs()
 	}
 	x := newComparison(f.replica, f.Comparison)

@@ -1,6 +1,9 @@
 package xla
 
-import "github.com/metrixml/metrix/metrix"
+import (
+	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/metrix"
+)
 
 // form is a loss in programs.
 type form struct {
@@ -18,10 +21,10 @@ func formOf(f metrix.Form) form {
 	if l, ok := f.PairLoss(); ok {
 		return form{formula: sums(l, f.AllInDenominator), above: termsAbove(l), mine: l.Mine, epsilon: l.Epsilon}
 	}
-	c := f.Constants
-	if c == nil { // it may be any formula
+	if !mixpool.HasProgram(f) {
 		return form{}
 	}
+	c := f.Constants
 	switch f.Name {
 	case "nt_xent":
 		return softmaxOfPositives(c["temperature"], asTheyAre)
@@ -40,9 +43,7 @@ func formOf(f metrix.Form) form {
 	case "recall_at_k":
 		return form{formula: smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"]), lists: true}
 	case "triplet":
-		if c["swap"] == 0 {
-			return triplets(c)
-		}
+		return triplets(c)
 	}
 	return form{}
 }

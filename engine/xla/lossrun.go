@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/metrix"
 )
@@ -68,15 +69,12 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 // Interleaves is for multidevice.Interleaves.
 func (r *replica) Interleaves() bool { return true }
 
-// mostTerms is how many similarities a program holds at a time, 1 GiB of them. The host needs less memory.
-const mostTerms = 1 << 28
-
 // fits reports whether there is a program for the comparison, and room for its similarities. Lists are never mixed with
 // negatives.
 func (x *comparison) fits() bool {
 	_, shards, _ := x.training.LossShard(0)
-	terms := x.anchors / shards * max(1, x.firsts) * (x.candidates() + x.memory)
-	return max(terms, len(x.mixes)*len(x.Rows)/x.Batch.Dim) <= mostTerms && (!x.loss.lists || x.Mix.Weight == 0)
+	terms := mixpool.Terms{Anchors: x.anchors, Firsts: x.firsts, Candidates: x.candidates(), Memory: x.memory, Operator: len(x.mixes) * len(x.Rows) / x.Batch.Dim}
+	return terms.Fit(shards) && (!x.loss.lists || x.Mix.Weight == 0)
 }
 
 // comparison is the batch of a step. Programs are made for its sizes alone; all that changes from step to step is an
@@ -85,7 +83,7 @@ type comparison struct {
 	*replica
 	engine.Comparison
 	anchors, shards int
-	memory          int               // rows, filled up to a power of two, so that a growing memory needs few programs
+	memory          int               // rows, with their padding
 	members         map[int32][]int32 // rows by class, where rows are candidates
 	classRows       int               // if not 0, the classes are numbered in order and have so many rows each, so labels need no upload
 	firsts          int               // of an anchor's pairs, where embeddings are mixed
@@ -116,10 +114,7 @@ func newComparison(r *replica, c engine.Comparison) *comparison {
 		factors = r.loss.host.Factors(c.Batch, c.Mix)
 	}
 	x.setFactors(factors)
-	if n := len(c.Batch.MemoryLabels); n > 0 {
-		for x.memory = 1; x.memory < n; x.memory *= 2 {
-		}
-	}
+	x.memory = mixpool.PaddedMemory(len(c.Batch.MemoryLabels))
 	if c.Mix.Weight > 0 && c.Mix.Rows == nil || x.loss.lists {
 		x.group()
 	}

@@ -28,6 +28,7 @@ func StepConfig(cfg Config, train *dataset.Split, s *sampler.Sampler) (c step.Co
 	c.Scaled = r.Train.Wire == "byte"
 	c.ScaledUnclipped = !compat.Of(r).ClippedByteScale
 	c.Mix.EmbeddingsWithinShards = c.Mix.WithinShards && !compat.Of(r).EmbeddingsAcrossShards
+	c.Mix.FusedMeanIsZero = compat.Of(r).FusedMeanIsZero
 	c.AverageWarmup = !compat.Of(r).ConstantEMADecay && !r.Searches()
 	if r.Mix.Wire == "bfloat16" {
 		c.Mix.Wire = allreduce.BFloat16

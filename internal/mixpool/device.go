@@ -7,9 +7,8 @@ import (
 
 // Device is an engine.Accelerator that fuses all of such a step between the trunk's forward and backward pass: head, mixup and loss.
 // A mix counts only for the class of its first image. So if no class is in two shards, mixes never leave their device.
+// It must fuse all that Place says.
 type Device interface {
-	// Fuses reports whether it has programs for shards of so many rows with so many partners.
-	Fuses(rows, partners int) bool
 	// FusesLoss reports whether it has programs for a comparison without mixed images or feature maps.
 	FusesLoss(c engine.Comparison) bool
 	// Fuse starts the work, and adds the gradients of head and proxies to the sums of the step. It returns those with respect to s.Maps. finish

@@ -1,4 +1,5 @@
-// Package mixpool pools mixes of feature maps without materialising them, for feature mixup with all negatives.
+// Package mixpool pools mixes of feature maps without materialising them, for feature mixup with all negatives. Place decides
+// whether a run mixes on its accelerators or on the host.
 //
 // A global pooling has a linear part (average pooling, or the class token), and max pooling may be added to it:
 //

@@ -85,8 +85,8 @@ func allNegatives(r *recipe.Recipe, n *model.Network) (mixes, packed int64) {
 }
 
 // allNegativesBytes is the memory of that mixup: packed feature maps and their exact gradients, own feature maps and their gradients,
-// and the embeddings of the mixes.
-func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network) int64 {
+// and the embeddings of the mixes. Of mixes that GPUs fuse, the host has at most the pairs.
+func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) int64 {
 	mixes, packed := allNegatives(r, n)
 	if mixes == 0 {
 		return 0
@@ -96,7 +96,11 @@ func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network) int64 {
 	if r.Mix.Partners == "shard" {
 		partners = rows / int64(d.Batch.Shards) * int64(d.Batch.Own)
 	}
-	return 12*partners*packed + 12*d.held(r)*int64(n.Features.Size()) + 24*rows*mixes*int64(n.Dim)
+	ofMix := 24 * int64(n.Dim)
+	if gpus > 0 && d.mixup(r).Fused {
+		ofMix = 24
+	}
+	return 12*partners*packed + 12*d.held(r)*int64(n.Features.Size()) + rows*mixes*ofMix
 }
 
 // sent is what a worker sends in a step.

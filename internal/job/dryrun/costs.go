@@ -47,7 +47,7 @@ func (d *Plan) costlyLoss(r *recipe.Recipe, form metrix.Form, dim int) (advice [
 	if form.Candidates == metrix.Proxy {
 		candidates = d.sampled / int64(dim)
 	}
-	if shards := r.LossShards(); candidates >= 4000 && d.Batch.Rows < fewRows*shards && shards > r.Workers {
+	if shards := r.LossShards(); candidates >= 4000 && d.Batch.Rows < fewRows*shards && shards > r.Workers && !d.mixup(r).Fused {
 		advice = append(advice, fmt.Sprintf("each of the %d shards of the loss sums gradients for %d candidates, which takes longer than the loss itself; "+
 			"set loss.shards to %d", shards, candidates, r.Workers))
 	}

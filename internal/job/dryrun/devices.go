@@ -69,8 +69,9 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	if err != nil {
 		return err
 	}
-	run := d.onGPU(r, n, form, gpus)
+	run := d.onGPU(r, n, gpus)
 	d.Memory, d.Sent = d.memory(r, n, form, gpus), d.sent(r, n, run.MixesAll)
+	d.Mixup = d.mixupText(r)
 	placed, _ := run.Within(largest.Limit)
 	for _, term := range placed.Terms() {
 		d.gpu = append(d.gpu, Bytes(term))
@@ -88,16 +89,15 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 
 // finishesShards reports whether a step finishes each shard before the next, and so repeats no forward pass (step/earlyshards.go).
 func finishesShards(r *recipe.Recipe) bool {
-	form, err := r.Loss.NewForm()
 	plain := r.Mix.Level == metrix.LevelNone || r.Mix.Level == metrix.LevelEmbed
-	ownLoss := form.Candidates == metrix.Proxy && form.Reduction != metrix.MeanOverNonZero && !form.Virtual
-	return err == nil && ownLoss && plain && r.Semi.Unlabelled == 0 && r.LossShards() == r.Batch.Shards
+	return plain && r.MixupSetup(0).IndependentShards()
 }
 
 // busyRows is the size of a shard that keeps a GPU busy.
 const busyRows = 64
 
-// FewerShards returns a smaller number of shards that fit a card, or 0 if there is none. The run has gpus in all, and each in a worker.
+// FewerShards returns a smaller number of shards that fit a card and do not move mixup, or 0 if there is none.
+// The run has gpus in all, and each in a worker.
 func (d *Plan) FewerShards(r *recipe.Recipe, gpus, each int, card gpumemory.Card) (fewest int) {
 	other := *r
 	for shards := d.Batch.Shards - 1; shards >= gpus && d.Batch.Rows/other.Batch.Shards < busyRows; shards-- {
@@ -105,7 +105,7 @@ func (d *Plan) FewerShards(r *recipe.Recipe, gpus, each int, card gpumemory.Card
 			continue
 		}
 		other.Batch.Shards = shards
-		if d.WouldFit(&other, each, card) {
+		if d.WouldFit(&other, each, card) && d.mixup(&other).OnHost() == d.mixup(r).OnHost() {
 			fewest = shards
 		}
 	}
@@ -117,14 +117,13 @@ func (d *Plan) WouldFit(r *recipe.Recipe, gpus int, card gpumemory.Card) bool {
 	if r.KeepsFeatures() {
 		return true
 	}
-	n, networkErr := r.NewNetwork()
-	form, formErr := r.Loss.NewForm()
-	if networkErr != nil || formErr != nil {
+	n, err := r.NewNetwork()
+	if err != nil {
 		return false
 	}
 	b, other := r.Batch, *d
 	other.Batch = Batch{Classes: b.Classes, Images: b.Images, Rows: b.Classes*b.Images + r.Semi.Unlabelled, Shards: b.Shards, Own: b.Shards}
-	_, fits := other.onGPU(r, n, form, gpus).Within(card.Limit)
+	_, fits := other.onGPU(r, n, gpus).Within(card.Limit)
 	return fits
 }
 
@@ -155,7 +154,7 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 func (d *Plan) GPUBytes() int64 { return Total(d.gpu) }
 
 // onGPU describes the steps of the busiest GPU.
-func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) gpumemory.Run {
+func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
 	images, maps := mixes(r)
 	return gpumemory.Run{
 		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampled),
@@ -165,22 +164,26 @@ func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus 
 		Batch: gpumemory.Batch{
 			Rows: d.Batch.Rows / d.Batch.Shards, Shards: (d.Batch.Own + gpus - 1) / gpus,
 			Classes: d.Batch.Classes, ClassRows: d.Batch.Images, Unlabelled: r.Semi.Unlabelled, Remembered: r.Memory.Size,
-			MixedImages: int(images), MixedMaps: int(maps), MixesAll: d.fusesMixup(r, n, form), WithinShards: r.Mix.Partners == "shard",
+			MixedImages: int(images), MixedMaps: int(maps), MixesAll: d.mixup(r).Fused, WithinShards: r.Mix.Partners == "shard",
 			Recompute: r.Batch.GradientCache == "on",
 		},
 	}
 }
 
-// fusesMixup reports whether the GPUs mix feature maps with all negatives, which some settings prevent (docs/guides/gpu.md).
-func (d *Plan) fusesMixup(r *recipe.Recipe, n *model.Network, form metrix.Form) bool {
-	if all, _ := allNegatives(r, n); all == 0 || r.Mix.Level != metrix.LevelFeature || r.Memory.Size > 0 || r.LossShards() != r.Batch.Shards ||
-		form.Listwise != nil || form.Virtual || form.Anchors == metrix.Proxy && form.Centers > 1 {
-		return false
+// mixup is where the GPUs of a run mix.
+func (d *Plan) mixup(r *recipe.Recipe) mixpool.Placement {
+	return mixpool.Place(r.MixupSetup(d.Data.Train.Classes))
+}
+
+// mixupText says that for people. It is empty without mixup, and for the engine cuda, which has no choice.
+func (d *Plan) mixupText(r *recipe.Recipe) string {
+	switch p := d.mixup(r); {
+	case r.Mix.Level == metrix.LevelNone, r.Engine.Name == "cuda":
+		return ""
+	case p.OnHost():
+		return "on the host, since " + p.Reason
+	case r.Mix.Partners == "shard":
+		return "on the GPUs, within each shard"
 	}
-	rows, partners := d.Batch.Rows/d.Batch.Shards, d.Batch.Rows
-	if r.Mix.Partners == "shard" {
-		partners = rows
-	}
-	_, fits := mixpool.Workspace(n, rows, partners)
-	return fits
+	return "on the GPUs, across the whole batch"
 }

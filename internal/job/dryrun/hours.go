@@ -30,10 +30,6 @@ func (d *Plan) Hours(r *recipe.Recipe) (Hours, error) {
 	if err != nil || r.KeepsFeatures() {
 		return Hours{}, err
 	}
-	form, err := r.Loss.NewForm()
-	if err != nil {
-		return Hours{}, err
-	}
 	images, _ := mixes(r)
 	forward := 2 * multiplications(n.Trunk, n.Input) // FLOPs of an image
 	shards, cache := r.Batch.Shards, r.Batch.GradientCache == "on"
@@ -53,7 +49,7 @@ func (d *Plan) Hours(r *recipe.Recipe) (Hours, error) {
 		embedding := max(forward/flops, uploadSeconds*float64(n.Input.Size()))
 		return (training + float64(run.Embedded+refit.Embedded)*embedding) / 3600
 	}
-	whole := d.onGPU(r, n, form, 1)
+	whole := d.onGPU(r, n, 1)
 	whole.BF16 = true
 	whole.Shards = d.Batch.Shards
 	whole.Recompute = false

@@ -71,7 +71,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 		{"a checkpoint that is being written", copied*(int64(n.NumParams())+d.sampled) + 8*int64(d.Parameters-n.NumParams())},
 		{"proxies", (20+4*moments(r)+averageBytes(r))*d.sampled + stored},
 		{"images of three batches", 3 * batch},
-		{"mixed rows", held*mixedInMemory(r, n) + d.allNegativesBytes(r, n)},
+		{"mixed rows", held*mixedInMemory(r, n) + d.allNegativesBytes(r, n, gpus)},
 		{"the loss", d.loss(r, form, dim)},
 		{"the index of the images", indexBytes * all},
 		{"embeddings of an evaluation", (4*dim + queryBytes) * int64(d.Data.Test.Images)},

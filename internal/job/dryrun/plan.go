@@ -27,6 +27,7 @@ type Plan struct {
 	Parameters  int             `json:"parameters"`
 	Proxies     int             `json:"proxy_parameters"`
 	Batch       Batch           `json:"batch"`
+	Mixup       string          `json:"mixup,omitempty"` // where a run on GPUs mixes
 	PerEpoch    int             `json:"steps_per_epoch"`
 	Steps       int64           `json:"steps"`
 	Rates       Rates           `json:"learning_rates"`
@@ -161,6 +162,9 @@ func (d *Plan) Print(out io.Writer) error {
 		line("steps", "a head search on cached features; validation selects the head and its number of steps")
 	} else {
 		line("batch", "%d classes x %d images = %d rows, in %d shards; a worker owns at most %d", b.Classes, b.Images, b.Rows, b.Shards, b.Own)
+		if d.Mixup != "" {
+			line("mixup", "%s", d.Mixup)
+		}
 		line("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
 		line("schedule", "%s", d.Schedule())
 		line("evaluations", "%d, including one before the first step", d.Evaluations)

@@ -1,0 +1,156 @@
+package mixpool
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
+)
+
+// Setup is all that decides where a step on accelerators mixes. It has no workers and no devices, because the place decides the rounding.
+type Setup struct {
+	Network      *model.Network
+	Loss         metrix.Form
+	Mix          metrix.MixConfig
+	WithinShards bool // partners are of the same shard
+
+	Rows, ClassRows    int // of the global batch, and of each of its classes
+	Shards, LossShards int // both at least 1
+	Memory             int // rows of the cross-batch memory
+	Proxies            int // that take part in a step
+
+	Semi       bool // the batch has unlabelled rows
+	AsReleased bool // see engine.Training
+}
+
+// Placement says where a run on accelerators mixes.
+type Placement struct {
+	Fused    bool   // Device.Fuse mixes the feature maps with all negatives
+	Reason   string // why the host mixes, as a clause; empty if it does not
+	TooLarge bool   // the size of the batch is the only obstacle
+	Setting  string // an override of the recipe that removes the reason; may be empty
+}
+
+// OnHost reports whether the host mixes in some steps.
+func (p Placement) OnHost() bool { return p.Reason != "" }
+
+// Place decides where mixup runs. Accelerators always mix images, and feature maps with their hardest negatives.
+func Place(s Setup) Placement {
+	switch {
+	case s.mixesAt(metrix.LevelFeature) && s.Mix.At(metrix.LevelFeature).Hardest == 0:
+		return s.placeAllNegatives()
+	case s.mixesAt(metrix.LevelEmbed):
+		return s.placeEmbeddings()
+	}
+	return Placement{}
+}
+
+func (s Setup) mixesAt(level string) bool {
+	return (s.Mix.Level == level || s.Mix.Level == metrix.LevelRandom) && s.Mix.At(level).Weight > 0
+}
+
+const (
+	fewLossShards = "loss.shards is below batch.shards"
+	allLossShards = "loss.shards=0"
+)
+
+func (s Setup) placeAllNegatives() Placement {
+	const hardest = "mix.feature.hardest=2" // the fewest from which every loss learns
+	if reason := s.whyNeverFused(); reason != "" {
+		return Placement{Reason: reason, Setting: hardest}
+	}
+	rows, partners := s.Rows/s.Shards, s.Rows
+	if s.WithinShards {
+		partners = rows
+	}
+	_, fits := Workspace(s.Network, rows, partners)
+	switch {
+	case s.LossShards < s.Shards && fits:
+		return Placement{Reason: fewLossShards, Setting: allLossShards}
+	case s.LossShards < s.Shards:
+		return Placement{Reason: fewLossShards, Setting: hardest}
+	case fits:
+		return Placement{Fused: true}
+	}
+	p := Placement{Reason: fmt.Sprintf("a shard's %d images x %d partners are too many mixes for a GPU", rows, partners), TooLarge: true, Setting: hardest}
+	if _, fitsWithin := Workspace(s.Network, rows, rows); fitsWithin && rows > s.ClassRows {
+		p.Setting = "mix.partners=shard"
+	}
+	return p
+}
+
+// whyNeverFused names what rules out Device.Fuse with all negatives for any batch, or is empty.
+func (s Setup) whyNeverFused() string {
+	switch f := s.Loss; {
+	case f.Virtual, f.Listwise != nil && !f.Listwise.Soft, f.Anchors == metrix.Proxy && f.Centers > 1:
+		return fmt.Sprintf("the GPUs cannot mix all negatives for the loss %s", f.Name)
+	case Of(s.Network) == nil:
+		return "the head does not begin with a pooling"
+	case s.Memory > 0:
+		return "the run has a cross-batch memory"
+	case s.Mix.Level == metrix.LevelRandom:
+		return "mix.level is random"
+	}
+	return s.whyLossOnHost()
+}
+
+func (s Setup) whyLossOnHost() string {
+	switch {
+	case s.AsReleased:
+		return "the run began with version 0.1.0"
+	case s.Semi:
+		return "the loss is semi-supervised"
+	case !HasProgram(s.Loss):
+		return fmt.Sprintf("the loss %s is not implemented for GPUs", s.Loss.Name)
+	}
+	return ""
+}
+
+// placeEmbeddings follows the loss, of which embedding mixup is a part.
+func (s Setup) placeEmbeddings() Placement {
+	if reason := s.whyLossOnHost(); reason != "" {
+		return Placement{Reason: reason}
+	}
+	switch terms := s.largestTerms(); {
+	case terms.Fit(s.LossShards):
+		return Placement{}
+	case terms.Fit(s.Shards):
+		return Placement{Reason: fewLossShards, Setting: allLossShards}
+	}
+	return Placement{Reason: "a shard has too many mixed embeddings for a GPU", TooLarge: true}
+}
+
+// largestTerms are those of embedding mixup with a full memory, and with the costlier pair type if that is drawn.
+func (s Setup) largestTerms() Terms {
+	t := Terms{Anchors: s.Rows, Firsts: s.ClassRows - 1, Candidates: s.Rows, Memory: PaddedMemory(s.Memory)}
+	switch {
+	case s.Loss.Virtual:
+		t.Firsts = s.ClassRows * (s.ClassRows + 1) / 2
+		t.Anchors = s.Rows * (s.ClassRows + 1) / 2
+		t.Candidates = t.Anchors
+		t.Operator = t.Anchors * s.Rows
+	case s.Loss.Anchors == metrix.Proxy:
+		t.Anchors, t.Firsts = s.Proxies, s.ClassRows
+	case s.Loss.Candidates == metrix.Proxy:
+		t.Candidates, t.Firsts = s.Proxies, 1
+	case s.Mix.At(metrix.LevelEmbed).Pairs == "anchor_negative":
+		t.Firsts = 1
+	}
+	return t
+}
+
+// HasProgram reports whether accelerators can compute a loss. They take any sum over pairs, and know listwise losses by their names.
+func HasProgram(f metrix.Form) bool {
+	if _, isSum := f.PairLoss(); isSum {
+		return true
+	}
+	listwise := []string{"nt_xent", "nt_xent_hyperbolic", "cosface", "arcface", "subcenter_arcface", "supcon", "smooth_ap", "recall_at_k", "triplet"}
+	return f.Constants != nil && slices.Contains(listwise, f.Name) && f.Constants["swap"] == 0
+}
+
+// IndependentShards reports whether the loss of each shard can be evaluated alone, as long as no images or feature maps are mixed.
+func (s Setup) IndependentShards() bool {
+	f := s.Loss
+	return f.Candidates == metrix.Proxy && f.Reduction != metrix.MeanOverNonZero && !f.Virtual && !s.Semi && s.LossShards == s.Shards
+}

@@ -1,0 +1,54 @@
+package recipe
+
+import (
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/mixpool"
+)
+
+// MixupSetup is for metrix's own commands, like Resolve. It has what decides where a run on GPUs mixes, given the number of training
+// classes, or 0 if that is unknown. An invalid recipe mixes nothing.
+func (r *Recipe) MixupSetup(classes int) mixpool.Setup {
+	build := r.NewNetwork
+	if r.KeepsFeatures() {
+		build = r.NewHead
+	}
+	setup := mixpool.Setup{Loss: r.form(), WithinShards: r.Mix.Partners == "shard", Memory: r.Memory.Size, Semi: r.Semi.Unlabelled > 0}
+	if network, err := build(); err == nil {
+		setup.Network = network
+		setup.Mix = r.Mix.Config()
+	}
+	return r.withBatch(setup, classes)
+}
+
+// withBatch gives a setup the sizes of the recipe's batch.
+func (r *Recipe) withBatch(setup mixpool.Setup, classes int) mixpool.Setup {
+	setup.Rows, setup.ClassRows = r.rows(), r.Batch.Images
+	setup.Shards, setup.LossShards = r.Batch.Shards, r.LossShards()
+	setup.Proxies = setup.Loss.NumProxies(r.SampledClasses(max(classes, r.Batch.Classes)))
+	return setup
+}
+
+// hostMixup warns of mixup that could run on the GPUs, and does not.
+func (r *Recipe) hostMixup() []string {
+	p := mixpool.Place(r.MixupSetup(0))
+	remedy := "--set " + p.Setting + " moves it to the GPUs, and changes the result"
+	switch {
+	case r.Engine.Name == "cuda", p.Setting == "" && !p.TooLarge:
+		return nil
+	case p.Setting == "":
+		remedy = "use smaller shards, or fewer images of each class"
+	}
+	return []string{fmt.Sprintf("mixup runs on the host, which is much slower, since %s; %s", p.Reason, remedy)}
+}
+
+// droppedMixes warns of the fault that earlier versions keep, so that their runs resume and repeat.
+func (r *Recipe) droppedMixes() []string {
+	e := r.Engine
+	mayBeXLA := e.Name == "xla" || e.Name == "auto" && (e.Used == "" || e.Used == "xla")
+	if !r.earlier().fusedMeanIsZero || r.Loss.Params[averageMixes] == 0 || !mayBeXLA || !mixpool.Place(r.MixupSetup(0)).Fused {
+		return nil
+	}
+	return []string{fmt.Sprintf("on GPUs, recipe version %d trains %s without its mixed loss, so mixup has no effect; start a new run with --set version=%d",
+		r.Version, r.Loss.Form, latestVersion)}
+}
