@@ -15,61 +15,61 @@ import (
 // TestLeftOut: generations break again and again before a step, and all wait for c, which itself hears nothing. It is left
 // out, the status says so, and it cannot join again while others train. When nobody does, it can.
 func TestLeftOut(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	client, node := c.client(), c.nodes["n0"]
-	require.NoError(t, client.Create(c.ctx(), demo()))
-	for _, name := range []string{"a", "b", "c"} {
-		require.NoError(t, client.Join(c.ctx(), "demo", api.Member{Worker: name, Host: "host-" + name}))
-	}
-	beat := func(name, awaits string) {
-		node.service.beat(encode(t, api.Beat{Run: "demo", Worker: name, Progress: api.Progress{Waiting: 2, Awaits: awaits}}))
-	}
-	regroup := func() {
-		plan, _ := node.consensus.fsm.plan("demo")
-		beat("a", "c")
-		beat("b", "")
-		beat("c", "b")
-		require.NoError(t, client.Regroup(c.ctx(), "demo", "a", plan.Generation, "stalled"))
-		require.NoError(t, client.Regroup(c.ctx(), "demo", "b", plan.Generation, "stalled"), "all of them say so")
-	}
-	for range enoughBroken {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		client, node := c.client(), c.nodes["n0"]
+		require.NoError(t, client.Create(c.ctx(), demo()))
+		for _, name := range []string{"a", "b", "c"} {
+			require.NoError(t, client.Join(c.ctx(), "demo", api.Member{Worker: name, Host: "host-" + name}))
+		}
+		beat := func(name, awaits string) {
+			node.service.beat(encode(t, api.Beat{Run: "demo", Worker: name, Progress: api.Progress{Waiting: 2, Awaits: awaits}}))
+		}
+		regroup := func() {
+			plan, _ := node.consensus.fsm.plan("demo")
+			beat("a", "c")
+			beat("b", "")
+			beat("c", "b")
+			require.NoError(t, client.Regroup(c.ctx(), "demo", "a", plan.Generation, "stalled"))
+			require.NoError(t, client.Regroup(c.ctx(), "demo", "b", plan.Generation, "stalled"), "all of them say so")
+		}
+		for range enoughBroken {
+			regroup()
+		}
+		c.agree(members("demo", 3)) // a network may recover within seconds
+		node.service.admission.paces.mu.Lock()
+		node.service.admission.paces.runs["demo"].since = time.Now().Add(-enoughTime)
+		node.service.admission.paces.mu.Unlock()
 		regroup()
-	}
-	c.agree(members("demo", 3)) // a network may recover within seconds
-	node.service.admission.paces.mu.Lock()
-	node.service.admission.paces.runs["demo"].since = time.Now().Add(-enoughTime)
-	node.service.admission.paces.mu.Unlock()
-	regroup()
-	c.agree(members("demo", 2))
-	plan, _ := node.consensus.fsm.plan("demo")
-	require.False(t, plan.Has("c"))
-	require.Contains(t, plan.Reason, "4 generations in a row broke before a step")
-	absent := node.Status().Runs[0].Absent
-	require.Len(t, absent, 1)
-	require.Equal(t, "host-c", absent[0].Host)
-	require.InDelta(t, leftOutFor.Seconds(), absent[0].Seconds, 10)
+		c.agree(members("demo", 2))
+		plan, _ := node.consensus.fsm.plan("demo")
+		require.False(t, plan.Has("c"))
+		require.Contains(t, plan.Reason, "4 generations in a row broke before a step")
+		absent := node.Status().Runs[0].Absent
+		require.Len(t, absent, 1)
+		require.Equal(t, "host-c", absent[0].Host)
+		require.InDelta(t, leftOutFor.Seconds(), absent[0].Seconds, 10)
 
-	back := api.Member{Worker: "c-again", Host: "host-c"}
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	require.ErrorContains(t, client.Join(ctx, "demo", back), "'metrix status' says why")
-	require.NoError(t, client.Leave(c.ctx(), "demo", "a", ""))
-	require.NoError(t, client.Leave(c.ctx(), "demo", "b", ""))
-	require.NoError(t, client.Join(c.ctx(), "demo", back))
+		back := api.Member{Worker: "c-again", Host: "host-c"}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		require.ErrorContains(t, client.Join(ctx, "demo", back), "'metrix status' says why")
+		require.NoError(t, client.Leave(c.ctx(), "demo", "a", ""))
+		require.NoError(t, client.Leave(c.ctx(), "demo", "b", ""))
+		require.NoError(t, client.Join(c.ctx(), "demo", back))
+	})
 }
 
 // TestNoBasis: a worker that does not say what it computes with may begin a run, but not join one of those that do.
 func TestNoBasis(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	client := c.client()
-	require.NoError(t, client.Create(c.ctx(), demo()))
-	require.NoError(t, client.Join(c.ctx(), "demo", api.Member{Worker: "a"}))
-	require.NoError(t, client.Join(c.ctx(), "demo", api.Member{Worker: "b", Basis: &api.Basis{Data: "d"}}))
-	err := client.Join(c.ctx(), "demo", api.Member{Worker: "old"})
-	require.ErrorIs(t, err, api.ErrUnfit)
-	require.ErrorContains(t, err, "run one version of the program everywhere")
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		client := c.client()
+		require.NoError(t, client.Create(c.ctx(), demo()))
+		require.NoError(t, client.Join(c.ctx(), "demo", api.Member{Worker: "a"}))
+		require.NoError(t, client.Join(c.ctx(), "demo", api.Member{Worker: "b", Basis: &api.Basis{Data: "d"}}))
+		err := client.Join(c.ctx(), "demo", api.Member{Worker: "old"})
+		require.ErrorIs(t, err, api.ErrUnfit)
+		require.ErrorContains(t, err, "run one version of the program everywhere")
+	})
 }
 
 // TestPaces plays steps and broken generations against a clock that the test turns.
@@ -126,30 +126,30 @@ func TestAbsences(t *testing.T) {
 // TestRoomForAnotherRun: a group that is full of runs that nobody trains ends the one left longest for a new one. An operator
 // removes another, with its worker.
 func TestRoomForAnotherRun(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	client := c.client()
-	for i := range maxRuns {
-		id := run.ID(fmt.Sprint("r", i))
-		require.NoError(t, client.Create(c.ctx(), api.Spec{Run: id, Hash: "h", Shards: 1}))
-		if i == 0 {
-			require.NoError(t, client.Join(c.ctx(), id, api.Member{Worker: "a"}))
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		client := c.client()
+		for i := range maxRuns {
+			id := run.ID(fmt.Sprint("r", i))
+			require.NoError(t, client.Create(c.ctx(), api.Spec{Run: id, Hash: "h", Shards: 1}))
+			if i == 0 {
+				require.NoError(t, client.Join(c.ctx(), id, api.Member{Worker: "a"}))
+			}
 		}
-	}
-	require.NoError(t, client.Create(c.ctx(), demo()))
-	_, err := client.Describe(c.ctx(), "r0")
-	require.NoError(t, err, "it has a member")
-	_, err = client.Describe(c.ctx(), "r1")
-	require.ErrorIs(t, err, api.ErrUnknownRun)
+		require.NoError(t, client.Create(c.ctx(), demo()))
+		_, err := client.Describe(c.ctx(), "r0")
+		require.NoError(t, err, "it has a member")
+		_, err = client.Describe(c.ctx(), "r1")
+		require.ErrorIs(t, err, api.ErrUnknownRun)
 
-	a := c.join("a")
-	removed := make(chan error)
-	go func() { removed <- client.Remove(c.ctx(), "demo", "not wanted") }()
-	require.Equal(t, "not wanted", a.until("it is over", func(p api.Plan) bool { return p.Phase == api.Failed }).Reason)
-	require.NoError(t, a.client.Leave(c.ctx(), "demo", "a", ""))
-	require.NoError(t, <-removed)
-	_, err = client.Describe(c.ctx(), "demo")
-	require.ErrorIs(t, err, api.ErrUnknownRun)
+		a := c.join("a")
+		removed := make(chan error)
+		go func() { removed <- client.Remove(c.ctx(), "demo", "not wanted") }()
+		require.Equal(t, "not wanted", a.until("it is over", func(p api.Plan) bool { return p.Phase == api.Failed }).Reason)
+		require.NoError(t, a.client.Leave(c.ctx(), "demo", "a", ""))
+		require.NoError(t, <-removed)
+		_, err = client.Describe(c.ctx(), "demo")
+		require.ErrorIs(t, err, api.ErrUnknownRun)
+	})
 }
 
 func TestPlansOfJoinsAndLeavesAreMerged(t *testing.T) {

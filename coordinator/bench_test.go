@@ -29,9 +29,8 @@ func BenchmarkBeat(b *testing.B) {
 
 // BenchmarkCommit is a command from a client to the answer: NATS over TCP, raft, one disk.
 func BenchmarkCommit(b *testing.B) {
-	c := newCluster(b, 1)
-	client := c.client()
-	require.NoError(b, client.Create(c.ctx(), demo()))
+	_, client := startReal(b, Config{DataDir: b.TempDir()})
+	require.NoError(b, client.Create(b.Context(), demo()))
 	for b.Loop() {
 		require.NoError(b, client.Score(context.Background(), "demo", api.Score{RecallAt1: 0.5}))
 	}

@@ -3,99 +3,151 @@ package coordinator
 import (
 	"context"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/cluster/natsd"
-	"github.com/metrixml/metrix/internal/cluster/proxytest"
+	"github.com/metrixml/metrix/internal/cluster/simnet"
+	"github.com/metrixml/metrix/internal/diskwatch"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }
 
-// patience is how long a test waits for an event before it fails; nothing is expected to take a
-// tenth of it.
-const patience = 20 * time.Second
+// patience is how long a test waits for an event before it fails.
+const patience = 2 * time.Minute
 
-// cluster is a group of nodes in this process around an embedded NATS server. Every node has its own
+// host is the machine of a node or of a client.
+type host struct {
+	simnet.Sockets
+	deaf atomic.Bool // its connections stand, and carry nothing
+	disk diskwatch.Simulated
+}
+
+func (h *host) CutOff() time.Duration {
+	if h.deaf.Load() {
+		return 100 * time.Millisecond
+	}
+	return 0
+}
+
+// cluster is a group of nodes around a NATS server, on a simulated network. Every node has its own
 // connection, port and data directory, so it can crash and come back.
 type cluster struct {
-	t       testing.TB
-	server  *natsd.Server
-	peers   map[string]string
-	dirs    map[string]string
-	nodes   map[string]*Node
-	conns   map[string]*nats.Conn
-	relays  map[string]*proxytest.Proxy // between a node and the server
-	rescue  bool                        // nodes that start save the group
-	changed chan struct{}               // gets a token when a node has applied something
+	t         *testing.T
+	network   simnet.Network
+	broker    *simnet.Broker
+	peers     map[string]string
+	dirs      map[string]string
+	nodes     map[string]*Node
+	conns     map[string]*nats.Conn
+	hosts     map[string]*host // of the disks and the connections to NATS; raft's connections have no faults
+	rescue    bool             // nodes that start save the group
+	heartbeat time.Duration    // of nodes that start
+	changed   chan struct{}    // gets a token when a node has applied something
+
+	logMu sync.Mutex
+	log   strings.Builder // of all nodes
 }
 
-// newCluster starts size nodes n0, n1, ... whose peers are known by name, not by IP address.
-func newCluster(t testing.TB, size int) *cluster {
-	server, err := natsd.Start(natsd.Options{})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, server.Close()) })
-	c := &cluster{t: t, server: server, peers: map[string]string{}, dirs: map[string]string{},
-		nodes: map[string]*Node{}, conns: map[string]*nats.Conn{}, relays: map[string]*proxytest.Proxy{}, changed: make(chan struct{}, 1)}
-	listeners := map[string]net.Listener{}
-	for i := range size {
-		id := fmt.Sprint("n", i)
-		listeners[id] = c.name(id)
-	}
-	for id, l := range listeners {
-		c.start(id, l)
-	}
-	t.Cleanup(func() {
-		for id, n := range c.nodes {
-			require.NoError(t, n.Close())
-			c.conns[id].Close()
+// simulate runs a test in virtual time, on a group of the nodes n0, n1, ... with the production timeouts. The test must not be parallel.
+func simulate(t *testing.T, size int, test func(*testing.T, *cluster)) {
+	defer simnet.IsolateTimers()()
+	synctest.Test(t, func(t *testing.T) {
+		broker, err := simnet.StartBroker(new(host))
+		require.NoError(t, err)
+		t.Cleanup(func() {
+			broker.Shutdown()
+			elapse(time.Minute) // for goroutines that only sleep
+		})
+		c := &cluster{t: t, broker: broker, peers: map[string]string{}, dirs: map[string]string{},
+			nodes: map[string]*Node{}, conns: map[string]*nats.Conn{}, hosts: map[string]*host{}, changed: make(chan struct{}, 1)}
+		defer c.close()
+		for i := range size {
+			c.name(fmt.Sprint("n", i))
 		}
+		c.startAll()
+		c.grown(size)
+		test(t, c)
 	})
-	c.grown(size)
-	return c
 }
 
-// name makes a node one of the peers and returns what it shall listen on.
-func (c *cluster) name(id string) net.Listener {
-	l, err := net.ListenTCP("tcp", proxytest.Reserve(c.t))
-	require.NoError(c.t, err)
-	c.dirs[id] = c.t.TempDir()
-	c.peers[id] = fmt.Sprint("localhost:", l.Addr().(*net.TCPAddr).Port)
-	r, err := proxytest.New(strings.TrimPrefix(c.server.URL(), "nats://"))
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { require.NoError(c.t, r.Close()) })
-	c.relays[id] = r
-	return l
+func (c *cluster) close() {
+	for id, n := range c.nodes {
+		c.hosts[id].disk.Stall(0)
+		assert.NoError(c.t, n.Close())
+	}
+	if c.t.Failed() {
+		c.t.Log(c.logged())
+	}
 }
 
-// grown waits until the group has so many nodes, and all of them know it: before, they could not elect each other.
+// elapse lets virtual time pass.
+func elapse(d time.Duration) { time.Sleep(d) }
+
+// await waits until something is true.
+func (c *cluster) await(what string, done func() bool) {
+	c.t.Helper()
+	for end := time.Now().Add(patience); !done(); elapse(20 * time.Millisecond) {
+		require.True(c.t, time.Now().Before(end), "waited in vain for %s", what)
+	}
+}
+
+// failure waits for the error with which a node ends.
+func (c *cluster) failure(n *Node) error {
+	c.await("the end of "+n.ID(), func() bool { return len(n.Failed()) > 0 })
+	return <-n.Failed()
+}
+
+func (c *cluster) logged() string {
+	c.logMu.Lock()
+	defer c.logMu.Unlock()
+	return c.log.String()
+}
+
+// name adds nodes to the peers.
+func (c *cluster) name(ids ...string) {
+	for _, id := range ids {
+		c.dirs[id] = c.t.TempDir()
+		c.hosts[id] = new(host)
+		c.peers[id] = fmt.Sprint("127.0.0.1:", len(c.hosts))
+	}
+}
+
+// grown waits until the group has a leader and so many nodes, and all of them know it: before, they could not elect each other.
 func (c *cluster) grown(size int) {
-	for n := 0; n < size; {
-		s, err := c.client().Status(c.ctx())
-		require.NoError(c.t, err)
-		n = len(s.Nodes)
+	c.t.Helper()
+	c.await(fmt.Sprint("a group of ", size), func() bool {
+		led := size == 0
 		for _, node := range c.nodes {
 			ids, err := node.consensus.memberIDs()
 			require.NoError(c.t, err)
-			n = min(n, len(ids))
+			if len(ids) < size || node.membership.wasJoining() {
+				return false
+			}
+			led = led || node.Leading()
 		}
-	}
+		return led
+	})
 }
 
 // connect opens a connection that ends with the test.
-func (c *cluster) connect() *nats.Conn { return c.connectTo(c.server.URL()) }
+func (c *cluster) connect() *nats.Conn { return c.connectFrom(new(host)) }
 
-func (c *cluster) connectTo(url string) *nats.Conn {
-	nc, err := nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond))
+func (c *cluster) connectFrom(h *host) *nats.Conn {
+	nc, err := nats.Connect("nats://127.0.0.1", nats.SetCustomDialer(c.broker.Dialer(h)), nats.MaxReconnects(-1))
 	require.NoError(c.t, err)
 	c.t.Cleanup(nc.Close)
 	return nc
@@ -103,7 +155,8 @@ func (c *cluster) connectTo(url string) *nats.Conn {
 
 func (c *cluster) config(id string) Config {
 	return Config{
-		ID: id, Group: "test", NATS: c.conns[id], RaftAddr: c.peers[id], Peers: c.peers, DataDir: c.dirs[id], Rescue: c.rescue, Lease: 600 * time.Millisecond,
+		ID: id, Group: "test", NATS: c.conns[id], Peers: c.peers, DataDir: c.dirs[id], Rescue: c.rescue, Heartbeat: c.heartbeat,
+		Logger: hclog.New(&hclog.LoggerOptions{Output: &c.log, Mutex: &c.logMu}),
 		applied: func() {
 			select {
 			case c.changed <- struct{}{}:
@@ -113,18 +166,25 @@ func (c *cluster) config(id string) Config {
 	}
 }
 
-// start brings a node up; l is nil after a restart.
-func (c *cluster) start(id string, l net.Listener) {
-	c.conns[id] = c.connectTo(c.relays[id].Addr())
+// launch starts a node that the caller has to close.
+func (c *cluster) launch(id string) (*Node, error) {
+	elapse(time.Millisecond) // Snapshots are named by the time.
+	c.conns[id] = c.connectFrom(c.hosts[id])
 	cfg := c.config(id)
-	if l != nil {
-		cfg.Listener = l
-	} else {
-		cfg.RaftAddr = "127.0.0.1" + c.peers[id][len("localhost"):]
-	}
-	node, err := Start(context.Background(), cfg)
+	cfg.Listener = c.network.Listen(new(host), int(netip.MustParseAddrPort(c.peers[id]).Port()))
+	return Start(c.hosts[id].disk.In(c.t.Context()), cfg)
+}
+
+func (c *cluster) start(id string) {
+	node, err := c.launch(id)
 	require.NoError(c.t, err)
 	c.nodes[id] = node
+}
+
+func (c *cluster) startAll() {
+	for id := range c.peers {
+		c.start(id)
+	}
 }
 
 // crash ends a node as if its process were killed: nothing is handed over, and its connections

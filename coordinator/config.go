@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // Config says how a node runs. ID and NATS must be given; zero values of the rest are those of a single
@@ -39,7 +40,7 @@ type Config struct {
 	Rescue bool
 
 	Lease     time.Duration // a member that sends no beat for so long is out; at least 3 beats of api.Interval; 0: 1.2 s
-	Heartbeat time.Duration // raft's: a follower that hears no leader for 1-2 heartbeats stands for election; 0: 200 ms
+	Heartbeat time.Duration // raft's: a follower that hears no leader for 1-3 heartbeats stands for election, whose timeout is 4; 0: 500 ms
 
 	Logger   hclog.Logger // nil: silence
 	Listener net.Listener // used instead of listening on RaftAddr, and closed by the node
@@ -51,12 +52,15 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.Group = cmp.Or(c.Group, "default")
 	c.Lease = cmp.Or(c.Lease, 1200*time.Millisecond)
-	c.Heartbeat = cmp.Or(c.Heartbeat, 200*time.Millisecond)
+	c.Heartbeat = cmp.Or(c.Heartbeat, quorum.ElectionTimeout/quorum.HeartbeatsPerElection)
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
 	return c
 }
+
+// electionTimeout is the least time that a candidate waits for votes.
+func (c Config) electionTimeout() time.Duration { return quorum.HeartbeatsPerElection * c.Heartbeat }
 
 // Validate reports the first thing that cannot work, whatever the connection.
 func (c Config) Validate() error {

@@ -11,13 +11,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/diskwatch"
 )
 
 // consensus is this node's raft instance, with its storage, its transport and the state machine that it replicates.
 type consensus struct {
-	cfg Config
-	log hclog.Logger
-	fsm *fsm
+	cfg    Config
+	log    hclog.Logger
+	fsm    *fsm
+	writes *diskwatch.Watch
 
 	raft      *raft.Raft
 	store     *store
@@ -32,7 +34,7 @@ type consensus struct {
 // After an error the caller still has to call shutdown and close.
 func (c *consensus) start(admitted *atomic.Bool) error {
 	var err error
-	if c.store, err = openStore(c.cfg.DataDir, len(c.cfg.Peers) > 1, c.log); err != nil {
+	if c.store, err = openStore(c.cfg.DataDir, len(c.cfg.Peers) > 1, c.writes, c.log); err != nil {
 		return err
 	}
 	transport, err := c.openTransport(admitted)
@@ -50,6 +52,7 @@ func (c *consensus) start(admitted *atomic.Bool) error {
 	}
 	if c.stream != nil {
 		c.stream.raft.Store(c.raft)
+		c.transport.own.Store(c)
 	}
 	return nil
 }
@@ -67,7 +70,7 @@ func (c *consensus) openTransport(admitted *atomic.Bool) (raft.Transport, error)
 	}
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: s, Stream: s, MaxPool: 3, Logger: raftLogger(c.log),
-		Timeout: max(time.Second, 4*c.cfg.Heartbeat), MsgpackUseNewTimeFormat: true,
+		Timeout: max(time.Second, c.cfg.electionTimeout()), MsgpackUseNewTimeFormat: true,
 		MaxRPCsInFlight: 1, // with more, Shutdown of raft 1.8 can wait for ever after an election
 	})
 	c.transport, c.stream, c.address = &followers{NetworkTransport: network, log: c.log}, s, raft.ServerAddress(s.advertised)
@@ -75,13 +78,13 @@ func (c *consensus) openTransport(admitted *atomic.Bool) (raft.Transport, error)
 }
 
 // raftConfig derives raft's timeouts from the heartbeat. A leader that reaches no majority for one heartbeat steps down, and
-// a follower that hears no leader for 1-2 heartbeats starts an election, so a failover takes 1-2 heartbeats and an election.
+// a follower that hears no leader for 1-3 heartbeats starts an election.
 func (c *consensus) raftConfig() *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(c.cfg.ID)
 	config.HeartbeatTimeout = c.cfg.Heartbeat
-	config.ElectionTimeout = c.cfg.Heartbeat
-	config.LeaderLeaseTimeout = c.cfg.Heartbeat * 4 / 5
+	config.ElectionTimeout = c.cfg.electionTimeout()
+	config.LeaderLeaseTimeout = c.cfg.Heartbeat
 	config.CommitTimeout = 20 * time.Millisecond
 	config.SnapshotThreshold = 2048
 	config.SnapshotInterval = 30 * time.Second
@@ -91,8 +94,19 @@ func (c *consensus) raftConfig() *raft.Config {
 	return config
 }
 
+// campaign makes the only node of a group stand for election now, instead of waiting for a leader that cannot exist. Raft has no
+// call for that, but it looks for its leader at once when its heartbeat timeout gets shorter.
+func (c *consensus) campaign() error {
+	usual := c.raft.ReloadableConfig()
+	longer := usual
+	longer.HeartbeatTimeout++
+	return errors.Join(c.raft.ReloadConfig(longer), c.raft.ReloadConfig(usual))
+}
+
 // leading reports whether this node is the leader and serves requests.
-func (c *consensus) leading() bool { return c.serving.Load() && c.raft.State() == raft.Leader }
+func (c *consensus) leading() bool {
+	return c.serving.Load() && c.raft.State() == raft.Leader && !c.stalled()
+}
 
 // notLeader returns a reply that redirects a client to the leader, if this node knows one.
 func (c *consensus) notLeader() api.Reply {

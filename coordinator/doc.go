@@ -60,6 +60,6 @@
 // # Cost
 //
 // A command is one raft commit, a few milliseconds on a disk. A beat is one message each way and a
-// lookup in memory. Losing the leader costs one to two heartbeats (200 ms by default) and an
-// election before the next commit; members' leases (1.2 s) outlast it.
+// lookup in memory. Losing the leader costs one to three heartbeats (500 ms by default) and an
+// election of six synced writes before the next commit. No member loses its lease by that.
 package coordinator

@@ -1,7 +1,10 @@
 package coordinator
 
 import (
+	"errors"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -13,11 +16,19 @@ import (
 type followers struct {
 	*raft.NetworkTransport
 	log    hclog.Logger
-	silent sync.Map // a set of raft.ServerID
+	silent sync.Map                  // a set of raft.ServerID
+	own    atomic.Pointer[consensus] // nil until raft has started
 }
 
-// AppendEntries implements raft.Transport, and logs when a node stops or resumes answering.
+var errStalled = errors.New("the disk of this coordinator has stalled")
+
+// AppendEntries implements raft.Transport, and logs when a node stops or resumes answering. A leader with a stalled disk
+// sends nothing, so that the others elect a new one.
 func (f *followers) AppendEntries(id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+	own := f.own.Load()
+	if own != nil && own.stalled() {
+		return errStalled
+	}
 	err := f.NetworkTransport.AppendEntries(id, target, request, response)
 	if err == nil {
 		_, wasSilent := f.silent.LoadAndDelete(id)
@@ -29,6 +40,17 @@ func (f *followers) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	_, wasSilent := f.silent.LoadOrStore(id, true)
 	if !wasSilent && !f.IsShutdown() {
 		f.log.Warn("another coordinator does not answer", "id", id)
+	}
+	return err
+}
+
+// RequestPreVote implements raft.WithPreVote, and holds a slow answer back for a tenth of its time. Its sender has probably been writing
+// a vote for itself, and has just asked for this node's. That request must arrive first, or both stand for the same term, and neither wins.
+func (f *followers) RequestPreVote(id raft.ServerID, target raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
+	start := time.Now()
+	err := f.NetworkTransport.RequestPreVote(id, target, request, response)
+	if err == nil {
+		time.Sleep(time.Since(start) / 10)
 	}
 	return err
 }

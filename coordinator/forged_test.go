@@ -2,11 +2,11 @@ package coordinator
 
 import (
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
@@ -19,7 +19,7 @@ func forge(t *testing.T, to raft.ServerAddress, certs *tls.Config) error {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	network := raft.NewNetworkTransport(&stream{Listener: l, advertised: "127.0.0.1:1", tls: certs}, 1, 5*time.Second, io.Discard)
+	network := raft.NewNetworkTransport(&stream{Listener: l, advertised: "127.0.0.1:1", tls: certs}, 1, patience, io.Discard)
 	defer network.Close()
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("x"), Addr: []byte("127.0.0.1:1")}
 	return network.AppendEntries("n0", to, &raft.AppendEntriesRequest{RPCHeader: header, Term: 1000}, new(raft.AppendEntriesResponse))
@@ -36,15 +36,10 @@ func TestForgedRaftMessages(t *testing.T) {
 		require.NoError(t, err)
 		return c.With(credentials.Coordinator)
 	}
-	c := newCluster(t, 0)
-	listener := c.name("n0")
-	c.conns["n0"] = c.connect()
-	cfg := c.config("n0")
-	cfg.Listener, cfg.TLS = listener, load(ours, credentials.Coordinator)
-	node, err := Start(t.Context(), cfg)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	c.nodes["n0"] = node
-	require.Equal(t, "n0", c.leader())
+	peers := map[string]string{"n0": fmt.Sprint("localhost:", listener.Addr().(*net.TCPAddr).Port)}
+	node, _ := startReal(t, Config{Peers: peers, Listener: listener, TLS: load(ours, credentials.Coordinator)})
 
 	for name, certs := range map[string]*tls.Config{
 		"no certificate": nil, "a worker": load(ours, credentials.Worker), "a watcher": load(ours, credentials.Watcher),
@@ -52,7 +47,7 @@ func TestForgedRaftMessages(t *testing.T) {
 	} {
 		require.Error(t, forge(t, node.consensus.address, certs), name)
 		require.Less(t, node.consensus.raft.CurrentTerm(), uint64(1000), name)
-		require.Equal(t, "n0", c.leader(), name)
+		require.True(t, node.Leading(), name)
 	}
 	require.NoError(t, forge(t, node.consensus.address, load(ours, credentials.Coordinator)))
 	require.GreaterOrEqual(t, node.consensus.raft.CurrentTerm(), uint64(1000), "the message does what it must not do from outside")

@@ -43,22 +43,23 @@ func collect(t *testing.T, reader metric.Reader) map[string]int64 {
 // The metrics tell of the leader, of the members of a run, and of one who was lost.
 func TestMetrics(t *testing.T) {
 	reader := readMetrics(t)
-	c := newCluster(t, 1)
-	require.NoError(t, c.client().Create(c.ctx(), demo()))
-	a, b, lost := c.join("a"), c.join("b"), c.join("c")
-	a.until("three train", world(3))
-	b.until("three train", world(3))
-	lost.freeze()
-	generation := b.until("two train", func(p api.Plan) bool { return !p.Has("c") }).Generation
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		require.NoError(t, c.client().Create(c.ctx(), demo()))
+		a, b, lost := c.join("a"), c.join("b"), c.join("c")
+		a.until("three train", world(3))
+		b.until("three train", world(3))
+		lost.freeze()
+		generation := b.until("two train", func(p api.Plan) bool { return !p.Has("c") }).Generation
 
-	got := collect(t, reader)
-	require.Equal(t, map[string]int64{
-		"metrix.coordinator.leads": 1, "metrix.coordinator.term": got["metrix.coordinator.term"],
-		"metrix.coordinator.members": 2, "metrix.coordinator.generation": int64(generation),
-		"metrix.coordinator.expiries": 1, "metrix.coordinator.plans": got["metrix.coordinator.plans"],
-		"metrix.coordinator.unreachable": 0, "metrix.coordinator.failure_tolerance": 0,
-		"metrix.coordinator.commit.duration": 5, // create, three joins, one expiry
-	}, got)
-	require.Positive(t, got["metrix.coordinator.term"])
-	require.Positive(t, got["metrix.coordinator.plans"])
+		got := collect(t, reader)
+		require.Equal(t, map[string]int64{
+			"metrix.coordinator.leads": 1, "metrix.coordinator.term": got["metrix.coordinator.term"],
+			"metrix.coordinator.members": 2, "metrix.coordinator.generation": int64(generation),
+			"metrix.coordinator.expiries": 1, "metrix.coordinator.plans": got["metrix.coordinator.plans"],
+			"metrix.coordinator.unreachable": 0, "metrix.coordinator.failure_tolerance": 0,
+			"metrix.coordinator.commit.duration": 5, // create, three joins, one expiry
+		}, got)
+		require.Positive(t, got["metrix.coordinator.term"])
+		require.Positive(t, got["metrix.coordinator.plans"])
+	})
 }

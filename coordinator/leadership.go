@@ -30,7 +30,7 @@ type leadership struct {
 // run loops until the node ends. While the node leads, it serves changes of the group and expires leases. One expiry is
 // proposed at a time, and it names the join that it ends, so a worker that has rejoined in the meantime is safe.
 //
-// At every tick the node sends itself an echo through NATS. A leader whose echo does not return receives no beats or
+// The service keeps sending itself echoes through NATS. A leader whose echo does not return receives no beats or
 // requests either, whatever the state of its connection. Leases are therefore measured against the time of the last echo:
 // such a leader expires none, and after the length of a lease it transfers leadership.
 func (l *leadership) run() {
@@ -51,7 +51,6 @@ func (l *leadership) run() {
 		case now := <-ticker.C:
 			l.lastTick.Store(&now)
 			l.tick(time.Now())
-			l.service.sendEcho()
 		}
 	}
 }

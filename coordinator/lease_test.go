@@ -44,3 +44,16 @@ func TestLeases(t *testing.T) {
 	}
 	require.Equal(t, both, l.lapsed(both, at(6001)), "but silence while it is awake counts")
 }
+
+// The beats that came during a leader's pause are still in its queue. So a pause of more than half a lease ends no membership.
+func TestAPauseOfTheLeaderRestartsTheLeases(t *testing.T) {
+	t.Parallel()
+	members := []api.Lease{{Run: "demo", Worker: "a", Joined: 1}}
+	for pause, lapsed := range map[int64]int{500: 1, 501: 0, 1500: 0} {
+		l := newLeases(time.Second)
+		for _, ms := range []int64{0, 300, 600} {
+			require.Empty(t, l.lapsed(members, time.UnixMilli(ms)))
+		}
+		require.Len(t, l.lapsed(members, time.UnixMilli(600+pause)), lapsed, "after a pause of %d ms", pause)
+	}
+}

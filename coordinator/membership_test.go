@@ -17,68 +17,68 @@ import (
 // TestGrowth: a group of one is started again with two more peers. It is one group that knows its runs, and
 // it outlives its first node. It cannot shrink unnoticed.
 func TestGrowth(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	require.NoError(t, c.client().Create(c.ctx(), demo()))
-	require.NoError(t, c.nodes["n0"].Close())
-	l1, l2 := c.name("n1"), c.name("n2")
-	c.start("n1", l1)
-	c.start("n2", l2)
-	c.start("n0", nil)
-	c.grown(3)
-	c.agree(func(s *State) bool { return s.find("demo") != nil })
-	c.crash("n0")
-	_, err := c.client().Describe(c.ctx(), "demo")
-	require.NoError(t, err)
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		require.NoError(t, c.client().Create(c.ctx(), demo()))
+		require.NoError(t, c.nodes["n0"].Close())
+		c.name("n1", "n2")
+		c.start("n1")
+		c.start("n2")
+		c.start("n0")
+		c.grown(3)
+		c.agree(func(s *State) bool { return s.find("demo") != nil })
+		c.crash("n0")
+		_, err := c.client().Describe(c.ctx(), "demo")
+		require.NoError(t, err)
 
-	cfg := c.config("n0")
-	cfg.NATS, cfg.Peers, cfg.RaftAddr = c.connect(), nil, ""
-	_, err = Start(context.Background(), cfg)
-	require.ErrorContains(t, err, "belongs to a group of n0, n1, n2: give --peers")
+		cfg := c.config("n0")
+		cfg.NATS, cfg.Peers, cfg.RaftAddr = c.connect(), nil, ""
+		_, err = Start(context.Background(), cfg)
+		require.ErrorContains(t, err, "belongs to a group of n0, n1, n2: give --peers")
+	})
 }
 
 // TestAddAndRemove: an operator adds a node that the others do not know, and removes the leader, a node that is down,
 // and nothing that would leave the group without a majority.
 func TestAddAndRemove(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	client := c.client()
-	require.NoError(t, client.Create(c.ctx(), demo()))
-	c.peers = maps.Clone(c.peers) // the others keep theirs
-	c.start("n3", c.name("n3"))
-	require.NoError(t, client.AddNode(c.ctx(), "n3", c.peers["n3"]))
-	c.grown(4)
-	c.agree(func(s *State) bool { return s.find("demo") != nil })
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		client := c.client()
+		require.NoError(t, client.Create(c.ctx(), demo()))
+		c.peers = maps.Clone(c.peers) // the others keep theirs
+		c.name("n3")
+		c.start("n3")
+		require.NoError(t, client.AddNode(c.ctx(), "n3", c.peers["n3"]))
+		c.grown(4)
+		c.agree(func(s *State) bool { return s.find("demo") != nil })
 
-	first := c.leader()
-	require.NoError(t, client.RemoveNode(c.ctx(), first))
-	require.ErrorContains(t, <-c.nodes[first].Failed(), "was removed from the group test")
-	c.crash(first)
-	c.conns[first] = c.connect()
-	removed, err := Start(context.Background(), c.config(first))
-	if err == nil { // its log ended before its removal, so it hears of it from the leader again
-		err = errors.Join(<-removed.Failed(), removed.Close())
-	}
-	require.ErrorContains(t, err, "metrix coordinators add")
+		first := c.leader()
+		require.NoError(t, client.RemoveNode(c.ctx(), first))
+		require.ErrorContains(t, c.failure(c.nodes[first]), "was removed from the group test")
+		c.crash(first)
+		removed, err := c.launch(first)
+		if err == nil { // its log ended before its removal, so it hears of it from the leader again
+			err = errors.Join(c.failure(removed), removed.Close())
+		}
+		require.ErrorContains(t, err, "metrix coordinators add")
 
-	second := c.leader()
-	for id := range c.nodes {
-		if id != second {
-			c.crash(id)
-			require.NoError(t, client.RemoveNode(c.ctx(), id), "two of three run")
-			require.NoError(t, client.RemoveNode(c.ctx(), id), "again is once")
-			break
+		second := c.leader()
+		for id := range c.nodes {
+			if id != second {
+				c.crash(id)
+				require.NoError(t, client.RemoveNode(c.ctx(), id), "two of three run")
+				require.NoError(t, client.RemoveNode(c.ctx(), id), "again is once")
+				break
+			}
 		}
-	}
-	for id := range c.nodes {
-		if id != second {
-			require.NoError(t, client.RemoveNode(c.ctx(), id))
-			require.Error(t, <-c.nodes[id].Failed())
+		for id := range c.nodes {
+			if id != second {
+				require.NoError(t, client.RemoveNode(c.ctx(), id))
+				require.Error(t, c.failure(c.nodes[id]))
+			}
 		}
-	}
-	require.ErrorContains(t, client.RemoveNode(c.ctx(), second), "the only coordinator")
-	_, err = client.Describe(c.ctx(), "demo")
-	require.NoError(t, err)
+		require.ErrorContains(t, client.RemoveNode(c.ctx(), second), "the only coordinator")
+		_, err = client.Describe(c.ctx(), "demo")
+		require.NoError(t, err)
+	})
 }
 
 // TestNewerCommands: a node that reads a command of a newer version ends instead of differing from the others.
@@ -101,33 +101,33 @@ func TestNewerCommands(t *testing.T) {
 // TestLostData: a node comes back without its data directory, be it the one that founded the group. It
 // makes no group of its own, learns everything, and counts as much as before.
 func TestLostData(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	require.NoError(t, c.client().Create(c.ctx(), demo()))
-	c.agree(func(s *State) bool { return s.find("demo") != nil })
-	for _, lost := range []string{"n0", "n1"} {
-		c.crash(lost)
-		c.dirs[lost] = t.TempDir()
-		c.start(lost, nil)
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		require.NoError(t, c.client().Create(c.ctx(), demo()))
 		c.agree(func(s *State) bool { return s.find("demo") != nil })
-		c.grown(3)
-	}
-	c.crash("n2")
-	_, err := c.client().Describe(c.ctx(), "demo")
-	require.NoError(t, err)
+		for _, lost := range []string{"n0", "n1"} {
+			c.crash(lost)
+			c.dirs[lost] = t.TempDir()
+			c.start(lost)
+			c.agree(func(s *State) bool { return s.find("demo") != nil })
+			c.grown(3)
+		}
+		c.crash("n2")
+		_, err := c.client().Describe(c.ctx(), "demo")
+		require.NoError(t, err)
+	})
 }
 
 // TestFounding: a group begins when all of its nodes are there, and not before.
 func TestFounding(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 0)
-	l0, l1, l2 := c.name("n0"), c.name("n1"), c.name("n2")
-	c.start("n0", l0)
-	c.start("n1", l1)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := c.client().Status(ctx)
-	require.ErrorContains(t, err, "none leads")
-	c.start("n2", l2)
-	c.grown(3)
+	simulate(t, 0, func(t *testing.T, c *cluster) {
+		c.name("n0", "n1", "n2")
+		c.start("n0")
+		c.start("n1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := c.client().Status(ctx)
+		require.ErrorContains(t, err, "none leads")
+		c.start("n2")
+		c.grown(3)
+	})
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/metrixml/metrix/internal/diskwatch"
 )
 
 // Node is one coordinator of a group: a raft node with the replicated state, and the service on
@@ -51,7 +53,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 // newNode connects the parts of a node, and starts none.
 func newNode(ctx context.Context, cfg Config, metrics instruments) *Node {
 	log, life := cfg.Logger.Named(cfg.ID), newLifecycle(ctx)
-	c := &consensus{cfg: cfg, log: log, fsm: &fsm{applied: cfg.applied, refused: life.fail}}
+	c := &consensus{cfg: cfg, log: log, fsm: &fsm{applied: cfg.applied, refused: life.fail}, writes: diskwatch.New(ctx)}
 	m := &membership{cfg: cfg, log: log, life: life, consensus: c, instance: rand.Text(), invited: map[string]string{}}
 	p := &proposer{cfg: cfg, log: log, consensus: c, metrics: metrics}
 	a := &admission{log: log, fsm: c.fsm, proposer: p, discover: m.discoverAll, leases: newLeases(cfg.Lease)}
@@ -73,6 +75,10 @@ func (n *Node) start() (err error) {
 	}
 	n.life.running.Go(n.leadership.run)
 	n.life.running.Go(n.membership.probe)
+	if n.consensus.store.disk != nil {
+		n.life.running.Go(func() { n.consensus.logDiskFaults(n.life.ctx) })
+		n.life.running.Go(func() { n.consensus.probeDisk(n.life.ctx) })
+	}
 	if err := n.membership.start(); err != nil {
 		return err
 	}
@@ -95,6 +101,7 @@ func (n *Node) Leading() bool { return n.consensus.leading() }
 // Ready says why workers or other nodes cannot reach the group through this one, or nil. It needs no
 // quorum, since a group that starts can only reach one when its nodes are let in.
 func (n *Node) Ready() error {
+	state, fault := n.consensus.diskFault()
 	switch {
 	case !n.cfg.NATS.IsConnected():
 		return errors.New("NATS is not connected")
@@ -102,8 +109,8 @@ func (n *Node) Ready() error {
 		return errors.New("messages to itself do not return from NATS")
 	case !n.membership.admitted.Load():
 		return errors.New("not in the group yet")
-	case n.consensus.store.fault() != "":
-		return errors.New(n.consensus.store.fault())
+	case state == diskFailing, state == diskStalled: // A slow node stays ready, or Kubernetes would not roll out the setting that helps.
+		return errors.New(fault)
 	}
 	return nil
 }
@@ -111,7 +118,8 @@ func (n *Node) Ready() error {
 // Alive says why this process should be started again, or nil: nothing that it does by itself has gone on for a minute, as
 // when its disk hangs.
 func (n *Node) Alive() error {
-	if still := time.Since(*n.leadership.lastTick.Load()); still > time.Minute {
+	still := max(time.Since(*n.leadership.lastTick.Load()), n.consensus.writes.Health().Pending)
+	if still > time.Minute {
 		return fmt.Errorf("this coordinator has been stalled for %v; its disk may hang", still.Round(time.Second))
 	}
 	return nil

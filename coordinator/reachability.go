@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// A leader asks once a second who is there. It learns two things that raft does not tell: whether the others, and so perhaps
-// the workers, are cut off from it by a broken route between NATS servers, and whether another group uses the same name.
+// A leader asks once a second who is there. It learns what raft does not tell: which disks are faulty, whether the others, and so
+// perhaps the workers, are cut off from it by a broken route between NATS servers, and whether another group uses the same name.
 
 // probe runs until the node ends. A leader that reaches only a minority through NATS transfers leadership, with exponential
 // backoff, because the others may be no better connected.
@@ -24,6 +24,7 @@ func (m *membership) probe() {
 		}
 		if !m.consensus.leading() {
 			since = time.Time{}
+			m.heard.Store(nil)
 			continue
 		}
 		answers, err := m.discoverAll()
@@ -31,6 +32,7 @@ func (m *membership) probe() {
 		if err != nil || groupErr != nil {
 			continue
 		}
+		m.heard.Store(&answers)
 		if err := m.checkNameConflict(answers); err != nil {
 			m.life.fail(err)
 		}
@@ -45,6 +47,22 @@ func (m *membership) probe() {
 			m.consensus.transferLeadership()
 		}
 	}
+}
+
+// faultOf returns what is wrong with a node's disk, as far as this node knows, or "".
+func (m *membership) faultOf(id string) string {
+	if id == m.cfg.ID {
+		_, fault := m.consensus.diskFault()
+		return fault
+	}
+	if heard := m.heard.Load(); heard != nil {
+		for _, hello := range *heard {
+			if hello.ID == id {
+				return hello.Fault
+			}
+		}
+	}
+	return ""
 }
 
 // discoverAll returns the answers of all coordinators that use this group's name and answer within discoveryTimeout.

@@ -12,45 +12,44 @@ import (
 // TestALeaderThatHearsNobody: the other nodes are cut off from NATS, but not from the leader, as if the route between two
 // servers were broken. It hears itself, and hands over all the same.
 func TestALeaderThatHearsNobody(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	leader := c.leader()
-	gone := leaves(c.nodes[leader])
-	for id, r := range c.relays {
-		if id != leader {
-			r.Freeze()
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		leader := c.leader()
+		for id, h := range c.hosts {
+			if id != leader {
+				h.deaf.Store(true)
+			}
 		}
-	}
-	<-gone
-	for _, r := range c.relays {
-		r.Thaw()
-	}
-	require.NoError(t, c.client().Create(c.ctx(), demo()))
+		c.await("the handover", func() bool { return !c.nodes[leader].Leading() })
+		for _, h := range c.hosts {
+			h.deaf.Store(false)
+		}
+		require.NoError(t, c.client().Create(c.ctx(), demo()))
+	})
 }
 
 // TestRivals: a coordinator that would be a second group of the same name does not start. Of two that meet later, the one
 // with the shorter log stops.
 func TestRivals(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	_, err := Start(context.Background(), Config{ID: "other", Group: "test", NATS: c.connect()})
-	require.ErrorContains(t, err, `n0 already leads a group "test" on this NATS server`)
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		_, err := Start(context.Background(), Config{ID: "other", Group: "test", NATS: c.connect()})
+		require.ErrorContains(t, err, `n0 already leads a group "test" on this NATS server`)
 
-	n := c.nodes["n0"]
-	index := n.consensus.raft.AppliedIndex()
-	for _, other := range []api.Hello{
-		{ID: "x"}, // does not lead
-		{ID: "x", Leading: true, Nodes: []string{"n0", "x"}, Index: index + 1}, // leads the same group
-		{ID: "x", Leading: true, Nodes: []string{"x"}},                         // an earlier version
-		{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: n.membership.instance, Index: index},
-		{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: "twin", Index: index - 1},
-	} {
-		require.NoError(t, n.membership.checkNameConflict([]api.Hello{other}), "%+v", other)
-	}
-	for _, other := range []api.Hello{
-		{ID: "x", Leading: true, Nodes: []string{"x"}, Index: index + 1},
-		{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: "twin", Index: index + 1},
-	} {
-		require.ErrorContains(t, n.membership.checkNameConflict([]api.Hello{other}), "give this one another --group", "%+v", other)
-	}
+		n := c.nodes["n0"]
+		index := n.consensus.raft.AppliedIndex()
+		for _, other := range []api.Hello{
+			{ID: "x"}, // does not lead
+			{ID: "x", Leading: true, Nodes: []string{"n0", "x"}, Index: index + 1}, // leads the same group
+			{ID: "x", Leading: true, Nodes: []string{"x"}},                         // an earlier version
+			{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: n.membership.instance, Index: index},
+			{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: "twin", Index: index - 1},
+		} {
+			require.NoError(t, n.membership.checkNameConflict([]api.Hello{other}), "%+v", other)
+		}
+		for _, other := range []api.Hello{
+			{ID: "x", Leading: true, Nodes: []string{"x"}, Index: index + 1},
+			{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: "twin", Index: index + 1},
+		} {
+			require.ErrorContains(t, n.membership.checkNameConflict([]api.Hello{other}), "give this one another --group", "%+v", other)
+		}
+	})
 }

@@ -56,6 +56,7 @@ func (s *service) start() error {
 	}
 	s.life.running.Go(s.serveInbox)
 	s.life.running.Go(s.serveWork)
+	s.life.running.Go(s.sendEchoes)
 	return nil
 }
 
@@ -156,8 +157,12 @@ func (s *service) respond(m *nats.Msg, v any) {
 	}
 }
 
-// sendEcho sends this node a message through NATS. An error is not reported: it shows as a missing echo.
-func (s *service) sendEcho() { _ = s.cfg.NATS.Publish(api.Subject(s.cfg.Group, s.cfg.ID, "echo"), nil) }
+// sendEchoes sends this node messages through NATS until it ends. It waits for no commit, so a slow disk does not look like a broken connection.
+func (s *service) sendEchoes() {
+	for ok := true; ok; ok = pause(s.life.ctx, leaseCheck) {
+		_ = s.cfg.NATS.Publish(api.Subject(s.cfg.Group, s.cfg.ID, "echo"), nil) // an error shows as a missing echo
+	}
+}
 
 // echoLost reports whether no echo has returned for the length of a lease.
 func (s *service) echoLost(now time.Time) bool { return now.Sub(*s.lastEcho.Load()) > s.cfg.Lease }

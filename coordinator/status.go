@@ -12,7 +12,7 @@ import (
 // roomForMetrics is how many bytes of metrics a status may carry, so that it fits a message.
 const roomForMetrics = api.MaxMessage / 4
 
-// Status returns what this node knows. Progress and unreachable nodes are known to the leader only.
+// Status returns what this node knows. Progress, unreachable nodes and the others' faults are known to the leader only.
 func (n *Node) Status() api.Status { return n.service.status() }
 
 func (s *service) status() api.Status {
@@ -20,6 +20,9 @@ func (s *service) status() api.Status {
 	status := api.Status{
 		Group: s.cfg.Group, Leader: string(leader), Term: s.consensus.raft.CurrentTerm(), Index: s.consensus.raft.AppliedIndex(),
 		Nodes: s.consensus.nodes(leader), Runs: []api.RunStatus{},
+	}
+	for i, n := range status.Nodes {
+		status.Nodes[i].Fault = s.membership.faultOf(n.ID)
 	}
 	if status.Leader == s.cfg.ID {
 		status.FailureTolerance = new(quorum.Tolerance(status.Nodes))

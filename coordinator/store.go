@@ -6,13 +6,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/metrixml/metrix/internal/diskwatch"
 )
 
 const (
@@ -21,6 +23,14 @@ const (
 
 	logFile         = "raft.db"
 	snapshotsFolder = "snapshots" // raft's name
+)
+
+// The keys of the stable store.
+const (
+	currentTerm  = "CurrentTerm" // raft's, as is the next
+	lastVoteTerm = "LastVoteTerm"
+	joiningAs    = "JoiningAs" // the node's id while the leader adds it (join.go)
+	diskProbe    = "DiskProbe" // written only to time an idle disk
 )
 
 // store is where raft keeps its log, its votes and its snapshots.
@@ -38,7 +48,7 @@ var ErrInUse = errors.New("in use by another coordinator")
 
 // openStore opens the data directory, or makes a store in memory if dir is empty. What is damaged is set aside; a node with
 // others in its group then begins anew.
-func openStore(dir string, others bool, logger hclog.Logger) (*store, error) {
+func openStore(dir string, others bool, writes *diskwatch.Watch, logger hclog.Logger) (*store, error) {
 	if dir == "" {
 		memory := raft.NewInmemStore()
 		return &store{logs: memory, stable: memory, snapshots: raft.NewInmemSnapshotStore(), closer: io.NopCloser(nil)}, nil
@@ -56,7 +66,7 @@ func openStore(dir string, others bool, logger hclog.Logger) (*store, error) {
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path: filepath.Join(dir, logFile), BoltOptions: &bbolt.Options{Timeout: lockPatience},
 	})
-	if errors.Is(err, bbolt.ErrTimeout) {
+	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, inUse(dir)
 	}
 	if err != nil {
@@ -67,7 +77,7 @@ func openStore(dir string, others bool, logger hclog.Logger) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: open the snapshots in %s: %w", dir, errors.Join(err, bolt.Close()))
 	}
-	d := &disk{BoltStore: bolt}
+	d := &disk{BoltStore: bolt, writes: writes}
 	return &store{logs: d, stable: d, snapshots: snapshots, closer: bolt, disk: d, lostLog: lostLog}, nil
 }
 
@@ -76,65 +86,3 @@ func inUse(dir string) error {
 }
 
 func (s *store) Close() error { return s.closer.Close() }
-
-// fault says why nothing can be written, or "".
-func (s *store) fault() string {
-	if s.disk == nil {
-		return ""
-	}
-	if f := s.disk.fault.Load(); f != nil && time.Since(f.at) < faultFor {
-		return f.text
-	}
-	return ""
-}
-
-// disk is a log that remembers the last write that has failed: raft then leads no more, but tries again, and does not say why.
-type disk struct {
-	*raftboltdb.BoltStore
-	fault  atomic.Pointer[fault]
-	ending atomic.Bool // the node is being closed
-}
-
-type fault struct {
-	text string
-	at   time.Time
-}
-
-// faultFor is how long a failed write counts. On a full disk some small ones succeed between others.
-const faultFor = 5 * time.Second
-
-func (d *disk) note(err error) error {
-	if err != nil {
-		d.fault.Store(&fault{"it cannot write its log: " + err.Error(), time.Now()})
-	}
-	return err
-}
-
-// StoreLog is that of raft.LogStore, as is StoreLogs.
-func (d *disk) StoreLog(log *raft.Log) error { return d.note(d.BoltStore.StoreLog(log)) }
-
-// StoreLogs writes entries.
-func (d *disk) StoreLogs(logs []*raft.Log) error { return d.note(d.BoltStore.StoreLogs(logs)) }
-
-// Set is that of raft.StableStore, as is SetUint64.
-func (d *disk) Set(key, value []byte) error { return d.note(d.BoltStore.Set(key, value)) }
-
-// SetUint64 writes a number. Raft panics if it cannot write the term, so it waits until it can; a node that ends needs it no
-// more, and learns it again from the others.
-func (d *disk) SetUint64(key []byte, value uint64) error {
-	for {
-		err := d.note(d.BoltStore.SetUint64(key, value))
-		switch {
-		case err == nil, string(key) != currentTerm:
-			return err
-		case d.ending.Load():
-			return nil
-		}
-		time.Sleep(retryTerm)
-	}
-}
-
-const (
-	currentTerm = "CurrentTerm" // raft's key
-	retryTerm   = 100 * time.Millisecond
-)

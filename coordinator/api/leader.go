@@ -231,7 +231,8 @@ func (c *Client) leaderless(seen, faults []string) error {
 		return fmt.Errorf("no coordinator of group %s answers on %s: check that one runs there with the same group", c.group, strings.Join(c.nc.Servers(), ", "))
 	}
 	if len(faults) > 0 {
-		return fmt.Errorf("no coordinator of group %s leads: %s", c.group, strings.Join(faults[:min(len(faults), nodesToName)], "; "))
+		return fmt.Errorf("no coordinator of group %s leads: %s; %d coordinator(s) answer, and a majority must run",
+			c.group, strings.Join(faults[:min(len(faults), nodesToName)], "; "), len(seen))
 	}
 	return fmt.Errorf("coordinators %s of group %s answer, but none leads: a majority must run and reach each other",
 		strings.Join(seen[:min(len(seen), nodesToName)], ", "), c.group)

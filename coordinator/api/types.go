@@ -174,7 +174,8 @@ type Node struct {
 	Address string `json:"address"`
 	Leader  bool   `json:"leader"`
 
-	Unreachable bool `json:"unreachable"` // it did not answer the leader's last heartbeat
+	Unreachable bool   `json:"unreachable"`     // it did not answer the leader's last heartbeat
+	Fault       string `json:"fault,omitempty"` // what is wrong with its disk, for people
 }
 
 // RunStatus is one run as the leader sees it.

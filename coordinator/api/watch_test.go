@@ -8,54 +8,57 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/cluster/simnet"
 )
 
 // TestWatch: plans arrive by push and by beat; older ones, and those of other runs, do not; the
 // channel holds the newest and is closed in the end.
 func TestWatch(t *testing.T) {
-	server := serve(t)
-	n := newNode(t, server, "a", true, func(int) *Reply { return &Reply{} })
-	beats := make(chan Beat, 100)
-	first := Plan{Run: "demo", Revision: 5, Phase: Waiting, Members: []Member{{Worker: "w", Rank: NoRank}}}
-	n.on(Subject("g", "a", "beat"), func(data []byte) any {
-		b, err := Decode[Beat](data)
+	simulate(t, func(t *testing.T, server *simnet.Broker) {
+		n := newNode(t, server, "a", true, func(int) *Reply { return &Reply{} })
+		beats := make(chan Beat, 100)
+		first := Plan{Run: "demo", Revision: 5, Phase: Waiting, Members: []Member{{Worker: "w", Rank: NoRank}}}
+		n.on(Subject("g", "a", "beat"), func(data []byte) any {
+			b, err := Decode[Beat](data)
+			require.NoError(t, err)
+			beats <- b
+			if b.Revision != 0 {
+				return Reply{}
+			}
+			return Reply{Plan: &first}
+		})
+		require.NoError(t, n.nc.Flush())
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		plans, err := Dial(connect(t, server), "g").Watch(ctx, "demo", "w", func() Progress { return Progress{Step: 3, Loss: Real(math.NaN())} })
 		require.NoError(t, err)
-		beats <- b
-		if b.Revision != 0 {
-			return Reply{}
+		require.Equal(t, first, next(t, plans))
+
+		b := next(t, beats)
+		require.Equal(t, "w", b.Worker)
+		require.True(t, math.IsNaN(float64(b.Progress.Loss)), "a diverged loss travels")
+		for b.Revision == 0 {
+			b = next(t, beats)
 		}
-		return Reply{Plan: &first}
+		require.EqualValues(t, 5, b.Revision, "beats say what the worker knows")
+
+		push := func(p Plan) {
+			data, err := Encode(p)
+			require.NoError(t, err)
+			require.NoError(t, n.nc.Publish(SubjectPlan("g", "demo"), data))
+		}
+		push(Plan{Run: "demo", Revision: 4})
+		push(Plan{Run: "other", Revision: 9})
+		require.NoError(t, n.nc.Publish(SubjectPlan("g", "demo"), []byte("garbage")))
+		push(Plan{Run: "demo", Revision: 6})
+		require.EqualValues(t, 6, next(t, plans).Revision)
+
+		cancel()
+		for range plans {
+			t.Error("no plan was left")
+		}
 	})
-	require.NoError(t, n.nc.Flush())
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	plans, err := Dial(connect(t, server), "g").Watch(ctx, "demo", "w", func() Progress { return Progress{Step: 3, Loss: Real(math.NaN())} })
-	require.NoError(t, err)
-	require.Equal(t, first, next(t, plans))
-
-	b := next(t, beats)
-	require.Equal(t, "w", b.Worker)
-	require.True(t, math.IsNaN(float64(b.Progress.Loss)), "a diverged loss travels")
-	for b.Revision == 0 {
-		b = next(t, beats)
-	}
-	require.EqualValues(t, 5, b.Revision, "beats say what the worker knows")
-
-	push := func(p Plan) {
-		data, err := Encode(p)
-		require.NoError(t, err)
-		require.NoError(t, n.nc.Publish(SubjectPlan("g", "demo"), data))
-	}
-	push(Plan{Run: "demo", Revision: 4})
-	push(Plan{Run: "other", Revision: 9})
-	require.NoError(t, n.nc.Publish(SubjectPlan("g", "demo"), []byte("garbage")))
-	push(Plan{Run: "demo", Revision: 6})
-	require.EqualValues(t, 6, next(t, plans).Revision)
-
-	cancel()
-	for range plans {
-		t.Error("no plan was left")
-	}
 }
 
 func next[T any](t *testing.T, from <-chan T) T {
@@ -122,27 +125,28 @@ func TestReal(t *testing.T) {
 // Coordinators that have lost a run count its revisions from 1 again, once another worker has created it. A worker that has missed the
 // time between must learn that it is no member.
 func TestWatchOfARunThatWasCreatedAgain(t *testing.T) {
-	server := serve(t)
-	n := newNode(t, server, "a", true, func(int) *Reply { return &Reply{} })
-	old := Plan{Run: "demo", Revision: 5, Phase: Running, Members: []Member{{Worker: "w"}}}
-	again := Plan{Run: "demo", Revision: 2, Phase: Running, Members: []Member{{Worker: "other"}}}
-	taken := make(chan struct{})
-	n.on(Subject("g", "a", "beat"), func([]byte) any {
-		select {
-		case <-taken:
-			return Reply{Error: ErrNotMember, Plan: &again}
-		default:
-			return Reply{Plan: &old}
+	simulate(t, func(t *testing.T, server *simnet.Broker) {
+		n := newNode(t, server, "a", true, func(int) *Reply { return &Reply{} })
+		old := Plan{Run: "demo", Revision: 5, Phase: Running, Members: []Member{{Worker: "w"}}}
+		again := Plan{Run: "demo", Revision: 2, Phase: Running, Members: []Member{{Worker: "other"}}}
+		taken := make(chan struct{})
+		n.on(Subject("g", "a", "beat"), func([]byte) any {
+			select {
+			case <-taken:
+				return Reply{Error: ErrNotMember, Plan: &again}
+			default:
+				return Reply{Plan: &old}
+			}
+		})
+		require.NoError(t, n.nc.Flush())
+		ctx, cancel := context.WithCancel(context.Background())
+		plans, err := Dial(connect(t, server), "g").Watch(ctx, "demo", "w", func() Progress { return Progress{} })
+		require.NoError(t, err)
+		require.Equal(t, old, next(t, plans))
+		close(taken)
+		require.Equal(t, again, next(t, plans))
+		cancel()
+		for range plans {
 		}
 	})
-	require.NoError(t, n.nc.Flush())
-	ctx, cancel := context.WithCancel(context.Background())
-	plans, err := Dial(connect(t, server), "g").Watch(ctx, "demo", "w", func() Progress { return Progress{} })
-	require.NoError(t, err)
-	require.Equal(t, old, next(t, plans))
-	close(taken)
-	require.Equal(t, again, next(t, plans))
-	cancel()
-	for range plans {
-	}
 }

@@ -107,14 +107,14 @@ type Reply struct {
 type Hello struct {
 	ID      string   `json:"id"`
 	Leading bool     `json:"leading"`         // leads and has applied everything committed before
-	Empty   bool     `json:"empty"`           // holds no group's state
+	Empty   bool     `json:"empty"`           // holds no group's state, and no leader is adding it
 	Nodes   []string `json:"nodes,omitempty"` // ids of the group's nodes, if it leads
 
 	Version  int    `json:"version,omitempty"`  // of the commands that it knows; 0 means 1
 	Instance string `json:"instance,omitempty"` // of the process: two with one id differ
 	Index    uint64 `json:"index,omitempty"`    // last log entry applied
 	Last     uint64 `json:"last,omitempty"`     // last log entry
-	Fault    string `json:"fault,omitempty"`    // why it cannot lead, for people
+	Fault    string `json:"fault,omitempty"`    // what is wrong with its disk, for people
 }
 
 // Admission asks the leader to change the group. A node asks for itself, with Open; an operator gives Address or Remove.

@@ -26,7 +26,7 @@ func newStatus() *cobra.Command {
 		Use:   "status [OUT]",
 		Short: "Show the stage, progress and workers of active runs",
 		Long: `status asks the coordinators that use the NATS server at --nats, or those of the run that is active in the output
-folder OUT. It warns of an unreachable coordinator, and of a worker that is much slower than the others.`,
+folder OUT. It warns of a coordinator that is unreachable or has a slow disk, and of a much slower worker.`,
 		Example: "  metrix status runs/demo\n  metrix status --nats nats://nats.metrix:4222",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -74,7 +74,7 @@ func printStatus(out io.Writer, s api.Status) error {
 	if len(s.Nodes) > 1 {
 		fmt.Fprintln(out, quorum.Summary(s.Nodes))
 	}
-	if text := quorum.Warning(s.Nodes); text != "" {
+	for _, text := range quorum.Warnings(s.Nodes) {
 		fmt.Fprintln(out, "Warning:", text)
 	}
 	if len(s.Runs) == 0 {

@@ -61,8 +61,10 @@ func TestAnUnreachableCoordinatorIsShown(t *testing.T) {
 	require.Contains(t, status.String(), "3 node(s)\n3 of 3 coordinator(s) answer; 1 more may fail\nno runs")
 
 	s.Nodes[2].Unreachable = true
+	s.Nodes[1].Fault = "its disk has stalled"
 	require.NoError(t, printStatus(&status, s))
 	require.Contains(t, status.String(), "0 more may fail\nWarning: coordinator c2 is unreachable")
+	require.Contains(t, status.String(), "Warning: coordinator c1 says that its disk has stalled")
 	require.NoError(t, printNodes(&rows, &notes, s.Nodes))
 	require.Equal(t, "c0  a:1  leads\nc1  b:1  follows\nc2  c:1  unreachable\n", rows.String())
 	require.Equal(t, "2 of 3 coordinator(s) answer; 0 more may fail\n", notes.String())

@@ -27,7 +27,7 @@ func (p *printer) status(s api.Status) {
 	if len(s.Nodes) > 1 {
 		p.field("group", quorum.Summary(s.Nodes))
 	}
-	if text := quorum.Warning(s.Nodes); text != "" {
+	for _, text := range quorum.Warnings(s.Nodes) {
 		p.console.Paragraph(console.Warning, "warning", usertext.Sentence(text))
 	}
 }

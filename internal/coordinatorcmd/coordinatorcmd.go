@@ -5,8 +5,10 @@ package coordinatorcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/nats-io/nats.go"
@@ -17,13 +19,18 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/results/watch"
 )
+
+// shortestElection keeps the heartbeat timeout above the pauses of a busy machine.
+const shortestElection = 200 * time.Millisecond
 
 // New is the command of one node of the raft group.
 func New() *cobra.Command {
 	var o struct{ id, raftAddr, nats, tls, group, dataDir, http string }
 	var insecure bool
+	var electionTimeout time.Duration
 	var peers map[string]string
 	cmd := &cobra.Command{
 		Use:   "coordinator",
@@ -55,6 +62,7 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	f.StringVar(&o.group, "group", cli.DefaultGroup, "name of the group")
 	f.StringVar(&o.dataDir, "data-dir", "", "folder for the log and snapshots of this node alone (default coordinators/ID)")
 	f.StringVar(&o.http, "http", "", "address for the unauthenticated dashboard, which shows sample test images, and for /healthz, /readyz and /metrics (default: none)")
+	f.DurationVar(&electionTimeout, "election-timeout", quorum.ElectionTimeout, "time for the votes of an election; raise it on all nodes if they report slow disks")
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Common flags", Flags: "id peers raft-addr nats data-dir"},
 		cli.FlagGroup{Title: "Security", Flags: "tls insecure"})
@@ -64,6 +72,9 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 		}
 		if o.id == "" {
 			return cli.Usage(errors.New("give this node a name with --id"))
+		}
+		if electionTimeout < shortestElection {
+			return cli.Usage(fmt.Errorf("--election-timeout %v is too short: give at least %v", electionTimeout, shortestElection))
 		}
 		if err := cli.LocalPath("--data-dir", o.dataDir); err != nil {
 			return err
@@ -77,7 +88,7 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 		}
 		cfg := coordinator.Config{
 			ID: o.id, RaftAddr: o.raftAddr, Peers: peers, Group: o.group, DataDir: o.dataDir,
-			TLS: certs.With(credentials.Coordinator), Insecure: insecure,
+			TLS: certs.With(credentials.Coordinator), Insecure: insecure, Heartbeat: electionTimeout / quorum.HeartbeatsPerElection,
 		}
 		if err := cfg.Validate(); err != nil {
 			return cli.Usage(err)

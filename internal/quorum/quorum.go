@@ -13,6 +13,13 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
+const (
+	// ElectionTimeout is the default. It suffices for disks whose fsync takes 150 ms.
+	ElectionTimeout = 2 * time.Second
+	// HeartbeatsPerElection is the election timeout in heartbeat timeouts. Those can be shorter, since a heartbeat waits for no disk.
+	HeartbeatsPerElection = 4
+)
+
 // Unreachable returns the ids of the nodes that do not answer.
 func Unreachable(nodes []api.Node) (ids []string) {
 	for _, n := range nodes {
@@ -45,6 +52,19 @@ func Warning(nodes []api.Node) string {
 		subject, object = "coordinators "+strings.Join(lost, ", ")+" are", "them"
 	}
 	return fmt.Sprintf("%s unreachable, so %d more may fail before the group loses its majority; restart or replace %s", subject, Tolerance(nodes), object)
+}
+
+// Warnings returns all that an operator has to repair: nodes that do not answer, and the faults that the others report.
+func Warnings(nodes []api.Node) (all []string) {
+	if text := Warning(nodes); text != "" {
+		all = append(all, text)
+	}
+	for _, n := range nodes {
+		if n.Fault != "" {
+			all = append(all, "coordinator "+n.ID+" says that "+n.Fault)
+		}
+	}
+	return all
 }
 
 // patience is how long Complete waits for the nodes to answer.

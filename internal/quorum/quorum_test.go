@@ -3,6 +3,7 @@ package quorum
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
@@ -33,7 +34,7 @@ func TestTheStatusOfAnEarlierLeaderIsCompleted(t *testing.T) {
 	server, err := natsd.Start(natsd.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, server.Close()) })
-	nc, err := nats.Connect(server.URL())
+	nc, err := nats.Connect(server.URL(), nats.Timeout(time.Minute))
 	require.NoError(t, err)
 	t.Cleanup(nc.Close)
 	for _, id := range []string{"c0", "c1", "removed"} {

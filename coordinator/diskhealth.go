@@ -1,0 +1,92 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// An election takes six writes in a row, each with two fsyncs: the term and the two parts of a vote, on the candidate and then on a voter.
+// Raft gives it between one and two election timeouts.
+const (
+	fewestWrites  = 5  // a disk is too slow if fewer writes fit into the election timeout
+	advisedWrites = 10 // so many fit into the timeout that is advised then
+	stallTimeouts = 2  // a write that takes longer than so many election timeouts has stalled
+
+	idleProbe = 5 * time.Second // after so long without a write, a node tests its disk
+)
+
+// diskState is what is wrong with a node's disk.
+type diskState int
+
+const (
+	diskHealthy diskState = iota
+	diskSlow
+	diskStalled
+	diskFailing
+)
+
+// diskFault judges the disk, and words the fault with its remedy. No disk is too slow for a node that needs no votes.
+func (c *consensus) diskFault() (diskState, string) {
+	health := c.writes.Health()
+	timeout := c.cfg.electionTimeout()
+	switch {
+	case health.Failure != nil:
+		return diskFailing, "it cannot write its log: " + health.Failure.Error()
+	case !c.hasOthers():
+		return diskHealthy, ""
+	case health.Pending > stallTimeouts*max(timeout, health.Typical):
+		return diskStalled, fmt.Sprintf("its disk has stalled: a write to %s has not ended after %v; check that volume",
+			c.cfg.DataDir, health.Pending.Round(time.Second))
+	case health.Typical*fewestWrites > timeout:
+		advised := math.Ceil(advisedWrites * health.Typical.Seconds())
+		return diskSlow, fmt.Sprintf("its disk is too slow for elections: a synced write takes %v; use a faster disk, or start all coordinators with "+
+			"--election-timeout %.0fs (coordinator.electionTimeout in the Helm chart)", health.Typical.Round(time.Millisecond), advised)
+	}
+	return diskHealthy, ""
+}
+
+// stalled reports whether this node must leave the lead to the others. Raft would not notice, since its heartbeats bypass the disk.
+func (c *consensus) stalled() bool {
+	if c.writes.Health().Pending <= stallTimeouts*c.cfg.electionTimeout() { // the usual case, for every beat of a worker
+		return false
+	}
+	state, _ := c.diskFault()
+	return state == diskStalled
+}
+
+// hasOthers reports whether the group has other nodes, or is about to.
+func (c *consensus) hasOthers() bool {
+	ids, _ := c.memberIDs() // fails only when the node ends
+	return len(ids) > 1 || len(c.cfg.Peers) > 1
+}
+
+// logDiskFaults logs each change of the disk's state until ctx ends.
+func (c *consensus) logDiskFaults(ctx context.Context) {
+	logged := diskHealthy
+	for pause(ctx, probeInterval) {
+		state, fault := c.diskFault()
+		switch state {
+		case logged:
+		case diskHealthy:
+			c.log.Info("the disk of this coordinator works again")
+		default:
+			c.log.Warn("this coordinator reports that " + fault)
+		}
+		logged = state
+	}
+}
+
+// probeDisk writes to an idle disk until ctx ends. So a fault shows before an election depends on the disk, and is no longer reported once it is over.
+func (c *consensus) probeDisk(ctx context.Context) {
+	for pause(ctx, probeInterval) {
+		health := c.writes.Health()
+		electing := c.raft.State() == raft.Candidate // A probe would delay the votes.
+		if health.Idle >= idleProbe && (c.hasOthers() && !electing || health.Failure != nil) {
+			_ = c.store.stable.SetUint64([]byte(diskProbe), 0) // diskFault reports the error
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/metrixml/metrix/coordinator/api"
+)
+
+// A node without a log may be a former member that has forgotten its votes and the entries that it acknowledged. So it joins in steps:
+//
+//  1. With its raft port closed, it has any old membership removed by a majority that does not need it.
+//  2. It stores that it is joining, and opens the port. A node that cannot write so never counts for a majority.
+//  3. The leader adds it as a new member, and sends it the log.
+//
+// After step 2 it forgets nothing, and never returns to step 1: however slow its disk is, and even if it is killed, it has lost no data.
+
+const (
+	joinPause   = 100 * time.Millisecond // between attempts to join
+	joinTimeout = 3 * time.Second        // of one request, unless the election timeout is longer
+)
+
+// join retries until this node is a member and has the log, and logs each new reason why it is not.
+func (m *membership) join() {
+	var logged string
+	last, err := m.tryJoin()
+	for ; err != nil; last, err = m.tryJoin() {
+		if err.Error() != logged && m.life.ctx.Err() == nil {
+			logged = err.Error()
+			m.log.Info("this coordinator is not in the group yet", "reason", logged)
+		}
+		if !pause(m.life.ctx, joinPause) {
+			return
+		}
+	}
+	m.accepted.Store(true)
+	for !m.caughtUp(last) {
+		if !pause(m.life.ctx, joinPause) {
+			return
+		}
+	}
+	m.log.Info("this coordinator is in the group", "group", m.cfg.Group)
+	if m.wasJoining() {
+		_ = m.consensus.store.stable.Set([]byte(joiningAs), []byte{}) // otherwise the next start repeats step 3
+	}
+}
+
+// wasJoining reports whether this node has done step 2, and has not finished step 3.
+func (m *membership) wasJoining() bool {
+	id, err := m.consensus.store.stable.Get([]byte(joiningAs))
+	return err == nil && string(id) == m.cfg.ID
+}
+
+// caughtUp reports whether this node's log reaches an index, and has the node as a member.
+func (m *membership) caughtUp(index uint64) bool {
+	ids, err := m.consensus.memberIDs()
+	return err == nil && slices.Contains(ids, m.cfg.ID) && m.consensus.raft.LastIndex() >= index
+}
+
+// tryJoin asks the leader for admission, or creates the group. It returns the last entry that the leader had applied before.
+func (m *membership) tryJoin() (last uint64, err error) {
+	answers, err := m.discoverLeader()
+	if err != nil {
+		return 0, err
+	}
+	for id, hello := range answers {
+		switch {
+		case hello.Leading && hello.Instance == m.instance: // it was added and elected, and only the reply was lost
+			return 0, nil
+		case hello.Leading:
+			return hello.Index, m.requestJoin(id)
+		}
+	}
+	if err := m.mayBootstrap(answers); err != nil {
+		return 0, err
+	}
+	return 0, m.bootstrap()
+}
+
+// mayBootstrap says why this node must not create the group, or nil.
+func (m *membership) mayBootstrap(answers map[string]api.Hello) error {
+	var missing, holding []string
+	ids := slices.Sorted(maps.Keys(m.cfg.Peers))
+	for _, id := range ids {
+		switch hello, ok := answers[id]; {
+		case !ok:
+			missing = append(missing, id)
+		case hello.Last > 0, hello.Version < 2 && !hello.Empty: // version 1 does not send Last
+			holding = append(holding, id)
+		}
+	}
+	switch {
+	case len(holding) > 0:
+		return fmt.Errorf("no leader among %s: a majority of the group must run", strings.Join(holding, ", "))
+	case len(missing) > 0:
+		return fmt.Errorf("no answer from %s: the group is created once all peers have answered", strings.Join(missing, ", "))
+	case ids[0] != m.cfg.ID:
+		return fmt.Errorf("%s will create the group", ids[0])
+	}
+	return nil
+}
+
+// bootstrap creates a group that consists of this node alone. Raft writes the term and then the first entry, and refuses a store that
+// has a term. So bootstrap first removes the term that a kill or a full disk may have left.
+func (m *membership) bootstrap() error {
+	c := m.consensus
+	err := c.store.stable.SetUint64([]byte(currentTerm), 0)
+	if err == nil {
+		own := raft.Server{ID: raft.ServerID(m.cfg.ID), Address: c.address}
+		err = c.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{own}}).Error()
+	}
+	if err != nil {
+		return fmt.Errorf("coordinator %s: creating the group: %w", m.cfg.ID, err)
+	}
+	m.admitted.Store(true)
+	m.accepted.Store(true)
+	m.log.Info("created the group", "group", m.cfg.Group)
+	return c.campaign()
+}
+
+// requestJoin takes the steps that are left.
+func (m *membership) requestJoin(leader string) error {
+	if !m.admitted.Load() {
+		if err := m.askLeader(leader, api.Admission{Node: m.cfg.ID}); err != nil {
+			return err
+		}
+		if err := m.consensus.store.stable.Set([]byte(joiningAs), []byte(m.cfg.ID)); err != nil {
+			return fmt.Errorf("it cannot write its log: %w", err)
+		}
+		m.admitted.Store(true)
+	}
+	return m.askLeader(leader, api.Admission{Node: m.cfg.ID, Open: true})
+}
+
+// askLeader returns nil once the leader has committed a change, or has found it unnecessary.
+func (m *membership) askLeader(leader string, request api.Admission) error {
+	payload, err := api.Encode(request)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(m.life.ctx, max(joinTimeout, m.cfg.electionTimeout()))
+	defer cancel()
+	response, err := m.cfg.NATS.RequestWithContext(ctx, api.Subject(m.cfg.Group, leader, "admit"), payload)
+	if err != nil {
+		return fmt.Errorf("asking the leader %s for admission: %w", leader, err)
+	}
+	reply, err := api.Decode[api.Reply](response.Data)
+	if err == nil && reply.Error != nil {
+		err = reply.Error
+	}
+	if err != nil {
+		return fmt.Errorf("the leader %s does not admit it: %w", leader, err)
+	}
+	return nil
+}

@@ -1,0 +1,167 @@
+package coordinator
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+
+	"go.etcd.io/bbolt"
+)
+
+// bbolt trusts the types, sizes and links of its pages, even in its own check. With one wrong byte it can read beyond the file, or
+// follow a cycle until the memory is full, and no recover helps then. So these are checked first, in a copy of the file.
+// The numbers of its format are in the machine's byte order:
+//
+//	page            id 8, type 2, count 2, further pages 4, then count elements
+//	meta page       after the header: 16 other bytes, the root bucket 16, the page of the free list 8
+//	branch element  offset of the key 4, size of the key 4, child page 8
+//	leaf element    flags 4, offset of the key 4, size of the key 4, size of the value 4
+//	bucket          root page 8, sequence 8, then its only page if the root is 0
+const (
+	metaPages   = 2
+	headerSize  = 16 // of a page, and of a bucket
+	elementSize = 16
+
+	branchPage   = 0x01
+	leafPage     = 0x02
+	freeListPage = 0x10
+	bucketFlag   = 0x01
+	longFreeList = 0xFFFF // a count which says that the first element is the count
+	deepestTree  = 32
+)
+
+// checkPages finds the damage on which bbolt would hang or panic, now or at a later write.
+func checkPages(path string) error {
+	db, err := bbolt.Open(path, 0, &bbolt.Options{Timeout: lockPatience, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // nothing was written
+	file, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return db.View(func(tx *bbolt.Tx) (first error) {
+		if tx.Size() > int64(len(file)) {
+			return fmt.Errorf("it has %d of its %d bytes", len(file), tx.Size())
+		}
+		p := pages{file: file[:tx.Size()], size: uint64(db.Info().PageSize), seen: map[uint64]bool{}}
+		meta := file[uint64(tx.ID()%metaPages)*p.size+headerSize:] // bbolt has verified its checksum
+		if err := cmp.Or(p.checkTree(uint64At(meta, 16), 0), p.checkFreeList(uint64At(meta, 32))); err != nil {
+			return err
+		}
+		for err := range tx.Check() {
+			first = cmp.Or(first, err)
+		}
+		return first
+	})
+}
+
+// pages is a bbolt file, of which each page may be visited once.
+type pages struct {
+	file []byte
+	size uint64 // of a page
+	seen map[uint64]bool
+}
+
+func uint16At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Uint16(b[at:])) }
+func uint32At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Uint32(b[at:])) }
+func uint64At(b []byte, at uint64) uint64 { return binary.NativeEndian.Uint64(b[at:]) }
+
+func (p pages) has(id uint64) bool { return id >= metaPages && id < uint64(len(p.file))/p.size }
+
+// visit returns a page with its further pages.
+func (p pages) visit(id uint64) ([]byte, error) {
+	if !p.has(id) || p.seen[id] {
+		return nil, fmt.Errorf("a link to page %d is wrong", id)
+	}
+	p.seen[id] = true
+	page := p.file[id*p.size:]
+	further := uint32At(page, 12)
+	if uint64At(page, 0) != id || !p.has(id+further) {
+		return nil, fmt.Errorf("the header of page %d is wrong", id)
+	}
+	return page[:(1+further)*p.size], nil
+}
+
+func (p pages) checkTree(id uint64, depth int) error {
+	page, err := p.visit(id)
+	if err != nil {
+		return err
+	}
+	return p.checkNode(page, depth)
+}
+
+var errPage = errors.New("a page has a wrong type or size")
+
+// checkNode checks a branch or a leaf, and all that is below it.
+func (p pages) checkNode(page []byte, depth int) error {
+	kind, count := uint16At(page, 8), uint16At(page, 10)
+	check := p.checkLeafElement
+	if kind == branchPage && count > 0 {
+		check = p.checkBranchElement
+	} else if kind != leafPage {
+		return errPage
+	}
+	if headerSize+count*elementSize > uint64(len(page)) || depth > deepestTree {
+		return errPage
+	}
+	for i := range count {
+		if err := check(page[headerSize+i*elementSize:], depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkBranchElement takes an element with the rest of its page, as does checkLeafElement.
+func (p pages) checkBranchElement(element []byte, depth int) error {
+	offset, keySize := uint32At(element, 0), uint32At(element, 4)
+	if keySize == 0 || offset+keySize > uint64(len(element)) {
+		return errPage
+	}
+	return p.checkTree(uint64At(element, 8), depth)
+}
+
+func (p pages) checkLeafElement(element []byte, depth int) error {
+	flags, offset := uint32At(element, 0), uint32At(element, 4)
+	keySize, valueSize := uint32At(element, 8), uint32At(element, 12)
+	if keySize == 0 || offset+keySize+valueSize > uint64(len(element)) {
+		return errPage
+	}
+	value := element[offset+keySize:][:valueSize]
+	switch {
+	case flags == 0:
+		return nil
+	case flags != bucketFlag || len(value) < headerSize:
+		return errPage
+	case uint64At(value, 0) != 0:
+		return p.checkTree(uint64At(value, 0), depth)
+	case len(value) < 2*headerSize || uint16At(value, headerSize+8) != leafPage:
+		return errPage
+	}
+	return p.checkNode(value[headerSize:], max(depth, deepestTree)) // An inline bucket has nothing below it.
+}
+
+func (p pages) checkFreeList(id uint64) error {
+	page, err := p.visit(id)
+	if err != nil {
+		return err
+	}
+	count, list := uint16At(page, 10), page[headerSize:]
+	if count == longFreeList {
+		count = uint64At(list, 0)
+		list = list[8:]
+	}
+	if uint16At(page, 8) != freeListPage || count > uint64(len(list))/8 {
+		return errPage
+	}
+	for i := range count {
+		if free := uint64At(list, 8*i); !p.has(free) || p.seen[free] {
+			return fmt.Errorf("page %d cannot be free", free)
+		}
+	}
+	return nil
+}
