@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -61,13 +62,15 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 			err = errors.Join(err, c.Close())
 		}
 	}()
+	var options []nats.Option
 	if c.url == "" {
 		if c.server, err = natsd.Start(natsd.Options{Token: rand.Text()}); err != nil {
 			return nil, err
 		}
 		c.url = c.server.URL()
+		options = append(options, nats.Timeout(time.Minute)) // The server runs, however busy the machine is.
 	}
-	if c.nc, err = cli.ConnectNATS(c.url, command); err != nil {
+	if c.nc, err = cli.ConnectNATS(c.url, command, options...); err != nil {
 		return nil, err
 	}
 	if err := rundir.Make(o.Out); err != nil {
@@ -100,6 +103,9 @@ func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (er
 	c.node, err = coordinator.Start(ctx, cfg)
 	if errors.Is(err, coordinator.ErrInUse) { // by a release that claims no folders
 		return cli.Usage(fmt.Errorf("a run is active in %s; metrix status %s shows it", out, usertext.Quote(out)))
+	}
+	if err != nil && !volatile && !errors.As(err, new(syscall.Errno)) { // The disk works, so the log is damaged beyond repair.
+		return c.coordinate(ctx, out, true)
 	}
 	c.Client = api.Dial(c.nc, c.group)
 	return err

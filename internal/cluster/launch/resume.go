@@ -3,6 +3,7 @@ package launch
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -15,20 +16,28 @@ func (t *Run) replace(ctx context.Context, client *api.Client, spec *api.Spec) e
 	if old != nil && t.Recipe.Engine.ISA == "auto" {
 		t.Recipe.Engine.ISA = old.Engine.ISA
 	}
-	if old == nil || old.Hash() == t.Recipe.Hash() {
-		return err
-	}
-	spec.Replaces = old.Hash()
-	s, err := client.Status(ctx)
 	if err != nil {
 		return err
 	}
-	for _, run := range s.Runs {
-		for _, m := range run.Members { // killed with the process that began the run, or this one could not be here
-			if err := client.Leave(ctx, run.Run, m.Worker, ""); err != nil && !errors.Is(err, api.ErrRunOver) {
-				return err
-			}
-		}
+	spec.Replaces, err = t.vacate(ctx, client)
+	if err != nil || old == nil || old.Hash() == t.Recipe.Hash() {
+		return err
 	}
 	return t.Stored.RemoveResult(ctx, t.Out)
+}
+
+// vacate removes the members of the run if the coordinator has it with another recipe, and returns that recipe's hash. It need not be
+// the output folder's: a command can be killed after it has told the coordinator, and before it has written its recipe.
+func (t *Run) vacate(ctx context.Context, client *api.Client) (hash string, err error) {
+	s, err := client.Status(ctx)
+	i := slices.IndexFunc(s.Runs, func(r api.RunStatus) bool { return r.Run == t.ID && r.Hash != t.Recipe.Hash() })
+	if i < 0 {
+		return "", err
+	}
+	for _, m := range s.Runs[i].Members { // killed with the process that began the run, or this one could not be here
+		if err := client.Leave(ctx, t.ID, m.Worker, ""); err != nil && !errors.Is(err, api.ErrRunOver) {
+			return "", err
+		}
+	}
+	return s.Runs[i].Hash, nil
 }
