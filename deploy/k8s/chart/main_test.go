@@ -163,13 +163,14 @@ func TestSecretsAreMadeOnce(t *testing.T) {
 
 func TestValuesChangeTheManifests(t *testing.T) {
 	got, err := install(t, `{replicas: 1, anyUser: true, storageClass: fast, priorityClass: high, pullSecrets: [a, b], networkPolicies: false, monitoring: true,
-		coordinator: {image: r/c:1, resources: {limits: {cpu: 1}}}}`, nil)
+		coordinator: {image: r/c:1, electionTimeout: 9s, resources: {limits: {cpu: 1}}}}`, nil)
 	require.NoError(t, err)
 	text, err := yaml.Marshal(got["StatefulSet coordinator"])
 	require.NoError(t, err)
 	for _, want := range []string{"image: r/c:1", "storageClassName: fast", "priorityClassName: high", "- name: a\n", "- name: b\n", "cpu: 1\n", "memory: 512Mi", "runAsNonRoot: true"} {
 		require.Contains(t, string(text), want)
 	}
+	require.Regexp(t, `name: METRIX_ELECTION_TIMEOUT\s+value: 9s`, string(text))
 	require.NotContains(t, string(text), "runAsUser")
 	require.NotContains(t, string(text), "fsGroup:")
 	require.Contains(t, got, "PodMonitor metrix")

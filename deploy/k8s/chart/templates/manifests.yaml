@@ -33,6 +33,7 @@
 {{- $pod := $o.spec.template.spec }}
 {{- $container := first $pod.containers }}
 {{- with $own.image }}{{ $_ := set $container "image" . }}{{ end }}
+{{- with $own.electionTimeout }}{{ $_ := set $container "env" (append $container.env (dict "name" "METRIX_ELECTION_TIMEOUT" "value" .)) }}{{ end }}
 {{- $_ := mergeOverwrite $container.resources (dict "limits" $limits) $own.resources }}
 {{- with $v.priorityClass }}{{ $_ := set $pod "priorityClassName" . }}{{ end }}
 {{- with $v.nodeSelector }}{{ $_ := set $pod "nodeSelector" . }}{{ end }}
