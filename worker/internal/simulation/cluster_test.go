@@ -160,7 +160,7 @@ func (c *cluster) startNode(i int) {
 		cfg.DataDir = filepath.Join(c.dir, p.name)
 		cfg.Listener = c.network.Listen(p, i+1)
 	}
-	n, err := coordinator.Start(context.Background(), cfg)
+	n, err := coordinator.Start(p.raftDisk.In(context.Background()), cfg)
 	require.NoError(c.t, err)
 	c.nodes[i] = &node{p, n, cfg.NATS}
 }
@@ -170,6 +170,7 @@ func (c *cluster) killNode(i int) {
 	if n := c.nodes[i]; n != nil && !n.dead.Swap(true) {
 		n.reset()
 		n.nc.Close()
+		n.raftDisk.Stall(0)
 		_ = n.Close()
 	}
 }

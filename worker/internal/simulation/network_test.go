@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/cluster/simnet"
+	"github.com/metrixml/metrix/internal/diskwatch"
 )
 
 // until is the end of a fault.
@@ -26,6 +27,8 @@ type process struct {
 	cut    until // from other processes
 	frozen until // its engine hangs
 	dead   atomic.Bool
+
+	raftDisk diskwatch.Simulated // of a coordinator
 }
 
 func (p *process) CutOff() time.Duration { return p.cut.left() }

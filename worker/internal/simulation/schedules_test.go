@@ -62,6 +62,9 @@ var faults = []struct {
 	}},
 	{"NATS silent", lasting, func(i incident) { i.broker.cut.extend(i.lasts) }},
 	{"leader partition", lasting, func(i incident) { i.nodes[i.leader()].cut.extend(i.lasts) }},
+	{"Raft disks slow", lasting, incident.slowRaftDisks},
+	{"leader's disk stalled", lasting, func(i incident) { i.nodes[i.leader()].raftDisk.Stall(i.lasts) }},
+	{"leader's disk full", lasting, func(i incident) { i.nodes[i.leader()].raftDisk.Fill(i.lasts) }},
 	{"leader kill", lasting, func(i incident) {
 		i.killNode(i.leader())
 		i.noRestart.extend(i.lasts)
