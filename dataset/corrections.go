@@ -1,6 +1,8 @@
 package dataset
 
 import (
+	"context"
+	"errors"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
@@ -29,12 +31,21 @@ func (s *Set) holdsWebP() bool {
 	if slices.ContainsFunc(s.Train.Images, named) || slices.ContainsFunc(s.Test.Images, named) {
 		return true
 	}
-	return slices.ContainsFunc(sampleOf(packfile.MaxSampled, s.Train, s.Test).inOrder(), func(im imageRef) bool {
-		tree, _ := im.split.source().(fileTree)
-		if entry, known := tree.known(im.split.File(im.index)); known {
-			return entry.WebP
+	sample := sampleOf(packfile.MaxSampled, s.Train, s.Test)
+	found := errors.New("an image is a WebP file")
+	return found == sample.each(context.Background(), lookers, func(k int) error {
+		if sample[k].isWebP() {
+			return found
 		}
-		format, _ := im.split.source().header(im.split, im.index)
-		return format == "WebP"
+		return nil
 	})
+}
+
+func (r imageRef) isWebP() bool {
+	tree, _ := r.split.source().(fileTree)
+	if entry, known := tree.known(r.split.File(r.index)); known {
+		return entry.WebP
+	}
+	format, _ := r.split.source().header(r.split, r.index)
+	return format == "WebP"
 }

@@ -73,10 +73,11 @@ func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data
 		err = pixels.view(s, i, func(p raster.Pixels) { img = p.RGBA() })
 		return img, nil, err
 	}
-	if data, err = s.source().read(s, i); err != nil {
+	data, mark, err := s.readMarked(i)
+	if err != nil {
 		return nil, nil, err
 	}
-	if err = s.files.check(i, data); err != nil {
+	if err = s.files.check(i, data, mark); err != nil {
 		return nil, nil, &FileError{File: s.File(i), Err: err}
 	}
 	d := s.decoder
@@ -85,7 +86,7 @@ func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data
 		if tree, ok := s.origin.(fileTree); ok { // the disk may have failed only this time
 			tree.forget(s.File(i))
 		}
-		changed := s.files.compare(i, data) // then it may be whole elsewhere
+		changed := s.files.checkBroken(i, data) // then it may be whole elsewhere
 		return nil, nil, &FileError{File: s.File(i), Broken: changed == nil, Err: cmp.Or(changed, err)}
 	}
 	return img, data, nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -156,7 +155,7 @@ func countSupers(splits ...*Split) int {
 func measure(ctx context.Context, images pass) ([]check, error) {
 	files := make([]check, len(images))
 	measured := progress.Begin(ctx, "files measured", len(files))
-	err := images.each(ctx, runtime.GOMAXPROCS(0), func(k int) error {
+	err := images.each(ctx, lookers, func(k int) error {
 		defer measured(1)
 		s, i := images[k].split, images[k].index
 		files[k].bytes = s.source().size(s, i)

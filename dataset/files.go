@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
@@ -16,7 +17,6 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/filehash"
 )
@@ -40,8 +40,10 @@ type splitFiles struct {
 	sums  []atomic.Uint64 // 0 as long as one is not known
 }
 
-// lookers is how many files are looked at or read at once: on a network disk, nearly all of the time is waiting.
-const lookers = 16
+const (
+	lookers = 32 // lookers is how many files are looked at at once: on a network disk, nearly all of the time is waiting.
+	hashers = 16 // hashers is how many are hashed at once.
+)
 
 // NewFiles looks at the files of all images.
 func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
@@ -71,9 +73,7 @@ func (c *Files) Refresh(ctx context.Context) error {
 		found := progress.Begin(ctx, "files found", len(p.marks))
 		err := parallel.Each(ctx, lookers, len(p.marks), func(i int) error {
 			defer found(1)
-			if _, _, info, err := archive.Holder(p.split.File(i)); err == nil {
-				p.marks[i] = listing.MarkOf(info)
-			}
+			p.marks[i] = listing.MarkAt(p.split.File(i))
 			return nil
 		})
 		if err != nil {
@@ -101,16 +101,20 @@ func (c *Files) Identity() uint64 {
 // Sums returns a number of 48 bits for each image, first those for training: the beginning of its file's SHA-256, or 0 if it cannot be
 // read, or was written to before it was hashed. Only those that are not known yet are read. read is called after each file.
 func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
-	err := everyImage(c.parts[0].split, c.parts[1].split).each(ctx, lookers, func(place int) error {
+	unknown := slices.DeleteFunc(everyImage(c.parts[0].split, c.parts[1].split), func(im imageRef) bool {
+		return im.split.files.sums[im.index].Load() != 0
+	})
+	for range c.Len() - len(unknown) {
+		read()
+	}
+	err := unknown.readEach(ctx, hashers, true, func(k int) error {
 		defer read()
-		p, i := c.at(place)
-		if p.sums[i].Load() == 0 {
-			_ = Persistently(ctx, func() error { // 0 says that it cannot be read
-				sum, err := p.sum(i)
-				p.sums[i].CompareAndSwap(0, sum)
-				return err
-			})
-		}
+		p, i := unknown[k].split.files, unknown[k].index
+		_ = Persistently(ctx, func() error { // 0 says that it cannot be read
+			sum, err := p.sum(i)
+			p.sums[i].CompareAndSwap(0, sum)
+			return err
+		})
 		return ctx.Err()
 	})
 	if err != nil {
@@ -160,9 +164,15 @@ func (c *Files) Usable(i int) error {
 }
 
 // sum reads image i.
-func (p *splitFiles) sum(i int) (uint64, error) {
-	sum, err := p.split.source().sum(p.split, i)
-	if err != nil || p.marks != nil && !p.marks[i].Unwritten(p.split.File(i)) {
+func (p *splitFiles) sum(i int) (_ uint64, err error) {
+	var sum [sha256.Size]byte
+	var mark listing.Mark
+	if tree, isFile := p.split.source().(fileTree); isFile {
+		sum, mark, err = tree.hash(p.split, i)
+	} else {
+		sum, err = p.split.source().sum(p.split, i)
+	}
+	if err != nil || p.marks != nil && !p.marks[i].Unwritten(mark) {
 		return 0, err
 	}
 	return short(sum[:]), nil
@@ -170,25 +180,27 @@ func (p *splitFiles) sum(i int) (uint64, error) {
 
 var errChanged = errors.New("it has changed since training began; restore it, or start a new run")
 
-// check returns errChanged if image i, which has just been read, is no longer what it was. Who only touches a file, or makes a
+// check returns errChanged if image i, which was read with a mark, is no longer what it was. Who only touches a file, or makes a
 // link to it, does not change the image.
-func (p *splitFiles) check(i int, data []byte) error {
+func (p *splitFiles) check(i int, data []byte, mark listing.Mark) error {
+	if p == nil || p.marks == nil || mark == p.marks[i] && mark != (listing.Mark{}) {
+		return nil
+	}
+	return p.compare(i, data, mark)
+}
+
+// checkBroken is check for data that cannot be decoded, and trusts no earlier mark.
+func (p *splitFiles) checkBroken(i int, data []byte) error {
 	if p == nil || p.marks == nil {
 		return nil
 	}
-	if _, _, info, err := archive.Holder(p.split.File(i)); err == nil && listing.MarkOf(info) == p.marks[i] {
-		return nil
-	}
-	return p.compare(i, data)
+	return p.compare(i, data, listing.MarkAt(p.split.File(i)))
 }
 
 // compare compares what was read of image i with its sum, which that becomes if none is known and the file was not written to.
-func (p *splitFiles) compare(i int, data []byte) error {
-	if p == nil || p.marks == nil {
-		return nil
-	}
+func (p *splitFiles) compare(i int, data []byte, mark listing.Mark) error {
 	hash := sha256.Sum256(data)
-	if p.sums[i].Load() == 0 && p.marks[i].Unwritten(p.split.File(i)) {
+	if p.sums[i].Load() == 0 && p.marks[i].Unwritten(mark) {
 		p.sums[i].CompareAndSwap(0, short(hash[:]))
 	}
 	if p.sums[i].Load() != short(hash[:]) {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/metrixml/metrix/dataset/internal/choice"
 	"github.com/metrixml/metrix/dataset/internal/codec"
@@ -21,9 +22,11 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -39,6 +42,20 @@ type pack struct {
 	packFile
 	images   []packfile.Stored // those for training first
 	combined bool              // of several datasets
+	gauge    prefetch.Gauge
+	ahead    *prefetcher
+}
+
+func newPack(file packFile) *pack {
+	p := &pack{packFile: file}
+	p.ahead = prefetch.NewPool(&p.gauge, archive.Readers(), p.fetch)
+	return p
+}
+
+// Close ends the prefetching, and closes the files.
+func (p *pack) Close() error {
+	p.ahead.Close()
+	return p.packFile.Close()
 }
 
 // rawPack is the source of a raw one.
@@ -140,7 +157,9 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 			return nil, fmt.Errorf("the folder %q leads out of the dataset", phrase.Clip(folder))
 		}
 	}
-	p := &pack{packFile: src, combined: x.Datasets != nil, images: make([]packfile.Stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))}
+	p := newPack(src)
+	p.combined = x.Datasets != nil
+	p.images = make([]packfile.Stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))
 	origin := x.source(p)
 	end := int64(0)
 	var splits [3]*Split
@@ -249,17 +268,21 @@ func (s *Set) asReleased(layout string) {
 
 // view calls use with image i, which is valid until use returns.
 func (p *rawPack) view(s *Split, i int, use func(raster.Pixels)) error {
-	buf, _ := p.buffers.Get().(*[]byte)
-	if buf == nil {
-		buf = new([]byte)
-	}
-	defer p.buffers.Put(buf)
 	im := p.images[s.numbers[i]]
-	*buf = raster.Grow(*buf, int(im.Bytes()))
-	if err := p.fill(*buf, s, i); err != nil {
-		return err
+	stored, found := p.ahead.Take(wanted{imageRef: imageRef{s, i}})
+	if !found {
+		buf, _ := p.buffers.Get().(*[]byte)
+		if buf == nil {
+			buf = new([]byte)
+		}
+		defer p.buffers.Put(buf)
+		*buf = raster.Grow(*buf, int(im.Bytes()))
+		if err := p.fill(*buf, s, i); err != nil {
+			return err
+		}
+		stored.data = *buf
 	}
-	use(raster.Pixels{Pix: *buf, Stride: 3 * int(im.Width), Step: 3, W: int(im.Width), H: int(im.Height)})
+	use(raster.Pixels{Pix: stored.data, Stride: 3 * int(im.Width), Step: 3, W: int(im.Width), H: int(im.Height)})
 	return nil
 }
 
@@ -267,6 +290,7 @@ var errDamaged = errors.New("its pixels are damaged; copy the pack again, or pac
 
 // fill reads the bytes of an image and compares them with their checksum.
 func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
+	defer p.gauge.Observe(time.Now(), len(dst))
 	im := p.images[s.numbers[i]]
 	if remote := s.remote(); remote != nil {
 		err = remote.Read(dst, im.Offset, im.Matches)
@@ -282,8 +306,22 @@ func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 func (p *pack) size(s *Split, i int) int64 { return p.images[s.numbers[i]].Bytes() }
 
 func (p *pack) read(s *Split, i int) ([]byte, error) {
-	data := make([]byte, p.size(s, i))
-	return data, p.fill(data, s, i)
+	w := wanted{imageRef: imageRef{s, i}}
+	stored, found := p.ahead.Take(w)
+	if found {
+		return stored.data, nil
+	}
+	stored, err := p.fetch(w, alwaysFits)
+	return stored.data, err
+}
+
+func (p *pack) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
+	size := p.size(w.split, w.index)
+	if !fits(size) {
+		return fetched{}, archive.ErrNoRoom
+	}
+	data := make([]byte, size)
+	return fetched{data: data}, p.fill(data, w.split, w.index)
 }
 
 func (p *pack) sum(s *Split, i int) (sum [sha256.Size]byte, err error) {

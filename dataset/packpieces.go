@@ -89,7 +89,7 @@ func (p *piecewisePack) Read(piece int) (set *Set, places []int, err error) {
 }
 
 func (p *piecewisePack) decodePiece(r *record.Reader) (*Set, []int) {
-	images := &pack{packFile: p.images}
+	images := newPack(p.images)
 	empty := Split{Root: p.dir, origin: p.source(images), decoder: decoder{delivery: p.delivery()}}
 	s := empty
 	count := r.UpTo(packfile.MostRowsPerPart)

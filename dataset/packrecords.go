@@ -109,7 +109,11 @@ func (s *Set) RestDigest() (string, error) {
 		return "", err
 	}
 	h := sha256.New()
-	for _, row := range everyImage(set.Rest).inOrder() {
+	rest := pass(everyImage(set.Rest).inOrder())
+	ahead := rest.window(span(len(rest)), true)
+	defer ahead.Close()
+	for k, row := range rest {
+		ahead.Reach(k)
 		sum, _ := row.split.source().sum(row.split, row.index) // An image that cannot be read has the sum of nothing.
 		im := row.image()
 		fmt.Fprintf(h, "%d %q %q %q %v %x\n", row.index, disk.Text(im.Path), row.label(), set.Part(row.split, row.index), im.Box, sum)

@@ -60,34 +60,6 @@ func (s *Set) LimitCache(bytes int64) {
 	}
 }
 
-// Ahead tells that the images of list will be needed soon, once for each time that they are listed. If they are in an object store, it calls list and begins to
-// bring them here.
-func (s *Split) Ahead(list func() []int) {
-	r := s.remote()
-	if r == nil {
-		return
-	}
-	var spans []bucket.Span
-	for _, i := range list() {
-		im := &s.pack().images[s.numbers[i]]
-		spans = append(spans, bucket.Span{Offset: im.Offset, Length: im.Bytes(), Valid: im.Matches})
-	}
-	r.Ahead(spans)
-}
-
-// ahead is Split.Ahead for some rows, which may be of a combined set.
-func (p pass) ahead() {
-	bySplit := map[*Split][]int{}
-	for _, row := range p {
-		if row = row.original(); row.split.remote() != nil {
-			bySplit[row.split] = append(bySplit[row.split], row.index)
-		}
-	}
-	for split, images := range bySplit {
-		split.Ahead(func() []int { return images })
-	}
-}
-
 // packToStore writes a pack to a folder of an object store, which must be empty. A store must know the size of an object
 // first, so the images are read again for the upload, and only the index and any spool are written to this machine.
 func packToStore(ctx context.Context, address string, w *packWriter) (err error) {
@@ -118,6 +90,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	if err := empty(); err != nil { // another command may have been faster
 		return err
 	}
+	defer w.keepNewest(0)
 	if err := to.PutFrom(ctx, packfile.ImagesFile, w, w.size); err != nil {
 		return err
 	}
@@ -136,7 +109,11 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 		if at >= w.size {
 			return n, io.EOF
 		}
-		image := w.order[sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at })-1]
+		place := sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at }) - 1
+		image := w.order[place]
+		if at == w.images[image].Offset {
+			w.prefetchAfter(place)
+		}
 		data, err := w.reload(image)
 		if err != nil {
 			return n, err
@@ -144,6 +121,27 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 		n += copy(dst[n:], data[at-w.images[image].Offset:])
 	}
 	return n, nil
+}
+
+// prefetchAfter announces the next images to a stream of an upload that has reached a place of w.order.
+func (w *packWriter) prefetchAfter(place int) {
+	const images, mostLists = 32, 16 // A stream leaves its last list unfinished.
+	if place%images != 0 || w.spool != nil {
+		return
+	}
+	release := pass(pick(w.rows, w.order[place+1:min(place+1+images, len(w.order))])).prefetch(false)
+	w.keepNewest(mostLists, release)
+}
+
+// keepNewest adds some announcements of an upload, and releases all but the newest.
+func (w *packWriter) keepNewest(newest int, added ...func()) {
+	w.announcing.Lock()
+	defer w.announcing.Unlock()
+	w.releases = append(w.releases, added...)
+	for len(w.releases) > newest {
+		w.releases[0]()
+		w.releases = w.releases[1:]
+	}
 }
 
 // reload returns the stored bytes of an image. It keeps the last few, since each stream of an upload reads an image piece by piece.

@@ -28,7 +28,7 @@ func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
 	}
 	w.spool = &spool{file: file, offsets: make([]int64, len(images))}
 	var end atomic.Int64
-	return images.each(ctx, w.threads(), func(image int) error {
+	return images.readEach(ctx, w.threads(), false, func(image int) error {
 		data, entry, err := w.load(image)
 		if err != nil {
 			return err

@@ -141,6 +141,9 @@ type packWriter struct {
 
 	recent  [16]atomic.Pointer[reloaded]
 	reloads atomic.Uint32
+
+	announcing sync.Mutex // announcing guards releases, which end the announcements of an upload.
+	releases   []func()
 }
 
 func newPackWriter(c packContents, rows pass) *packWriter {
@@ -229,9 +232,13 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 	data := make([][]byte, 8*threads)      // few enough for the memory, and enough to keep all threads busy
 	boxed := map[[sha256.Size]byte]int64{} // offsets
 	chunks := slices.Collect(slices.Chunk(order, len(data)))
+	ahead := w.rows.window(order, false)
+	defer ahead.Close()
 	for n, part := range chunks {
-		pass(pick(w.rows, element(chunks, n+1))).ahead()
 		err := parallel.Each(ctx, threads, len(part), func(k int) (err error) {
+			if w.spool == nil {
+				ahead.Reach(n*len(data) + k)
+			}
 			data[k], err = w.fetch(part[k])
 			return err
 		})

@@ -9,17 +9,19 @@ import (
 	"image"
 	"io"
 	"sync/atomic"
+	"time"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/filehash"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
 // source stores images, and is safe for concurrent use. Its methods concern image i of a split s, and read fails with a *FileError.
 type source interface {
-	// read returns the stored bytes, which belong to the caller. They are an image file, unless the source is a pixelSource.
+	// read returns the stored bytes, which must not be written to. They are an image file, unless the source is a pixelSource.
 	read(s *Split, i int) ([]byte, error)
 	// sum returns the SHA-256 of the original file.
 	sum(s *Split, i int) ([sha256.Size]byte, error)
@@ -43,29 +45,88 @@ type fileTree struct {
 	// hashes is shared by the copies of a set, and may be nil. Its table, once it has one, gets every file that is read, and answers in
 	// place of the file if it can.
 	hashes *atomic.Pointer[filehash.Table]
+	ahead  *prefetcher // ahead may be nil.
+}
+
+func newFileTree(files listing.FS) fileTree {
+	t := fileTree{FS: files, hashes: new(atomic.Pointer[filehash.Table])}
+	t.ahead = prefetch.NewPool(files.Gauge(), archive.Readers(), t.fetch)
+	return t
+}
+
+// Close ends the prefetching, and closes the archives.
+func (t fileTree) Close() error {
+	t.ahead.Close()
+	return t.FS.Close()
 }
 
 func (t fileTree) size(s *Split, i int) int64 { return t.fileSize(s.File(i)) }
 
 func (t fileTree) read(s *Split, i int) ([]byte, error) {
-	table, key := t.tableOf(s.File(i))
-	if table == nil {
-		return t.readFile(s, i)
+	file, err := t.load(wanted{imageRef: imageRef{s, i}})
+	return file.data, err
+}
+
+func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
+	sum, _, err := t.hash(s, i)
+	return sum, err
+}
+
+// hash is sum that also returns the mark of the file.
+func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
+	file, err := t.load(wanted{imageRef{s, i}, true})
+	if file.entry != nil {
+		return file.entry.Hash, file.mark, nil
 	}
-	if data := table.Contents(key); data != nil {
-		return data, nil
+	return sha256.Sum256(file.data), file.mark, err
+}
+
+// load returns a file as it was prefetched, or else fetches it. It adds the file to the table of hashes.
+func (t fileTree) load(w wanted) (file fetched, err error) {
+	file, found := t.ahead.Take(w)
+	if !found && w.onlySum {
+		file, found = t.ahead.Take(wanted{imageRef: w.imageRef})
 	}
-	data, err := t.readFile(s, i)
-	if err == nil {
-		table.Put(key, entryOf(data))
-		table.Keep(key, data)
+	if !found {
+		file, err = t.fetch(w, alwaysFits)
 	}
-	return data, err
+	if file.key != (filehash.Key{}) {
+		file.entry = new(entryOf(file.data))
+		t.hashes.Load().Put(file.key, *file.entry)
+		t.hashes.Load().Keep(file.key, file.data)
+	}
+	return file, err
+}
+
+// fetch makes all the requests to the storage that an image needs, and leaves computing to its consumer.
+func (t fileTree) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
+	name := w.split.File(w.index)
+	table, key, mark := t.tableOf(name)
+	if table != nil {
+		entry, known := table.Get(key)
+		if known && w.onlySum && fits(0) {
+			return fetched{entry: &entry, mark: mark}, nil
+		}
+		data := table.Contents(key)
+		if data != nil && fits(int64(len(data))) {
+			return fetched{data: data, mark: mark}, nil
+		}
+	}
+	data, info, err := t.ReadIfFits(name, maxBytes, fits)
+	if err != nil {
+		return fetched{}, &FileError{File: name, Broken: errors.Is(err, archive.ErrDamaged), Err: err}
+	}
+	if info != nil {
+		mark = listing.MarkOf(info)
+	} else if w.split.files != nil {
+		mark = listing.MarkAt(name)
+	}
+	return fetched{data: data, mark: mark, key: key}, nil
 }
 
 // forget makes the next read of a file go to the disk.
 func (t fileTree) forget(file string) {
-	if table, key := t.tableOf(file); table != nil {
+	if table, key, _ := t.tableOf(file); table != nil {
 		table.Drop(key)
 	}
 }
@@ -77,52 +138,38 @@ func entryOf(data []byte) filehash.Entry {
 
 // known returns the entry of a file in t.hashes, if it has one.
 func (t fileTree) known(file string) (filehash.Entry, bool) {
-	table, key := t.tableOf(file)
+	table, key, _ := t.tableOf(file)
 	if table == nil {
 		return filehash.Entry{}, false
 	}
 	return table.Get(key)
 }
 
-// tableOf returns the table of t.hashes and the key of a file in it. The table is nil unless there are both.
-func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key) {
-	if t.hashes == nil || t.hashes.Load() == nil {
-		return nil, filehash.Key{}
+// tableOf returns the table of t.hashes, the key of a file in it, and the file's mark. All are zero unless there are a table and a file.
+func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.Mark) {
+	var m listing.Mark
+	if t.hashes != nil && t.hashes.Load() != nil {
+		defer t.Gauge().Observe(time.Now(), 0)
+		m = listing.MarkAt(file)
 	}
-	_, _, info, err := archive.Holder(file)
-	if err != nil {
-		return nil, filehash.Key{}
+	if m == (listing.Mark{}) {
+		return nil, filehash.Key{}, m
 	}
-	m := listing.MarkOf(info)
-	return t.hashes.Load(), filehash.KeyOf(file, m.Size, m.Modified, m.Changed, m.Inode)
+	return t.hashes.Load(), filehash.KeyOf(file, m.Size, m.Modified, m.Changed, m.Inode), m
 }
 
-func (t fileTree) readFile(s *Split, i int) ([]byte, error) {
-	data, err := t.ReadFile(s.File(i), maxBytes)
-	if err != nil {
-		return nil, &FileError{File: s.File(i), Broken: errors.Is(err, archive.ErrDamaged), Err: err}
+// readMarked returns the stored bytes of image i, and the mark that its file had then. That of a pack is zero.
+func (s *Split) readMarked(i int) ([]byte, listing.Mark, error) {
+	if tree, isFile := s.source().(fileTree); isFile {
+		file, err := tree.load(wanted{imageRef: imageRef{s, i}})
+		return file.data, file.mark, err
 	}
-	return data, nil
-}
-
-func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
-	table, key := t.tableOf(s.File(i))
-	if table != nil {
-		if entry, known := table.Get(key); known {
-			return entry.Hash, nil
-		}
-	}
-	data, err := t.readFile(s, i)
-	entry := entryOf(data)
-	if table != nil && err == nil {
-		table.Put(key, entry)
-		table.Keep(key, data)
-	}
-	return entry.Hash, err
+	data, err := s.source().read(s, i)
+	return data, listing.Mark{}, err
 }
 
 func (t fileTree) header(s *Split, i int) (format string, size image.Point) {
-	if table, key := t.tableOf(s.File(i)); table != nil {
+	if table, key, _ := t.tableOf(s.File(i)); table != nil {
 		if data := table.Contents(key); data != nil {
 			return readHeader(bytes.NewReader(data))
 		}

@@ -166,7 +166,7 @@ type check struct {
 func checkImages(ctx context.Context, images pass) ([]check, error) {
 	checks := make([]check, len(images))
 	checked := progress.Begin(ctx, "images checked", len(images))
-	err := images.each(ctx, runtime.GOMAXPROCS(0), func(k int) error {
+	err := images.readEach(ctx, runtime.GOMAXPROCS(0), false, func(k int) error {
 		defer checked(1)
 		checks[k] = images[k].split.check(images[k].index)
 		return nil

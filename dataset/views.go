@@ -3,13 +3,11 @@ package dataset
 import (
 	"cmp"
 	"slices"
-	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/rows"
-	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
 // viewer shows the rows of a dataset for one use.
@@ -86,7 +84,7 @@ func newSet(v *layouts.View, o layouts.Reader, path string) (*Set, error) {
 
 // own makes a tree the source of the set's images.
 func (s *Set) own(tree listing.FS) {
-	s.tree = fileTree{FS: tree, hashes: new(atomic.Pointer[filehash.Table])}
+	s.tree = newFileTree(tree)
 	for _, split := range append(s.splits(), s.aside) {
 		if split != nil && split.origin == nil {
 			split.origin = s.tree

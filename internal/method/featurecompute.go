@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 )
@@ -232,7 +233,10 @@ func save(store *featurecache.Store, rows []float32, split *dataset.Split, image
 func sumsOf(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
 	sums := make([]string, len(images))
 	hashed := progress.Begin(ctx, "images hashed", len(images))
+	ahead := prefetch.NewWindow(len(images), func(lo, hi int) func() { return split.PrefetchSums(images[lo:hi]) })
+	defer ahead.Close()
 	return sums, parallel.Each(ctx, threads, len(sums), func(i int) error {
+		ahead.Reach(i)
 		defer hashed(1)
 		return cmp.Or(ctx.Err(), dataset.Persistently(ctx, func() (err error) {
 			sums[i], err = split.Sum(images[i])

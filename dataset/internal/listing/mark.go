@@ -5,9 +5,17 @@ import "github.com/metrixml/metrix/internal/storage/archive"
 // Mark is what the system says of a file, or of the archive that holds it, without reading it. The zero mark is that of a file that is not there.
 type Mark struct{ Size, Modified, Changed, Inode int64 }
 
-// Unwritten reports whether a file has the size and modification time of the mark, as after a link, a chmod or a new mount. A file that was
-// missing counts as it is when it is first hashed.
-func (m Mark) Unwritten(path string) bool {
+// MarkAt returns the present mark of a file.
+func MarkAt(path string) Mark {
 	_, _, info, err := archive.Holder(path)
-	return m == Mark{} || err == nil && MarkOf(info).Size == m.Size && MarkOf(info).Modified == m.Modified
+	if err != nil {
+		return Mark{}
+	}
+	return MarkOf(info)
+}
+
+// Unwritten reports whether a later mark of a file has the same size and modification time, as after a link, a chmod or a new mount.
+// A file that was missing counts as it is when it is first hashed.
+func (m Mark) Unwritten(later Mark) bool {
+	return m == Mark{} || later.Size == m.Size && later.Modified == m.Modified
 }

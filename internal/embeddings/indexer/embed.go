@@ -19,29 +19,36 @@ const maxFaults = 20
 
 // readKeys reads the keys of some rows.
 func (w *indexing) readKeys(ctx context.Context, rows []int) error {
-	var ahead *lookahead
-	if w.raw {
-		ahead = w.lookahead(rows, 1)
+	if len(rows) == 0 {
+		return ctx.Err()
 	}
+	ahead := w.lookahead(rows, w.readsForKey(rows[0]))
+	defer ahead.close()
 	hashed := progress.Begin(ctx, "images hashed", len(rows))
 	return parallel.Each(ctx, w.threads, len(rows), func(k int) error {
 		defer hashed(1)
 		ahead.reach(k)
+		defer ahead.finish(k, k+1)
 		return w.readKey(ctx, rows[k])
 	})
 }
 
 // embedRows adds the vectors of some rows to the partial file. Either all of them have their keys, or none.
 func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n int)) error {
-	reads := 1
-	if w.raw && len(rows) > 0 && w.lacksKey(rows[0]) {
-		reads = 2
+	if len(rows) == 0 {
+		return ctx.Err()
 	}
-	ahead := w.lookahead(rows, reads)
+	hashes := w.readsForSums(rows[0])
+	if w.lacksKey(rows[0]) {
+		hashes += w.readsForKey(rows[0])
+	}
+	ahead := w.lookahead(rows, 1+hashes)
+	defer ahead.close()
 	w.embedded += len(rows)
 	return w.encoder.Blocks(ctx, len(rows), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
 		defer embedded(hi - lo)
-		if w.raw {
+		defer ahead.finish(lo, hi)
+		if hashes > 0 {
 			ahead.reach(lo)
 		}
 		return w.embedBlock(ctx, e, rows[lo:hi], func(k int) { ahead.reach(lo + k) })

@@ -3,14 +3,17 @@ package indexer
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/metrixml/metrix/dataset"
 )
 
+// A bucket is told of its images by their bytes, since it joins neighbours into one request. Other storage is told by their number.
 const (
-	announcedBytes = 16 << 20 // at a time; the last request of an announcement may be short
-	aheadBytes     = 64 << 20 // that are announced beyond the image being read
+	announcedBytes  = 16 << 20 // at a time; the last request of an announcement may be short
+	announcedImages = 64
+	listsAhead      = 4 // that are announced beyond the image being read
 )
 
 // readingOrder returns the rows in the order in which they are embedded. A pack is sorted by class, and is read from its start to its end
@@ -28,48 +31,116 @@ func (w *indexing) readingOrder() []int {
 	return rows
 }
 
-// lookahead announces the images of some rows to a pack in a bucket, before they are read. The nil lookahead announces nothing.
+// lookahead announces the images of some rows before they are read. The nil lookahead announces nothing.
 type lookahead struct {
-	images []setImage // in the order of reading
-	starts []int64    // the bytes before each image
-	reads  int        // of each image
+	images []setImage
+	rows   []int // in the order of reading
+	reads  int   // of each image
 
-	mu   sync.Mutex
-	next int // the first image that was not announced
+	mu    sync.Mutex
+	lists []announcement
 }
 
-// lookahead returns that of some rows, each of which will be read so many times.
+// announcement is a range of the rows of a lookahead.
+type announcement struct {
+	lo, hi   int
+	finished int      // finished counts the rows that are no longer needed.
+	releases []func() // releases is nil unless the rows are announced.
+}
+
+// lookahead returns that of some rows, each of which will be read so many times. The caller closes it.
 func (w *indexing) lookahead(rows []int, reads int) *lookahead {
-	if !w.remote {
+	if reads == 0 {
 		return nil
 	}
-	l := &lookahead{images: permute(w.images, rows), starts: make([]int64, len(rows)+1), reads: reads}
-	for k, im := range l.images {
-		_, length := im.split.Extent(im.at)
-		l.starts[k+1] = l.starts[k] + length
+	l := &lookahead{images: w.images, rows: rows, reads: reads}
+	var next announcement
+	var bytes int64
+	for _, row := range rows {
+		_, length := w.images[row].split.Extent(w.images[row].at)
+		bytes += length
+		next.hi++
+		if next.hi == len(rows) || bytes >= announcedBytes || !w.remote && next.hi-next.lo == announcedImages {
+			l.lists = append(l.lists, next)
+			next.lo = next.hi
+			bytes = 0
+		}
 	}
 	return l
 }
 
-// reach is called before image k is read. Images that the feature cache has are not read, so long runs of them are not fetched.
+// listOf returns the number of the list with row k.
+func (l *lookahead) listOf(k int) int {
+	return sort.Search(len(l.lists), func(n int) bool { return l.lists[n].hi > k })
+}
+
+// reach is called before row k is read. Images of a pack that the feature cache has are not read, so long runs of them are not fetched.
 func (l *lookahead) reach(k int) {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.next < len(l.images) && l.starts[l.next] < l.starts[k]+aheadBytes {
-		if l.starts[l.next]+aheadBytes < l.starts[k] {
-			l.next++
+	first := l.listOf(k)
+	for n := first; n <= first+listsAhead && n < len(l.lists); n++ {
+		list := &l.lists[n]
+		if list.releases != nil || list.finished == list.hi-list.lo {
 			continue
 		}
-		lists := map[*dataset.Split][]int{}
-		for end := l.starts[l.next] + announcedBytes; l.next < len(l.images) && l.starts[l.next] < end; l.next++ {
-			im := l.images[l.next]
-			lists[im.split] = append(lists[im.split], im.at)
+		bySplit := map[*dataset.Split][]int{}
+		for _, im := range permute(l.images, l.rows[list.lo:list.hi]) {
+			bySplit[im.split] = append(bySplit[im.split], im.at)
 		}
-		for split, list := range lists {
-			split.Ahead(func() []int { return slices.Repeat(list, l.reads) })
+		for split, images := range bySplit {
+			list.releases = append(list.releases, split.Prefetch(slices.Repeat(images, l.reads)))
 		}
 	}
+}
+
+// finish says that the rows from lo up to hi are no longer needed.
+func (l *lookahead) finish(lo, hi int) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for n := l.listOf(lo); n < len(l.lists) && l.lists[n].lo < hi; n++ {
+		list := &l.lists[n]
+		list.finished += min(hi, list.hi) - max(lo, list.lo)
+		if list.finished == list.hi-list.lo {
+			list.release()
+		}
+	}
+}
+
+func (l *lookahead) close() {
+	if l == nil {
+		return
+	}
+	for n := range slices.Backward(l.lists) {
+		l.lists[n].release()
+	}
+}
+
+func (a *announcement) release() {
+	for _, release := range a.releases {
+		release()
+	}
+	a.releases = nil
+}
+
+// readsForKey returns how often an image is read for its key, which the index of an encoded pack has.
+func (w *indexing) readsForKey(row int) int {
+	if w.images[row].packed && !w.raw {
+		return 0
+	}
+	return 1
+}
+
+// readsForSums returns how often an image is read for the feature cache, which hashes a file before and after it is embedded.
+func (w *indexing) readsForSums(row int) int {
+	if w.images[row].packed || w.encoder.Embedders[0].Cache == nil {
+		return 0
+	}
+	return 2
 }

@@ -8,14 +8,17 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
 // mount is an archive with its index.
 type mount struct {
-	path string
-	info fs.FileInfo
+	path  string
+	info  fs.FileInfo
+	gauge *prefetch.Gauge // gauge may be nil.
 
 	once     sync.Once // once guards the indexing, which sets the following fields.
 	file     *os.File  // file is nil if the archive is opened for each read.
@@ -30,7 +33,7 @@ func (t *Tree) mount(file string, info fs.FileInfo) (contents, error) {
 		t = new(Tree)
 	}
 	key := t.keyOf(file)
-	fresh := &mount{path: file, info: info}
+	fresh := &mount{path: file, info: info, gauge: t.Gauge()}
 	known, _ := t.mounts.LoadOrStore(key, fresh)
 	m := known.(*mount)
 	if !m.unchanged(info) {
@@ -84,6 +87,7 @@ func (m *mount) index(t *Tree) (err error) {
 
 // ReadAt reads from the archive as it was indexed.
 func (m *mount) ReadAt(dst []byte, offset int64) (int, error) {
+	defer m.gauge.Observe(time.Now(), len(dst))
 	if m.file != nil {
 		return m.file.ReadAt(dst, offset)
 	}

@@ -7,7 +7,6 @@ package archive
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -17,7 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
 // MaxBytes limits a member of an archive after decompression, and a page of a Parquet file that is much smaller on disk.
@@ -60,6 +59,7 @@ type Tree struct {
 	mounts    sync.Map      // by path
 	openFiles atomic.Int64
 	pages     pageCache
+	gauge     prefetch.Gauge
 	fragment  atomic.Pointer[fragment] // fragment is the part of a Snappy page that was decoded last.
 	merged    *merged                  // merged is nil unless the tree is a view; see Merged.
 
@@ -128,39 +128,6 @@ func (t *Tree) ReadDir(name string) (entries []fs.DirEntry, err error) {
 	}
 	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	return entries, nil
-}
-
-// Open opens a plain file and returns its size. A member's checksum is compared when it is read to its end.
-func (t *Tree) Open(name string) (io.ReadCloser, int64, error) {
-	info, err := t.Stat(name)
-	if err != nil {
-		return nil, 0, err
-	}
-	if m, ok := info.(*member); ok && !m.IsDir() {
-		return m.open()
-	}
-	return disk.Open(name)
-}
-
-// ReadFile reads a plain file of at most limit bytes; a larger one counts as damaged.
-func (t *Tree) ReadFile(name string, limit int64) ([]byte, error) {
-	f, size, err := t.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	if size > limit {
-		return nil, damage{fmt.Errorf("it has %d bytes, more than the limit of %d", size, limit)}
-	}
-	data := make([]byte, size+1)
-	n, err := io.ReadFull(f, data) // one more, to reach the checksum
-	if int64(n) >= size && (err == nil || err == io.EOF || err == io.ErrUnexpectedEOF) {
-		return data[:size], nil
-	}
-	if _, plain := f.(*os.File); plain { // also if it is shorter by now: another worker may read it whole
-		return nil, err
-	}
-	return nil, damaged(err)
 }
 
 // Close closes the archives, which must not be in use.

@@ -53,6 +53,7 @@ func (a *album) addInput(i int32, side int, through *dataset.Transform) *history
 func (a *album) draw(ctx context.Context, threads int) error {
 	images := slices.Sorted(maps.Keys(a.wanted))
 	drawn := progress.Begin(ctx, "thumbnails for the report", len(images))
+	defer a.split.Prefetch(images)()
 	var g errgroup.Group
 	g.SetLimit(threads)
 	for _, i := range images {

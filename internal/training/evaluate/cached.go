@@ -7,6 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
 // CachedRows is the number of images whose features are looked up, computed and cached together.
@@ -22,12 +23,29 @@ type Source struct {
 	Intact func(i int) bool
 	// Cached, if not nil, is called for each image that need not be loaded.
 	Cached func(i int)
+	// Prefetch is told of the images that Load will get, and PrefetchSums of those that Sum will get. Both may be nil.
+	Prefetch, PrefetchSums Announcer
+}
+
+// Announcer is as dataset.Split.Prefetch.
+type Announcer func(images []int) (release func())
+
+func (a Announcer) announce(images []int) (release func()) {
+	if a == nil {
+		return func() {}
+	}
+	return a(images)
 }
 
 // EmbedSource is EmbedEach that takes features from Cache, and adds to it those that it computes. The result has the same bits.
 func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from Source) error {
 	if e.Cache == nil {
-		return e.EmbedEach(ctx, dst, n, from.Load)
+		ahead := prefetch.NewWindow(n, func(lo, hi int) func() { return from.Prefetch.announce(numbers(lo, hi)) })
+		defer ahead.Close()
+		return e.EmbedEach(ctx, dst, n, func(ctx context.Context, pixels []float32, i int) error {
+			ahead.Reach(i)
+			return from.Load(ctx, pixels, i)
+		})
 	}
 	width := e.Network.Features.Size()
 	for lo := 0; lo < n; lo += CachedRows {
@@ -56,6 +74,8 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 	trunk.Features = true
 	width := trunk.Width()
 	sums, found := make([]string, len(dst)/width), make([]bool, len(dst)/width)
+	images := numbers(first, first+len(sums))
+	defer from.PrefetchSums.announce(images)()
 	if err := parallel.Each(ctx, e.Threads, len(sums), func(i int) error {
 		sums[i], _ = from.Sum(first + i)
 		if found[i] = sums[i] != "" && e.Cache.Load(dst[i*width:][:width], sums[i]); found[i] && from.Cached != nil {
@@ -72,17 +92,19 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 		}
 	}
 	rows, unchanged := make([]float32, len(missing)*width), make([]bool, len(missing))
+	defer from.Prefetch.announce(pick(images, missing))()
 	if err := trunk.EmbedEach(ctx, rows, len(missing), func(ctx context.Context, pixels []float32, k int) error {
-		i := missing[k]
-		if err := from.Load(ctx, pixels, first+i); err != nil || sums[i] == "" || !from.Intact(first+i) {
-			return err
-		}
-		now, _ := from.Sum(first + i)
-		unchanged[k] = now == sums[i]
-		return nil
+		return from.Load(ctx, pixels, first+missing[k])
 	}); err != nil {
 		return err
 	}
+	defer from.PrefetchSums.announce(pick(images, missing))()
+	parallel.For(e.Threads, len(missing), func(_, k int) {
+		if i := missing[k]; sums[i] != "" && from.Intact(first+i) {
+			now, _ := from.Sum(first + i)
+			unchanged[k] = now == sums[i]
+		}
+	})
 	var keep []float32
 	var kept []string
 	for k, i := range missing {

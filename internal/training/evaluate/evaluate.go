@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -25,9 +24,6 @@ import (
 // BlockRows is the number of images that are embedded at once. An image has the same bits whoever embeds it
 // if it is embedded in the same company: whoever shares a split among workers deals whole blocks.
 const BlockRows = 32
-
-// announced is the number of images ahead that are announced to the data set, which may be far away.
-const announced = 8 * BlockRows
 
 // Embedder embeds images with a replica.
 type Embedder struct {
@@ -57,10 +53,7 @@ func (e *Embedder) Width() int {
 // Embed writes the embeddings of images [lo, hi) of a split to dst, (hi-lo) x Width values. Those of images that are to be
 // left out of the scores are zeros, see Queries.
 func (e *Embedder) Embed(ctx context.Context, dst []float32, split *dataset.Split, lo, hi int) error {
-	images := make([]int, hi-lo)
-	for i := range images {
-		images[i] = lo + i
-	}
+	images := numbers(lo, hi)
 	return e.embedImages(ctx, dst, split, images, progress.BeginShare(ctx, "images embedded", len(images)))
 }
 
@@ -70,23 +63,14 @@ func (e *Embedder) EmbedImages(ctx context.Context, dst []float32, split *datase
 }
 
 func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int, loaded func(n int)) error {
-	var mu sync.Mutex
-	next := 0 // to be announced
-	announce := func(i int) {
-		mu.Lock()
-		defer mu.Unlock()
-		if lo, hi := max(next, i-i%BlockRows), min(i-i%BlockRows+announced, len(images)); lo < hi {
-			split.Ahead(func() []int { return images[lo:hi] })
-			next = hi
-		}
-	}
 	err := e.EmbedSource(ctx, dst, len(images), Source{
-		Sum:    func(i int) (string, error) { return split.Sum(images[i]) },
-		Intact: func(i int) bool { return split.Replaced(images[i]) == nil && split.Lost(images[i]) == nil },
-		Cached: func(int) { loaded(1) },
+		Sum:          func(i int) (string, error) { return split.Sum(images[i]) },
+		Intact:       func(i int) bool { return split.Replaced(images[i]) == nil && split.Lost(images[i]) == nil },
+		Cached:       func(int) { loaded(1) },
+		Prefetch:     func(some []int) func() { return split.Prefetch(pick(images, some)) },
+		PrefetchSums: func(some []int) func() { return split.PrefetchSums(pick(images, some)) },
 		Load: func(ctx context.Context, pixels []float32, i int) error {
 			defer loaded(1)
-			announce(i)
 			return dataset.Persistently(ctx, func() error { return split.Eval(pixels, images[i], e.Transform) })
 		},
 	})
@@ -96,6 +80,24 @@ func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *datase
 		}
 	}
 	return err
+}
+
+// pick returns the images at some places of a list.
+func pick(images, places []int) []int {
+	picked := make([]int, len(places))
+	for k, place := range places {
+		picked[k] = images[place]
+	}
+	return picked
+}
+
+// numbers returns those from lo up to hi.
+func numbers(lo, hi int) []int {
+	all := make([]int, hi-lo)
+	for i := range all {
+		all[i] = lo + i
+	}
+	return all
 }
 
 // IsZero reports whether a row has no values other than zero, which no embedding is, as it has unit length.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -116,27 +117,28 @@ func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Ite
 	return g.Wait()
 }
 
-// announce tells the split that rows [lo, hi) of a batch will be needed.
-func (s *Source) announce(at run.Step, lo, hi int) {
+// announce tells the split that some items will be loaded, until release is called.
+func (s *Source) announce(items []sampler.Item) (release func()) {
 	if s.Features != nil {
-		return
+		return func() {}
 	}
-	s.Split.Ahead(func() (images []int) {
-		for _, it := range s.Sampler.Batch(at)[lo:hi] {
-			images = append(images, it.Image)
-		}
-		return images
-	})
+	images := make([]int, len(items))
+	for i, it := range items {
+		images[i] = it.Image
+	}
+	return s.Images.Prefetch(images)
 }
 
 // load writes the images of any items to dst as floats.
 func (s *Source) load(ctx context.Context, dst []float32, items []sampler.Item) error {
+	defer s.announce(items)()
 	return s.fill(ctx, engine.Input{Floats: dst}, items)
 }
 
 // loadInput returns the images of any items in new memory.
 func (s *Source) loadInput(ctx context.Context, items []sampler.Item) (engine.Input, error) {
 	x := s.newBuffer(len(items))
+	defer s.announce(items)()
 	return x, s.fill(ctx, x, items)
 }
 
@@ -149,11 +151,17 @@ type batch struct {
 	own    []sampler.Item
 	buffer engine.Input
 	first  int // own row with which buffer begins; -1 if it has none
+
+	reached int // reached is the end of the own rows that have been loaded once.
 }
 
 // fill loads own rows [lo, hi).
 func (b *batch) fill(lo, hi int) error {
 	b.first = -1
+	if lo < b.reached { // The gradient cache loads a shard again for its backward pass.
+		defer b.src.announce(b.own[lo:hi])()
+	}
+	b.reached = max(b.reached, hi)
 	if err := b.src.fill(b.ctx, b.buffer, b.own[lo:hi]); err != nil {
 		return fmt.Errorf("loading batch %d: %w", b.Step, err)
 	}
@@ -202,6 +210,8 @@ type Loader struct {
 	done    chan struct{}
 	err     error
 	cancel  context.CancelFunc
+
+	releases []func() // releases end the announcements of batches, the oldest first. They belong to work until it is done.
 }
 
 // Start begins to load rows [lo, hi) of the batches first, first+1, … end-1. Close must be called.
@@ -229,9 +239,12 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 	defer close(l.done)
 	defer close(l.batches)
 	next := first // to be announced
+	var coming [][]sampler.Item
 	for at := first; at < end; at++ {
 		for ; next < min(at+announced, end); next++ {
-			l.src.announce(next, l.lo, l.hi)
+			items := l.src.Sampler.Batch(next)
+			coming = append(coming, items)
+			l.releases = append(l.releases, l.src.announce(items[l.lo:l.hi]))
 		}
 		var r engine.Input
 		select {
@@ -239,7 +252,12 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 		case <-ctx.Done():
 			return
 		}
-		b := l.plan(ctx, at, r)
+		if at > first { // The batch before is loaded: by this loop, or by the step that has returned the only buffer.
+			l.releases[0]()
+			l.releases = l.releases[1:]
+		}
+		b := l.plan(ctx, at, coming[0], r)
+		coming = coming[1:]
 		if !l.byShard {
 			if l.err = b.fill(0, l.hi-l.lo); l.err != nil {
 				return
@@ -254,8 +272,7 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 }
 
 // plan makes a batch whose images are still to be loaded.
-func (l *Loader) plan(ctx context.Context, at run.Step, r engine.Input) *batch {
-	items := l.src.Sampler.Batch(at)
+func (l *Loader) plan(ctx context.Context, at run.Step, items []sampler.Item, r engine.Input) *batch {
 	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: r, first: -1}
 	b.Batch = step.Batch{Step: at, Items: items, Labels: make([]int32, len(items)), Images: b.images, Load: l.src.load, Replaced: b.replaced}
 	b.LoadInput, b.Loaded, b.Next = l.src.loadInput, !l.byShard, l.peek
@@ -315,4 +332,7 @@ func (l *Loader) watchPace(asked time.Time) {
 func (l *Loader) Close() {
 	l.cancel()
 	<-l.done
+	for _, release := range slices.Backward(l.releases) {
+		release()
+	}
 }

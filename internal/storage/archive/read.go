@@ -1,0 +1,126 @@
+package archive
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
+)
+
+// Open opens a plain file and returns its size. A member's checksum is compared when it is read to its end.
+func (t *Tree) Open(name string) (io.ReadCloser, int64, error) {
+	f, size, _, err := t.open(name)
+	return f, size, err
+}
+
+// open is Open that also returns the metadata of a file on disk, and nil for a member.
+func (t *Tree) open(name string) (io.ReadCloser, int64, fs.FileInfo, error) {
+	if !t.isOnDisk(name) {
+		info, err := t.Stat(name)
+		if err != nil {
+			return nil, 0, nil, err
+		}
+		if m, ok := info.(*member); ok && !m.IsDir() {
+			f, size, err := m.open()
+			return f, size, nil, err
+		}
+	}
+	f, info, err := openPlain(name)
+	if err != nil {
+		return nil, 0, nil, err
+	}
+	return f, info.Size(), info, nil
+}
+
+// isOnDisk reports whether a path's text already shows that it leads neither to an archive nor into one.
+func (t *Tree) isOnDisk(name string) bool {
+	for end := range len(name) + 1 {
+		if (end == len(name) || os.IsPathSeparator(name[end])) && Is(name[:end]) {
+			return false
+		}
+	}
+	return t == nil || t.remote == nil && t.merged == nil
+}
+
+// openPlain is disk.Open without its stat of the path, which is a request to a file server. The flags keep a pipe from blocking.
+func openPlain(name string) (*os.File, fs.FileInfo, error) {
+	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
+	if errors.Is(err, syscall.EAGAIN) { // Another program, such as Samba, must first give up its lease.
+		f, _, err = disk.Open(name)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && !info.Mode().IsRegular() {
+		err = &fs.PathError{Op: "open", Path: name, Err: errors.New("it is not a plain file")}
+	}
+	if err != nil {
+		_ = f.Close() // Nothing was written.
+		return nil, nil, err
+	}
+	return f, info, nil
+}
+
+// ErrNoRoom says that a file was not read, because its reader has no memory for it.
+var ErrNoRoom = errors.New("there is no room for it in memory")
+
+// ReadFile reads a plain file of at most limit bytes; a larger one counts as damaged.
+func (t *Tree) ReadFile(name string, limit int64) ([]byte, error) {
+	data, _, err := t.ReadIfFits(name, limit, func(int64) bool { return true })
+	return data, err
+}
+
+// ReadIfFits is ReadFile that first asks whether the file's bytes fit in memory. It also returns the metadata that a file on disk has
+// after the read, and nil for a member.
+func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool) ([]byte, fs.FileInfo, error) {
+	began := time.Now()
+	f, size, info, err := t.open(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer f.Close()
+	opening := time.Since(began)
+	switch {
+	case size > limit:
+		return nil, nil, damage{fmt.Errorf("it has %d bytes, more than the limit of %d", size, limit)}
+	case !fits(size):
+		return nil, nil, ErrNoRoom
+	case info == nil:
+		data, err := readToChecksum(f, size)
+		return data, nil, err
+	}
+	data := make([]byte, size)
+	defer t.Gauge().Observe(time.Now().Add(-opening), len(data)) // The allocation is no wait for the disk.
+	if _, err := io.ReadFull(f, data); err != nil {              // A file that is shorter by now is not damaged: another worker may read it whole.
+		return nil, nil, err
+	}
+	info, err = statAgain(f.(*os.File), info)
+	return data, info, err
+}
+
+func readToChecksum(f io.Reader, size int64) ([]byte, error) {
+	data := make([]byte, size+1)
+	n, err := io.ReadFull(f, data) // one more, to reach the checksum
+	if int64(n) >= size && (err == nil || err == io.EOF || err == io.ErrUnexpectedEOF) {
+		return data[:size], nil
+	}
+	return nil, damaged(err)
+}
+
+// Gauge returns the one that observes the tree's reads of the disk. That of a nil Tree is nil.
+func (t *Tree) Gauge() *prefetch.Gauge {
+	if t == nil {
+		return nil
+	}
+	return &t.gauge
+}
+
+// Readers returns how many files may be prefetched at a time, beside the archives that stay open.
+func Readers() int { return int(min(prefetch.Readers, maxOpenFiles())) }

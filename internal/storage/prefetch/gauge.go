@@ -1,0 +1,31 @@
+package prefetch
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// A read from the page cache takes less than cachedRead, and cachedByte for each byte. Any further time is waiting.
+const (
+	cachedRead = 100 * time.Microsecond
+	cachedByte = 2 * time.Nanosecond
+	// mostWait is the most that one read counts, so that a thread which has lost its core does not make the storage slow.
+	mostWait = 2 * time.Millisecond
+)
+
+// Gauge tells whether recent reads have waited for their storage. The zero value says no, and it is safe for concurrent use.
+type Gauge struct {
+	waited atomic.Int64 // Slow reads raise it, and fast ones lower it. It does not matter if a concurrent update is lost.
+}
+
+// Observe counts a read that ends now. A nil Gauge ignores it.
+func (g *Gauge) Observe(began time.Time, bytes int) {
+	if g == nil {
+		return
+	}
+	wait := min(time.Since(began)-cachedRead-cachedByte*time.Duration(bytes), mostWait)
+	g.waited.Store(min(max(g.waited.Load()+int64(wait), 0), int64(8*mostWait)))
+}
+
+// Slow reports whether prefetching would save time.
+func (g *Gauge) Slow() bool { return g.waited.Load() > int64(2*mostWait) }

@@ -1,0 +1,237 @@
+// Package prefetch reads files before they are needed, so that the threads which decode them do not wait for a file server.
+//
+// A consumer announces a list of items to a Pool, and later takes each. It reads an item itself if the pool does not have it, for lack
+// of room or after an error. Prefetching therefore changes no result and no error, and no consumer waits for another.
+// The pool rests while a Gauge says that reads come from memory anyway.
+package prefetch
+
+import (
+	"slices"
+	"sync"
+)
+
+// The limits of a pool. Bytes count from the start of an item's read until it is taken.
+const (
+	Readers   = 64 // At 3 ms for a file, they deliver 21 000 files/s.
+	MostBytes = 64 << 20
+
+	// Reads begin only below these sizes, which leave room for items that are larger than expected. A list from which nothing was
+	// taken has the lower one, so that the batches of a paused loader leave room for an evaluation.
+	inUseBytes   = MostBytes / 4 * 3
+	waitingBytes = inUseBytes / 2
+
+	mostLists = 1024 // Beyond this number, the oldest list is no longer expected to be taken.
+)
+
+// Fetch reads an item. It calls fits before it allocates the item's bytes, and fails if they do not fit.
+type Fetch[K, V any] func(key K, fits func(bytes int64) bool) (V, error)
+
+// Pool prefetches the items of one storage in the order of their announcement. It is safe for concurrent use.
+type Pool[K comparable, V any] struct {
+	gauge    *Gauge
+	fetch    Fetch[K, V]
+	readers  int
+	fetchers sync.WaitGroup
+
+	mu      sync.Mutex
+	lists   []*list[K, V]
+	wanted  map[K][]*item[K, V] // wanted has an item for each list with the key, the oldest first.
+	running int
+	held    int64
+	usual   int64 // usual is a moving average of the items' bytes, which a read reserves until it knows its own.
+}
+
+type list[K, V any] struct {
+	queue    []*item[K, V] // queue is the end of items, whose reads may not have begun.
+	items    []*item[K, V]
+	wanted   int
+	inUse    bool
+	released bool
+	fetching sync.WaitGroup
+}
+
+type item[K, V any] struct {
+	key   K
+	list  *list[K, V]
+	takes int // takes is the number that are still expected.
+	bytes int64
+	read  *read[V] // read is nil before the read begins, and after the item is dropped.
+}
+
+type read[V any] struct {
+	done  chan struct{}
+	value V
+	err   error
+}
+
+// NewPool returns a pool that has at most so many reads in flight. It has goroutines only while it reads.
+func NewPool[K comparable, V any](gauge *Gauge, readers int, fetch Fetch[K, V]) *Pool[K, V] {
+	return &Pool[K, V]{gauge: gauge, fetch: fetch, readers: readers, wanted: map[K][]*item[K, V]{}}
+}
+
+// Announce says that some items will be taken soon, once for each time that they are listed. Each is read only once.
+// release drops those that were not taken, and waits for their reads.
+func (p *Pool[K, V]) Announce(keys []K) (release func()) {
+	if len(keys) == 0 {
+		return func() {}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l := new(list[K, V])
+	for _, key := range keys {
+		same := p.wanted[key]
+		if len(same) > 0 && same[len(same)-1].list == l {
+			same[len(same)-1].takes++
+			continue
+		}
+		it := &item[K, V]{key: key, list: l, takes: 1}
+		p.wanted[key] = append(same, it)
+		l.items = append(l.items, it)
+	}
+	l.queue = l.items
+	l.wanted = len(l.items)
+	p.lists = append(p.lists, l)
+	if len(p.lists) > mostLists {
+		p.dropList(p.lists[0])
+	}
+	p.advance()
+	return func() {
+		p.mu.Lock()
+		p.dropList(l)
+		p.advance()
+		p.mu.Unlock()
+		l.fetching.Wait()
+	}
+}
+
+// Take returns an item if it was prefetched, and waits for a read in flight. Those who take one item share its value.
+// A nil Pool has nothing.
+func (p *Pool[K, V]) Take(key K) (value V, found bool) {
+	if p == nil {
+		return value, false
+	}
+	r := p.claim(key)
+	if r == nil {
+		return value, false
+	}
+	<-r.done
+	return r.value, r.err == nil
+}
+
+// claim counts a take of an item, and returns its read if that has begun.
+func (p *Pool[K, V]) claim(key K) *read[V] {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.wanted[key]) == 0 {
+		return nil
+	}
+	it := p.wanted[key][0]
+	it.list.inUse = true
+	if it.read == nil && it.takes > 1 && p.gauge.Slow() { // One read serves the later takes too.
+		p.begin(it)
+	}
+	r := it.read
+	if r == nil || it.takes == 1 {
+		p.drop(it)
+	} else {
+		it.takes--
+	}
+	p.advance()
+	return r
+}
+
+// Close drops all items and waits for their reads. The pool may be nil.
+func (p *Pool[K, V]) Close() {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	for _, l := range slices.Clone(p.lists) {
+		p.dropList(l)
+	}
+	p.mu.Unlock()
+	p.fetchers.Wait()
+}
+
+// advance begins reads while there is room. Its caller holds the lock, as do those of begin, drop and dropList.
+func (p *Pool[K, V]) advance() {
+	if !p.gauge.Slow() {
+		return
+	}
+	for _, l := range p.lists {
+		limit := int64(waitingBytes)
+		if l.inUse {
+			limit = inUseBytes
+		}
+		for len(l.queue) > 0 && p.running < p.readers && p.held+p.usual <= limit {
+			it := l.queue[0]
+			l.queue = l.queue[1:]
+			if it.takes > 0 && it.read == nil {
+				p.begin(it)
+			}
+		}
+	}
+}
+
+func (p *Pool[K, V]) begin(it *item[K, V]) {
+	r := &read[V]{done: make(chan struct{})}
+	it.read = r
+	it.bytes = p.usual
+	p.held += it.bytes
+	p.running++
+	it.list.fetching.Add(1)
+	p.fetchers.Go(func() {
+		defer it.list.fetching.Done()
+		r.value, r.err = p.fetch(it.key, func(bytes int64) bool { return p.reserve(it, bytes) })
+		close(r.done)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.running--
+		p.advance()
+	})
+}
+
+// reserve replaces the expected bytes of an item by the real ones, if they fit.
+func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.usual += (min(bytes, waitingBytes) - p.usual) / 8
+	if it.takes == 0 { // Only a consumer that waits for the item still needs it, and would allocate it anyway.
+		return !it.list.released
+	}
+	p.held -= it.bytes
+	it.bytes = 0
+	if p.held+bytes > MostBytes {
+		return false
+	}
+	it.bytes = bytes
+	p.held += bytes
+	return true
+}
+
+func (p *Pool[K, V]) drop(it *item[K, V]) {
+	it.takes = 0
+	it.read = nil
+	p.held -= it.bytes
+	p.wanted[it.key] = without(p.wanted[it.key], it)
+	if len(p.wanted[it.key]) == 0 {
+		delete(p.wanted, it.key)
+	}
+	it.list.wanted--
+	if it.list.wanted == 0 {
+		p.lists = without(p.lists, it.list)
+	}
+}
+
+func (p *Pool[K, V]) dropList(l *list[K, V]) {
+	l.released = true
+	for _, it := range l.items {
+		if it.takes > 0 {
+			p.drop(it)
+		}
+	}
+}
+
+func without[T comparable](all []T, one T) []T {
+	return slices.DeleteFunc(all, func(other T) bool { return other == one })
+}
