@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"image"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/choice"
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/raster"
@@ -31,10 +31,12 @@ import (
 )
 
 // isPack reports whether a folder has files of a pack, also of an old or incomplete one.
-func isPack(dir string) bool {
-	pixels, err := fs.Glob(os.DirFS(dir), "*.pack")
-	begun, _ := fs.Glob(os.DirFS(dir), "_begun-*-of-*") // These marks of package parts precede the first part.
-	return err == nil && len(pixels)+len(begun) > 0 || fileTree{}.IsFile(filepath.Join(dir, packfile.AboutFile))
+func isPack(tree listing.FS, dir string) bool {
+	entries, _ := tree.Folders().ReadDir(dir) // What cannot be listed may still have an index.
+	return tree.IsFile(filepath.Join(dir, packfile.AboutFile)) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		begun, _ := filepath.Match("_begun-*-of-*", e.Name()) // These marks of package parts precede the first part.
+		return begun || strings.HasSuffix(e.Name(), ".pack")
+	})
 }
 
 // pack is the source of an encoded pack.

@@ -19,14 +19,23 @@ import (
 
 // findShards returns the shards at an address, or nil.
 func (r Reading) findShards(ctx context.Context, address string) (*packfile.ShardFolder, error) {
-	if !bucket.Is(address) && isPack(address) || r.Layout == LayoutPack || !slices.Contains(Layouts(), cmp.Or(r.Layout, LayoutAuto)) {
+	if r.Layout == LayoutPack || !slices.Contains(Layouts(), cmp.Or(r.Layout, LayoutAuto)) {
 		return nil, nil
 	}
 	at, err := listing.Open(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("dataset: %w", err)
 	}
-	return packfile.FindShards(ctx, at, r.in(at.NewTree(ctx), true))
+	tree := at.NewTree(ctx)
+	end := tree.BeginScan(ctx)
+	if !bucket.Is(address) && isPack(tree, address) {
+		return nil, errors.Join(end(), tree.Close())
+	}
+	shards, err := packfile.FindShards(ctx, at, r.in(tree, true))
+	if ended := end(); ended != nil {
+		return nil, errors.Join(ended, shards.Close())
+	}
+	return shards, err
 }
 
 // inShards divides the pack of a folder into its shards. The pack is encoded.

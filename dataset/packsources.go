@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/dircache"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -28,6 +29,7 @@ const (
 // rows, and tar or Parquet shards can be in a bucket. The tasks share the parts and skip finished ones, so a repeated call continues.
 // Every call returns when the pack is complete. Its rows do not depend on the number of tasks. opt.Progress is not told of parts.
 func (r Reading) Pack(ctx context.Context, dir string, sources []string, opt PackOptions) (trainable bool, err error) {
+	ctx = dircache.With(ctx, new(dircache.Cache))
 	_, err = manifestOf(ctx, dir)
 	begun := err == nil || errors.Is(err, parts.ErrUnfinished)
 	return r.pack(ctx, dir, sources, opt, begun || !parts.Task{Count: opt.Tasks}.Alone())
@@ -53,7 +55,7 @@ func (r Reading) pack(ctx context.Context, dir string, sources []string, opt Pac
 	}
 
 	o := r.onDisk(true)
-	set, err := r.open(source, o, packingView)
+	set, err := r.open(ctx, source, o, packingView)
 	if err != nil {
 		return false, err
 	}
@@ -80,7 +82,7 @@ func (r Reading) packSeveral(ctx context.Context, dir string, sources []string, 
 	}
 	var sets []*Set
 	for k, source := range sources {
-		set, err := r.open(source, r.onDisk(true), trainingView)
+		set, err := r.open(ctx, source, r.onDisk(true), trainingView)
 		if err != nil {
 			return false, err
 		}

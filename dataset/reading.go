@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -55,7 +56,16 @@ func OpenImages(path, layout string) (*Set, error) { return Reading{Layout: layo
 // object store as a pack. A zip or tar archive is opened like a folder, and a folder of archives or Parquet files as one set.
 // Open reads the indexes and folder listings, not the images: Verify does that.
 func (r Reading) Open(path string) (*Set, error) {
-	return r.OpenListed(path, nil)
+	return r.OpenContext(context.Background(), path)
+}
+
+// OpenContext is Open that stops listing folders when ctx ends.
+func (r Reading) OpenContext(ctx context.Context, path string) (*Set, error) {
+	o := r.onDisk(false)
+	if indexes := archive.IndexesFrom(ctx); indexes != nil {
+		o.Adopt(indexes, stampOf)
+	}
+	return r.open(ctx, path, o, trainingView)
 }
 
 // OpenImages opens the images at path for uses that need no classes: whatever Open opens, images of a table
@@ -64,9 +74,14 @@ func (r Reading) Open(path string) (*Set, error) {
 // splits, they are Open's, and Set.Rest has the other images. Folders that the user may not read are left out (Set.Denied).
 // Tar or Parquet shards in an object store are first copied to this machine, unless the layout is LayoutPack.
 func (r Reading) OpenImages(path string) (*Set, error) {
-	set, err := r.open(path, r.onDisk(true), imagesView)
+	return r.OpenImagesContext(context.Background(), path)
+}
+
+// OpenImagesContext is OpenImages that stops listing folders when ctx ends.
+func (r Reading) OpenImagesContext(ctx context.Context, path string) (*Set, error) {
+	set, err := r.open(ctx, path, r.onDisk(true), imagesView)
 	if errors.Is(err, errShardsInBucket) && r.Layout != LayoutPack {
-		return r.openCopies(path)
+		return r.openCopies(ctx, path)
 	}
 	return set, err
 }
@@ -77,11 +92,7 @@ func (s *Set) Listing() []byte { return s.tree.Indexes(stampOf) }
 // OpenListed is Open that takes the members of tar files from a Set.Listing, which may be nil. It reads the headers only of those files that
 // the listing lacks, that have changed since, or that are copies.
 func (r Reading) OpenListed(path string, listing []byte) (*Set, error) {
-	o := r.onDisk(false)
-	if listing != nil {
-		o.Adopt(listing, stampOf)
-	}
-	return r.open(path, o, trainingView)
+	return r.OpenContext(archive.WithIndexes(context.Background(), listing), path)
 }
 
 func stampOf(info fs.FileInfo) string { return fmt.Sprint(listing.MarkOf(info)) }
@@ -102,14 +113,28 @@ func (r Reading) onDisk(cells bool) layouts.Reader {
 }
 
 // open returns a view of the pack or the files at a path. The set owns the opener's tree.
-func (r Reading) open(path string, o layouts.Reader, v viewer) (set *Set, err error) {
+// Its folders are listed once meanwhile; afterwards, the set sees the disk as it is.
+func (r Reading) open(ctx context.Context, path string, o layouts.Reader, v viewer) (*Set, error) {
+	end := o.BeginScan(ctx)
+	set, err := r.openScanning(path, o, v)
+	ended := end()
+	switch {
+	case ended == nil:
+		return set, err
+	case err == nil:
+		_ = set.Close() // Nothing was written.
+	}
+	return nil, ended
+}
+
+func (r Reading) openScanning(path string, o layouts.Reader, v viewer) (set *Set, err error) {
 	isTable := o.IsTable(path)
 	if !isTable && !bucket.Is(path) {
 		err = r.check(path, o)
 	}
 	switch {
 	case err != nil:
-	case !isTable && (bucket.Is(path) || r.Layout == LayoutPack || isPack(path)): // A recipe names the layout of the files, and a pack delivers them alike.
+	case !isTable && (bucket.Is(path) || r.Layout == LayoutPack || isPack(o.FS, path)): // A recipe names the layout of the files, and a pack delivers them alike.
 		set, err = openPack(path, v)
 	default:
 		set, err = r.openFiles(path, o, v)
@@ -134,7 +159,7 @@ func (r Reading) check(path string, o layouts.Reader) error {
 	switch {
 	case !slices.Contains(Layouts(), o.Layout):
 		return fmt.Errorf("dataset: unknown layout %q; use %s", o.Layout, strings.Join(Layouts(), ", "))
-	case r.Pattern != "" && o.Layout != LayoutAuto && o.Layout != LayoutNames && !isPack(path):
+	case r.Pattern != "" && o.Layout != LayoutAuto && o.Layout != LayoutNames && !isPack(o.FS, path):
 		return fmt.Errorf("dataset: a pattern reads classes from file names, which the layout %s does not; leave out one of them", o.Layout)
 	}
 	return nil

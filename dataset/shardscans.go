@@ -194,8 +194,7 @@ func (h *heldFiles) header(_ *Split, i int) (string, image.Point) {
 func (*heldFiles) Close() error { return nil }
 
 // openCopies is OpenImages for shards in a bucket, which it copies to this machine if they fit its cache.
-func (r Reading) openCopies(address string) (*Set, error) {
-	ctx := context.Background()
+func (r Reading) openCopies(ctx context.Context, address string) (*Set, error) {
 	f, err := r.findShards(ctx, address)
 	if f == nil {
 		return nil, cmp.Or(err, fmt.Errorf("dataset: %s holds no shards in the layout %q", address, r.Layout))
@@ -205,7 +204,7 @@ func (r Reading) openCopies(address string) (*Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dataset: %w", err)
 	}
-	set, err := r.OpenImages(filepath.Join(copies, f.Single))
+	set, err := r.OpenImagesContext(ctx, filepath.Join(copies, f.Single))
 	if err != nil {
 		return nil, fmt.Errorf("%w; that is this machine's copy of %s", err, address)
 	}

@@ -99,8 +99,8 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if err := o.checkOut(); err != nil {
 		return err
 	}
-	reading, division := readingFor(o.checkpoint, data, o.reading)
-	set, err := reading.Open(data)
+	reading, division := readingFor(cmd.Context(), o.checkpoint, data, o.reading)
+	set, err := reading.OpenContext(cmd.Context(), data)
 	if err != nil {
 		return cli.Usage(err)
 	}

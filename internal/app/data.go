@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -120,7 +121,7 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 			reading.Layout = as
 		}
 	}
-	set, refusal, err := openEvenUnlabelled(reading, dir)
+	set, refusal, err := openEvenUnlabelled(cmd.Context(), reading, dir)
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -152,15 +153,15 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 
 // openEvenUnlabelled opens a set for training, or else all its images if it is a pack or has no labels. Of files without labels, it also
 // returns why they cannot be trained on.
-func openEvenUnlabelled(reading dataset.Reading, path string) (set *dataset.Set, refusal, err error) {
-	set, refusal = reading.Open(path)
+func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path string) (set *dataset.Set, refusal, err error) {
+	set, refusal = reading.OpenContext(ctx, path)
 	if refusal == nil {
 		return set, nil, nil
 	}
 	if bucket.Is(path) { // Shards are not copied for this.
 		reading.Layout = dataset.LayoutPack
 	}
-	set, err = reading.OpenImages(path)
+	set, err = reading.OpenImagesContext(ctx, path)
 	switch {
 	case err != nil:
 		return nil, nil, refusal
@@ -212,7 +213,7 @@ func newDataInfo() *cobra.Command {
 	readingFlags(cmd.Flags(), &reading)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, args []string) error {
-		set, refusal, err := openEvenUnlabelled(reading, args[0])
+		set, refusal, err := openEvenUnlabelled(cmd.Context(), reading, args[0])
 		if err != nil {
 			return cli.Usage(err)
 		}

@@ -208,7 +208,7 @@ func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 // labels says how the labels are read: as the flags say, or else as the old file did, if that is updated or of the same images.
 func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vectors.Table) (reading dataset.Reading, recorded bool) {
 	if old == nil || old.Reading == nil || readingIsAsked(cmd) || !o.update && !isOf(old, images) {
-		reading, _ = readingFor(model, images, o.reading)
+		reading, _ = readingFor(cmd.Context(), model, images, o.reading)
 	} else {
 		reading, recorded = indexer.Recorded(old.Reading), true
 	}
@@ -222,9 +222,9 @@ func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vec
 func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
 	reading, recorded := o.labels(cmd, model, images, old)
 	if !recorded {
-		return indexer.OpenSource(images, reading)
+		return indexer.OpenSource(cmd.Context(), images, reading)
 	}
-	source, err := indexer.ReopenSource(images, reading, old.Reading)
+	source, err := indexer.ReopenSource(cmd.Context(), images, reading, old.Reading)
 	if r := old.Reading; err != nil && (r.Pattern != "" || r.Label != "") {
 		err = fmt.Errorf("%w; the labels were read as those of %s, and --layout auto detects them anew", err, o.out)
 	}

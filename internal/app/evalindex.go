@@ -155,7 +155,7 @@ func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIn
 	if readingIsAsked(cmd) {
 		return []dataset.Reading{o.reading}
 	}
-	ofRun, _ := n.Reading(o.data, o.reading)
+	ofRun, _ := n.Reading(cmd.Context(), o.data, o.reading)
 	readings := []dataset.Reading{ofRun}
 	if ofIndex != nil {
 		readings = append(readings, indexer.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,10 +47,10 @@ func dataFlags(f *pflag.FlagSet, set *[]string) {
 }
 
 // readingFor returns how a command reads the images at a path for a model, and how that model's run divided them.
-func readingFor(model, path string, asked dataset.Reading) (dataset.Reading, compat.Options) {
+func readingFor(ctx context.Context, model, path string, asked dataset.Reading) (dataset.Reading, compat.Options) {
 	_, m, r, err := rundir.Checkpoint(model)
 	if err != nil { // a published model, or one that cannot be opened, as the command will say
 		return asked, compat.Options{}
 	}
-	return (&trained.Network{Manifest: m, Recipe: r}).Reading(path, asked)
+	return (&trained.Network{Manifest: m, Recipe: r}).Reading(ctx, path, asked)
 }

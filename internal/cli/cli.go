@@ -16,6 +16,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/storage/dircache"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/internal/usertext"
 )
@@ -149,6 +150,7 @@ func Interrupts(parent context.Context) (ctx context.Context, stop <-chan struct
 
 // Interruptible runs a command with a context that the first signal ends; the next one ends the process. SIGHUP counts as a
 // first signal unless it is ignored, as under nohup. It never counts as the next, since a terminal that is closed may send it twice.
+// The command lists each folder of its datasets once, however often it opens them.
 func Interruptible(run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		ctx, release := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
@@ -159,7 +161,7 @@ func Interruptible(run func(cmd *cobra.Command, args []string) error) func(*cobr
 			ctx, releaseHangUp = signal.NotifyContext(ctx, syscall.SIGHUP)
 			defer releaseHangUp()
 		}
-		cmd.SetContext(ctx)
+		cmd.SetContext(dircache.With(ctx, new(dircache.Cache)))
 		err := run(cmd, args)
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			return ErrInterrupted

@@ -76,7 +76,7 @@ func (s *survey) path(r *recipe.Recipe) string { return cmp.Or(s.Data, r.Data.Pa
 func (s *survey) parentOnImages(r *recipe.Recipe) (*recipe.Recipe, error) {
 	return once(s, func() (*recipe.Recipe, error) {
 		parent, err := s.parentRun(r)
-		if parent == nil || !trained.OwnData(parent.Manifest, parent.Recipe, s.path(r), s.Datasets) {
+		if parent == nil || !trained.OwnData(s.ctx, parent.Manifest, parent.Recipe, s.path(r), s.Datasets) {
 			return nil, err
 		}
 		return parent.Recipe, nil
@@ -98,7 +98,7 @@ func (s *survey) images(r *recipe.Recipe) (facts.Images, error) {
 		return found, nil
 	}
 	return once(s, func() (facts.Images, error) {
-		set, err := s.Datasets.Whole(found.Path, r)
+		set, err := s.Datasets.Whole(s.ctx, found.Path, r)
 		if err != nil && s.Purpose != Submit { // the images are not elsewhere: the split says what is wrong with them
 			return facts.Images{}, s.later(err)
 		}

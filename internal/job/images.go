@@ -84,7 +84,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	ofImages := facts.All[recipe.Recipe]{Images: p.facts(ctx).Images}
 	if r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages); err == nil { // useless images are refused before a model is fetched
 		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path}, r); err != nil && ctx.Err() == nil {
-			return withoutTraining(err, path)
+			return withoutTraining(p.Datasets.WithListings(ctx), err, path)
 		}
 	}
 	return ctx.Err()
@@ -104,11 +104,11 @@ func namesBeside(path string) []string {
 const ExampleNetwork = "facebook/dinov2-small"
 
 // withoutTraining adds to the error of images that cannot be trained on that they can be searched.
-func withoutTraining(err error, path string) error {
+func withoutTraining(ctx context.Context, err error, path string) error {
 	if bucket.Is(path) { // Shards would be copied only for this advice.
 		return err
 	}
-	if some, failed := dataset.OpenImages(path, dataset.LayoutAuto); failed == nil {
+	if some, failed := (dataset.Reading{}).OpenImagesContext(ctx, path); failed == nil {
 		err = errors.Join(fmt.Errorf("%w. To search in them, no training is needed: metrix embed %s %s --out %s.npy", err, ExampleNetwork, usertext.Quote(path), RunName(path)), some.Close())
 	}
 	return err

@@ -152,7 +152,7 @@ func (p *preparation) split(ctx context.Context) (err error) {
 	case p.Data == "":
 		return nil
 	case p.Purpose == Submit:
-		if _, p.Fault = p.Datasets.Whole(p.Data, p.Recipe); p.Fault != nil { // the workers say so if they cannot read it either
+		if _, p.Fault = p.Datasets.Whole(ctx, p.Data, p.Recipe); p.Fault != nil { // the workers say so if they cannot read it either
 			return nil
 		}
 	default:

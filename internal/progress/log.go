@@ -31,11 +31,14 @@ func IsLine(line string) bool { return strings.Contains(line, `working done="`) 
 
 // Logged is Begin for functions that have no context: a long phase is written to the default log, unless its handler is a Display.
 func Logged(what string, total int) (add func(n int)) {
-	show := Log(slog.Default())
+	return Begin(With(context.Background(), logged()), what, total)
+}
+
+func logged() func(Status) {
 	if d, ok := slog.Default().Handler().(Display); ok {
-		show = d.Show
+		return d.Show
 	}
-	return Begin(With(context.Background(), show), what, total)
+	return Log(slog.Default())
 }
 
 // Display is a log handler that shows phases in another way.

@@ -98,7 +98,7 @@ func TestMovedAndPackedImagesAreTheSameData(t *testing.T) {
 		out, moved, pack := begin(t, data), t.TempDir(), filepath.Join(t.TempDir(), "pack")
 		require.NoError(t, os.CopyFS(moved, os.DirFS(synth)))
 		require.Equal(t, Changes{}, changesSince(t, out, strings.Replace(data, synth, moved, 1)), data)
-		set, err := new(Opener).Whole(data, recipe.Default())
+		set, err := new(Opener).Whole(t.Context(), data, recipe.Default())
 		require.NoError(t, err)
 		require.NoError(t, dataset.Pack(t.Context(), pack, set, dataset.PackOptions{}))
 		require.Equal(t, Changes{}, changesSince(t, out, pack), data)

@@ -127,7 +127,7 @@ func (o *Opener) Compare(ctx context.Context, earlier *Inventory, path string, r
 	if earlier == nil {
 		return Changes{}, nil
 	}
-	set, err := o.read(path, r, o.readingBy(earlier, path, r))
+	set, err := o.read(ctx, path, r, o.readingBy(ctx, earlier, path, r))
 	if err != nil {
 		return Changes{}, err
 	}

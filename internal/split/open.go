@@ -11,6 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/dircache"
 	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -33,7 +35,8 @@ type Opener struct {
 	sets map[opening]*dataset.Set
 	sums map[*dataset.Set][]uint64
 
-	hashes filehash.Table // of the files of head searches
+	hashes  filehash.Table // of the files of head searches
+	folders dircache.Cache
 }
 
 type opening struct {
@@ -42,19 +45,24 @@ type opening struct {
 	ungrouped bool
 }
 
-// Whole returns a dataset as a recipe reads it, which is open until Close.
-func (o *Opener) Whole(path string, r *recipe.Recipe) (*dataset.Set, error) {
-	return o.read(path, r, compat.Reading(r))
+// WithListings returns a context in which no folder is listed again that the opener has listed.
+func (o *Opener) WithListings(ctx context.Context) context.Context {
+	return dircache.With(ctx, &o.folders)
 }
 
-func (o *Opener) read(path string, r *recipe.Recipe, reading dataset.Reading) (*dataset.Set, error) {
+// Whole returns a dataset as a recipe reads it, which is open until Close.
+func (o *Opener) Whole(ctx context.Context, path string, r *recipe.Recipe) (*dataset.Set, error) {
+	return o.read(ctx, path, r, compat.Reading(r))
+}
+
+func (o *Opener) read(ctx context.Context, path string, r *recipe.Recipe, reading dataset.Reading) (*dataset.Set, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	key := opening{rundir.Absolute(path), reading, compat.Of(r).Ungrouped}
 	if set := o.sets[key]; set != nil {
 		return set, nil
 	}
-	set, err := key.reading.OpenListed(key.path, o.sharedListing())
+	set, err := key.reading.OpenContext(archive.WithIndexes(o.WithListings(ctx), o.sharedListing()), key.path)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +81,7 @@ func (o *Opener) read(path string, r *recipe.Recipe, reading dataset.Reading) (*
 // ForSampling is Whole for a caller that reads some images. A head search hashes all files anyway, and does so first, so that they are
 // opened once for both.
 func (o *Opener) ForSampling(ctx context.Context, path string, r *recipe.Recipe) (*dataset.Set, error) {
-	set, err := o.Whole(path, r)
+	set, err := o.Whole(ctx, path, r)
 	if err == nil && r.Searches() && !compat.Of(r).Ungrouped {
 		_, err = o.hash(o.keepingHashes(ctx, r), set)
 	}
@@ -122,7 +130,7 @@ func (p *Plan) Described() *dataset.Set { return withUnlabelled(p.set, p.recipe)
 
 // decide returns the split of a run: it is the stored one, that of the run from which this one starts, or a new one.
 func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Plan, error) {
-	set, err := o.read(from.Data, r, o.ReadingOf(ctx, from.Data, r, from.Stored, from.Repeats))
+	set, err := o.read(ctx, from.Data, r, o.ReadingOf(ctx, from.Data, r, from.Stored, from.Repeats))
 	if err != nil {
 		return nil, err
 	}

@@ -17,16 +17,16 @@ func (o *Opener) ReadingOf(ctx context.Context, path string, r *recipe.Recipe, f
 			continue
 		}
 		if earlier, _ := ReadInventory(ctx, folder); earlier != nil { // Who needs the split meets the error, too.
-			return o.readingBy(earlier, path, r)
+			return o.readingBy(ctx, earlier, path, r)
 		}
 	}
 	return compat.Reading(r)
 }
 
 // readingBy returns the recipe's own reading, unless only compat.LaterReading gives the classes of an inventory.
-func (o *Opener) readingBy(earlier *Inventory, path string, r *recipe.Recipe) dataset.Reading {
+func (o *Opener) readingBy(ctx context.Context, earlier *Inventory, path string, r *recipe.Recipe) dataset.Reading {
 	fits := func(reading dataset.Reading) bool {
-		set, err := o.read(path, r, reading)
+		set, err := o.read(ctx, path, r, reading)
 		return err == nil && earlier.hasClasses(set.Pool().Classes)
 	}
 	own, later := compat.Reading(r), compat.LaterReading(r)

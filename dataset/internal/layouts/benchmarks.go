@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/progress"
 )
 
 // Indexed is a layout that its files give away. The fields are those of dataset.Layout.
@@ -49,17 +49,28 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 	if err != nil {
 		return nil, "", fmt.Errorf("dataset: list %s: %w", path, err)
 	}
+	folders := t.Subfolders(path, entries)
+	// The folders beside a benchmark may be large, and nothing else needs their listings.
+	if !slices.ContainsFunc(wanted, func(l Indexed) bool { return slices.Contains(folders, l.Usual) }) {
+		t.ListTogether(path, folders)
+	}
+	tried := progress.Logged("checks for a benchmark done", len(wanted)*len(folders)) // A registered layout asks the disk itself.
+	defer tried(len(wanted) * len(folders))
 	for i := range wanted {
 		l := &wanted[i]
 		usual := l.Usual != "" && l.Has(filepath.Join(path, l.Usual))
-		for _, e := range entries {
-			dir := filepath.Join(path, e.Name())
-			if listing.Hidden(e.Name()) || !t.IsFolder(dir) || usual && e.Name() != l.Usual || !l.Has(dir) {
+		for _, folder := range folders {
+			if err := t.Folders().Err(); err != nil {
+				return nil, "", err
+			}
+			tried(1)
+			dir := filepath.Join(path, folder)
+			if usual && folder != l.Usual || !l.Has(dir) {
 				continue
 			}
 			if found != nil {
 				return nil, "", fmt.Errorf("dataset: %s holds more than one dataset (%s and %s); give one of them, or combine them with %s",
-					path, filepath.Base(root), e.Name(), phrase.CombineAdvice(root, dir))
+					path, filepath.Base(root), folder, phrase.CombineAdvice(root, dir))
 			}
 			found, root = l, dir
 		}

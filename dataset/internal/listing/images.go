@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/storage/dircache"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -27,7 +27,12 @@ type Lister struct {
 
 // ListImages returns the images at and below rel, relative to root, and notes those that cannot be read.
 func (s *Lister) ListImages(root, rel string) ([]string, error) {
-	if link := circle(root, rel); link != "" {
+	s.Tree.lookAhead(root, rel)
+	return s.listImages(root, rel)
+}
+
+func (s *Lister) listImages(root, rel string) ([]string, error) {
+	if link := s.Tree.circle(root, rel); link != "" {
 		return nil, fmt.Errorf("dataset: %s leads back to %s; remove this link", filepath.Join(root, rel), link)
 	}
 	entries, err := s.Tree.ReadDir(filepath.Join(root, rel))
@@ -47,7 +52,7 @@ func (s *Lister) ListImages(root, rel string) ([]string, error) {
 		p := path.Join(rel, e.Name())
 		file := filepath.Join(root, filepath.FromSlash(p))
 		if e.IsDir() || !e.Type().IsRegular() && s.Tree.IsFolder(file) {
-			below, err := s.ListImages(root, p)
+			below, err := s.listImages(root, p)
 			if err != nil {
 				return nil, err
 			}
@@ -72,13 +77,12 @@ func (s *Lister) ListImages(root, rel string) ([]string, error) {
 }
 
 // circle returns the folder above root/rel that is the same folder, to which a link leads; "" if there is none.
-func circle(root, rel string) string {
-	here, err := os.Stat(filepath.Join(root, rel))
-	for err == nil && rel != "." {
+func (t FS) circle(root, rel string) string {
+	here := t.Folders().ID(filepath.Join(root, rel))
+	for here != (dircache.ID{}) && rel != "." {
 		rel = path.Dir(rel)
 		above := filepath.Join(root, rel)
-		var info fs.FileInfo
-		if info, err = os.Stat(above); err == nil && os.SameFile(here, info) {
+		if t.Folders().ID(above) == here {
 			return above
 		}
 	}
@@ -110,9 +114,25 @@ func (t FS) HoldsAnyImage(dir string) bool {
 
 // IsImage tells by the name of a file, or else by its first bytes, whether it is an image, and whether its format is read.
 func (t FS) IsImage(file string) (is, readable bool) {
-	format := codec.Named(file)
-	if format == nil && !slices.Contains([]string{".cls", ".json", ".txt"}, filepath.Ext(file)) {
-		format = codec.Sniff(t.Head(file))
+	if nameTells(file) {
+		format := codec.Named(file)
+		return format != nil, format != nil && format.Decode != nil
 	}
-	return format != nil, format != nil && format.Decode != nil
+	const noImage, unreadImage, readableImage = 0, 1, 2
+	kind := t.Folders().Sniff(file, func() (byte, bool) {
+		head := t.Head(file)
+		switch format := codec.Sniff(head); {
+		case format == nil:
+			return noImage, head != nil
+		case format.Decode == nil:
+			return unreadImage, true
+		}
+		return readableImage, true
+	})
+	return kind != noImage, kind == readableImage
+}
+
+// nameTells reports whether the name of a file says if it is an image.
+func nameTells(file string) bool {
+	return codec.Named(file) != nil || slices.Contains([]string{".cls", ".json", ".txt"}, filepath.Ext(file))
 }

@@ -26,14 +26,14 @@ func (t FS) InArchive(name string) bool {
 
 // IsFile reports whether a path leads to a plain file.
 func (t FS) IsFile(path string) bool {
-	info, err := t.Stat(path)
-	return err == nil && info.Mode().IsRegular()
+	kind, err := t.Type(path)
+	return err == nil && kind.IsRegular()
 }
 
 // IsFolder reports whether a path leads to a folder.
 func (t FS) IsFolder(path string) bool {
-	info, err := t.Stat(path)
-	return err == nil && info.IsDir()
+	kind, err := t.Type(path)
+	return err == nil && kind.IsDir()
 }
 
 // Hidden reports names that file managers, archivers, servers and disks leave behind.
@@ -57,10 +57,15 @@ func (t FS) Walk(dir string, visit func(file string) bool) bool {
 
 // HoldsImages reports whether there is an image at or below a path, as far as names tell.
 func (t FS) HoldsImages(file string) bool {
-	if info, err := os.Lstat(file); err == nil && !info.IsDir() || !t.IsFolder(file) {
+	if !t.IsFolder(file) || isLink(file) {
 		return codec.IsImageName(file)
 	}
 	return !t.Walk(file, func(file string) bool { return !codec.IsImageName(file) })
+}
+
+func isLink(file string) bool {
+	info, err := os.Lstat(file)
+	return err == nil && !info.IsDir()
 }
 
 // Head returns the first bytes of a file, enough to tell its kind; none if it cannot be read.

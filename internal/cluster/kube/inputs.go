@@ -101,7 +101,7 @@ func (s *Submission) input(source string, reading dataset.Reading, find func(*in
 }
 
 func (in *input) findData(ctx context.Context) error {
-	set, err := in.reading.Open(in.source)
+	set, err := in.reading.OpenContext(ctx, in.source)
 	if err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (in *input) pack(ctx context.Context, folder string) error {
 	if in.files.root != "" {
 		return nil
 	}
-	set, err := in.reading.Open(in.source)
+	set, err := in.reading.OpenContext(ctx, in.source)
 	if err != nil {
 		return err
 	}

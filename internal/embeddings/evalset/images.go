@@ -40,19 +40,19 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 	if geometry && which == SplitAll {
 		return nil, Images{}, errors.New("--geometry compares the test split with the training split: leave out --split all")
 	}
-	reading, division := n.Reading(data, asked)
+	reading, division := n.Reading(ctx, data, asked)
 	if !n.Published { // The run's own images are then those that it has scored.
 		var datasets split.Opener
 		above := filepath.Dir(n.Path)
 		reading.Version = datasets.ReadingOf(ctx, data, n.Recipe, above, filepath.Dir(above)).Version
 		_ = datasets.Close() // Nothing was written.
 	}
-	set, err := reading.Open(data)
+	set, err := reading.OpenContext(ctx, data)
 	if err != nil { // perhaps for nothing but a missing split
 		if bucket.Is(data) { // Shards there may well have splits, which must not be scored as one.
 			reading.Layout = dataset.LayoutPack
 		}
-		all, other := reading.OpenImages(data)
+		all, other := reading.OpenImagesContext(ctx, data)
 		queries := other == nil && all.Test.QueryImages > 0 && all.Test.QueryImages < len(all.Test.Images) && len(all.Train.Images) == 0
 		switch {
 		case other != nil || geometry || which == splitTrain || which == splitVal || len(all.Train.Classes)+len(all.Test.Classes) < 2:
@@ -67,7 +67,7 @@ func Choose(ctx context.Context, n *trained.Network, data string, asked dataset.
 		set = all
 	}
 	mayHalve := which == splitTest || which == "" && division.Halves
-	if mayHalve && !geometry && set.Halved && set.Layout == dataset.LayoutTable && isAllHeldOut(reading, data) {
+	if mayHalve && !geometry && set.Halved && set.Layout == dataset.LayoutTable && isAllHeldOut(ctx, reading, data) {
 		which = SplitAll
 	}
 	if set, err = set.With(trained.Delivery(n.Recipe, set)); err != nil {
@@ -119,8 +119,8 @@ func byDefault(ctx context.Context, n *trained.Network, record *split.Record, se
 }
 
 // isAllHeldOut reports whether a table names splits, and none for training.
-func isAllHeldOut(reading dataset.Reading, data string) bool {
-	all, err := reading.OpenImages(data)
+func isAllHeldOut(ctx context.Context, reading dataset.Reading, data string) bool {
+	all, err := reading.OpenImagesContext(ctx, data)
 	if err != nil {
 		return false
 	}

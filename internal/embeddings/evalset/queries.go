@@ -65,7 +65,7 @@ func ofRun(ctx context.Context, n *trained.Network, data, which string, reading 
 	if which == "" || which == SplitAll || n.Published && which != splitVal {
 		return nil, nil
 	}
-	opened, err := reading.Open(data)
+	opened, err := reading.OpenContext(ctx, data)
 	if err != nil && which != splitVal {
 		return nil, nil
 	}
@@ -89,7 +89,7 @@ func openSplit(ctx context.Context, n *trained.Network, data, which string, read
 	if q != nil || err != nil {
 		return q, err
 	}
-	opened, err := reading.OpenImages(data)
+	opened, err := reading.OpenImagesContext(ctx, data)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package indexer
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
@@ -35,20 +36,20 @@ func ForUpdate(reading dataset.Reading, old *vectors.Table) dataset.Reading {
 }
 
 // OpenSource opens all images at a path.
-func OpenSource(data string, reading dataset.Reading) (Source, error) {
-	set, err := reading.OpenImages(data)
+func OpenSource(ctx context.Context, data string, reading dataset.Reading) (Source, error) {
+	set, err := reading.OpenImagesContext(ctx, data)
 	return Source{Set: set, Data: data, Reading: reading}, err
 }
 
 // ReopenSource is OpenSource that reads labels as those of an index were read. If the images now suggest another layout of paths than
 // the one that was detected then, it keeps that one where it can.
-func ReopenSource(data string, reading dataset.Reading, recorded *vectors.Reading) (Source, error) {
-	source, err := OpenSource(data, reading)
+func ReopenSource(ctx context.Context, data string, reading dataset.Reading, recorded *vectors.Reading) (Source, error) {
+	source, err := OpenSource(ctx, data, reading)
 	if err != nil || source.Layout == recorded.Found || !inPaths(recorded.Found) {
 		return source, err
 	}
 	reading.Layout = recorded.Found
-	kept, err := reading.OpenImages(data)
+	kept, err := reading.OpenImagesContext(ctx, data)
 	if err != nil { // Update.check refuses the other layout if it relabels images
 		return source, nil
 	}

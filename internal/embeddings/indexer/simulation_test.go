@@ -67,7 +67,7 @@ func (c *catalogue) add() {
 }
 
 func (c *catalogue) list() Source {
-	source, err := OpenSource(c.folder, dataset.Reading{})
+	source, err := OpenSource(context.Background(), c.folder, dataset.Reading{})
 	require.NoError(c.t, err)
 	return source
 }

@@ -48,7 +48,7 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	for _, path := range paths {
 		o, warning := o, ""
 		if published[path] != nil {
-			o, warning = o.withAuthorsPixels(path)
+			o, warning = o.withAuthorsPixels(ctx, path)
 		}
 		own := make([]*report.Row, len(points))
 		for i, point := range points {

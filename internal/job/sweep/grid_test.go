@@ -110,7 +110,7 @@ func TestThePapersTableAcceptsARawPack(t *testing.T) {
 	o := grid(t)
 	folder := filepath.Join(t.TempDir(), "files")
 	require.NoError(t, dataset.Synth(t.Context(), folder, dataset.SynthConfig{Classes: 60, Images: 5, Side: 16, Seed: 1}))
-	files, err := o.Datasets.Whole(folder, recipe.Default())
+	files, err := o.Datasets.Whole(t.Context(), folder, recipe.Default())
 	require.NoError(t, err)
 	o.Data = filepath.Join(t.TempDir(), "pack")
 	made := dataset.Delivery{Store: 256, Decoder: dataset.DecoderGo, ExifRotation: dataset.RotationAuto}

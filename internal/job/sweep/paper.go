@@ -91,8 +91,8 @@ func Verify(ctx context.Context, j *job.Job) error {
 
 // withAuthorsPixels returns the grid with the settings that prepare images as the authors' code does, for one of the paper's recipes.
 // The images of a raw pack are decoded already, so that has its own decoder, and a warning says so.
-func (o Grid) withAuthorsPixels(path string) (_ Grid, warning string) {
-	made, raw := o.rawPack(path)
+func (o Grid) withAuthorsPixels(ctx context.Context, path string) (_ Grid, warning string) {
+	made, raw := o.rawPack(ctx, path)
 	if !raw {
 		o.Set = append([]string{"data.decoder=turbo", "data.filter=exact"}, o.Set...)
 		return o, ""
@@ -105,12 +105,12 @@ func (o Grid) withAuthorsPixels(path string) (_ Grid, warning string) {
 }
 
 // rawPack returns how the images of a recipe were packed, if they are a raw pack. What cannot be read here fails when the row is resolved.
-func (o Grid) rawPack(path string) (made dataset.Delivery, raw bool) {
+func (o Grid) rawPack(ctx context.Context, path string) (made dataset.Delivery, raw bool) {
 	r, err := recipe.Load(path, o.Set...)
 	if err != nil || o.Datasets == nil || cmp.Or(o.Data, r.Data.Path) == "" {
 		return made, false
 	}
-	set, err := o.Datasets.Whole(cmp.Or(o.Data, r.Data.Path), r)
+	set, err := o.Datasets.Whole(ctx, cmp.Or(o.Data, r.Data.Path), r)
 	if err != nil {
 		return made, false
 	}

@@ -1,6 +1,7 @@
 package trained
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -140,11 +141,11 @@ func calibratedThreshold(m checkpoint.Manifest) *retrieval.OperatingPoint {
 
 // OwnData reports whether the images at a path are best read and divided as the model's run did: if so read, they have classes that it
 // was trained on, or, if those are unknown, can be read so at all.
-func OwnData(m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *split.Opener) bool {
+func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *split.Opener) bool {
 	if r.Data.Reading() == (dataset.Reading{Layout: dataset.LayoutAuto}) && r.Data.Protocol == recipe.ProtocolAuto {
 		return false // nothing to keep
 	}
-	set, err := datasets.Whole(path, r)
+	set, err := datasets.Whole(ctx, path, r)
 	if err != nil {
 		return false
 	}
@@ -155,10 +156,10 @@ func OwnData(m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *spl
 }
 
 // Reading returns how to read the images at a path for this model, and how its run divided them. What the user has asked for counts.
-func (n *Network) Reading(path string, asked dataset.Reading) (dataset.Reading, compat.Options) {
+func (n *Network) Reading(ctx context.Context, path string, asked dataset.Reading) (dataset.Reading, compat.Options) {
 	var datasets split.Opener
 	defer datasets.Close()
-	if n.Published || !OwnData(n.Manifest, n.Recipe, path, &datasets) {
+	if n.Published || !OwnData(ctx, n.Manifest, n.Recipe, path, &datasets) {
 		return asked, compat.Options{}
 	}
 	if asked == (dataset.Reading{Layout: dataset.LayoutAuto}) {

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"context"
 	"io/fs"
 
 	"github.com/metrixml/metrix/internal/storage/record"
@@ -53,4 +54,17 @@ func (t *Tree) Adopt(indexes []byte, stamp Stamp) {
 	if r.Close() == nil {
 		t.adopted = func(info fs.FileInfo) *memberList { return lists[info.Name()+stamp(info)] }
 	}
+}
+
+type indexesKey struct{}
+
+// WithIndexes returns a context in which datasets are opened with what Tree.Indexes has returned, which may be nil.
+func WithIndexes(ctx context.Context, indexes []byte) context.Context {
+	return context.WithValue(ctx, indexesKey{}, indexes)
+}
+
+// IndexesFrom returns those of a context, or nil.
+func IndexesFrom(ctx context.Context) []byte {
+	indexes, _ := ctx.Value(indexesKey{}).([]byte)
+	return indexes
 }

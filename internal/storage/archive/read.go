@@ -31,6 +31,9 @@ func (t *Tree) open(name string) (io.ReadCloser, int64, fs.FileInfo, error) {
 			return f, size, nil, err
 		}
 	}
+	if err := t.knownError("open", name); err != nil {
+		return nil, 0, nil, err
+	}
 	f, info, err := openPlain(name)
 	if err != nil {
 		return nil, 0, nil, err

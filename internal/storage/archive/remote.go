@@ -37,6 +37,9 @@ func (t *Tree) Add(name string, content io.ReaderAt, size int64) error {
 
 // statFile is os.Stat of the tree's own files, outside of archives.
 func (t *Tree) statFile(name string) (fs.FileInfo, error) {
+	if err := t.knownError("stat", name); err != nil {
+		return nil, err
+	}
 	if t == nil || t.remote == nil {
 		return os.Stat(name)
 	}

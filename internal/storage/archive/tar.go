@@ -50,7 +50,7 @@ func openTar(t *Tree, f *mount) (_ contents, err error) {
 		list = t.adopted(f.info)
 	}
 	if list == nil {
-		in := &skimming{file: f.file, passed: progress.Logged("KiB of "+usertext.Line(f.info.Name())+" listed", int(f.info.Size()>>10))}
+		in := &skimming{file: f.file, scan: t.Folders(), passed: progress.Logged("KiB of "+usertext.Line(f.info.Name())+" listed", int(f.info.Size()>>10))}
 		defer in.passed(int(f.info.Size() >> 10)) // The padding at its end is not read.
 		list, err = listTar(in, in.position, keepLabel)
 	}

@@ -7,6 +7,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/dircache"
 )
 
 // listTar reads the headers of a tar file. position says how far in has been read. take returns the entry of a plain file, whose content
@@ -79,6 +81,7 @@ func (c *counting) position() int64 { return c.bytes }
 // skimming reads the headers of a tar file, and seeks past the contents. One read brings the end of an image, a label file and the header
 // of the next image.
 type skimming struct {
+	scan   *dircache.Scan // scan may be nil.
 	file   io.ReaderAt
 	at     int64
 	unread []byte // unread is the part of the buffer from at on.
@@ -87,6 +90,9 @@ type skimming struct {
 }
 
 func (s *skimming) Read(p []byte) (int, error) {
+	if err := s.scan.Err(); err != nil {
+		return 0, err
+	}
 	if len(s.unread) == 0 {
 		n, err := s.file.ReadAt(s.buffer[:], s.at)
 		if n == 0 {

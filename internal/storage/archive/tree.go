@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/metrixml/metrix/internal/storage/dircache"
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
@@ -65,6 +66,8 @@ type Tree struct {
 
 	adopted func(fs.FileInfo) *memberList // adopted may be nil; see Adopt.
 
+	scan atomic.Pointer[dircache.Scan] // scan may be nil; see BeginScan.
+
 	findsFolder   sync.Once
 	workingFolder string
 }
@@ -111,13 +114,16 @@ func (t *Tree) Stat(name string) (fs.FileInfo, error) { return t.stat(name, fals
 
 // ReadDir is os.ReadDir, also of an archive itself. A Parquet file has no listing; see Table.
 func (t *Tree) ReadDir(name string) (entries []fs.DirEntry, err error) {
+	if kind, known := t.Folders().Type(name); known && kind.IsDir() {
+		return t.Folders().ReadDir(name)
+	}
 	info, err := t.stat(name, true)
 	if err != nil {
 		return nil, err
 	}
 	dir, ok := info.(*member)
 	if !ok {
-		return os.ReadDir(name)
+		return t.Folders().ReadDir(name)
 	}
 	children := dir.children
 	if dir.list != nil {

@@ -1,0 +1,83 @@
+package listing
+
+import (
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+)
+
+// Subfolders returns the names of the visible folders among the entries of dir, and of the links to folders.
+func (t FS) Subfolders(dir string, entries []fs.DirEntry) (names []string) {
+	var links []string
+	for _, e := range entries {
+		if e.Type() == fs.ModeSymlink && !Hidden(e.Name()) {
+			links = append(links, e.Name())
+		}
+	}
+	t.Folders().Each(len(links), func(i int) { t.Folders().Type(filepath.Join(dir, links[i])) })
+	for _, e := range entries {
+		if !e.Type().IsRegular() && !Hidden(e.Name()) && t.IsFolder(filepath.Join(dir, e.Name())) {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}
+
+// ListTogether lists some folders below root for a scan, many at a time.
+func (t FS) ListTogether(root string, folders []string) {
+	if t.Folders() == nil || t.InArchive(root) {
+		return
+	}
+	dirs := make([]string, len(folders))
+	for i, folder := range folders {
+		dirs[i] = filepath.Join(root, folder)
+	}
+	t.Folders().List(dirs)
+}
+
+// lookAhead puts into a scan's cache all that ListImages will ask of the disk, one level of folders at a time. It leaves errors to
+// ListImages, which meets them in their order.
+func (t FS) lookAhead(root, rel string) {
+	if t.Folders() == nil || t.InArchive(filepath.Join(root, rel)) {
+		return
+	}
+	for level := []string{rel}; len(level) > 0 && t.Folders().Err() == nil; {
+		t.ListTogether(root, level)
+		if slices.ContainsFunc(level, func(folder string) bool { return t.circle(root, folder) != "" }) {
+			return
+		}
+		level = t.lookInto(root, level)
+	}
+}
+
+// lookInto identifies the entries of some listed folders, and returns their subfolders.
+func (t FS) lookInto(root string, folders []string) (below []string) {
+	var unclear []string // These are links, and files whose names do not tell whether they are images.
+	for _, folder := range folders {
+		entries, _ := t.ReadDir(filepath.Join(root, folder))
+		for _, e := range entries {
+			switch {
+			case e.Type().IsRegular() && nameTells(e.Name()), Hidden(e.Name()):
+			case e.IsDir():
+				below = append(below, path.Join(folder, e.Name()))
+			default:
+				unclear = append(unclear, path.Join(folder, e.Name()))
+			}
+		}
+	}
+	isFolder := make([]bool, len(unclear))
+	t.Folders().Each(len(unclear), func(i int) {
+		file := filepath.Join(root, unclear[i])
+		isFolder[i] = t.IsFolder(file)
+		if !isFolder[i] {
+			t.IsImage(file)
+		}
+	})
+	for i, name := range unclear {
+		if isFolder[i] {
+			below = append(below, name)
+		}
+	}
+	return below
+}

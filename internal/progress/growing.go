@@ -1,0 +1,41 @@
+package progress
+
+import (
+	"sync"
+	"time"
+)
+
+// Growing is a phase that finds its total on the way. It is safe for concurrent use.
+type Growing struct {
+	show  func(Status)
+	began time.Time
+
+	mu     sync.Mutex
+	status Status // status has the elapsed time at which it was last shown.
+}
+
+// LoggedGrowing is Logged for such a phase, which the caller ends.
+func LoggedGrowing(what string) *Growing {
+	return &Growing{show: logged(), began: time.Now(), status: Status{What: what}}
+}
+
+// Add counts some things as done, and some more as due. With neither, it is a sign of life.
+func (g *Growing) Add(done, due int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.status.Done += done
+	g.status.Total += due
+	elapsed := time.Since(g.began)
+	if !g.status.Finished() && elapsed-g.status.Elapsed >= 100*time.Millisecond {
+		g.status.Elapsed = elapsed
+		g.show(g.status)
+	}
+}
+
+// End ends the phase, after the last call of Add.
+func (g *Growing) End() {
+	if g.status.Elapsed > 0 {
+		g.status.Done = g.status.Total
+		g.show(g.status)
+	}
+}

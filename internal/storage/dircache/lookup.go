@@ -1,0 +1,99 @@
+package dircache
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+)
+
+// entry returns the listing that has a path, and its place there. The listing is nil if there is none.
+func (s *Scan) entry(name string) (*folder, int) {
+	if s == nil {
+		return nil, 0
+	}
+	name = s.absolute(name)
+	parent := s.cache.get(filepath.Dir(name))
+	if parent == nil {
+		return nil, 0
+	}
+	place, _ := parent.find(filepath.Base(name))
+	if place < 0 {
+		return nil, 0
+	}
+	return parent, place
+}
+
+// Lacks reports whether the listings show that a path does not exist.
+func (s *Scan) Lacks(name string) bool {
+	if s == nil {
+		return false
+	}
+	name = s.absolute(name)
+	for above := filepath.Dir(name); above != name; above = filepath.Dir(name) {
+		if parent := s.cache.get(above); parent != nil {
+			_, absent := parent.find(filepath.Base(name))
+			return absent
+		}
+		name = above
+	}
+	return false
+}
+
+// The memo of an entry has the type bits of a link's target, the result of Sniff in its lowest byte, and these flags.
+const (
+	followed = 1 << (8 + iota)
+	sniffed
+)
+
+// Type returns the type bits of what a path leads to, if a listing has the path. It follows each link only once.
+func (s *Scan) Type(name string) (kind fs.FileMode, known bool) {
+	parent, place := s.entry(name)
+	if parent == nil {
+		return fs.ModeDir, s != nil && s.cache.get(s.absolute(name)) != nil
+	}
+	e := &parent.entries[place]
+	if e.kind != fs.ModeSymlink {
+		return e.kind, true
+	}
+	if e.memo.Load()&followed == 0 && s.Err() == nil {
+		if info, err := os.Stat(name); err == nil {
+			e.memo.Or(followed | uint32(info.Mode().Type()))
+		}
+	}
+	memo := e.memo.Load()
+	return fs.FileMode(memo).Type(), memo&followed != 0
+}
+
+// Sniff returns what read makes of a file's first bytes. For a listed file, it is called only until it has succeeded.
+func (s *Scan) Sniff(name string, read func() (result byte, ok bool)) byte {
+	memo := new(atomic.Uint32)
+	if parent, place := s.entry(name); parent != nil {
+		memo = &parent.entries[place].memo
+	}
+	if memo.Load()&sniffed != 0 {
+		return byte(memo.Load())
+	}
+	result, ok := read()
+	if ok {
+		memo.Or(sniffed | uint32(result))
+	}
+	return result
+}
+
+// ID is the same for all paths to a folder. It is zero if it is not known.
+type ID struct{ device, inode uint64 }
+
+// ID returns that of a folder.
+func (s *Scan) ID(dir string) ID {
+	if s != nil {
+		if f := s.cache.get(s.absolute(dir)); f != nil {
+			return f.id
+		}
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return ID{}
+	}
+	return idOf(info)
+}

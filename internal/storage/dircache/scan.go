@@ -1,0 +1,147 @@
+package dircache
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
+)
+
+// InFlight is the number of folders that are listed at a time.
+const InFlight = 32
+
+// Scan lists folders through a cache, and is safe for concurrent use. A nil Scan asks the disk every time.
+type Scan struct {
+	ctx   context.Context
+	cache *Cache
+	open  func(dir string) (fs.ReadDirFile, error)
+	phase *progress.Growing
+
+	working, resolved string // These are the working folder, with its links and without.
+}
+
+// Begin begins a scan with the cache of a context, or with its own. The caller ends it.
+func Begin(ctx context.Context) *Scan {
+	s := &Scan{ctx: ctx, phase: progress.LoggedGrowing("folders listed or files identified")}
+	s.cache = With(ctx, new(Cache)).Value(contextKey{}).(*Cache)
+	s.open = func(dir string) (fs.ReadDirFile, error) { return os.OpenFile(dir, os.O_RDONLY|onlyFolders, 0) }
+	s.working, _ = os.Getwd() // Without one, relative paths will do.
+	s.resolved, _ = syscall.Getwd()
+	return s
+}
+
+// End ends the display of progress.
+func (s *Scan) End() { s.phase.End() }
+
+// Err is that of the context. Once it is not nil, what callers have concluded from errors is void.
+func (s *Scan) Err() error {
+	if s == nil {
+		return nil
+	}
+	return s.ctx.Err()
+}
+
+func (s *Scan) absolute(name string) string {
+	name = filepath.Clean(name)
+	switch {
+	case filepath.IsAbs(name):
+		return name
+	case strings.HasPrefix(name, ".."):
+		return filepath.Join(s.resolved, name)
+	}
+	return filepath.Join(s.working, name)
+}
+
+// Each calls ask, which waits for the disk, with the numbers below n, many at a time. It stops when the context ends.
+func (s *Scan) Each(n int, ask func(i int)) {
+	if s == nil {
+		parallel.For(1, n, func(_, i int) { ask(i) })
+		return
+	}
+	s.phase.Add(0, n)
+	_ = parallel.Each(s.ctx, InFlight, n, func(i int) error { // Err has the only error.
+		ask(i)
+		s.phase.Add(1, 0)
+		return nil
+	})
+}
+
+// List adds some folders to the cache. An error is not kept, so that ReadDir meets it again.
+func (s *Scan) List(dirs []string) {
+	if s == nil {
+		return
+	}
+	dirs = slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return s.cache.get(s.absolute(dir)) != nil })
+	s.Each(len(dirs), func(i int) { _, _ = s.list(dirs[i]) })
+}
+
+// ReadDir is os.ReadDir.
+func (s *Scan) ReadDir(dir string) ([]fs.DirEntry, error) {
+	if s == nil {
+		return os.ReadDir(dir)
+	}
+	if s.Lacks(dir) {
+		return nil, &fs.PathError{Op: "open", Path: dir, Err: syscall.ENOENT}
+	}
+	if s.cache.get(s.absolute(dir)) == nil {
+		s.List(s.withNextSiblings(dir))
+	}
+	f, err := s.list(dir)
+	if err != nil {
+		return nil, err
+	}
+	return f.dirEntries(dir), nil
+}
+
+// withNextSiblings returns a folder, and the next ones beside it if a caller seems to go through them all.
+func (s *Scan) withNextSiblings(dir string) []string {
+	const splits = 4 // A caller that asks for no more may want only these.
+	dirs := []string{dir}
+	parent, place := s.entry(dir)
+	if parent == nil || parent.asked.Add(1) <= splits {
+		return dirs
+	}
+	above := filepath.Dir(s.absolute(dir))
+	for i := place + 1; i < len(parent.entries) && len(dirs) < InFlight; i++ {
+		if parent.entries[i].kind.IsDir() && !strings.HasPrefix(parent.name(i), ".") {
+			dirs = append(dirs, filepath.Join(above, parent.name(i)))
+		}
+	}
+	return dirs
+}
+
+// list returns a folder from the cache or the disk.
+func (s *Scan) list(dir string) (*folder, error) {
+	const entriesPerCall = 512 // Between two calls, a huge folder shows progress and notices the end of the context.
+	key := s.absolute(dir)
+	if f := s.cache.get(key); f != nil || s.Err() != nil {
+		return f, s.Err()
+	}
+	file, err := s.open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	var all, some []fs.DirEntry
+	for err == nil {
+		some, err = file.ReadDir(entriesPerCall)
+		all = append(all, some...)
+		err = cmp.Or(err, s.Err())
+		s.phase.Add(0, 0)
+	}
+	if err != io.EOF {
+		return nil, err
+	}
+	f := newFolder(idOf(info), all)
+	s.cache.put(key, f)
+	return f, nil
+}
