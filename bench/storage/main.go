@@ -1,0 +1,105 @@
+// Command storage counts the requests that reading a dataset makes of a file server, and derives SOP's figures from them.
+//
+//	go run ./bench/storage                  needs strace, which records the system calls and delays them as a server would
+//	go run ./bench/storage -load FOLDER     prints the images/s of one epoch of the data loader, for bench/peers/loader.py
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/metrixml/metrix/dataset"
+)
+
+// The size of the dataset that is traced.
+const (
+	classes  = 256
+	perClass = 4
+	images   = classes * perClass
+)
+
+func main() {
+	load := flag.String("load", "", "class folders on which to time the data loader")
+	traced := flag.String("traced", "", "class folders on which to run all phases, as the child of strace")
+	flag.Parse()
+	var err error
+	switch ctx := context.Background(); {
+	case *load != "":
+		err = timeLoader(ctx, *load)
+	case *traced != "":
+		err = runPhases(ctx, *traced)
+	default:
+		err = count(ctx)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func timeLoader(ctx context.Context, folder string) error {
+	set, err := dataset.Open(folder, dataset.LayoutFolder)
+	if err == nil {
+		set, err = set.With(dataset.Delivery{Decoder: dataset.DecoderTurbo})
+	}
+	if err != nil {
+		return err
+	}
+	all := set.Pool()
+	set, _, err = dataset.NewFiles(ctx, &dataset.Set{Train: all, Test: all.Select(nil)})
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	loaded, err := loadEpoch(ctx, set.Train, 224, runtime.GOMAXPROCS(0))
+	fmt.Println(float64(loaded) / time.Since(began).Seconds())
+	return err
+}
+
+func count(ctx context.Context) error {
+	work, err := os.MkdirTemp("", "storage-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(work)
+	folder := filepath.Join(work, dataName)
+	if err := writeClasses(folder); err != nil {
+		return err
+	}
+	trace := filepath.Join(work, "trace")
+	cmd := exec.CommandContext(ctx, "strace", "--seccomp-bpf", "-ff", "-ttt", "-y", "-o", trace,
+		"-e", "trace="+delayed+",read,getdents64,close", "-e", fmt.Sprintf("inject=%s:delay_exit=%d", delayed, delay.Microseconds()),
+		os.Args[0], "-traced", folder)
+	cmd.Stderr = os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("running strace: %w", err)
+	}
+	phases, err := readTrace(trace)
+	if err == nil {
+		report(phases)
+	}
+	return err
+}
+
+// report prints the counts, and what follows for a server that takes 1 ms for each request.
+func report(phases []*phase) {
+	const sopImages, sopTest, sopClasses, sampled = 120053, 60502, 22634, 1024
+	seconds := map[string]float64{} // for one item
+	fmt.Printf("%-28s %18s %10s\n", "", "requests per item", "in flight")
+	for _, p := range phases {
+		each := float64(p.requests) / float64(p.items)
+		seconds[p.name] = each / 1000 / float64(p.inFlight)
+		fmt.Printf("%-28s %18.1f %10d\n", p.name, each, p.inFlight)
+	}
+	fmt.Println("\nderived for SOP, at 1 ms for each request:")
+	fmt.Printf("%8.1f s to list it as class folders\n", sopClasses*seconds[listing])
+	fmt.Printf("%8.1f s before the first step\n", sopImages*seconds[looking]+sampled*seconds[sampling]+sopTest*seconds[evaluation])
+	fmt.Printf("%8.1f s to hash it\n", sopImages*seconds[hashing])
+	fmt.Printf("%8.0f images/s in training\n", 1/seconds[training])
+}

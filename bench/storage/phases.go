@@ -1,0 +1,143 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"image"
+	"image/jpeg"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"testing/fstest"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// The phases from which SOP's figures follow.
+const (
+	listing    = "listing class folders"
+	looking    = "metadata of all images"
+	sampling   = "sample for WebP"
+	evaluation = "evaluation"
+	hashing    = "hashing"
+	training   = "training"
+)
+
+// The traced phases decode tiny images on so many threads.
+const (
+	tracedSide    = 8
+	tracedThreads = 8
+)
+
+func writeClasses(folder string) error {
+	var file bytes.Buffer
+	if err := jpeg.Encode(&file, image.NewGray(image.Rect(0, 0, tracedSide, tracedSide)), nil); err != nil {
+		return err
+	}
+	files := fstest.MapFS{}
+	for n := range images {
+		files[fmt.Sprintf("class%d/%d.jpg", n/perClass, n)] = &fstest.MapFile{Data: file.Bytes()}
+	}
+	return os.CopyFS(folder, files)
+}
+
+// runPhases does with the images what a worker and metrix data pack do.
+func runPhases(ctx context.Context, folder string) error {
+	var set *dataset.Set
+	var files *dataset.Files
+	pack := folder + "-pack"
+	train := func() error {
+		_, err := loadEpoch(ctx, set.Train, tracedSide, tracedThreads)
+		return err
+	}
+	open := func(path string) (err error) {
+		set, err = dataset.Open(path, dataset.LayoutAuto)
+		return err
+	}
+	for _, p := range []struct {
+		name  string
+		items int
+		run   func() error
+	}{
+		{listing, classes, func() error { return open(folder) }},
+		{looking, images, func() (err error) {
+			set, files, err = dataset.NewFiles(ctx, set)
+			return err
+		}},
+		{sampling, images / 2, func() error { // It takes every second image.
+			set.Corrections()
+			return nil
+		}},
+		{evaluation, images / 2, func() error { return embed(ctx, set.Test) }},
+		{hashing, images, func() error {
+			_, err := files.Sums(ctx, func() {})
+			return err
+		}},
+		{training, images / 2, train},
+		{"packing", 0, func() error { return dataset.Pack(ctx, pack, set, dataset.PackOptions{Encoded: true}) }},
+		{"opening the pack", 0, func() error { return open(pack) }},
+		{"training from a pack", images / 2, train},
+	} {
+		mark(p.name, p.items)
+		if err := p.run(); err != nil {
+			return fmt.Errorf("%s: %w", p.name, err)
+		}
+	}
+	return nil
+}
+
+// augmentation is that of the SOP recipes.
+func augmentation(side int) *dataset.Transform {
+	return &dataset.Transform{
+		Size: side, Resize: side, Scale: [2]float64{0.08, 1}, Ratio: [2]float64{0.75, 4.0 / 3}, Flip: 0.5, Filter: dataset.FilterBilinear,
+		Mean: [3]float32{0.485, 0.456, 0.406}, Std: [3]float32{0.229, 0.224, 0.225},
+	}
+}
+
+// loadEpoch runs the data loader without a network, and returns the number of images.
+func loadEpoch(ctx context.Context, split *dataset.Split, side, threads int) (int64, error) {
+	batches, err := sampler.New(sampler.Config{Seed: 1, Shards: 1, Classes: 8, Images: perClass}, split.ByClass(), nil)
+	if err != nil {
+		return 0, err
+	}
+	src := &loader.Source{
+		Sampler: batches, Split: split, Images: split.Cache(0), Transform: augmentation(side),
+		Threads: threads, Logger: slog.Default(), Loaded: new(atomic.Int64),
+	}
+	steps := run.Step(len(split.Images) / batches.Rows())
+	l := loader.Start(ctx, src, 0, batches.Rows(), batches.Rows(), 0, steps)
+	defer l.Close()
+	for range steps {
+		_, recycle, err := l.Next(ctx)
+		if err != nil {
+			return 0, err
+		}
+		recycle()
+	}
+	return src.Loaded.Load(), nil
+}
+
+// embed loads a split as an evaluation does, for a network without outputs.
+func embed(ctx context.Context, split *dataset.Split) error {
+	network := &model.Network{Input: model.Shape{C: 3, H: tracedSide, W: tracedSide}}
+	e := evaluate.Embedder{Replica: idleReplica{}, Network: network, Transform: augmentation(tracedSide), Threads: tracedThreads}
+	return e.Embed(ctx, nil, split, 0, len(split.Images))
+}
+
+type idleReplica struct{ engine.Replica }
+
+func (idleReplica) Forward(engine.Input, int, engine.Forward) (engine.Tape, error) {
+	return emptyTape{}, nil
+}
+
+type emptyTape struct{ engine.Tape }
+
+func (emptyTape) Embeddings() []float32 { return nil }
+func (emptyTape) Release()              {}
