@@ -1,19 +1,25 @@
 """JPEG loading with the SOP augmentation: metrix beside PyTorch's DataLoader, in turns, per second of CPU time.
 
     python bench/peers/loader.py FOLDER [ROUNDS]
+    python bench/peers/loader.py --mount FOLDER
 
 FOLDER has subfolders of JPEG files. The DataLoader runs in this process (num_workers=0), so it pays nothing for
 passing batches between processes. It needs torch, torchvision, Pillow, libjpeg-turbo and Go.
+
+--mount times one epoch by the clock instead, for class folders on a network file system. The DataLoader then has
+eight worker processes, and the images are dropped from the page cache before each epoch.
 """
 
 import base64
 import json
+import os
 import re
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import torch
@@ -62,6 +68,26 @@ def check(samples: Path) -> None:
     print("the pixels of all sampled crops equal Pillow's")
 
 
+def evict(images: datasets.ImageFolder) -> None:
+    def one(path: str) -> None:
+        with open(path, "rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    with ThreadPoolExecutor(32) as threads:
+        list(threads.map(one, (path for path, _ in images.samples)))
+
+
+def on_mount(folder: str) -> None:
+    images = peers(folder)["Pillow"]
+    evict(images)
+    command = ["go", "run", "./bench/storage", "-load", os.path.abspath(folder)]
+    print(f"metrix     {float(subprocess.check_output(command, cwd=Path(__file__).parents[2])):6.0f} images/s")
+    evict(images)
+    batches = iter(torch.utils.data.DataLoader(images, batch_size=32, shuffle=True, num_workers=8))
+    start = time.perf_counter()  # after its processes have started
+    print(f"DataLoader {sum(len(batch) for batch, _ in batches) / (time.perf_counter() - start):6.0f} images/s")
+
+
 def main(folder: str, rounds: str = "5") -> None:
     torch.set_num_threads(1)
     sets = peers(folder)
@@ -85,4 +111,7 @@ def main(folder: str, rounds: str = "5") -> None:
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    if sys.argv[1:2] == ["--mount"]:
+        on_mount(*sys.argv[2:])
+    else:
+        main(*sys.argv[1:])
