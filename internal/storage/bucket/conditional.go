@@ -3,12 +3,10 @@ package bucket
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"io"
 	"io/fs"
 	"net/http"
-	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -36,10 +34,7 @@ func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, si
 	if !isS3 {
 		return f.PutFrom(ctx, name, content, size)
 	}
-	u := newUpload(f.prefix+name, content, size)
-	u.replaces = version
-	u.conditional = true
-	return f.explain("write", name, store.write(ctx, u))
+	return f.explain("write", name, store.writeIf(ctx, newUpload(f.prefix+name, content, size), version))
 }
 
 // WriteIf is PutIf of bytes.
@@ -47,79 +42,58 @@ func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, versi
 	return f.PutIf(ctx, name, bytes.NewReader(content), int64(len(content)), version)
 }
 
-// ProbePrefix begins the name of the object that HasConditionalWrites writes and deletes.
-const ProbePrefix = ".probe-"
-
-// HasConditionalWrites reports whether the store is seen to enforce both conditions of PutIf. Many accept and ignore them.
-func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
-	store, isS3 := f.store.(*s3Store)
-	name := ProbePrefix + rand.Text()
-	if !isS3 || f.WriteSmall(ctx, name, nil) != nil {
-		return false
-	}
-	defer f.Delete(ctx, name) //nolint:errcheck // an empty, hidden object does no harm
-	u := newUpload(f.prefix+name, strings.NewReader(""), 0)
-	for _, version := range []string{Absent, `"0123456789abcdef0123456789abcdef"`} {
-		if statusOf(store.put(ctx, u, conditionOf(version))) != http.StatusPreconditionFailed {
-			return false
-		}
-	}
-	return true
-}
-
-// condition has the headers of a conditional write. The zero condition always holds.
-type condition struct{ ifMatch, ifNoneMatch *string }
-
-func conditionOf(version string) condition {
-	if version == Absent {
-		return condition{ifNoneMatch: aws.String("*")}
-	}
-	return condition{ifMatch: &version}
-}
-
-// conditionally sends the request that makes an upload the object, with its condition in a form that the store takes.
-func (s *s3Store) conditionally(ctx context.Context, u *upload, request func(condition) error) (err error) {
-	if !u.conditional {
-		return request(condition{})
-	}
-	version := u.replaces
-	for range s.tries {
-		err = request(conditionOf(version))
-		switch statusOf(err) {
-		case http.StatusNotImplemented, http.StatusBadRequest:
-			if !rejectsConditions(err) {
-				return err
-			}
-			return request(condition{})
-		case http.StatusPreconditionFailed:
-			version = strings.Trim(version, `"`) // Some stores compare ETags without their quotes.
-		case http.StatusConflict, http.StatusNotFound: // Another request has interfered, or has deleted the object.
-		default:
-			return err
-		}
-		o, failure := s.head(ctx, u.name)
+// writeIf makes an upload the object, if that has a version. When the store refuses although it has, writeIf finds out which dialect
+// the store takes. Each try is a whole upload, since Amazon never completes a multipart upload that it has answered with 409.
+func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err error) {
+	u.replaces = version
+	u.conditional = true
+	d := s.dialectOf(u.kind())
+	for try := range s.tries {
+		var unexplained bool
+		unexplained, err = s.tryCondition(ctx, u, d)
 		switch {
-		case failure != nil:
-			return failure
-		case u.made(o): // The client has repeated a request whose answer was lost.
+		case err == nil:
+			s.dialects.Store(u.kind(), d)
 			return nil
-		case aws.ToString(o.ETag) != u.replaces:
-			return ErrChanged
+		case !unexplained:
+			return err
+		case rejectsConditions(err):
+			d = noConditions
+		case statusOf(err) == http.StatusConflict && try == 0: // Another request has interfered.
+		default:
+			found, failure := s.findDialect(ctx, u)
+			switch {
+			case errors.Is(failure, ErrChanged), errors.Is(failure, fs.ErrNotExist): // A task that tidies the folder has deleted the probe.
+			case failure != nil:
+				return failure
+			default:
+				d = found
+			}
 		}
 	}
 	return err
 }
 
-// rejectsConditions reports whether a store says that it does not know a header.
-func rejectsConditions(err error) bool {
-	var answer interface{ ErrorCode() string }
-	if errors.As(err, &answer) {
-		switch answer.ErrorCode() {
-		case "NotImplemented", "InvalidArgument", "InvalidRequest":
-			return true
-		}
+// tryCondition sends a conditional upload once. Its error is unexplained if the store has refused a condition that seems to hold.
+func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexplained bool, err error) {
+	err = s.write(ctx, u, d.condition(u.replaces))
+	status := statusOf(err)
+	busy := transient(status) && status != http.StatusInternalServerError
+	if status < http.StatusMultipleChoices || busy || d == noConditions {
+		return false, err
 	}
-	return statusOf(err) == http.StatusNotImplemented
+	o, failure := s.head(ctx, u.name)
+	switch {
+	case refused(failure): // The answer to the write says more, since it has a text.
+		return false, err
+	case failure != nil:
+		return false, failure
+	case u.made(o): // The client has repeated a request whose answer was lost.
+		return false, nil
+	case aws.ToString(o.ETag) != u.replaces:
+		return false, ErrChanged
+	}
+	return true, err
 }
 
 // head describes an object. All fields are zero if it is absent, or if there is an error.

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +38,8 @@ type s3Store struct {
 	client S3
 	bucket *string
 	slow   aws.HTTPClient // for requests that may be answered late
+
+	dialects sync.Map // the dialect that has last worked for each writeKind
 }
 
 // variableStyle says how another store than Amazon's is addressed: with the name of the bucket in the "path", or as a
@@ -76,7 +79,7 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 		return nil, errors.New("s3://metrix is the small object store of a Kubernetes cluster, which metrix job, fetch and data pack reach through kubectl; " +
 			"if it is a bucket of another store, name that with AWS_ENDPOINT_URL")
 	}
-	return &s3Store{p, client, &name, withTLSOf(cfg.HTTPClient, clientWith(p.completion))}, nil
+	return &s3Store{patience: p, client: client, bucket: &name, slow: withTLSOf(cfg.HTTPClient, clientWith(p.completion))}, nil
 }
 
 // withTLSOf gives a client the TLS settings of the one that the SDK has configured, such as the authorities of AWS_CA_BUNDLE.

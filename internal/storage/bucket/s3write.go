@@ -35,13 +35,14 @@ type upload struct {
 	content io.ReaderAt
 	size    int64
 	notes   map[string]string
+	inParts bool
 
 	replaces    string // the version that the object had before
 	conditional bool   // it must still have that
 }
 
 func newUpload(name string, content io.ReaderAt, size int64) *upload {
-	return &upload{name: name, content: content, size: size, notes: map[string]string{uploadKey: rand.Text()}}
+	return &upload{name: name, content: content, size: size, notes: map[string]string{uploadKey: rand.Text()}, inParts: size > leastPart}
 }
 
 // made reports whether an object is that of this upload.
@@ -57,19 +58,19 @@ func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, s
 	if owner != "" {
 		u.notes[ownerKey] = url.PathEscape(owner)
 	}
-	if size > leastPart {
+	if u.inParts {
 		before, err := s.head(ctx, name)
 		if err != nil && !refused(err) { // The upload explains a refusal better.
 			return err
 		}
 		u.replaces = aws.ToString(before.ETag)
 	}
-	return s.write(ctx, u)
+	return s.write(ctx, u, condition{})
 }
 
-func (s *s3Store) write(ctx context.Context, u *upload) error {
-	if u.size <= leastPart {
-		return s.conditionally(ctx, u, func(c condition) error { return s.put(ctx, u, c) })
+func (s *s3Store) write(ctx context.Context, u *upload, c condition) error {
+	if !u.inParts {
+		return s.put(ctx, u, c)
 	}
 	begun, err := s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
 		Bucket: s.bucket, Key: &u.name, ContentType: aws.String(contentType), Metadata: u.notes, ChecksumAlgorithm: s.partChecksum(),
@@ -79,7 +80,7 @@ func (s *s3Store) write(ctx context.Context, u *upload) error {
 	}
 	parts, err := s.send(ctx, u.name, begun.UploadId, u.content, u.size)
 	if err == nil {
-		err = s.complete(ctx, u, begun.UploadId, parts)
+		err = s.complete(ctx, u, begun.UploadId, parts, c)
 	}
 	if err != nil { // parts that stay are paid for
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.silence)
@@ -141,30 +142,26 @@ func (s *s3Store) send(ctx context.Context, name string, upload *string, content
 // when it is. So only the object itself counts, with the note of this upload.
 //
 // Of two uploads to one name, Amazon keeps the one that began last. So the object of another upload ends the wait too.
-func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []types.CompletedPart) error {
+func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []types.CompletedPart, c condition) error {
 	ctx, cancel := context.WithTimeout(ctx, s.completion)
 	defer cancel()
-	request := func(c condition) error {
-		in := &s3.CompleteMultipartUploadInput{
-			Bucket: s.bucket, Key: &u.name, UploadId: id, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
-			IfMatch: c.ifMatch, IfNoneMatch: c.ifNoneMatch,
-		}
-		_, err := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
-		return err
+	in := &s3.CompleteMultipartUploadInput{
+		Bucket: s.bucket, Key: &u.name, UploadId: id, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
+		IfMatch: c.ifMatch, IfNoneMatch: c.ifNoneMatch,
 	}
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
-		failure := s.conditionally(ctx, u, request)
+		_, failure := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
 		o, err := s.head(ctx, u.name)
 		_, noted := o.Metadata[uploadKey] // not all stores keep notes
 		replaced := o.ETag != nil && *o.ETag != u.replaces
 		switch {
 		case u.made(o), failure == nil && !noted && aws.ToInt64(o.ContentLength) == u.size:
 			return nil
-		case replaced && u.conditional, errors.Is(failure, ErrChanged):
+		case u.conditional && err == nil && aws.ToString(o.ETag) != u.replaces:
 			return ErrChanged
 		case replaced && (failure == nil || statusOf(failure) == http.StatusNotFound):
 			return nil
-		case refused(failure), refused(err):
+		case refused(failure), refused(err), c != condition{} && codeOf(failure) == "NoSuchKey":
 			return cmp.Or(failure, err)
 		}
 		select {

@@ -7,11 +7,11 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// AnyService returns Amazon, Google, or a store that rejects conditions, by turns.
+// AnyService returns Amazon, Google, a store that rejects conditions, or either kind of Ceph, by turns.
 func AnyService(seed uint64) Service {
 	old := Amazon()
 	old.Conditions = Rejected
-	return []Service{Amazon(), Google(), old}[seed%3]
+	return []Service{Amazon(), Google(), old, Ceph(), VersionedCeph()}[seed%5]
 }
 
 // Disturb strikes clients just as they make a request, with the odds of 1 in odds(request), until calm is called. It takes Store.Delay.

@@ -29,6 +29,8 @@ type object struct {
 	begun int // Store.begun at the start of its upload
 	size  int64
 	etag  string // As in real stores, equal content has the same.
+
+	overtaken bool // Its name was written or deleted during its multipart upload.
 }
 
 // write stores an object if the conditions hold, and returns the status.
@@ -38,11 +40,17 @@ func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 	case ifMatch == nil && ifNoneMatch == nil, s.Conditions == Ignored:
 	case s.Conditions == Rejected:
 		return http.StatusNotImplemented
+	case s.Conditions == Broken && ifMatch != nil:
+		return http.StatusPreconditionFailed
+	case s.Conditions == Broken:
 	case ifMatch != nil && old == nil:
 		return http.StatusNotFound
-	case ifMatch != nil && *ifMatch != old.etag, ifNoneMatch != nil && old != nil:
+	case ifMatch != nil && !s.matches(*ifMatch, old), ifNoneMatch != nil && old != nil:
 		return http.StatusPreconditionFailed
+	case s.Conflicts && o.overtaken:
+		return http.StatusConflict
 	}
+	s.overtake(o.name)
 	s.written[o.name] = time.Now()
 	if old == nil {
 		at, _ := slices.BinarySearch(s.names, o.name)
@@ -54,6 +62,21 @@ func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 		s.objects[o.name] = o
 	}
 	return http.StatusOK
+}
+
+// matches reports whether the If-Match of a write names an object.
+func (s *Store) matches(ifMatch string, o *object) bool {
+	if s.BareETags {
+		return ifMatch == strings.Trim(o.etag, `"`)
+	}
+	return ifMatch == o.etag
+}
+
+// overtake marks the open multipart uploads of a name.
+func (s *Store) overtake(name string) {
+	for _, u := range s.uploads {
+		u.overtaken = u.overtaken || u.name == name
+	}
 }
 
 func (c *Client) Options() s3.Options { return s3.Options{} }
@@ -113,6 +136,7 @@ func (c *Client) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput, _ .
 		if at, found := slices.BinarySearch(s.names, *in.Key); found {
 			s.names = slices.Delete(s.names, at, at+1)
 			delete(s.objects, *in.Key)
+			s.overtake(*in.Key)
 		}
 		return http.StatusOK
 	})

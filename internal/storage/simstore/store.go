@@ -26,6 +26,7 @@ const (
 	Enforced Conditions = iota
 	Ignored
 	Rejected // with the status 501
+	Broken   // If-Match fails with 412 even if it holds, and If-None-Match is ignored.
 )
 
 // Service has the rules of a store. A limit of zero is none.
@@ -34,6 +35,8 @@ type Service struct {
 	NameInterval  time.Duration // the least time between two writes to one name
 	Throttled     int           // the status of a request beyond a limit
 	Conditions    Conditions
+	BareETags     bool // If-Match in a write holds only for an ETag without its quotes.
+	Conflicts     bool // A conditional multipart upload fails for good, with 409, if its object was written or deleted since it began.
 	LastBegunWins bool // among uploads to one name; otherwise the one that is completed last
 
 	Latency   time.Duration // of a request, on average
@@ -43,7 +46,7 @@ type Service struct {
 // Amazon is S3 before it has scaled a prefix, with versioning.
 func Amazon() Service {
 	return Service{
-		Reads: 5500, Writes: 3500, Throttled: 503, LastBegunWins: true,
+		Reads: 5500, Writes: 3500, Throttled: 503, Conflicts: true, LastBegunWins: true,
 		Latency: 30 * time.Millisecond, Bandwidth: 80e6,
 	}
 }
@@ -54,6 +57,18 @@ func Google() Service {
 		Reads: 5000, Writes: 1000, NameInterval: time.Second, Throttled: 429, Conditions: Ignored,
 		Latency: 30 * time.Millisecond, Bandwidth: 80e6,
 	}
+}
+
+// Ceph is a bucket of Ceph 16.2 without versioning.
+func Ceph() Service {
+	return Service{BareETags: true, Latency: 30 * time.Millisecond, Bandwidth: 80e6}
+}
+
+// VersionedCeph is a bucket of Ceph 16.2 with versioning.
+func VersionedCeph() Service {
+	service := Ceph()
+	service.Conditions = Broken
+	return service
 }
 
 // Store is a simulated bucket. Set its fields before the first request.

@@ -40,10 +40,11 @@ func overtaken(t *testing.T, s *Store, write func(*bucket.Folder) error) error {
 }
 
 func TestConditionalWrites(t *testing.T) {
-	for _, conditions := range []Conditions{Enforced, Ignored, Rejected} {
+	for _, service := range []Service{{}, {Conditions: Ignored}, {Conditions: Rejected}, Ceph(), VersionedCeph()} {
+		conditions := service.Conditions
 		for _, size := range []int{1, multipart} {
 			synctest.Test(t, func(t *testing.T) {
-				ctx, s := t.Context(), New(Service{Conditions: conditions}, 1)
+				ctx, s := t.Context(), New(service, 1)
 				folder, content := open(t, s.Client("")), make([]byte, size)
 				require.Equal(t, conditions == Enforced, folder.HasConditionalWrites(ctx))
 				require.NoError(t, folder.WriteIf(ctx, "a", []byte("first"), bucket.Absent))
@@ -51,7 +52,7 @@ func TestConditionalWrites(t *testing.T) {
 				_, version, err := folder.ReadVersion(ctx, "a", 5)
 				require.NoError(t, err)
 				err = overtaken(t, s, func(f *bucket.Folder) error { return f.WriteIf(ctx, "a", content, version) })
-				if conditions == Enforced {
+				if conditions != Ignored { // After a refusal, the writer looks at the object again.
 					require.ErrorIs(t, err, bucket.ErrChanged)
 					content = []byte("fast")
 				} else {

@@ -1,0 +1,131 @@
+package bucket
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"path"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+)
+
+// dialect is the form in which a store accepts a condition that holds. Whether it enforces one that does not hold is another question.
+type dialect int
+
+const (
+	quotedETags  dialect = iota // the standard
+	bareETags                   // Ceph 16
+	noConditions                // Ceph 16 with versioning, which refuses every If-Match
+)
+
+// writeKind tells apart the conditional writes for which one store may have different dialects.
+type writeKind struct{ creates, inParts bool }
+
+func (u *upload) kind() writeKind { return writeKind{u.replaces == Absent, u.inParts} }
+
+// condition has the headers of a conditional write. The zero condition always holds.
+type condition struct{ ifMatch, ifNoneMatch *string }
+
+// condition demands that an object has a version.
+func (d dialect) condition(version string) condition {
+	switch {
+	case d == noConditions:
+		return condition{}
+	case version == Absent:
+		return condition{ifNoneMatch: aws.String("*")}
+	case d == bareETags:
+		version = strings.Trim(version, `"`)
+	}
+	return condition{ifMatch: &version}
+}
+
+// dialectOf returns the dialect that was last found for a kind of write, or else the standard one.
+func (s *s3Store) dialectOf(kind writeKind) dialect {
+	found, known := s.dialects.Load(kind)
+	if !known {
+		return quotedETags
+	}
+	return found.(dialect)
+}
+
+// ProbePrefix begins the names of the objects that are written and deleted to test conditional writes.
+const ProbePrefix = ".probe-"
+
+// newProbe returns the upload of a tiny object.
+func newProbe(name string, inParts bool) *upload {
+	u := newUpload(name, strings.NewReader("?"), 1)
+	u.inParts = inParts
+	return u
+}
+
+// findDialect repeats a kind of write beside the object of an upload, under a name that no other process writes. A failure on the
+// object itself proves nothing, since rivals may have changed it and changed it back.
+func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, error) {
+	folder, _ := path.Split(failed.name)
+	name := folder + ProbePrefix + rand.Text()
+	defer s.Delete(ctx, name) //nolint:errcheck // a tiny, hidden object does no harm
+	probe := newProbe(name, failed.inParts)
+	probe.conditional = true
+	candidates := []dialect{quotedETags}
+	if failed.replaces != Absent {
+		if err := s.put(ctx, newProbe(name, false), condition{}); err != nil {
+			return 0, err
+		}
+		o, err := s.Look(ctx, name)
+		if err != nil {
+			return 0, err
+		}
+		probe.replaces = o.Version
+		candidates = append(candidates, bareETags)
+	}
+	for _, d := range candidates {
+		unexplained, err := s.tryCondition(ctx, probe, d)
+		if !unexplained {
+			return d, err
+		}
+	}
+	return noConditions, s.write(ctx, probe, condition{}) // If this fails too, the condition was not the cause.
+}
+
+// rejectsConditions reports whether a store says that it does not know a header.
+func rejectsConditions(err error) bool {
+	switch codeOf(err) {
+	case "NotImplemented", "InvalidArgument", "InvalidRequest":
+		return true
+	}
+	return statusOf(err) == http.StatusNotImplemented
+}
+
+// codeOf is the name that a store has given to an error, or empty.
+func codeOf(err error) string {
+	var answer interface{ ErrorCode() string }
+	if !errors.As(err, &answer) {
+		return ""
+	}
+	return answer.ErrorCode()
+}
+
+// HasConditionalWrites reports whether the store is seen to accept both conditions of PutIf where they hold, and to refuse them where
+// they do not. Many stores ignore them, and some refuse them all.
+func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
+	s, isS3 := f.store.(*s3Store)
+	if !isS3 {
+		return false
+	}
+	name := f.prefix + ProbePrefix + rand.Text()
+	defer s.Delete(ctx, name) //nolint:errcheck // a tiny, hidden object does no harm
+	enforces := func(right, wrong string) bool {
+		probe := newProbe(name, false)
+		if s.writeIf(ctx, probe, right) != nil {
+			return false
+		}
+		return statusOf(s.put(ctx, probe, s.dialectOf(probe.kind()).condition(wrong))) == http.StatusPreconditionFailed
+	}
+	if !enforces(Absent, Absent) {
+		return false
+	}
+	o, err := s.Look(ctx, name)
+	return err == nil && enforces(o.Version, `"0123456789abcdef0123456789abcdef"`)
+}
