@@ -21,14 +21,21 @@ func answerInPod(cmd *cobra.Command) error {
 	})
 }
 
-// planOrSummary answers the questions whose answers have text for the user.
+// planOrSummary answers the questions about recipes and results.
 func planOrSummary(ctx context.Context, q kube.Question) (a kube.Answer, err error) {
 	var text strings.Builder
 	say := &printer{out: &text}
-	if q.Ended != nil {
+	unpacked := filepath.Join(os.TempDir(), "recipes")
+	switch {
+	case q.Ended != nil:
 		err = say.results(ctx, q.Order.Out, q.Ended)
-	} else {
-		err = q.Order.Unpack(filepath.Join(os.TempDir(), "recipes"))
+	case q.Begun != nil:
+		a.Begun = q.Order.FindRecipes(ctx, q.Begun)
+	case q.Names:
+		err = q.Order.Unpack(unpacked)
+		a.Folders = q.Order.Folders(ctx)
+	default:
+		err = q.Order.Unpack(unpacked)
 		if err == nil {
 			a.Runs, err = q.Order.Plan(ctx, job.Request{Say: say.once()})
 		}

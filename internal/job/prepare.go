@@ -45,6 +45,8 @@ type Request struct {
 	Begun   *recipe.Recipe // if not nil, the recipe of the run that goes on, whose values take the place of the defaults
 	ID      run.ID         // of the run, for Work
 
+	Versions []*recipe.Recipe // for Submit, what Recipe would be under each earlier version
+
 	Data, Out string
 	Resume    bool
 	Repeated  bool // resume if Out holds a run

@@ -10,7 +10,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/facts"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -34,7 +33,13 @@ func (p *preparation) resolve(ctx context.Context) error {
 	if err := p.takeImages(ctx); err != nil {
 		return usererror.Mark(err)
 	}
-	p.findBegun()
+	if err := p.findBegun(ctx); err != nil {
+		return p.blame(err)
+	}
+	if r, err := p.followVersionNotes(); r != nil || err != nil {
+		p.Recipe = r
+		return usererror.Mark(err)
+	}
 	known := p.facts(ctx)
 	r, origins, notes, err := recipe.Resolve(p.File, p.settings(), known)
 	if err != nil && p.Purpose == DryRun { // the plan is about the same without the model
@@ -54,6 +59,9 @@ func (p *preparation) resolve(ctx context.Context) error {
 	p.Recipe, p.origins = r, origins
 	p.keepLayers(known)
 	p.sayNotes(append(notes, p.differencesFromInitial()...))
+	if p.Purpose == Submit {
+		p.Versions = p.resolveVersions(known)
+	}
 	return nil
 }
 
@@ -67,33 +75,6 @@ func (p *preparation) keepLayers(known facts.All[recipe.Recipe]) {
 		r, _, _, err := recipe.Resolve(file, slices.Concat(set, more), known)
 		return r, err
 	}
-}
-
-// findBegun reads the recipe of the run that is resumed. Without --out, its folder follows from the name in the recipe.
-func (p *preparation) findBegun() {
-	if p.Resume && p.Begun == nil {
-		if p.Out == "" {
-			p.Out = rundir.Default(p.name(), true)
-		}
-		p.Begun, _ = rundir.Begun(p.Out) // rundir.Check says what is wrong
-	}
-	if p.Resume && p.Begun == nil { // standalone workers leave no recipe.yaml, and a crash can cut it off
-		p.Begun, _ = rundir.StoredRecipe(p.Out)
-	}
-	if p.Begun != nil {
-		p.Begun = new(*p.Begun)
-		p.Begun.Workers = 1 // each command has its own
-	}
-}
-
-// name is that of the recipe. No rule changes it, so it is known before the facts are.
-func (p *preparation) name() (name string) {
-	read := func(r *recipe.Recipe, _ func(string) bool) (recipe.Completion, error) {
-		name = r.Name
-		return recipe.Completion{}, nil
-	}
-	_, _ = recipe.LoadWith(read, p.File, p.Set...) // the resolver reports its errors
-	return name
 }
 
 // sayNotes says what the resolver has to tell about the recipe and its keys.

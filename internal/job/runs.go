@@ -39,6 +39,16 @@ func (j *Job) Runs() ([]Run, error) {
 	if r.Compare == "none" || r.Mix.Level == "none" {
 		return []Run{own}, nil
 	}
+	plain, err := twinOf(r)
+	if err != nil {
+		return nil, err
+	}
+	twin := Run{ID: own.ID + "-plain", Recipe: plain, Out: rundir.Twin(j.Out), Title: report.Title(plain), Begins: event.TwinBegins, Steps: own.Steps}
+	return []Run{twin, own}, nil
+}
+
+// twinOf returns a recipe without its mixing.
+func twinOf(r *recipe.Recipe) (*recipe.Recipe, error) {
 	plain, err := recipe.Parse(r.Name, r.Canonical(), []string{"mix.level=none", "compare=none"})
 	if err != nil {
 		return nil, fmt.Errorf("the recipe without mixing: %w", err)
@@ -46,8 +56,7 @@ func (j *Job) Runs() ([]Run, error) {
 	if !plain.Searches() {
 		plain.Data.Refit = "no"
 	}
-	twin := Run{ID: own.ID + "-plain", Recipe: plain, Out: rundir.Twin(j.Out), Title: report.Title(plain), Begins: event.TwinBegins, Steps: own.Steps}
-	return []Run{twin, own}, nil
+	return plain, nil
 }
 
 // refit returns the run that trains the delivered model on all images but a given test split, for as many epochs as the best model of

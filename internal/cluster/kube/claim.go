@@ -21,14 +21,26 @@ const (
 	ownRuns   = ownMount + "/runs"
 )
 
-// addClaim mounts the command's own claim. It is named after the output: the folder of a single run, or else --out.
-func (s *Submission) addClaim(ctx context.Context) error {
-	output := s.Order.Out
-	if own := s.own(); len(own) == 1 && own[0].Row == nil {
-		output = own[0].Out
+// claimedOutput is what the claim for the runs in some folders is named after: the folder of a single run, or else --out.
+func (s *Submission) claimedOutput(folders []string) string {
+	if len(folders) == 1 && !s.Order.Sweeps() {
+		return rundir.Absolute(s.Order.folder(folders[0]))
 	}
-	s.output = rundir.Absolute(output)
-	s.claim = jobName(fmt.Sprintf("metrix-%.30s-%.4x", path.Base(s.output), sha256.Sum256([]byte(s.output))))
+	return rundir.Absolute(s.Order.Out)
+}
+
+func claimName(output string) string {
+	return jobName(fmt.Sprintf("metrix-%.30s-%.4x", path.Base(output), sha256.Sum256([]byte(output))))
+}
+
+// addClaim mounts the command's own claim.
+func (s *Submission) addClaim(ctx context.Context) error {
+	var folders []string
+	for _, r := range s.own() {
+		folders = append(folders, r.Folder)
+	}
+	s.output = s.claimedOutput(folders)
+	s.claim = claimName(s.output)
 	if err := s.Mount(s.claim + ":" + ownMount); err != nil {
 		return fmt.Errorf("%s is where pods have the files of this machine; give each --volume another path", ownMount)
 	}

@@ -22,6 +22,8 @@ type Question struct {
 	Order  Order
 	Ended  []Planned // asks for the summary of these runs
 	Volume *Volume   // asks for the permissions of Order.Out on it
+	Names  bool      // asks only for the folders of the order's runs
+	Begun  []string  // asks for the recipes of the runs in these folders below Order.Out
 
 	List     string // asks for the entries of this folder
 	Describe string // asks for the files below this folder
@@ -38,6 +40,8 @@ type Question struct {
 type Answer struct {
 	Protocol    int // copyProtocol of the pod
 	Runs        []Planned
+	Folders     []string
+	Begun       Recipes
 	Permissions Permissions
 	Entries     map[string]Entry
 	Files       []File
@@ -54,7 +58,7 @@ type Entry struct {
 	Hash string // of the parameters, if it holds a finished run
 }
 
-// Serve is the pod's side of one question. Those for a plan or a summary are left to other.
+// Serve is the pod's side of one question. Those about recipes and results are left to other.
 //
 // It returns only when the client closes its input. Kubernetes drops what is still on its way to the client once the process has ended,
 // which on a slow link is the end of every long reply (kubernetes/kubernetes#60140).

@@ -24,6 +24,9 @@ func (o *object) writes(j *Job) bool {
 // run is the name by which the coordinators know the run of a Job.
 func (o *object) run() string { return o.Spec.Template.Metadata.Labels["metrix.dev/run"] }
 
+// recipe is the text that the pods of a Job get.
+func (o *object) recipe() string { return o.Spec.Template.Metadata.Annotations["metrix.dev/recipe"] }
+
 // name chooses the names of the Job and of its run, given the Jobs of the namespace.
 func (j *Job) name(existing []object) {
 	j.Run = jobName(j.ID)
@@ -84,7 +87,7 @@ func (s *Submission) hindrance(old *object, j *Job) string {
 	if strings.HasPrefix(j.Data, s.inputFolder()) && old.variable("METRIX_DATA") != j.Data {
 		return "the images have changed"
 	}
-	begun, err := recipe.Parse(j.ID, []byte(old.Spec.Template.Metadata.Annotations["metrix.dev/recipe"]), nil)
+	begun, err := recipe.Parse(j.ID, []byte(old.recipe()), nil)
 	if err != nil {
 		return ""
 	}

@@ -25,6 +25,9 @@ type Order struct {
 
 	Dir   string            // the working directory of the command
 	Files map[string][]byte // the recipe files, and the records of runs that are on this machine, by their absolute paths
+
+	Begun         Recipes // of the runs that are known to have begun
+	ReachesBucket bool    // an Out in an object store is worth a try, even if no input is there
 }
 
 // ReadFiles reads the recipe files and those that they extend. Plan says what is wrong with them.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
-	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -29,6 +28,7 @@ type Planned struct {
 	Row                   *Row   // nil unless it belongs to a sweep
 	Workers               int
 	AnyPrecision          bool   // Recipe leaves engine.precision to the GPU
+	VersionNotes          string // follow Recipe in the pods
 	Unreadable            string // why the data could not be read, so that the recipe is not fitted to it
 	Needs                 dryrun.Pod
 	Pack                  int64 // bytes of the images, if they are in an object store
@@ -46,6 +46,7 @@ func (p Planned) recipe() (*recipe.Recipe, error) { return recipe.Parse(p.ID, []
 func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err error) {
 	q.Purpose, q.Datasets, q.Set, q.Workers, q.Data, q.From = job.Submit, new(split.Opener), o.Set, o.Workers, o.Data, o.From
 	defer q.Datasets.Close()
+	o.learn(o.FindRecipes(ctx, o.unknown(o.Folders(ctx))))
 	older, err := o.withoutBF16(ctx, q)
 	if err != nil {
 		return nil, err
@@ -73,7 +74,7 @@ func (o *Order) gpuAdvice(j *job.Job, r *recipe.Recipe) []string {
 func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision bool) (p Planned, err error) {
 	r := *own.Recipe
 	p = Planned{
-		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(), AnyPrecision: anyPrecision,
+		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(), AnyPrecision: anyPrecision, VersionNotes: j.VersionNotes(own),
 		Data: j.Data, Pretrained: r.Model.Pretrained, Out: o.folder(own.Out), Folder: own.Out, Twin: own.Out == rundir.Twin(j.Out),
 	}
 	data, train, _ := dryrun.Expected(&r)           // or none
@@ -216,7 +217,7 @@ func (o *Order) eachRun(ctx context.Context, q job.Request, use visit) error {
 		return o.eachOfSweep(ctx, q, use)
 	}
 	for _, q.File = range o.Paths {
-		j, err := job.Prepare(ctx, q)
+		j, err := job.Prepare(ctx, o.asBegun(ctx, q))
 		if err != nil {
 			return err
 		}
@@ -235,7 +236,9 @@ func (o *Order) eachOfSweep(ctx context.Context, q job.Request, use visit) error
 	if o.From != "" {
 		return errors.New("--from does not go with --seeds, --grid or a table of the paper; use --set model.pretrained=URL")
 	}
-	grid := sweep.Grid{Request: q, Seeds: max(1, o.Seeds), Values: o.Grid}
+	q.File = o.Paths[0]
+	grid := o.grid(o.asBegun(ctx, q))
+	grid.File = ""
 	rows, err := grid.Rows(ctx, o.Paths, nil)
 	if err != nil {
 		return err

@@ -80,15 +80,18 @@ func (s *Submission) Locate(ctx context.Context) error {
 // Plan completes the recipes where their inputs can be read: in a temporary pod, or else by calling here.
 func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (err error) {
 	s.plannedInPod = len(s.Volumes) > 0 && s.configured && !s.namesLocalInput()
+	s.Order.ReachesBucket = s.plannedInPod || s.Wait && s.namesLocalInput() && !InSmallStore(s.Order.Out)
 	if s.plannedInPod || s.configured && s.Mounted(s.Order.Out) {
 		s.Say("Reading the volumes in a temporary pod.")
 		visit := Visit{Small: s.Order.ReadsSmallStore() || InSmallStore(s.Order.Out), Computes: s.plannedInPod}
 		err = s.read(ctx, s.Order.Out, visit, s.writeTo, func(pod *Temporary) error {
-			if !s.plannedInPod {
-				return nil
+			if err := s.findBegun(ctx, pod); err != nil || !s.plannedInPod {
+				return err
 			}
 			return s.planIn(ctx, pod)
 		})
+	} else if s.configured {
+		err = s.findBegun(ctx, nil)
 	}
 	if err != nil || s.plannedInPod {
 		return err
@@ -182,14 +185,12 @@ func (s *Submission) Prepare(ctx context.Context) error {
 
 // job makes that of a run, with the paths that its pods see.
 func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, err error) {
-	output := r.Out
+	output := s.outputOf(r.Out)
 	if s.fetches {
 		if err := r.checkFolder(); err != nil {
 			return nil, err
 		}
-		output, r.Out = rundir.Absolute(r.Out), path.Join(ownRuns, r.Folder)
-	} else if v := s.volumeOf(r.Out); v != nil {
-		output = v.Claim + ":" + strings.TrimPrefix(path.Clean(r.Out), v.Path)
+		r.Out = path.Join(ownRuns, r.Folder)
 	}
 	if local {
 		r, err = s.relocate(ctx, r, s.inputFolder())
@@ -205,6 +206,17 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 	j.Kept = s.fetches
 	j.name(s.existing)
 	return j, nil
+}
+
+// outputOf returns Job.Output for the output folder of a run.
+func (s *Submission) outputOf(out string) string {
+	if s.fetches {
+		return rundir.Absolute(out)
+	}
+	if v := s.volumeOf(out); v != nil {
+		return v.Claim + ":" + strings.TrimPrefix(path.Clean(out), v.Path)
+	}
+	return out
 }
 
 // checkFolder refuses a folder of this machine that holds anything but the finished run.

@@ -24,30 +24,41 @@ func (p *Process) request() job.Request {
 	return job.Request{Purpose: job.Work, Data: cmp.Or(p.images, p.Data), Datasets: p.datasets, Say: func(text string, args ...any) { p.log.Info(fmt.Sprintf(text, args...)) }}
 }
 
-// resolve reads the recipe of --recipe, and names the run. A run whose checkpoints are in the output folder keeps the values with which it
+// resolve reads the recipe of --recipe, and names the run. A run that has begun in the output folder keeps the values with which it
 // began, also if the coordinators have lost it.
 func (p *Process) resolve(ctx context.Context) error {
-	if p.File != "" {
-		q, err := job.Resolve(progress.With(ctx, progress.Log(p.log)), p.recipeRequest())
-		if err != nil {
-			return err
-		}
-		p.Recipe, p.images, p.Run = q.Recipe, q.Data, cmp.Or(p.Run, q.Recipe.Name)
-	}
-	p.Out = cmp.Or(p.Out, filepath.Join("runs", p.Run))
-	if p.File == "" || bucket.Is(p.Out) {
+	if p.File == "" {
+		p.Out = p.output("")
 		return nil
 	}
-	_, _, begun, err := rundir.Checkpoint(rundir.Checkpoints(p.Out))
-	if err != nil || begun.Hash() == p.Recipe.Hash() {
-		return nil
+	q := p.recipeRequest()
+	q.Out = p.output(q.Stated(ctx).Name)
+	begun, err := rundir.FindRecipe(ctx, q.Out)
+	if errors.Is(err, bucket.ErrAway) { // prepare judges a refusal
+		return err
 	}
-	r, err := p.asBegun(ctx, begun)
+	if job.HasEarlierRules(begun) { // today's rules may not even take the command
+		q.Begun = begun
+	}
+	q, err = job.Resolve(progress.With(ctx, progress.Log(p.log)), q)
 	if err != nil {
 		return err
 	}
-	p.Recipe = r
-	return nil
+	p.Recipe, p.images, p.Run = q.Recipe, q.Data, cmp.Or(p.Run, q.Recipe.Name)
+	p.Out = p.output(p.Run)
+	if begun != nil && q.Begun == nil && begun.Hash() != p.Recipe.Hash() {
+		p.Recipe, err = p.asBegun(ctx, begun)
+	}
+	if err == nil && begun != nil && begun.Version != p.Recipe.Version {
+		return cli.Usage(fmt.Errorf("%s has a run of recipe version %d, but this recipe states %d; continue the run with --set version=%[2]d, or choose another output folder",
+			p.Out, begun.Version, p.Recipe.Version))
+	}
+	return err
+}
+
+// output is the output folder, given the name of the recipe.
+func (p *Process) output(name string) string {
+	return cmp.Or(p.Out, filepath.Join("runs", cmp.Or(p.Run, name)))
 }
 
 // recipeRequest asks for the recipe of --recipe.

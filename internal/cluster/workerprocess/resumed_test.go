@@ -1,6 +1,7 @@
 package workerprocess
 
 import (
+	"log/slog"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -26,4 +27,18 @@ func TestASupervisedWorkerTakesTheKeysThatTheHashLacks(t *testing.T) {
 	got, err = p.asResumed(t.Context(), first)
 	require.NoError(t, err)
 	require.Same(t, first, got, "the folder has the recipe of another run")
+}
+
+func TestAWorkerKeepsTheVersionOfTheRunInItsFolder(t *testing.T) {
+	out := t.TempDir()
+	begun, err := recipe.Load("demo", "loss.form=arcface", "version=7")
+	require.NoError(t, err)
+	require.NoError(t, rundir.WriteRecipe(out, begun))
+	for _, address := range []string{out, "file://" + out} {
+		p := Process{File: "demo", Set: []string{"loss.form=arcface"}, Out: address, log: slog.New(slog.DiscardHandler)}
+		require.NoError(t, p.resolve(t.Context()))
+		require.Empty(t, p.Recipe.Changes(begun))
+		p.Set = append(p.Set, "version=8")
+		require.ErrorContains(t, p.resolve(t.Context()), "--set version=7")
+	}
 }

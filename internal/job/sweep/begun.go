@@ -3,12 +3,12 @@ package sweep
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -21,41 +21,47 @@ import (
 //
 // A sweep of this release is not completed like that: there, a setting that is left out means another recipe, which is refused.
 
-// earlierRecipe returns the recipe of the run in a folder if it has an earlier version than new recipes, or else nil.
-func earlierRecipe(out string) *recipe.Recipe {
-	old, _ := rundir.Begun(out) // Check says what is wrong with the folder
-	if old == nil || old.Version >= recipe.Default().Version && !compat.Of(old).FirstDefaults {
-		return nil
-	}
-	return old
-}
+// earlierRuns has the recipes of the runs that began under earlier rules, by their folders.
+type earlierRuns map[string]*recipe.Recipe
 
-// withBegunVersion returns the grid with the version that the runs in its folder have, and reports whether that is an earlier one.
-func (o Grid) withBegunVersion() (_ Grid, earlier bool) {
+// findEarlier returns those of the sweep's folder.
+func (o Grid) findEarlier(ctx context.Context, stored *rundir.Mirror) (earlierRuns, error) {
+	earlier := earlierRuns{}
 	entries, _ := os.ReadDir(o.Out) // a new sweep has none
 	for _, e := range entries {
-		o.Set = job.FlagsAsBegun(o.Set, earlierRecipe(filepath.Join(o.Out, e.Name())))
-	}
-	for _, e := range entries {
-		old := earlierRecipe(filepath.Join(o.Out, e.Name()))
-		if old == nil {
+		out := filepath.Join(o.Out, e.Name())
+		if !rundir.Holds(out) {
 			continue
 		}
-		o.Set = slices.Concat(old.Settings("version"), compat.Settings(old), o.Set)
-		if compat.Of(old).FirstDefaults {
-			o.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return false, false }
+		old, err := rundir.FindRecipe(ctx, stored.Address(out))
+		if err != nil {
+			return nil, err
 		}
-		return o, true
+		if job.HasEarlierRules(old) {
+			earlier[out] = old
+		}
 	}
-	return o, false
+	return earlier, nil
+}
+
+// withRulesOf returns the grid with the version of the first of some runs, if there is one.
+func (o Grid) withRulesOf(earlier earlierRuns) Grid {
+	folders := slices.Sorted(maps.Keys(earlier))
+	for _, out := range folders {
+		o.Set = job.FlagsAsBegun(o.Set, earlier[out])
+	}
+	if len(folders) > 0 {
+		o.Request = o.WithRulesOf(earlier[folders[0]])
+	}
+	return o
 }
 
 // completeAsBegun replaces the rows of one recipe file, which have today's defaults, by rows with the defaults of the runs that have begun.
-func (o Grid) completeAsBegun(ctx context.Context, rows []*report.Row, stored *rundir.Mirror) (err error) {
+func (o Grid) completeAsBegun(ctx context.Context, rows []*report.Row, earlier earlierRuns, stored *rundir.Mirror) (err error) {
 	var fresh []int     // the rows that have not begun
 	var common []string // the settings that all others took from their runs
 	for i, row := range rows {
-		old := begunRecipe(row)
+		old := earlier.of(row)
 		if old == nil {
 			fresh = append(fresh, i)
 			continue
@@ -87,10 +93,10 @@ func (o Grid) completeAsBegun(ctx context.Context, rows []*report.Row, stored *r
 	return nil
 }
 
-// begunRecipe returns the recipe of the first run of a row that an earlier release began, or nil.
-func begunRecipe(row *report.Row) *recipe.Recipe {
+// of returns the recipe of the first run of a row that an earlier release began, or nil.
+func (e earlierRuns) of(row *report.Row) *recipe.Recipe {
 	for _, r := range row.Runs {
-		if old := earlierRecipe(r.Out); old != nil {
+		if old := e[r.Out]; old != nil {
 			return old
 		}
 	}

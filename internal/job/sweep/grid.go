@@ -43,7 +43,11 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	if err != nil {
 		return nil, err
 	}
-	o, earlier := o.withBegunVersion()
+	earlier, err := o.findEarlier(ctx, stored)
+	if err != nil {
+		return nil, err
+	}
+	o = o.withRulesOf(earlier)
 	var rows []*report.Row
 	for _, path := range paths {
 		o, warning := o, ""
@@ -56,8 +60,8 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 				return nil, err
 			}
 		}
-		if earlier {
-			if err := o.completeAsBegun(ctx, own, stored); err != nil {
+		if len(earlier) > 0 {
+			if err := o.completeAsBegun(ctx, own, earlier, stored); err != nil {
 				return nil, err
 			}
 		}
@@ -122,10 +126,7 @@ func refuseLowered(point []report.Setting, r *recipe.Recipe) error {
 // row loads a recipe at a point of the grid once for every seed.
 func (o Grid) row(ctx context.Context, path string, point []report.Setting, stored *rundir.Mirror) (*report.Row, error) {
 	row := &report.Row{File: path, Point: point}
-	var set []string
-	for _, s := range point {
-		set = append(set, s.String())
-	}
+	set := settingsOf(point)
 	for i := range o.Seeds {
 		seed := uint64(i + 1)
 		// Rows are what a sweep compares, so the twin that a recipe with compare asks for is left out.
@@ -145,7 +146,7 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 		row.Data = q.Data
 		row.Name = strings.Join(append([]string{r.Name}, set...), " ")
 		out := filepath.Join(o.Out, folderName(r.Name, set, seed))
-		row.Runs = append(row.Runs, &report.Run{Seed: seed, Recipe: r, Out: out, Place: stored.Address(out), State: report.Waiting})
+		row.Runs = append(row.Runs, &report.Run{Seed: seed, Recipe: r, Out: out, Place: stored.Address(out), State: report.Waiting, Versions: q.Versions})
 	}
 	return row, nil
 }
@@ -153,8 +154,35 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 // Prepare prepares one run of a row, which is resumed if it has begun.
 func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job.Job, error) {
 	o.Recipe, o.Data, o.Out = r.Recipe, row.Data, r.Place
+	o.Versions = r.Versions
 	o.Repeated = o.Purpose == job.Train && r.Place != ""
 	return job.Prepare(ctx, o.Request)
+}
+
+// Folders names those of all runs, below Out, without opening a dataset. Rows says what is wrong with the arguments.
+func (o Grid) Folders(ctx context.Context, paths []string) (folders []string) {
+	points, _ := gridPoints(o.Values)
+	paths, _, _ = expand(paths)
+	q := o.Request
+	for _, q.File = range paths {
+		for _, point := range points {
+			set := settingsOf(point)
+			q.Set = slices.Concat(o.Set, set)
+			name := q.Stated(ctx).Name
+			for i := range o.Seeds {
+				folders = append(folders, folderName(name, set, uint64(i+1)))
+			}
+		}
+	}
+	return folders
+}
+
+// settingsOf writes a point of the grid as overrides.
+func settingsOf(point []report.Setting) (set []string) {
+	for _, s := range point {
+		set = append(set, s.String())
+	}
+	return set
 }
 
 // folderName is NAME[-SETTINGS]-sSEED, in characters that need no quoting anywhere.

@@ -51,6 +51,8 @@ type Run struct {
 	Result  *scoring.Result
 	// Validates says that the run evaluates validation images. It counts only where Result does not say so, as in an unfinished run.
 	Validates bool
+	// Versions are those of job.Request, for a run that is submitted to a cluster.
+	Versions []*recipe.Recipe
 }
 
 // ReadAll reads runs and names them after their folders.

@@ -1,0 +1,167 @@
+package kube
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/sweep"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// A run keeps the recipe version with which it began, and that version also decides how its images are read and copied. So a command
+// looks for its runs before it plans them. An output folder that it cannot see is left to the pods, see job.Job.VersionNotes.
+
+// Recipes are those with which runs began, as texts, by the runs' folders below --out.
+type Recipes map[string]string
+
+// Folders names those of the order's runs, without twins. It opens no dataset.
+func (o *Order) Folders(ctx context.Context) (folders []string) {
+	q := job.Request{Set: o.Set, Data: o.Data, From: o.From}
+	if o.Sweeps() {
+		return o.grid(q).Folders(ctx, o.Paths)
+	}
+	for _, q.File = range o.Paths {
+		if name := q.Stated(ctx).Name; name != "" {
+			folders = append(folders, name)
+		}
+	}
+	return folders
+}
+
+func (o *Order) grid(q job.Request) sweep.Grid {
+	return sweep.Grid{Request: q, Seeds: max(1, o.Seeds), Values: o.Grid}
+}
+
+// FindRecipes reads those of the runs in some folders, or of their twins, as far as this process reaches them. Of a sweep, whose runs
+// have one version, it reads only the first.
+func (o *Order) FindRecipes(ctx context.Context, folders []string) Recipes {
+	found := Recipes{}
+	if bucket.Is(o.Out) && !o.ReachesBucket && !slices.ContainsFunc(o.inputs(), bucket.Is) {
+		return found
+	}
+	ctx, cancel := context.WithTimeout(bucket.ShareClients(ctx), recallTimeout)
+	defer cancel()
+	for _, folder := range folders {
+		r, err := rundir.FindRecipe(ctx, o.folder(folder))
+		if r == nil && err == nil && !o.Sweeps() {
+			r, err = rundir.FindRecipe(ctx, o.folder(rundir.Twin(folder)))
+		}
+		if r != nil {
+			found[folder] = string(r.Canonical())
+		}
+		if err != nil || r != nil && o.Sweeps() {
+			break
+		}
+	}
+	return found
+}
+
+// learn adds to Begun.
+func (o *Order) learn(found Recipes) {
+	all := Recipes{}
+	maps.Copy(all, found)
+	maps.Copy(all, o.Begun)
+	o.Begun = all
+}
+
+// unknown returns those of some folders whose runs must still be looked for.
+func (o *Order) unknown(folders []string) []string {
+	if o.Sweeps() && len(o.Begun) > 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return o.Begun[folder] != "" })
+}
+
+// asBegun returns a request under the rules with which its run or sweep began, unless the user has chosen a version.
+func (o *Order) asBegun(ctx context.Context, q job.Request) job.Request {
+	stated := q.Stated(ctx)
+	for _, folder := range slices.Sorted(maps.Keys(o.Begun)) {
+		if stated.HasVersion || !o.Sweeps() && folder != stated.Name {
+			continue
+		}
+		begun, err := recipe.Parse(folder, []byte(o.Begun[folder]), nil)
+		if err == nil && job.HasEarlierRules(begun) {
+			q.Say("Note: the run in %s began with recipe version %d, which this command keeps.", o.folder(folder), begun.Version)
+			return q.WithRulesOf(begun)
+		}
+	}
+	return q
+}
+
+// findBegun looks for the runs where the process that plans them cannot: in their Jobs, on this machine, on a volume and on the command's
+// own claim. pod has the user's volumes, and is nil if none has to be read.
+func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
+	o := &s.Order
+	folders := o.Folders(ctx)
+	if s.plannedInPod { // the names may follow from files on a volume
+		a, err := pod.Ask(ctx, Question{Order: *o, Names: true})
+		if err != nil && a.Error == "" { // an older image has tried to plan
+			return err
+		}
+		folders = a.Folders
+	}
+	o.learn(s.recipesOfJobs(ctx, folders))
+	switch {
+	case s.fetches:
+		o.learn(o.FindRecipes(ctx, o.unknown(folders)))
+		return s.findOnClaim(ctx, folders)
+	case s.Mounted(o.Out) && !s.plannedInPod:
+		return s.askForRecipes(ctx, pod, o.Out, folders)
+	}
+	return nil
+}
+
+// recipesOfJobs returns those of the Jobs that have not ended. Their runs may have written nothing yet.
+func (s *Submission) recipesOfJobs(ctx context.Context, folders []string) Recipes {
+	found := Recipes{}
+	jobs, _ := list(ctx, s.Namespace, "jobs") // applying them says what is wrong
+	for _, folder := range folders {
+		out := s.Order.folder(folder)
+		own := &Job{Planned: Planned{Out: out}, Output: s.outputOf(out)}
+		for _, o := range jobs {
+			ended, _ := o.outcome()
+			if !ended && o.writes(own) && o.recipe() != "" {
+				found[folder] = o.recipe()
+			}
+		}
+	}
+	return found
+}
+
+// findOnClaim reads the claim that an earlier command has left, if there is one.
+func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
+	if len(s.Order.unknown(folders)) == 0 {
+		return nil
+	}
+	name := claimName(s.claimedOutput(folders))
+	claim, err := getClaim(ctx, s.Namespace, name)
+	if err != nil || claim == nil || !claim.bound() || claim.Metadata.DeletionTimestamp != "" {
+		return nil // addClaim reports the error
+	}
+	end, err := s.takeTurn(ctx, keyOf(name))
+	if err != nil {
+		return err
+	}
+	defer end()
+	if claim, _ := getClaim(ctx, s.Namespace, name); claim == nil { // the command that had the turn has fetched the runs
+		s.Order.learn(s.Order.FindRecipes(ctx, folders))
+		return nil
+	}
+	pods := s.Pods
+	pods.Volumes = []Volume{{Claim: name, Path: ownMount, OneNode: !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")}}
+	pods.Unused = true
+	return pods.visit(ctx, keyOf(name), Visit{Writes: ownMount}, func(pod *Temporary) error {
+		return s.askForRecipes(ctx, pod, ownRuns, folders)
+	})
+}
+
+// askForRecipes has a pod look for runs below a folder that it mounts.
+func (s *Submission) askForRecipes(ctx context.Context, pod *Temporary, out string, folders []string) error {
+	a, err := pod.Ask(ctx, Question{Order: Order{Out: out}, Begun: folders})
+	s.Order.learn(a.Begun)
+	return err
+}

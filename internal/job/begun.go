@@ -1,0 +1,74 @@
+package job
+
+import (
+	"context"
+	"os"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// findBegun reads the recipe of the run that is resumed. Without --out, its folder follows from the name in the recipe.
+func (p *preparation) findBegun(ctx context.Context) (err error) {
+	if p.Resume && p.Begun == nil {
+		if p.Out == "" {
+			p.Out = rundir.Default(p.layers().Name, true)
+		}
+		p.Begun, err = rundir.FindRecipe(ctx, p.Stored.Address(p.Out))
+	}
+	if p.Begun != nil {
+		p.Begun = new(*p.Begun)
+		p.Begun.Workers = 1 // each command has its own
+	}
+	return err
+}
+
+// Stated is what the files and overrides of a request decide alone, before a dataset or a model is opened.
+type Stated struct {
+	Name       string // of the recipe; empty if that cannot be read
+	HasVersion bool   // the user has chosen the recipe's version
+}
+
+// Stated returns that of the request. It is zero for a recipe in a pipe, which can be read only once.
+func (q Request) Stated(ctx context.Context) Stated {
+	q.Purpose = Submit // so the images are not opened
+	q.Say = nil
+	q.Tell = nil
+	p := newPreparation(q)
+	if isPipe(p.File) || p.takeImages(ctx) != nil { // Resolve reports the error
+		return Stated{}
+	}
+	return p.layers()
+}
+
+func isPipe(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.IsDir() && !info.Mode().IsRegular()
+}
+
+// layers is Stated once File is a recipe.
+func (p *preparation) layers() (s Stated) {
+	read := func(r *recipe.Recipe, given func(string) bool) (recipe.Completion, error) {
+		s = Stated{Name: r.Name, HasVersion: given("version")}
+		return recipe.Completion{}, nil
+	}
+	_, _ = recipe.LoadWith(read, p.File, p.Set...) // the resolver reports its errors
+	return s
+}
+
+// HasEarlierRules reports whether a run began under other rules than a new one would. Its recipe may be nil.
+func HasEarlierRules(begun *recipe.Recipe) bool {
+	return begun != nil && (begun.Version < recipe.Default().Version || compat.Of(begun).FirstDefaults)
+}
+
+// WithRulesOf returns the request as the release that began a run would have understood it. Unlike Begun, that takes none of the run's
+// own settings, so a request that leaves one out is still another recipe.
+func (q Request) WithRulesOf(begun *recipe.Recipe) Request {
+	q.Set = slices.Concat(begun.Settings("version"), compat.Settings(begun), FlagsAsBegun(q.Set, begun))
+	if compat.Of(begun).FirstDefaults {
+		q.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return false, false }
+	}
+	return q
+}

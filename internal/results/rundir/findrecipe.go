@@ -1,0 +1,91 @@
+package rundir
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// FindRecipe returns the recipe with which the run at an address began, on a disk or in an object store, or nil if there is no run.
+// Standalone workers write no recipe.yaml, and a crash can cut it off, so the manifests of the checkpoints count too. No weights are read.
+//
+// Only an object store that does not answer or refuses is an error. Whoever continues the run reports the files that cannot be read.
+func FindRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
+	r, err := findRecipe(bucket.ShareClients(ctx), address)
+	if bucket.Is(address) {
+		return r, err
+	}
+	return r, nil
+}
+
+func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
+	text, err := textAt(ctx, address, recipeName)
+	if r := parseResolved(text); r != nil || err != nil {
+		return r, err
+	}
+	for _, dir := range []string{checkpointsName, bestName} {
+		steps, err := stepsAt(ctx, address, dir)
+		if err != nil {
+			return nil, err
+		}
+		slices.Sort(steps)
+		for _, step := range slices.Backward(steps) {
+			text, err := textAt(ctx, address, path.Join(stepName(dir, step), manifestName))
+			var m checkpoint.Manifest
+			_ = json.Unmarshal(text, &m) // a damaged one has no recipe
+			if r := parseResolved([]byte(m.Recipe)); r != nil || err != nil {
+				return r, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+// parseResolved returns the recipe of a text that a run has written with all keys, or else nil. A user's own recipe.yaml is not that.
+func parseResolved(text []byte) *recipe.Recipe {
+	resolved := false
+	note := func(_ *recipe.Recipe, given func(string) bool) (recipe.Completion, error) {
+		resolved = given("optimizer.eps") && given("data.synth.seed") && given("engine.threads")
+		return recipe.Completion{}, nil
+	}
+	r, err := recipe.ParseWith(note, recipeName, text, nil)
+	if err != nil || !resolved {
+		return nil
+	}
+	return r
+}
+
+// textAt returns a file of the output folder at an address. A missing one is empty.
+func textAt(ctx context.Context, address, name string) (text []byte, err error) {
+	err = readAt(ctx, address, name, func(out string) (err error) {
+		text, err = os.ReadFile(filepath.Join(out, name))
+		return err
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return text, err
+}
+
+// stepsAt lists the checkpoints in a folder of the output at an address.
+func stepsAt(ctx context.Context, address, dir string) ([]int64, error) {
+	if !bucket.Is(address) {
+		return slices.Collect(maps.Keys(stepFolders(filepath.Join(address, dir)))), nil
+	}
+	f, err := bucket.Open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	steps, err := storedSteps(ctx, f, dir)
+	return steps, errors.Join(err, f.Close())
+}
