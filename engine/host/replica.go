@@ -7,6 +7,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -17,7 +18,7 @@ func Open(c engine.Config, open func(network *model.Network, mem *Memory, thread
 	if c.Training != nil {
 		mem.Grads, mem.BufferSums = b.Params().Of(b.Sums), b.Statistics.Of(b.Sums)
 	}
-	r := &replica{mem: mem, blocks: b, network: c.Network, training: c.Training}
+	r := &replica{mem: mem, blocks: b, network: c.Network, training: c.Training, threads: c.Threads}
 	r.open = func(n *model.Network) (Net, error) { return open(n, mem, c.Threads) }
 	var err error
 	r.net, err = r.open(c.Network)
@@ -33,6 +34,7 @@ type replica struct {
 	network  *model.Network
 	blocks   *engine.Blocks
 	training *engine.Training
+	threads  int
 
 	open    func(*model.Network) (Net, error)
 	pooling *mixpool.Pooling
@@ -54,8 +56,8 @@ func (r *replica) Begin(own int) error {
 	if len(r.trunk) != need {
 		r.trunk = bulk.Make[int64](need)
 	}
-	bulk.Clear(r.trunk)
-	bulk.Clear(r.blocks.Exact)
+	clearAll(r.trunk, r.threads)
+	clearAll(r.blocks.Exact, r.threads)
 	r.whole = [2]bool{true, true}
 	return nil
 }
@@ -142,7 +144,7 @@ func (r *replica) floats(x engine.Input, n int) []float32 {
 	if cap(r.pixels) < size {
 		r.pixels = make([]float32, size)
 	}
-	x.Write(r.pixels[:size], r.network.Input.W)
+	convert(r.pixels[:size], x, r.network.Input, r.threads)
 	return r.pixels[:size]
 }
 
@@ -189,7 +191,7 @@ func (r *replica) backward(net Net, s model.Stage, t *Tape, dOut []float32, read
 func (r *replica) beginShard(s model.Stage) {
 	if r.whole[s] {
 		lo, hi := r.network.StageRange(s)
-		bulk.Clear(r.blocks.Sums[lo:hi])
+		clearAll(r.blocks.Sums[lo:hi], r.threads)
 		r.whole[s] = false
 	}
 }
@@ -214,7 +216,10 @@ func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 // addShard adds the gradients of a whole shard in a part of Blocks.Sums to exact sums.
 func (r *replica) addShard(sums []int64, part engine.Part) error {
 	scaled := scaleShard(r.blocks, r.training, part)
-	return add(sums, part.Of(r.blocks.Sums), r.training.Shards, r.training.Short && !scaled)
+	gradients := part.Of(r.blocks.Sums)
+	return parallel.Ranges(r.threads, len(gradients), taskValues, func(lo, hi int) error {
+		return add(sums[lo:hi], gradients[lo:hi], r.training.Shards, r.training.Short && !scaled)
+	})
 }
 
 // Reduce implements engine.Replica.

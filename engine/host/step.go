@@ -7,6 +7,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 )
@@ -30,7 +31,7 @@ func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64,
 		s.scaled, s.short, s.clip = true, false, 0
 	}
 	if sum == nil {
-		return s.alone()
+		return parallel.Ranges(t.Threads, len(s.sums), taskValues, s.alone)
 	}
 	return sum(s)
 }

@@ -92,12 +92,12 @@ func (c *summands) Finish(others []int64, lo int) error {
 	return nil
 }
 
-// alone finishes the sums of a worker without others.
-func (c *summands) alone() error {
+// alone finishes the sums [from, to) of a worker without others.
+func (c *summands) alone(from, to int) error {
 	var others [blockInts]int64
-	for lo := 0; lo < len(c.sums); lo += blockInts {
+	for lo := from; lo < to; lo += blockInts {
 		clear(others[:])
-		if err := c.Finish(others[:min(blockInts, len(c.sums)-lo)], lo); err != nil {
+		if err := c.Finish(others[:min(blockInts, to-lo)], lo); err != nil {
 			return err
 		}
 	}

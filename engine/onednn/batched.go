@@ -78,6 +78,7 @@ func (o *batchedOp) forward(b *builder) {
 func (o *batchedOp) backward(b *builder) {
 	c, g := o.c, b.takeOne(o.y)
 	var forData, x, forWeights *buffer
+	var ofRows []float32
 	if !o.x.still {
 		forData = o.toPoints(b, inputToPoints, o.y, g)
 	}
@@ -85,12 +86,12 @@ func (o *batchedOp) backward(b *builder) {
 	if trains {
 		x = o.toPoints(b, inputToPoints, o.x, o.input(b))
 		forWeights = o.toPoints(b, gradientToPoints, o.y, g)
+		ofRows = o.biasOfRows(b, g)
 	}
 	o.beginTasks(b, g, forData, x, forWeights)
 	if trains {
 		o.weightTasks(b, x, forWeights)
-		o.biasTask(b, g)
-		b.after(func(r *execution) { r.report(c.w, c.b) })
+		o.sumBias(b, ofRows)
 	}
 	if o.x.still {
 		b.cutIntoPieces()
@@ -217,14 +218,18 @@ func channelSpans(channels, want int) []span {
 func (o *batchedOp) weightTasks(b *builder, x, g *buffer) {
 	c, kernel, winograd := o.c, b.kernel(o.kernel()+"_weights"), int64(count(o.tiles() > 0))
 	ins, outs := o.weightRanges(b)
-	for _, in := range ins {
-		for _, out := range outs {
-			b.task(func(r *execution, w *worker) {
-				p := [10]uintptr{r.at(w, x, span{}), floats(r.net.grad(c.w)), 0, r.at(w, g, span{}), w.scratch.Address, c.geometryAddress()}
-				w.run(kernel, p, [8]int64{int64(r.n), int64(in.lo), winograd, int64(out.lo), int64(out.hi), int64(in.hi)})
-			})
+	busy := 2 * len(ins) * len(outs) // The input gradient has work for as many workers again.
+	b.weightGradient(b.now(), busy, x, g, func(at int) {
+		for _, in := range ins {
+			for _, out := range outs {
+				b.later(at, func(r *execution, w *worker) {
+					p := [10]uintptr{r.at(w, x, span{}), floats(r.net.grad(c.w)), 0, r.at(w, g, span{}), w.scratch.Address, c.geometryAddress()}
+					w.run(kernel, p, [8]int64{int64(r.n), int64(in.lo), winograd, int64(out.lo), int64(out.hi), int64(in.hi)})
+				})
+			}
 		}
-	}
+		b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
+	})
 }
 
 func (o *batchedOp) weightRanges(b *builder) (ins, outs []span) {
@@ -238,13 +243,31 @@ func (o *batchedOp) weightRanges(b *builder) (ins, outs []span) {
 	return ins, channelSpans(out, taskChannels)
 }
 
-func (o *batchedOp) biasTask(b *builder, g *buffer) {
+// biasOfRows emits the bias gradient of each row, while its gradient g is in the cache. It returns where these go, or nil without a bias.
+func (o *batchedOp) biasOfRows(b *builder, g *buffer) []float32 {
+	if o.c.b == model.None {
+		return nil
+	}
+	channels, kernel := int(o.c.base.out), b.kernel("batched_bias")
+	ofRows := make([]float32, b.n*channels)
+	b.step(func(r *execution, w *worker, s span) {
+		clear(ofRows[s.lo*channels : s.hi*channels])
+		for row := s.lo; row < s.hi; row++ {
+			p := [10]uintptr{r.at(w, g, span{row, row + 1}), floats(ofRows[row*channels:]), w.scratch.Address}
+			w.run(kernel, p, [8]int64{1, int64(channels), pixels(o.y)})
+		}
+	})
+	return ofRows
+}
+
+// sumBias emits the task that adds up what biasOfRows has returned, in the order of the rows.
+func (o *batchedOp) sumBias(b *builder, ofRows []float32) {
 	c, kernel := o.c, b.kernel("batched_bias")
-	if c.b == model.None {
+	if ofRows == nil {
 		return
 	}
 	b.task(func(r *execution, w *worker) {
-		w.run(kernel, [10]uintptr{r.at(w, g, span{}), floats(r.net.grad(c.b)), w.scratch.Address}, [8]int64{int64(r.n), c.base.out, pixels(o.y)})
+		w.run(kernel, [10]uintptr{floats(ofRows), floats(r.net.grad(c.b)), w.scratch.Address}, [8]int64{int64(r.n), c.base.out, 1})
 	})
 }
 

@@ -15,8 +15,8 @@ type span struct{ lo, hi int }
 // has left there. Extra work may go on beside them. What is summed over spans is summed afterwards,
 // in order.
 //
-// Spans depend on the number of rows alone, and every span is computed by one thread, so the bits of
-// a result do not depend on the number of workers.
+// Where spans decide the rounding, they depend on the number of rows alone (spanRows). Every span is
+// computed by one thread, so the bits of a result do not depend on the number of workers.
 type section struct {
 	want      int       // rows of a span, at most
 	partition partition // of a row, see parts.go
@@ -47,6 +47,8 @@ type builder struct {
 	tape     int64                                   // bytes of the tape so far
 	scratch  int64
 	err      error
+
+	postponed postponed
 }
 
 // kernel is the address of a kernel for the activations of the stage.
@@ -70,8 +72,12 @@ func (b *builder) cut() {
 	delete(b.afters, i)
 }
 
-// later adds extra work to a section to come.
+// later adds extra work to this section or one to come.
 func (b *builder) later(section int, do func(r *execution, w *worker)) {
+	if section == b.now() {
+		b.task(do)
+		return
+	}
 	b.extras[section] = append(b.extras[section], do)
 }
 
@@ -272,6 +278,7 @@ type half struct {
 
 // finish makes the primitives that the sections need and places the buffers.
 func (b *builder) finish() (*half, error) {
+	b.emitPostponed(b.now() + 1)
 	for len(b.extras) > 0 || len(b.afters) > 0 {
 		b.cut()
 	}
@@ -298,7 +305,7 @@ func (b *builder) divide(s *section) error {
 	if len(s.steps) == 0 {
 		return nil
 	}
-	s.spans = spans(b.n, s.want)
+	s.spans = spans(b.n, b.spanRows(s))
 	for _, c := range s.convs {
 		for _, p := range s.spans {
 			if err := b.prepare(c, s.direction, p); err != nil {

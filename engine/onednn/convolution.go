@@ -120,37 +120,35 @@ func (c *convolution) isFresh(net *network, directions int) bool {
 	return true
 }
 
-// refresh brings the packed weights up to date with the parameters.
-func (c *convolution) refresh(w *worker, net *network, directions int) {
+// refresh brings the packed weights of direction d up to date with the parameters.
+func (c *convolution) refresh(w *worker, net *network, d int) {
 	if c.batched {
 		c.refreshBatched(w, net)
 		return
 	}
-	for d := range directions {
-		if c.like[d] == 0 || c.fresh[d] && c.version[d] == *net.mem.Version {
-			continue
-		}
-		if c.packed[d].Address == 0 {
-			bytes := c.lib.convWeights(c.like[d])
-			address, err := c.lib.take(bytes)
-			if err != nil {
-				w.err = err
-				return
-			}
-			c.packed[d] = lower.Piece{Address: address, Bytes: bytes}
-		}
-		x := floats(net.param(c.w))
-		if c.fold != nil {
-			c.refold(w, net)
-			x = floats(c.scaled)
-		}
-		w.p = [10]uintptr{c.like[d], x, c.packed[d].Address}
-		if status := w.call(c.lib.pack); status != 0 {
-			w.fail(c.name, status)
+	if c.like[d] == 0 || c.fresh[d] && c.version[d] == *net.mem.Version {
+		return
+	}
+	if c.packed[d].Address == 0 {
+		bytes := c.lib.convWeights(c.like[d])
+		address, err := c.lib.take(bytes)
+		if err != nil {
+			w.err = err
 			return
 		}
-		c.fresh[d], c.version[d] = true, *net.mem.Version
+		c.packed[d] = lower.Piece{Address: address, Bytes: bytes}
 	}
+	x := floats(net.param(c.w))
+	if c.fold != nil {
+		c.refold(w, net)
+		x = floats(c.scaled)
+	}
+	w.p = [10]uintptr{c.like[d], x, c.packed[d].Address}
+	if status := w.call(c.lib.pack); status != 0 {
+		w.fail(c.name, status)
+		return
+	}
+	c.fresh[d], c.version[d] = true, *net.mem.Version
 }
 
 // refold computes what a batch norm with running statistics or a layer scale makes of a convolution: factor times its

@@ -126,19 +126,22 @@ func (o *convOp) backwardData(b *builder, g *buffer) {
 // two, since every piece costs a pass over the weights.
 func weightRows(n int) int { return max((n+7)/8, 2) }
 
-// backwardWeights emits extra work for the next section, when the gradient g by the output is
+// backwardWeights emits extra work for a later section, when the gradient g by the output is
 // complete, and for the one after, which adds up.
 func (o *convOp) backwardWeights(b *builder, g *buffer) {
-	c, x, at := o.c, b.again(o.x), b.now()+1
-	x.Use(at)
-	g.Use(at)
-	g.pinned = at
-	if list := spans(b.n, weightRows(b.n)); c.byOutputs() {
-		o.weightsByOutputs(b, at, x, g, len(list))
-	} else {
-		o.weightsByPieces(b, at, x, g, list)
+	c, x, list := o.c, b.again(o.x), spans(b.n, weightRows(b.n))
+	tasks := len(list)
+	if c.byOutputs() {
+		tasks = int(c.base.out) / o.outputsOfTask(b)
 	}
-	b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
+	b.weightGradient(b.now()+1, tasks, x, g, func(at int) {
+		if c.byOutputs() {
+			o.weightsByOutputs(b, at, x, g, len(list))
+		} else {
+			o.weightsByPieces(b, at, x, g, list)
+		}
+		b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
+	})
 }
 
 // weightsByPieces emits a gradient for each piece of rows in a section, and their sum in the next.

@@ -73,7 +73,7 @@ func (o *depthwiseOp) backward(b *builder) {
 	}
 	at, sum, x := b.now()+1, b.kernel("depthwise_weights"), b.again(o.x)
 	g.Use(at)
-	g.pinned = at
+	g.pinned = max(g.pinned, at)
 	x.Use(at)
 	for i := range b.blocks(o.x) {
 		b.later(at, func(r *execution, w *worker) {

@@ -21,7 +21,7 @@
 // gradients.
 //
 // The bits of a call depend on its rows and on the processor, never on the number of threads: spans
-// are cut by the number of rows alone, oneDNN computes each on one thread, and what is summed over
+// that decide the rounding are cut by the number of rows alone (manycores.go), oneDNN computes each on one thread, and what is summed over
 // spans is summed in their order. (oneDNN's own threads would split weight gradients by their number.)
 //
 // Activations keep one layout from the first convolution to the pooling, [row][channel block][pixel]

@@ -21,17 +21,21 @@ func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, chann
 		ranges++
 	}
 	rowRanges = spans(rows, (rows+ranges-1)/ranges)
+	lastRound := (workers + len(channels) - 1) / len(channels)
 	if workers > 1 {
-		rowRanges = halveLast(rowRanges, (workers+len(channels)-1)/len(channels), area)
+		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/4)
+	}
+	if workers > pieces { // Each has few tasks, so the last ones weigh more.
+		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/16)
 	}
 	return rowRanges, channels
 }
 
-// halveLast halves the last n ranges of rows if they are large, so that workers of unequal speed end at about the same time.
-func halveLast(ranges []span, n, area int) (cut []span) {
+// halveLast halves the last n ranges of rows if a half has the least pixels, so that workers of unequal speed end at about the same time.
+func halveLast(ranges []span, n, area, least int) (cut []span) {
 	for i, s := range ranges {
 		half := (s.hi - s.lo) / 2
-		if i < len(ranges)-n || half*area < matmulPixels/4 {
+		if i < len(ranges)-n || half*area < least {
 			cut = append(cut, s)
 			continue
 		}
@@ -40,13 +44,14 @@ func halveLast(ranges []span, n, area int) (cut []span) {
 	return cut
 }
 
-// matmulWeightRanges cuts a weight gradient into large blocks, of which there is one for each worker if the channels allow it.
+// matmulWeightRanges cuts a weight gradient into large blocks, for more than half of the workers if the channels allow it.
+// The others begin with the input gradient, which is as much work.
 // Each range of outputs packs the inputs again, so these ranges are the longer ones.
 func matmulWeightRanges(in, out, workers int) (ins, outs []span) {
 	for side := 2 * matmulChannels; ; side -= taskChannels {
 		ins = channelSpans(in, min(side, matmulChannels))
 		outs = channelSpans(out, side)
-		if len(ins)*len(outs) >= workers || side == taskChannels {
+		if len(ins)*len(outs) > workers/2 || side == taskChannels {
 			return ins, outs
 		}
 	}

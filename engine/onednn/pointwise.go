@@ -17,10 +17,15 @@ func (c *convolution) byOutputs() bool {
 	return c.base.pointwise != 0 && c.base.out >= pieces*fewestOutputs
 }
 
+// outputsOfTask is the most output channels of a task of weightsByOutputs.
+func (o *convOp) outputsOfTask(b *builder) int {
+	return min(max(int(o.c.base.out)/b.workers, fewestOutputs), mostOutputs)
+}
+
 // weightsByOutputs emits the gradient by the weights in a section. The number of workers says who computes a channel, not how.
 func (o *convOp) weightsByOutputs(b *builder, section int, x, g *buffer, rowPieces int) {
 	c, block, kernel := o.c, b.lib.block, b.kernel("pointwise_weights")
-	outputs := min(max(int(c.base.out)/len(b.g.net.workers), fewestOutputs), mostOutputs)
+	outputs := o.outputsOfTask(b)
 	b.scratch = max(b.scratch, b.lib.scratchOf("pointwise", [8]int64{c.base.in, int64(outputs)}))
 	for _, s := range spans(int(c.base.out)/block, outputs/block) {
 		numbers := [8]int64{int64(b.n), int64(rowPieces), pixels(o.x), c.base.in, c.base.out, int64(s.lo * block), int64(s.hi * block)}

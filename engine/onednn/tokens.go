@@ -131,10 +131,14 @@ func (o *tokensOp) each(b int, view func(model.Ref) []float32, do func(learned, 
 		if ref == model.None {
 			return
 		}
-		values := view(ref)[from*channels : to*channels]
-		for i := range values {
-			c, t := i%channels, token+i/channels
-			do(&values[i], &o.table[(c/b*tokens+t)*b+c%b])
+		for t := range to - from {
+			vector := view(ref)[(from+t)*channels:][:channels]
+			for lo := 0; lo < channels; lo += b {
+				table := o.table[lo*tokens+(token+t)*b:]
+				for c := range min(b, channels-lo) {
+					do(&vector[lo+c], &table[c])
+				}
+			}
 		}
 	}
 	add(o.l.Class, 0, class, 0)
@@ -178,7 +182,7 @@ func (o *tokensOp) backward(b *builder) {
 	}
 	at, rows := b.now()+1, int64(b.n)
 	g.Use(at)
-	g.pinned = at
+	g.pinned = max(g.pinned, at)
 	for i := range b.blocks(o.y) {
 		b.later(at, func(r *execution, w *worker) {
 			w.run(sum, [10]uintptr{floats(o.table), r.at(w, g, span{})}, [8]int64{rows, b.blocks(o.y), pixels(o.y), i, i + 1})

@@ -12,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/method"
-	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
@@ -94,7 +93,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 		return nil, fmt.Errorf("model.search: %w", err)
 	}
 	p.Plan = p.search.Plan
-	found, err := p.search.Run(ctx)
+	found, err := p.search.Run(headsearch.WithThreads(ctx, p.Threads))
 	if err != nil {
 		return nil, fmt.Errorf("model.search: %w", err)
 	}
@@ -116,7 +115,7 @@ func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, 
 			progress.Enter(p.Monitor.WithProgress(ctx), progress.Refit)
 		}
 		done := progress.BeginShare(p.Monitor.WithProgress(ctx), "fits for choosing the head ("+name+")", own.Len())
-		err := parallel.Each(ctx, threads, own.Len(), func(i int) error {
+		err := headsearch.EachFit(ctx, threads, own.Len(), func(ctx context.Context, i int) error {
 			defer done(1)
 			return fit(p.Monitor.WithLiveness(ctx), own.Lo+i, all[(own.Lo+i)*width:][:width])
 		})

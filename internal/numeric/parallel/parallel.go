@@ -2,7 +2,6 @@
 package parallel
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 )
@@ -27,20 +26,4 @@ func For(threads, n int, work func(thread, i int)) {
 		})
 	}
 	all.Wait()
-}
-
-// Each is For with work that can fail: the first error, or the end of ctx, keeps further calls from beginning
-// and is returned.
-func Each(ctx context.Context, threads, n int, work func(i int) error) error {
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	For(threads, n, func(_, i int) {
-		if ctx.Err() != nil {
-			return
-		}
-		if err := work(i); err != nil {
-			stop(err)
-		}
-	})
-	return context.Cause(ctx)
 }

@@ -50,8 +50,6 @@ func (h Head) Residual(dim int) []float32 {
 	return params
 }
 
-var oneThread = retrieval.Options{Threads: 1} // fits run side by side
-
 // Apply maps rows of features. A row of zeros, which stands for a broken image, stays one.
 func (h Head) Apply(ctx context.Context, x []float32, dim int) ([]float32, error) {
 	if h == nil {
@@ -59,7 +57,7 @@ func (h Head) Apply(ctx context.Context, x []float32, dim int) ([]float32, error
 	}
 	in := h.Inputs(dim)
 	y := make([]float32, len(x)/in*dim)
-	err := retrieval.Products(ctx, y, retrieval.Rows{X: x, Dim: in}, retrieval.Rows{X: h[:dim*in], Dim: in}, oneThread)
+	err := retrieval.Products(ctx, y, retrieval.Rows{X: x, Dim: in}, retrieval.Rows{X: h[:dim*in], Dim: in}, threadsOf(ctx))
 	for i := range len(x) / in {
 		if !evaluate.IsZero(x[i*in:][:in]) {
 			for k, b := range h[dim*in:] {
@@ -80,7 +78,7 @@ func (h Head) after(ctx context.Context, first Head, dim int) (Head, error) {
 	for i := range dim {
 		out[dim*in+i] = h[dim*dim+i] + float32(dot(h[i*dim:][:dim], first[dim*in:]))
 	}
-	return out, retrieval.Products(ctx, out, w, retrieval.Rows{X: transpose(first[:dim*in], in), Dim: dim}, oneThread)
+	return out, retrieval.Products(ctx, out, w, retrieval.Rows{X: transpose(first[:dim*in], in), Dim: dim}, threadsOf(ctx))
 }
 
 // transpose returns the columns of rows of a width as rows.
@@ -141,7 +139,7 @@ func newScatter(ctx context.Context, x []float32, labels []int32, dim int) (*sca
 				deviations.X[k*n+i] = float32(float64(x[(lo+i)*dim+k]) - sum/count)
 			}
 		}
-		if err := retrieval.Products(ctx, products, deviations, deviations, oneThread); err != nil {
+		if err := retrieval.Products(ctx, products, deviations, deviations, threadsOf(ctx)); err != nil {
 			return nil, err
 		}
 		for i, v := range products {

@@ -22,7 +22,7 @@ const smallMatrix = 24
 func (a *algebra) products(x, y []float32, width int) []float32 {
 	out := make([]float32, len(x)/width*(len(y)/width))
 	if a.err == nil {
-		a.err = retrieval.Products(a.ctx, out, retrieval.Rows{X: x, Dim: width}, retrieval.Rows{X: y, Dim: width}, oneThread)
+		a.err = retrieval.Products(a.ctx, out, retrieval.Rows{X: x, Dim: width}, retrieval.Rows{X: y, Dim: width}, threadsOf(a.ctx))
 	}
 	return out
 }

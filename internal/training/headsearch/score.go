@@ -46,7 +46,7 @@ func (s *Search) score(ctx context.Context, dst []float32, h Head, dim int, f sp
 
 // scoreRows writes the sums of some queries to dst. The first known are of known classes.
 func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Rows, known int) error {
-	results, err := retrieval.Evaluate(ctx, queries, gallery, 0, queries.Len(), oneThread)
+	results, err := retrieval.Evaluate(ctx, queries, gallery, 0, queries.Len(), threadsOf(ctx))
 	for q, r := range results {
 		sums := dst
 		if q >= known {

@@ -4,7 +4,7 @@
 // with Metrix. Each is an affine map of the features, so the one that is chosen becomes the residual head of the network, which
 // every engine and export format has. If whitening does better with the features of inner blocks, heads are trained on that too.
 //
-// The work is a fixed list of fits. Each is a function of the features and the seed, and runs on one thread of one worker, so the
+// The work is a fixed list of fits. Each is a function of the features and the seed, and runs on one worker, so the
 // result has the same bits for any number of them.
 //
 // [InitialHead] is the whitening without a search, with which full fine-tuning begins.

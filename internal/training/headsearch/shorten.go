@@ -48,7 +48,7 @@ func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, err
 		unit := make([]float32, len(y))
 		metrix.Normalize(unit, y, dim)
 		columns := retrieval.Rows{X: transpose(unit, dim), Dim: len(unit) / dim}
-		if err := retrieval.Products(ctx, products, columns, columns, oneThread); err != nil {
+		if err := retrieval.Products(ctx, products, columns, columns, threadsOf(ctx)); err != nil {
 			return nil, err
 		}
 		for i, v := range products {

@@ -1,0 +1,100 @@
+//go:build linux
+
+// Package virtual runs parallel loops on one thread, times each task by that thread's CPU clock, and schedules the tasks on cores that
+// the machine need not have. It ignores memory bandwidth and wake-ups, so its times are lower bounds.
+package virtual
+
+import (
+	"fmt"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+// Cost is the time of some work, in seconds.
+type Cost struct {
+	CPU     float64 // on all cores together
+	Elapsed float64 // on the virtual cores
+}
+
+// Profile is the cost of a measured function, and of its outermost loops by their place and their number of tasks.
+type Profile struct {
+	Cost
+	Loops map[string]Cost
+
+	thread int
+	depth  int
+	saved  float64 // by the loops that have ended
+}
+
+// active is the measurement in progress. For has no argument that could carry it.
+var active atomic.Pointer[Profile]
+
+func clock(id int32) float64 {
+	var t unix.Timespec
+	_ = unix.ClockGettime(id, &t) // Linux has both CPU clocks.
+	return float64(t.Nano()) / 1e9
+}
+
+// Measure profiles a function. The work of other goroutines is taken to spread evenly over the cores.
+func Measure(cores int, work func() error) (*Profile, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	p := &Profile{Loops: map[string]Cost{}, thread: unix.Gettid()}
+	active.Store(p)
+	defer active.Store(nil)
+	process := clock(unix.CLOCK_PROCESS_CPUTIME_ID)
+	began := p.now()
+	err := work()
+	p.Elapsed = p.now() - began
+	p.CPU = clock(unix.CLOCK_PROCESS_CPUTIME_ID) - process
+	others := p.CPU - p.Elapsed - p.saved
+	p.Elapsed += others / float64(cores)
+	return p, err
+}
+
+// now is the time on the virtual cores.
+func (p *Profile) now() float64 { return clock(unix.CLOCK_THREAD_CPUTIME_ID) - p.saved }
+
+// For stands in for parallel.For. Each task goes to the core that is free first.
+func For(threads, n int, work func(thread, i int)) {
+	p := active.Load()
+	if p == nil || p.thread != unix.Gettid() {
+		for i := range n {
+			work(i%max(threads, 1), i)
+		}
+		return
+	}
+	began, saved := p.now(), p.saved
+	busy := make([]float64, max(min(threads, n), 1))
+	p.depth++
+	for i := range n {
+		core := slices.Index(busy, slices.Min(busy))
+		before := p.now()
+		work(core, i)
+		busy[core] += p.now() - before
+	}
+	p.depth--
+	elapsed := slices.Max(busy)
+	if p.depth == 0 {
+		name := fmt.Sprintf("%s, %d tasks", place(), n)
+		sum := p.Loops[name]
+		p.Loops[name] = Cost{sum.CPU + p.now() - began + p.saved - saved, sum.Elapsed + elapsed}
+	}
+	p.saved += p.now() - began - elapsed
+}
+
+// place names the nearest caller of For that is no wrapper of it.
+func place() string {
+	for up := 2; up < 8; up++ {
+		_, file, line, _ := runtime.Caller(up)
+		if !strings.Contains(file, "/parallel/") && !strings.HasSuffix(file, "onednn/worker.go") {
+			return fmt.Sprintf("%s/%s:%d", path.Base(path.Dir(file)), path.Base(file), line)
+		}
+	}
+	return "unknown"
+}

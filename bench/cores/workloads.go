@@ -1,0 +1,172 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/bench/cores/virtual"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/method"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/training/headsearch"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/step"
+)
+
+// workload measures some work on virtual cores, and returns what that has computed.
+type workload func(ctx context.Context, r *recipe.Recipe, cores int) (*virtual.Profile, []float32, error)
+
+// withoutDownload gives the recipe finetune its usual shapes, with random weights.
+func withoutDownload() []string {
+	return []string{`model.pretrained=""`, "model.arch=vit_s14", "model.search=none", "data.fit=crop", "data.size=224", "data.resize=256", "batch.shards=2"}
+}
+
+func noise(n int, stream uint64) []float32 {
+	draw := random.Of(1, random.Test, stream)
+	x := make([]float32, n)
+	for i := range x {
+		x[i] = float32(draw.Range(-2, 2))
+	}
+	return x
+}
+
+// index lists 1 600 images of 32 classes.
+func index() *dataset.Split {
+	s := &dataset.Split{}
+	for class := range 32 {
+		s.Classes = append(s.Classes, fmt.Sprint(class))
+		for i := range 50 {
+			s.Images = append(s.Images, dataset.Image{Path: fmt.Sprint(class, "/", i), Class: class})
+		}
+	}
+	return s
+}
+
+// secondCall measures work after it has made its programs and its memory.
+func secondCall(cores int, work func() error) (*virtual.Profile, error) {
+	if err := work(); err != nil {
+		return nil, err
+	}
+	return virtual.Measure(cores, work)
+}
+
+// trainingStep is a step of one worker, on images that are loaded.
+func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*virtual.Profile, []float32, error) {
+	cpu, err := onednn.Find(engine.F32)
+	if err != nil {
+		return nil, nil, err
+	}
+	batches, err := r.NewSampler(index())
+	if err != nil {
+		return nil, nil, err
+	}
+	c, err := method.StepConfig(method.Config{Recipe: r, Engine: cpu, Threads: cores}, index(), batches)
+	if err != nil {
+		return nil, nil, err
+	}
+	alone := allreduce.DefaultConfig()
+	alone.Run = "cores"
+	alone.Generation = 1
+	alone.World = 1
+	ring, err := allreduce.New(alone, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	trainer, err := step.New(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer trainer.Close()
+	if err := trainer.Initialize(); err != nil {
+		return nil, nil, err
+	}
+	place := step.NewPlace(ring, 0, []run.Shards{{Count: c.Shards}}, c.Rows/c.Shards)
+	size := c.Network.Input.Size()
+	pixels := make([]byte, c.Rows*size)
+	for i, v := range noise(len(pixels), 0) {
+		pixels[i] = byte(128 + 60*v)
+	}
+	batch := &step.Batch{Items: batches.Batch(0), Replaced: func() int { return 0 }}
+	batch.Images = func(lo, hi int) (engine.Input, error) {
+		t := r.Data.Transform()
+		return engine.Input{Pixels: pixels[lo*size : hi*size], Mirrored: make([]bool, hi-lo), Mean: t.Mean, Deviation: t.Std}, nil
+	}
+	for _, item := range batch.Items {
+		batch.Labels = append(batch.Labels, int32(item.Class))
+	}
+	profile, err := secondCall(cores, func() error {
+		_, err := trainer.Step(ctx, place, batch)
+		batch.Step++
+		return err
+	})
+	state, failed := trainer.State()
+	return profile, state.Params, errors.Join(err, failed)
+}
+
+// embedding is the forward pass of one block of images on all cores.
+func embedding(_ context.Context, r *recipe.Recipe, cores int) (*virtual.Profile, []float32, error) {
+	cpu, err := onednn.Find(engine.F32)
+	if err != nil {
+		return nil, nil, err
+	}
+	network, err := r.NewNetwork()
+	if err != nil {
+		return nil, nil, err
+	}
+	blocks := engine.NewBlocks(network, 0)
+	network.Init(blocks.Weights, blocks.Buffers, r.Seed)
+	replica, err := cpu.Open(engine.Config{Network: network, Blocks: blocks, Threads: cores})
+	if err != nil {
+		return nil, nil, err
+	}
+	defer replica.Close()
+	images := engine.Input{Floats: noise(evaluate.BlockRows*network.Input.Size(), 0)}
+	rows := make([]float32, evaluate.BlockRows*network.Dim)
+	profile, err := secondCall(cores, func() error {
+		tape, err := replica.Forward(images, evaluate.BlockRows, engine.Forward{Mode: engine.Eval})
+		if err == nil {
+			copy(rows, tape.Embeddings())
+			tape.Release()
+		}
+		return err
+	})
+	return profile, rows, err
+}
+
+// headSearch is the search among whitenings, on generated features of DINOv2's size. It has only four fits at a time.
+func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*virtual.Profile, []float32, error) {
+	const dim = 384
+	plan, err := split.New(&dataset.Set{Train: index(), Test: &dataset.Split{}, Halved: true}, recipe.Default())
+	if err != nil {
+		return nil, nil, err
+	}
+	search := &headsearch.Search{Plan: plan, Dim: dim, Inner: []int{dim, dim, dim}, OnlyInner: true, Refits: true}
+	for i, image := range plan.Pool.Images {
+		centre := noise(4*dim, uint64(image.Class))
+		for k, v := range noise(4*dim, uint64(1000+i)) {
+			search.Features = append(search.Features, centre[k]+3*v)
+		}
+	}
+	search.Share = func(ctx context.Context, _ string, n, width int, fit func(context.Context, int, []float32) error) ([]float32, error) {
+		all := make([]float32, n*width)
+		return all, headsearch.EachFit(ctx, cores, n, func(ctx context.Context, i int) error { return fit(ctx, i, all[i*width:][:width]) })
+	}
+	var found *headsearch.Result
+	profile, err := virtual.Measure(cores, func() (err error) {
+		found, err = search.Run(headsearch.WithThreads(ctx, cores))
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return profile, found.Final, nil
+}
