@@ -21,7 +21,7 @@ type SynthConfig struct {
 	Side        int    `json:"side"`         // width and height, pixels
 	Seed        uint64 `json:"seed"`         // everything is drawn from it
 	// Layout is LayoutSOP (also ""), LayoutCUB, LayoutCars or LayoutInShop: the same pictures in
-	// another published layout.
+	// another published layout. LayoutFolder puts them into class folders below train and test.
 	Layout string `json:"layout,omitempty"`
 	// Kind is what the images show: SynthProducts (also ""), or SynthCharacters, strokes in ink that many hands write.
 	Kind string `json:"kind,omitempty"`
@@ -49,7 +49,7 @@ func (c SynthConfig) Validate() error {
 	if c.Kind != "" && c.Kind != SynthProducts && c.Kind != SynthCharacters {
 		return fmt.Errorf("synth: kind is %s; it must be %s or %s", c.Kind, SynthProducts, SynthCharacters)
 	}
-	if c.Kind == SynthCharacters && c.Layout != "" && c.Layout != LayoutSOP {
+	if c.Kind == SynthCharacters && c.Layout != "" && c.Layout != LayoutSOP && c.Layout != LayoutFolder {
 		return fmt.Errorf("synth: kind is %s; it needs layout %s, not %s", c.Kind, LayoutSOP, c.Layout)
 	}
 	l, err := synth.LayoutOf(c.Layout)

@@ -100,8 +100,8 @@ func TestSynthKeepsWhatIsThereAndRefusesOthers(t *testing.T) {
 		"test_classes is 1": {Classes: 4, TestClasses: 1, Images: 4, Side: 32},
 		"images is 1":       {Classes: 4, Images: 1, Side: 32},
 		"side is 8":         {Classes: 4, Images: 4, Side: 8},
-		`layout is "coco"; it must be sop, cub, cars or inshop`:     {Classes: 4, Images: 4, Side: 16, Layout: "coco"},
-		"test_classes is 3; it must be as many as classes, 4, in l": {Classes: 4, TestClasses: 3, Images: 4, Side: 16, Layout: LayoutCUB},
+		`layout is "coco"; it must be folder, sop, cub, cars or inshop`: {Classes: 4, Images: 4, Side: 16, Layout: "coco"},
+		"test_classes is 3; it must be as many as classes, 4, in l":     {Classes: 4, TestClasses: 3, Images: 4, Side: 16, Layout: LayoutCUB},
 	} {
 		require.ErrorContains(t, Synth(t.Context(), filepath.Join(dir, "bad"), bad), want)
 	}

@@ -64,7 +64,7 @@ func newDataSynth() *cobra.Command {
 	cfg := dataset.SynthConfig{Classes: 120, Images: 8, Side: 64, Seed: 1}
 	cmd := &cobra.Command{
 		Use:   "synth DIR",
-		Short: "Generate a synthetic dataset in the layout of a public benchmark",
+		Short: "Generate a synthetic dataset, in class folders or a benchmark's layout",
 		Example: "  metrix data synth images\n" +
 			"  metrix data synth cars-fixture --layout cars --classes 8 --images 6 --side 64",
 		Args: cobra.ExactArgs(1),
@@ -83,7 +83,7 @@ func newDataSynth() *cobra.Command {
 	f.IntVar(&cfg.Side, "side", cfg.Side, "width and height in pixels")
 	f.Uint64Var(&cfg.Seed, "seed", cfg.Seed, "seed of the generated images")
 	f.StringVar(&cfg.Kind, "kind", dataset.SynthProducts, "what the images show: products or characters")
-	f.StringVar(&cfg.Layout, "layout", dataset.LayoutSOP, "layout of the files: sop, cub, cars or inshop")
+	f.StringVar(&cfg.Layout, "layout", dataset.LayoutSOP, "layout of the files: folder, sop, cub, cars or inshop")
 	return cmd
 }
 

@@ -66,7 +66,7 @@ func TestDataRefusesWrongLayouts(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "set")
 	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 2, Images: 2, Side: 16}))
 	for want, args := range map[string][]string{
-		"it must be sop, cub, cars or inshop":                          {"synth", dir + "2", "--layout", "coco"},
+		"it must be folder, sop, cub, cars or inshop":                  {"synth", dir + "2", "--layout", "coco"},
 		"it must be as many as classes":                                {"synth", dir + "2", "--layout", "cars", "--test-classes", "7"},
 		"use sop, cub, cars, inshop":                                   {"verify", dir, "--as", "coco"},
 		"holds no images.txt and image_class_labels.txt":               {"verify", dir, "--as", "cub"},

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/synth/product"
 )
 
-// Layout lays out a synthetic set as a published one is.
+// Layout lays out a synthetic set as a published one is, or in class folders.
 type Layout struct {
 	Halves  bool                                               // the first half of the classes trains
 	Place   func(im Image, i int) string                       // path of image i of the set, relative to its root
@@ -25,11 +25,22 @@ func LayoutOf(name string) (*Layout, error) {
 	case layouts.CUB:
 		return &Layout{Halves: true, Place: placeCUB, Indexes: indexCUB}, nil
 	case layouts.Cars:
-		return &Layout{Halves: true, Place: placeCars, Indexes: indexCars}, nil
+		return &Layout{Halves: true, Place: placeCars, Indexes: noIndex}, nil
 	case layouts.InShop:
 		return &Layout{Place: placeInShop, Indexes: indexInShop}, nil
+	case layouts.Folder:
+		return &Layout{Place: placeInFolder, Indexes: noIndex}, nil
 	}
-	return nil, fmt.Errorf("synth: layout is %q; it must be %s, %s, %s or %s", name, layouts.SOP, layouts.CUB, layouts.Cars, layouts.InShop)
+	return nil, fmt.Errorf("synth: layout is %q; it must be %s, %s, %s, %s or %s", name, layouts.Folder, layouts.SOP, layouts.CUB, layouts.Cars, layouts.InShop)
+}
+
+// placeInFolder gives each split a folder of class folders.
+func placeInFolder(im Image, i int) string {
+	split := "train"
+	if im.tested {
+		split = "test"
+	}
+	return fmt.Sprintf("%s/%06d_%s/%07d.jpg", split, im.Class, im.kind, i+1)
 }
 
 // placeSOP follows SOP, whose folders are named "chair_final".
@@ -83,7 +94,7 @@ func placeCars(im Image, i int) string {
 	return fmt.Sprintf("%s/%03d %s/%06d.jpg", layouts.CarsFolder, im.Class, strings.ReplaceAll(titleOf(im.Class), "_", " "), i+1)
 }
 
-func indexCars(Config, []Image) map[string][]byte { return map[string][]byte{} }
+func noIndex(Config, []Image) map[string][]byte { return map[string][]byte{} }
 
 func inShopItem(class int) string { return fmt.Sprintf("id_%08d", class) }
 

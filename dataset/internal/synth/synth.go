@@ -32,6 +32,7 @@ type Image struct {
 	Class, View int    // class from 1, view of the class from 0
 	super       int    // super class, from 1
 	kind        string // its name
+	tested      bool   // it is of the test split
 	Path        string // relative to the root of the set
 }
 
@@ -85,7 +86,7 @@ func plan(cfg Config, layout *Layout) ([]subject, []Image) {
 			products = append(products, product.New(kindOf(class), r))
 		}
 		for view := range n {
-			im := Image{Class: class, View: view, super: 1, kind: "character"}
+			im := Image{Class: class, View: view, super: 1, kind: "character", tested: class > cfg.Classes}
 			if cfg.Kind != Characters {
 				im.super, im.kind = 1+kindOf(class), product.Kinds()[kindOf(class)].Name
 			}
