@@ -13,10 +13,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/installed"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // The shim's source travels in the binary, so that it can be compiled where oneDNN is.
@@ -38,8 +41,8 @@ var found = sync.OnceValues(find)
 // Find returns the engine in a precision, or a sentence that says what is missing and how to get it. It
 // refuses bfloat16 where the processor does not even have what is needed to emulate it at a fair speed,
 // AVX-512. The shim, a small library that speaks to oneDNN, is looked for where METRIX_ONEDNN_SHIM
-// points, beside the executable, in bin below the working directory, and in the user's cache; if it
-// is nowhere, it is compiled into the cache (about a minute, once), which needs gcc and the headers of
+// points, beside the executable, in bin below the working directory, in the user's cache, and beside the metrix in PATH;
+// if it is nowhere, it is compiled into the cache (about a minute, once), which needs gcc and the headers of
 // oneDNN 2.6 or newer. The first answer holds for the life of the process.
 func Find(p engine.Precision) (engine.Engine, error) {
 	lib, err := found()
@@ -60,9 +63,13 @@ func find() (*library, error) {
 		}
 		return lib, nil
 	}
+	cached, err := cachePath()
+	if err != nil {
+		return nil, err
+	}
 	var errs []error
-	for _, path := range candidates() {
-		if _, err := os.Stat(path); err != nil {
+	for _, path := range candidates(cached) {
+		if !exists(path) {
 			continue
 		}
 		lib, err := load(path)
@@ -71,50 +78,74 @@ func find() (*library, error) {
 		}
 		errs = append(errs, err)
 	}
-	path, err := compile()
-	if err == nil {
-		return load(path)
+	if err := compile(cached); err != nil {
+		return nil, errors.Join(append(errs, err)...)
 	}
-	return nil, errors.Join(append(errs, err)...)
+	return load(cached)
 }
 
-// candidates are the places of a shim that was built before.
-func candidates() (paths []string) {
-	if exe, err := os.Executable(); err == nil {
-		paths = append(paths, filepath.Join(filepath.Dir(exe), shimName))
-	}
-	paths = append(paths, filepath.Join("bin", shimName))
-	return paths
+// candidates are the places of a shim that was built before. The installed one comes last, since it may be of another version.
+func candidates(cached string) []string {
+	return slices.Concat(installed.BesideProgram(shimName), []string{filepath.Join("bin", shimName), cached}, installed.BesideMetrix(shimName))
 }
 
-// compileTime bounds the compiler, which takes minutes on a busy machine.
-const compileTime = 15 * time.Minute
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
 
-// compile builds the shim in the user's cache, unless it is there, and returns its path. The name
-// holds a hash of the source, so that another version of the program makes its own.
-func compile() (string, error) {
+// cachePath is the shim's place in the user's cache. It has a hash of the source, so that another version of the program makes its own.
+func cachePath() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
 	}
 	hash, err := sourceHash()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(cache, "metrix", hash, shimName)
-	if _, err := os.Stat(path); err == nil {
-		return path, nil
+	return filepath.Join(cache, "metrix", hash, shimName), err
+}
+
+const (
+	// compileTime bounds the compiler, which takes minutes on a busy machine.
+	compileTime = 15 * time.Minute
+	// lockTime bounds the wait for another process's compiler, which may have been stopped.
+	lockTime = 5 * time.Minute
+)
+
+// compile builds the shim at a path, unless it is there.
+func compile(path string) error {
+	if exists(path) {
+		return nil
 	}
 	for _, tool := range []string{"sh", "gcc"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return "", fmt.Errorf("onednn: no shim for oneDNN, and no %s to compile it: %s", tool, howTo)
+			return fmt.Errorf("onednn: no shim for oneDNN, and no %s to compile it: %s", tool, howTo)
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return "", fmt.Errorf("onednn: a place for the shim: %w", err)
+		return fmt.Errorf("onednn: a place for the shim: %w", err)
 	}
 	slog.Info("compiling the oneDNN engine, once on this machine; this takes about a minute", "into", path)
-	return path, build(path)
+	return buildOnce(path, build)
+}
+
+// buildOnce lets one of several processes build the shim, while the others wait. The lock only saves work: a build ends with a rename.
+func buildOnce(path string, build func(path string) error) error {
+	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE, 0o666)
+	if err != nil {
+		return build(path)
+	}
+	defer lock.Close()
+	began := time.Now()
+	for time.Since(began) < lockTime {
+		if _, busy := disk.TryLock(lock); !busy {
+			break
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	if exists(path) {
+		return nil
+	}
+	return build(path)
 }
 
 func build(path string) error {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/installed"
 	"github.com/metrixml/metrix/internal/multidevice"
 )
 
@@ -73,31 +74,18 @@ func in(root string) *Plugin {
 
 // roots are the folders in which packages of this machine's Python lie.
 func roots() (folders []string) {
-	if program, err := os.Executable(); err == nil {
-		folders = append(folders, filepath.Join(filepath.Dir(program), "xla"))
-	}
-	if installed, err := exec.LookPath("metrix"); err == nil { // for a program that was built after make install-gpu
-		if installed, err = filepath.EvalSymlinks(installed); err == nil {
-			folders = append(folders, filepath.Join(filepath.Dir(installed), "xla"))
-		}
-	}
+	folders = append(installed.BesideProgram("xla"), installed.BesideMetrix("xla")...)
 	if python, err := exec.LookPath("python3"); err == nil {
-		found := packages(filepath.Dir(filepath.Dir(python)))
+		found := installed.PythonPackages(filepath.Dir(filepath.Dir(python)))
 		if len(found) == 0 {
 			found = askPython(python)
 		}
 		folders = append(folders, found...)
 	}
 	if home, err := os.UserHomeDir(); err == nil {
-		folders = append(folders, packages(filepath.Join(home, ".local"))...)
+		folders = append(folders, installed.PythonPackages(filepath.Join(home, ".local"))...)
 	}
-	return append(folders, packages("/usr/local")...)
-}
-
-// packages are the folders of packages below the prefix of a Python. Some systems have those with libraries in lib64.
-func packages(prefix string) []string {
-	found, _ := filepath.Glob(filepath.Join(prefix, "lib*", "python3*", "*-packages"))
-	return found
+	return append(folders, installed.PythonPackages("/usr/local")...)
 }
 
 // pythons are the answers of askPython, each of which takes a tenth of a second.

@@ -3,10 +3,11 @@
 package codec
 
 import (
-	"os"
-	"path/filepath"
+	"slices"
 
 	"github.com/ebitengine/purego"
+
+	"github.com/metrixml/metrix/internal/installed"
 )
 
 // turboLibraries are the names under which libturbojpeg is installed, in order of preference.
@@ -18,10 +19,8 @@ var turboLibraries = [...]string{
 // LoadTurbo opens the first usable library, or returns nil. The system counts repeated openings of
 // one library and loads it once; it stays loaded until the process ends.
 func LoadTurbo() *Turbo {
-	paths := turboLibraries[:]
-	if program, err := os.Executable(); err == nil { // a release brings its own
-		paths = append([]string{filepath.Join(filepath.Dir(program), turboLibraries[0])}, paths...)
-	}
+	bundled := turboLibraries[0] // a release brings its own
+	paths := slices.Concat(installed.BesideProgram(bundled), turboLibraries[:], installed.BesideMetrix(bundled))
 	for _, path := range paths {
 		handle, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_LOCAL)
 		if err != nil {

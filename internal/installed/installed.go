@@ -1,0 +1,42 @@
+// Package installed says where the native libraries of a metrix installation may be. A program that extends metrix is in a folder
+// of its own, and uses those of the metrix in PATH.
+package installed
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// BesideProgram returns the path of a name in the folder of the running program, or none if that folder is unknown.
+func BesideProgram(name string) []string {
+	program, err := os.Executable()
+	if err != nil {
+		return nil
+	}
+	return []string{filepath.Join(filepath.Dir(program), name)}
+}
+
+// BesideMetrix returns the possible paths of a name beside the metrix that a shell would start. They need not exist.
+func BesideMetrix(name string) []string {
+	command, err := exec.LookPath("metrix")
+	if err != nil {
+		return nil
+	}
+	command, err = filepath.EvalSymlinks(command)
+	if err != nil {
+		return nil
+	}
+	folder := filepath.Dir(command)
+	paths := []string{filepath.Join(folder, name)}
+	for _, packages := range PythonPackages(filepath.Dir(folder)) { // the wheel's command is a script that starts the program there
+		paths = append(paths, filepath.Join(packages, "metrixml", "bin", name))
+	}
+	return paths
+}
+
+// PythonPackages returns the folders of packages below the prefix of a Python. Some systems have those with libraries in lib64.
+func PythonPackages(prefix string) []string {
+	found, _ := filepath.Glob(filepath.Join(prefix, "lib*", "python3*", "*-packages")) // a malformed pattern finds nothing
+	return found
+}
