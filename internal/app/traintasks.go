@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -33,13 +34,16 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	if o.Cores = tasks.Cores(runtime.GOMAXPROCS(0)); tasks.Confined() && tasks.LocalRank == 0 {
 		aside.Tell(event.Advice(fmt.Sprintf("mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores)))
 	}
-	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume {
+	mustBeNew := cmd.Flags().Changed("resume") && !o.Resume && !o.inPod
+	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume && !mustBeNew {
 		if err := o.continueRequeued(); err != nil {
 			return err
 		}
 	}
-	o.File, o.Repeated = arg, tasks.Requeues && o.Out != ""
-	if o.Volatile = o.Repeated; o.devices != 0 {
+	o.File = arg
+	o.Volatile = tasks.Requeues && o.Out != ""
+	o.Repeated = o.Volatile && !mustBeNew
+	if o.devices != 0 {
 		o.Devices = o.devices.String()
 	}
 	switch {
@@ -110,13 +114,22 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, say, asi
 	}
 	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Tell}
 	o.Workers = 0 // they are not the recipe's
+	// With --resume=false, a new leader still continues the job's own run. That begins only after all tasks have arrived.
+	var ownRun atomic.Bool
+	ownRun.Store(!rundir.Holds(o.Out))
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
 		own := *o
 		own.Cluster = c
+		if !o.Repeated && ownRun.Load() {
+			own.Resume = rundir.Holds(o.Out)
+		}
 		own.allWorkers = tasks.Size * task.Workers
 		return own.train(ctx, stop, cmd.OutOrStdout(), say)
 	}
-	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) { return job.Agree(ctx, o.Request, r) }
+	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) {
+		ownRun.Store(true) // for a task that joins later
+		return job.Agree(ctx, o.Request, r)
+	}
 	ctx, stop, release := cli.Interrupts(cmd.Context())
 	defer release()
 	return task.Do(ctx, stop)
