@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -292,6 +294,16 @@ func TestAFailedHandshakeIsNotRepeated(t *testing.T) {
 	})
 	require.ErrorContains(t, errs[0], "meet rank 1: it has a window of")
 	require.EqualError(t, pair[0].links.handshake(t.Context(), pair[0].links.next), errs[0].Error())
+}
+
+func TestACancelledHandshakeIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pair := rings(t, 2, openMemory)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		require.ErrorIs(t, pair[0].links.handshake(ctx, pair[0].links.next), context.DeadlineExceeded)
+		requireNone(t, together(pair, func(_ int, r *Ring) error { return r.Barrier(t.Context(), 0, "start") }))
+	})
 }
 
 func TestArguments(t *testing.T) {

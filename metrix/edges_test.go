@@ -1,0 +1,35 @@
+package metrix
+
+import (
+	"math"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The values are those of insightface: cos(t + m), and beyond a half turn cos(t) - m sin(pi - m).
+func TestArcFacesMarginAtEveryAngle(t *testing.T) {
+	for _, margin := range []float64{0.1, 0.5, 1.5} {
+		for degrees := 1.0; degrees <= 180; degrees++ {
+			angle := degrees * math.Pi / 180
+			want := math.Cos(angle + margin)
+			if angle+margin > math.Pi {
+				want = math.Cos(angle) - margin*math.Sin(math.Pi-margin)
+			}
+			got, _ := widened(margin)(math.Cos(angle))
+			require.InDelta(t, want, got, 1e-12, "margin %v at %v degrees", margin, degrees)
+		}
+	}
+}
+
+// Processors round float32 similarities differently, and may reverse a near tie. The choice follows the exact similarities.
+func TestRoundingDoesNotDecideTheHardestNegative(t *testing.T) {
+	const ulp = 1.0 / (1 << 24)
+	b := Batch{Dim: 2, Embeddings: []float32{1, 0, 0.6, 0.8, 0.6 + ulp, 0.8}, Labels: []int32{0, 1, 2}}
+	for off := range 2 * (b.Dim + 2) {
+		rounding := float32(off) * ulp
+		chosen := make([]int32, 1)
+		chooseRow(chosen, new(scratch), b, 0, 0, []float32{1, 0.6 + rounding, 0.6 + ulp - rounding})
+		require.Equal(t, []int32{2}, chosen, "off by %d units in the last place", off)
+	}
+}
