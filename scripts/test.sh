@@ -4,7 +4,7 @@
 # METRIX_TEST_ALL=yes, as in CI, adds the tests that -short leaves out. There are then three passes, of
 # which PASSES can name some:
 #
-#   plain   the tests, except those that the next pass runs unchanged
+#   plain   the tests, except those that the next pass runs unchanged, as on a stranger's machine (scripts/as-stranger.sh)
 #   race    the packages in which goroutines start, under the race detector and with -short
 #   gpu     what can be tested of the GPU engines without a card (scripts/gpu-test.sh, scripts/xla-check.sh); only with all packages
 #
@@ -14,13 +14,13 @@ cd "$(dirname "$0")/.."
 [ $# -gt 0 ] || set -- ./...
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-code=0 all=${METRIX_TEST_ALL:-} tools=()
+code=0 all=${METRIX_TEST_ALL:-} tools=() through=
 export GOGC=400 # saves a fifth of the time of the compiler, and of the many small processes that tests start
 if [ -n "$all" ]; then
     passes=${PASSES:-plain race gpu} always=(-count=1)
     elsewhere='^TestEveryModelInEveryConsumer$' # make onnx-check runs it, with its consumers in Python
     # Compiler and linker are fastest without garbage collection, which the tests get back. With -exec, Go would cache no result.
-    always+=(-exec "env GOGC=$GOGC GOMEMLIMIT=")
+    through="env GOGC=$GOGC GOMEMLIMIT="
     tools=(GOGC=off GOMEMLIMIT=1GiB)
     export METRIX_BROWSER=${METRIX_BROWSER:-chromium} # without it, the tests of pages in a browser are skipped
 else
@@ -45,7 +45,7 @@ run() {
     listed=$(cat)
     mapfile -t packages < <(grep -E "$longest" <<<"$listed"; grep -vE "$longest|^$" <<<"$listed")
     [ ${#packages[@]} -eq 0 ] ||
-        "${cpu[@]}" "${tools[@]}" scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 40m "${always[@]}" "$@" "${packages[@]}" | tee -a "$log"
+        "${cpu[@]}" "${tools[@]}" scripts/gotest.sh -p $(($(nproc) + 2)) -timeout 40m "${always[@]}" ${through:+-exec "$through"} "$@" "${packages[@]}" | tee -a "$log"
 }
 
 # classify lists the packages with the passes that they need. The tests of a package that start goroutines need both, if they leave
@@ -79,6 +79,7 @@ repeated() {
 # Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
 plain() {
     local commands='/internal/app$' half='^Test[E-S]' skip=$elsewhere first second failed=0
+    local through=${through:+$through \"$PWD/scripts/as-stranger.sh\"}
     scripts/compile.sh "$@" || return
     [ -z "$all" ] || skip+="|^($(repeated "$@" | paste -sd '|'))\$" || return
     go tool gotestsum --version >/dev/null # builds it once for the three processes

@@ -36,9 +36,7 @@ func (b Browser) Open(t *testing.T, url string, simulated time.Duration) string 
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
 		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 		fmt.Sprint("--virtual-time-budget=", simulated.Milliseconds()), "--dump-dom",
-	}
-	if os.Geteuid() == 0 { // Chromium's sandbox refuses root
-		args = append(args, "--no-sandbox")
+		"--no-sandbox", // it refuses root, and needs user namespaces; the pages are the tests' own
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
