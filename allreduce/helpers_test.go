@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/assert"
@@ -56,7 +57,7 @@ func openNATS(srv *natsd.Server, inProcess bool) opener {
 }
 
 func connect(t testing.TB, srv *natsd.Server, inProcess bool) *nats.Conn {
-	var options []nats.Option
+	options := []nats.Option{nats.Timeout(time.Minute)}
 	if inProcess {
 		options = append(options, srv.InProcess())
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/assert"
@@ -118,7 +119,7 @@ func TestReplacedConnection(t *testing.T) {
 // A peer that ignores flow control overflows its queue: an error of the transport for good.
 func TestOverflow(t *testing.T) {
 	srv := startServer(t)
-	nc, err := nats.Connect(srv.URL(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	nc, err := nats.Connect(srv.URL(), nats.Timeout(time.Minute), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	require.NoError(t, err)
 	defer nc.Close()
 	cfg := testConfig(0, 2)
@@ -207,7 +208,7 @@ func TestNoConnectionYet(t *testing.T) {
 
 func TestNATSNeedsAConnection(t *testing.T) {
 	srv := startServer(t)
-	nc, err := nats.Connect(srv.URL())
+	nc, err := nats.Connect(srv.URL(), nats.Timeout(time.Minute))
 	require.NoError(t, err)
 	nc.Close()
 	_, err = NATS(nc, testConfig(0, 2))

@@ -27,6 +27,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -281,7 +282,7 @@ func TestAnyFateIsTheSameRun(t *testing.T) {
 	quiet := map[int]string{} // folders of undisturbed runs, by kind
 	fusing := xlaOnCPU(t)
 	var pauses []pause
-	for seed := number(t, chaosSeed, 1); len(pauses) < number(t, chaosFaults, 6) && !t.Failed(); seed++ {
+	for seed := number(t, chaosSeed, 1+int(testenv.FirstSeed(t))); len(pauses) < number(t, chaosFaults, 6) && !t.Failed(); seed++ {
 		kind := seed % len(kinds)
 		r := parse(t, append(kinds[kind], "train.steps=24", "train.eval_every_steps=5", "train.checkpoint_every_steps=4")...)
 		var eng engine.Engine = gorgonia.New()

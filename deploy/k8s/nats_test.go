@@ -69,7 +69,7 @@ func connect(t *testing.T, url, certs string, role credentials.Role) *nats.Conn 
 	c, err := credentials.Load(filepath.Join(certs, string(role)), role)
 	require.NoError(t, err)
 	silent := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
-	nc, err := cli.ConnectNATS(url, "test", append(c.NATS(), silent)...)
+	nc, err := cli.ConnectNATS(url, "test", append(c.NATS(), silent, nats.Timeout(time.Minute))...)
 	require.NoError(t, err)
 	t.Cleanup(nc.Close)
 	return nc

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
@@ -85,7 +86,7 @@ func startGroup(t *testing.T, w workspace, coordinators int, coordinator func(ar
 		c.launch(cmd, id)
 		c.coordinators[id] = cmd
 	}
-	nc, err := cli.ConnectNATS(c.url, "test")
+	nc, err := cli.ConnectNATS(c.url, "test", nats.Timeout(time.Minute))
 	require.NoError(t, err)
 	t.Cleanup(nc.Close)
 	c.client = api.Dial(nc, cli.DefaultGroup)

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // chaosJob is the processes of one run, whose output folder is on a share.
@@ -178,7 +180,7 @@ func TestAnyFateIsTheSameJob(t *testing.T) {
 		t.Skip("takes minutes: make chaos")
 	}
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	seed, _ := strconv.Atoi(os.Getenv("METRIX_CHAOS_SEED"))
+	seed, _ := strconv.Atoi(cmp.Or(os.Getenv("METRIX_CHAOS_SEED"), fmt.Sprint(testenv.FirstSeed(t))))
 	w, drawn := newWorkspace(t), map[string]int{}
 	w.data = filepath.Join(w.dir, "photos") // without splits, so the model is refitted
 	tiled(t, filepath.Join(w.data, "c%02d/%d.png"), 0, 20, 0, 6)

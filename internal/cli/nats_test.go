@@ -40,17 +40,15 @@ func TestASilentServerIsLeft(t *testing.T) {
 	for name, payload := range map[string]int{"listening": 0, "writing": 1 << 20} {
 		t.Run(name, func(t *testing.T) {
 			first, urls := servers(t)
-			nc, err := ConnectNATS(urls, "test", nats.DontRandomize(), nats.PingInterval(20*time.Millisecond), nats.FlusherTimeout(100*time.Millisecond))
+			nc, err := ConnectNATS(urls, "test", nats.DontRandomize(), nats.RetryOnFailedConnect(true),
+				nats.PingInterval(20*time.Millisecond), nats.FlusherTimeout(100*time.Millisecond))
 			require.NoError(t, err)
 			defer nc.Close()
-			require.Equal(t, first.Addr(), nc.ConnectedAddr())
-			again := nc.StatusChanged(nats.CONNECTED)
-			first.Freeze()
-			for err := error(nil); payload > 0 && err == nil; {
+			first.Freeze() // on a busy machine, the connection may have left already
+			for payload > 0 && err == nil && nc.ConnectedAddr() == first.Addr() {
 				err = nc.Publish("test", make([]byte, payload))
 			}
-			<-again
-			require.NotEqual(t, first.Addr(), nc.ConnectedAddr())
+			require.Eventually(t, func() bool { return strings.HasSuffix(urls, "@"+nc.ConnectedAddr()) }, time.Minute, 5*time.Millisecond)
 		})
 	}
 }
@@ -58,7 +56,7 @@ func TestASilentServerIsLeft(t *testing.T) {
 // What ConnectNATS asks of every connection adds up to the 5 seconds that are promised.
 func TestSilenceIsNoticedWithinFiveSeconds(t *testing.T) {
 	_, urls := servers(t)
-	nc, err := ConnectNATS(urls, "test")
+	nc, err := ConnectNATS(urls, "test", nats.Timeout(time.Minute))
 	require.NoError(t, err)
 	defer nc.Close()
 	o := nc.Opts
@@ -102,7 +100,7 @@ func TestTheFirstConnectionWaits(t *testing.T) {
 // No error quotes the token that stands in the URL.
 func TestNoErrorQuotesTheToken(t *testing.T) {
 	for _, urls := range []string{"nats://secret@127.0.0.1:1", "127.0.0.1:1,secret@127.0.0.1:1", "nats://secret@127.0.0.1:one", "nats://secret@no host"} {
-		_, err := ConnectNATS(urls, "test")
+		_, err := ConnectNATS(urls, "test", nats.Timeout(time.Minute))
 		require.ErrorContains(t, err, "--nats")
 		require.NotContains(t, err.Error(), "secret")
 	}

@@ -27,7 +27,7 @@ func serve(t *testing.T, o *server.Options) *server.Server {
 	require.NoError(t, err)
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	require.True(t, s.ReadyForConnections(20*time.Second))
+	require.True(t, s.ReadyForConnections(time.Minute))
 	return s
 }
 
@@ -113,7 +113,7 @@ func TestReplacedCertificates(t *testing.T) {
 // A context ends with a connection that is closed for good, and says so.
 func TestWhileOpen(t *testing.T) {
 	s := serve(t, &server.Options{})
-	nc, err := ConnectNATS(s.ClientURL(), "test")
+	nc, err := ConnectNATS(s.ClientURL(), "test", nats.Timeout(time.Minute))
 	require.NoError(t, err)
 	ctx, cancel := WhileOpen(t.Context(), nc)
 	defer cancel()

@@ -85,7 +85,7 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Writer) error, read func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(t.silence, func() { cancel(errSilent) })
+	watchdog := t.afterFunc(longestSilence, func() { cancel(errSilent) })
 	defer watchdog.Stop()
 	cmd, explain := command(ctx, watchdog, t.job.Namespace, "exec", "-i", t.name, "-c", "worker", "--", "metrix", "job", "--in-pod", "-")
 	in, err := cmd.StdinPipe()
@@ -103,7 +103,7 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		sent := &watched{pipe: in, alive: func() { watchdog.Reset(t.silence) }}
+		sent := &watched{pipe: in, alive: func() { watchdog.Reset(longestSilence) }}
 		err := json.NewEncoder(sent).Encode(q)
 		if err == nil && body != nil {
 			err = body(sent)
@@ -112,7 +112,7 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 			cancel(final{err})
 		}
 	})
-	reply := &watched{source: out, alive: func() { watchdog.Reset(t.silence) }}
+	reply := &watched{source: out, alive: func() { watchdog.Reset(longestSilence) }}
 	err = read(reply)
 	if err != nil && !reply.broken {
 		cancel(final{unreadable(err)})

@@ -11,10 +11,11 @@ import (
 
 // Temporary is an idle pod with the workers' image, identity, placement and volumes, which does what this machine cannot.
 type Temporary struct {
-	name    string
-	job     *Job // from whose template the pod is made
-	visit   Visit
-	silence time.Duration // after which the connection counts as dead
+	name  string
+	job   *Job // from whose template the pod is made
+	visit Visit
+
+	afterFunc func(time.Duration, func()) *time.Timer // starts the watchdog of an exchange
 
 	offGPUNodes bool // the cluster admits only pods with GPUs to the workers' nodes
 }
@@ -38,7 +39,7 @@ func (p Pods) temporary(ctx context.Context, key string, v Visit) *Temporary {
 	j := &Job{Pods: &p, Planned: Planned{Out: v.Writes}, Run: name, CPULimit: p.CPU}
 	j.Idle = !v.Binds || p.Queue != "" // a queue would not count its GPUs
 	j.useSmallStore(ctx, v.Small)
-	return &Temporary{name: name, job: j, visit: v, silence: longestSilence}
+	return &Temporary{name: name, job: j, visit: v, afterFunc: time.AfterFunc}
 }
 
 // visit starts the temporary pod of a key, whose turn the caller has, and deletes it after use.

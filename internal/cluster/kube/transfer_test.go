@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/fstest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/testenv"
@@ -115,7 +117,19 @@ func TestWrongBytesAreCopiedAgain(t *testing.T) {
 func TestASilentConnectionAndALostPodAreReplaced(t *testing.T) {
 	source := someTree(t)
 	pod := linked(t, `[ $call != 2 ] || { touch lost; exec sleep 1000; }; [ ! -e lost ] && $POD`)
-	pod.silence = time.Second
+	var clock sync.WaitGroup
+	defer clock.Wait()
+	exchanges := 0
+	pod.afterFunc = func(silence time.Duration, expire func()) *time.Timer {
+		exchanges++
+		if exchanges == 2 {
+			clock.Go(func() {
+				assert.EventuallyWithT(t, func(try *assert.CollectT) { assert.FileExists(try, "lost") }, time.Minute, 5*time.Millisecond)
+				expire()
+			})
+		}
+		return time.AfterFunc(silence, expire)
+	}
 	require.NoError(t, pod.get(t.Context(), source.root, "copy"))
 	requireCopy(t, "copy")
 }

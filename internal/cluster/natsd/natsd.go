@@ -74,7 +74,7 @@ func (s *Server) InProcess() nats.Option { return nats.InProcessServer(s.srv) }
 
 // Connect opens a connection of this process to the server.
 func (s *Server) Connect() (*nats.Conn, error) {
-	return nats.Connect("", s.InProcess(), nats.Token(s.token))
+	return nats.Connect("", s.InProcess(), nats.Token(s.token), nats.Timeout(time.Minute))
 }
 
 // Close stops the server, drops its clients and waits until it is gone. It may be called several

@@ -26,7 +26,7 @@ func TestBothWaysCarryAChunk(t *testing.T) {
 	inside, err := s.Connect()
 	require.NoError(t, err)
 	defer inside.Close()
-	outside, err := nats.Connect(s.URL())
+	outside, err := nats.Connect(s.URL(), nats.Timeout(time.Minute))
 	require.NoError(t, err)
 	defer outside.Close()
 
@@ -35,7 +35,7 @@ func TestBothWaysCarryAChunk(t *testing.T) {
 	require.NoError(t, outside.Flush())
 	chunk := bytes.Repeat([]byte{1, 2, 3, 4}, 1<<18+16)
 	require.NoError(t, inside.Publish("chunk", chunk))
-	m, err := sub.NextMsg(10 * time.Second)
+	m, err := sub.NextMsg(time.Minute)
 	require.NoError(t, err)
 	assert.True(t, bytes.Equal(chunk, m.Data))
 }

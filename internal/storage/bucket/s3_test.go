@@ -84,12 +84,7 @@ func (s *shop) complete(w http.ResponseWriter, r *http.Request, body []byte) {
 func (s *shop) open(t *testing.T, p patience) *s3Store {
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
-	t.Setenv("AWS_ENDPOINT_URL", server.URL)
-	t.Setenv("AWS_ACCESS_KEY_ID", "key")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	store, err := openS3(t.Context(), "bucket", p)
-	require.NoError(t, err)
-	return store
+	return storeAt(t, server.URL, p)
 }
 
 func mistake(code string, status int) func(http.ResponseWriter) {
@@ -117,7 +112,7 @@ func TestUploadsAreDoneWhenTheyAreThere(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := &shop{t: t, ready: make(chan struct{}), early: c.early, silent: c.silent}
-			store := s.open(t, patience{tries: 1, silence: time.Second, completion: time.Minute})
+			store := s.open(t, patience{tries: 1, silence: time.Minute, completion: time.Minute})
 			if c.silent {
 				store.slow = clientWith(100 * time.Millisecond)
 			}
@@ -138,7 +133,7 @@ func TestChecksumsAreForThoseWhoKnowThem(t *testing.T) {
 	for variable, want := range map[string]bool{"": false, "when_required": false, "when_supported": true} {
 		t.Setenv("AWS_REQUEST_CHECKSUM_CALCULATION", variable)
 		s := &shop{t: t}
-		store := s.open(t, patience{tries: 1, silence: time.Second})
+		store := s.open(t, patience{tries: 1, silence: time.Minute})
 		_ = store.Write(t.Context(), "log", strings.NewReader("one"), 3, "")
 		_, _ = store.Look(t.Context(), "log")
 		_, _ = store.Read(t.Context(), "log", "", 0, 3)

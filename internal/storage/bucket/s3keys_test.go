@@ -7,17 +7,17 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// Keys that last two seconds are replaced in their file, as a cluster does with a Secret, while somebody reads and writes.
+// Keys that expire are replaced in their file, as a cluster does with a Secret, while somebody reads and writes.
 func TestKeysInAFileAreReadAgain(t *testing.T) {
-	const lasts = 2 * time.Second
-	file, begin := filepath.Join(t.TempDir(), "credentials"), time.Now()
-	valid := func() string { return fmt.Sprintf("key%d", time.Since(begin)/lasts) }
+	file := filepath.Join(t.TempDir(), "credentials")
+	var generation atomic.Int64
+	valid := func() string { return fmt.Sprint("key", generation.Load()) }
 	write := func(key string) {
 		text := fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key = secret\naws_session_token = session\n", key)
 		require.NoError(t, os.WriteFile(file+".new", []byte(text), 0o600))
@@ -45,12 +45,10 @@ func TestKeysInAFileAreReadAgain(t *testing.T) {
 	write(valid())
 	f, err := Open(t.Context(), "s3://bucket/run")
 	require.NoError(t, err)
-	for now := range time.Tick(lasts / 20) {
+	for request := range int64(6) {
+		generation.Store(request / 2)
 		_, err := f.List(t.Context(), "")
 		require.NoError(t, err)
-		if now.Sub(begin) > 2*lasts+lasts/2 {
-			break
-		}
 	}
 	require.Len(t, refused, 2, "keys have ended twice")
 }
