@@ -52,7 +52,7 @@ quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a cha
 	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
 		-short $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
 
-test: setup bin/libmetrix_onednn.so ## run the tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
+test: setup bin/libmetrix_onednn.so ## run the short tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
 	@GO="$(GO)" scripts/test.sh $(PKG)
 
 # .ci/run downloads these two at once, before it compiles.
@@ -91,7 +91,12 @@ workflow-check: ## check the GitHub workflows with actionlint
 fuzz: ## fuzz every parser of external input for FUZZTIME each (default 10s)
 	@FUZZTIME=$(FUZZTIME) scripts/fuzz.sh $(PKG)
 
-chaos: ## train runs whose workers, tasks, servers, connections and disks suffer FAULTS random faults (default 300); all must give the same result
+chaos: export METRIX_CHAOS_FIRST_SEED := $(or $(METRIX_CHAOS_FIRST_SEED),$(strip $(shell od -An -N4 -tu4 /dev/urandom)))
+chaos: export METRIX_ONEDNN_SHIM = $(realpath bin/libmetrix_onednn.so)
+chaos: bin/libmetrix_onednn.so ## train random recipes, and runs that suffer FAULTS random faults (default 300), with new seeds; faults must not change a result
+	@echo "chaos: to repeat these seeds, set METRIX_CHAOS_FIRST_SEED=$$METRIX_CHAOS_FIRST_SEED"
+	@scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || echo "chaos: without XLA's plugin, the random recipes are skipped"
+	@METRIX_CHAOS_SEEDS=$$(($(or $(SEEDS),3000) / 5)) $(GO) test -count=1 -timeout 0 -run TestRandomRecipes ./step
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -run Simulated ./internal/storage/parts ./internal/embeddings/indexer
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -v ./worker/internal/simulation
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker

@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -173,6 +174,7 @@ func described(t *testing.T, set *Set) (all []string) {
 }
 
 func TestARandomDatasetIsTheSameInEveryForm(t *testing.T) {
+	testenv.Long(t)
 	forms := []struct {
 		name  string
 		write form

@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/record"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -181,6 +182,7 @@ func packOfPath(t *testing.T, opt PackOptions, sources ...string) string {
 }
 
 func TestEveryRowArrivesWhole(t *testing.T) {
+	testenv.Long(t)
 	for _, name := range slices.Sorted(maps.Keys(sampleForms())) {
 		for seed := range uint64(6) {
 			t.Run(fmt.Sprint(name, " ", seed), func(t *testing.T) {

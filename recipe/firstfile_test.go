@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // inFirstFile writes settings into the first file.
@@ -94,6 +95,7 @@ func (c scene) unstated(t *testing.T) (decided, constant []string) {
 
 // Law 1 in the user's only file: for single keys, for pairs, and for many.
 func TestStatingResolvedValuesInTheFirstFileChangesNothing(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	draw := random.Of(4, random.Init)
 	for _, c := range ownFiles(t, draw) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // world describes the facts of a run.
@@ -249,6 +250,7 @@ func TestStatingAResolvedValueChangesNothing(t *testing.T) {
 
 // Law 2, whatever other overrides the command has.
 func TestAnOverrideEqualsAFileThatExtendsTheRecipe(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	draw := random.Of(2, random.Init)
 	keys, values := candidates()
@@ -286,6 +288,7 @@ func TestANameOrAPathDecidesNothing(t *testing.T) {
 
 // A repeated command is the run that has begun, whatever the facts are by now. Another override takes effect, or the refusal names it.
 func TestAResumedRunTakesAnOverrideOrRefusesItByName(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	draw := random.Of(3, random.Init)
 	keys, values := candidates()

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
@@ -92,6 +93,7 @@ func (w lone) load(t *testing.T, saved []float32) {
 
 // The engine xla overwrites its sums and its state in place. Whatever happens around the second step, it has the same result.
 func TestDonatedBuffersOnXLA(t *testing.T) {
+	testenv.LongConcurrent(t)
 	one, two := onXLA(t, 1), onXLA(t, 2)
 	small := func(c *Config) {
 		c.Average = 0.9

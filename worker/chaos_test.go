@@ -266,6 +266,7 @@ func stored(t *testing.T, folder string) (int64, []checkpoint.Tensor) {
 // Whatever befalls workers, coordinators, servers, connections, frames and the output folder (fates): the run is the
 // same to the last line and the last bit: its log, its result, its last and its best network.
 func TestAnyFateIsTheSameRun(t *testing.T) {
+	testenv.LongConcurrent(t)
 	t.Parallel()
 	kinds := [][]string{
 		{"mix.level=random"},

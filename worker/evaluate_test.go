@@ -4,10 +4,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // The learning rate changes nothing, so the run ends for want of patience, and all evaluations see one network.
 func TestEvaluationsBeforeTheLastTakeASampleOfTheQueries(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	set := []string{"optimizer.lr=1e-30", "train.eval_every_steps=2", "train.patience=2"}
 	_, exact := trainWith(t, parse(t, set...), 1)

@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/coordinator"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -108,6 +109,7 @@ func TestAWorkerThatLeavesIsNotMissed(t *testing.T) {
 func TestAWorkerThatJoinsTakesShards(t *testing.T) { joinARun(t, parse(t)) }
 
 func TestSampledProxiesAfterAJoinAndAResume(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	set := []string{"loss.form=arcface", "batch.classes=4", "loss.shards=2", "optimizer.average=0.8"}
 	r := parse(t, append(set, "loss.sample_rate=0.6")...)

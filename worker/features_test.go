@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -39,6 +40,7 @@ func small(t *testing.T) *dataset.Set {
 
 // A run of three workers with kept features has the bits of one that computes them anew in every step.
 func TestKeptFeaturesChangeNoBit(t *testing.T) {
+	testenv.Long(t)
 	set := small(t)
 	for name, with := range map[string][]string{
 		"embeddings mixed, geometry":  {"eval.geometry=yes"},
@@ -122,6 +124,7 @@ func TestFeaturesAreComputedOnce(t *testing.T) {
 // Nor do they on the fast engine, which folds batch norm into convolutions where nothing is trained. Other protocols than
 // legacy cache each image once, with the rounding of a training step, so only their training has the same bits.
 func TestKeptFeaturesOnOneDNN(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	set := small(t)
 	for _, arch := range []string{"{arch: conv4, width: 8, norm: batch, head: residual, batchnorm: frozen}", "{arch: vit4, width: 16, head: residual}"} {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
 )
@@ -101,6 +102,7 @@ func TestAHandoverLeavesEveryRankAWholeState(t *testing.T) {
 // Workers join one by one, and each second one is lost while it takes over the state. No step is done
 // twice, though there is no checkpoint to return to.
 func TestScalingUpLosesNoStep(t *testing.T) {
+	testenv.LongConcurrent(t)
 	t.Parallel()
 	r := parse(t, "batch.shards=8", "train.steps=24", "train.checkpoint_every_steps=0")
 	c, out := newCluster(t, 1, patient), t.TempDir()

@@ -22,6 +22,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
@@ -128,11 +129,13 @@ func TestAJoinRepeatsNoFitOfTheSearch(t *testing.T) {
 
 // A worker dies at a frame of the features, of the search or of its evaluations, and the other one finishes.
 func TestTheSearchSurvivesAWorker(t *testing.T) {
+	testenv.LongConcurrent(t)
 	t.Parallel()
 	require.False(t, survivesAWorker(t, searchingRecipe(t), 5).InnerBlocks)
 }
 
 func TestTheSearchWithInnerBlocksSurvivesAWorker(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	r := searchingRecipe(t, "model={arch: vit4, width: 8, head: residual, features: keep, search: whitening, inner_blocks: auto}")
 	require.True(t, survivesAWorker(t, r, 9).InnerBlocks)

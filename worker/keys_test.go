@@ -17,12 +17,14 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )
 
 // Keys of an object store end again and again while workers join and leave, and new ones come late. Nobody has to begin again,
 // and the store has the whole run in the end.
 func TestKeysThatEndDuringARun(t *testing.T) {
+	testenv.LongConcurrent(t)
 	r := parse(t, "train.steps=40", "train.eval_every_steps=10", "train.checkpoint_every_steps=4")
 	want, wantResult := undisturbed(t, r)
 	keys := buckettest.EndingKeys(t)

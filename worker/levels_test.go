@@ -5,12 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 )
 
 // Where the network is cut changes nothing but what is mixed: without feature mixing the run is the same,
 // with it the same on any number of workers.
 func TestCutByName(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	set := []string{"model.norm=batch", "train.steps=6", "mix.level=input"}
 	want, wantResult := undisturbed(t, parse(t, set...))

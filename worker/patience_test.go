@@ -9,12 +9,14 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 )
 
 // A run whose score no longer rises ends early, at the same step for any number of workers and also if it was stopped
 // and resumed. If it began with pretrained weights, and they were the best, it keeps them.
 func TestARunThatDoesNotImproveEndsEarly(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	with := func(set ...string) *recipe.Recipe { // the learning rate changes nothing
 		return parse(t, append(set, "optimizer.lr=1e-30", "train.eval_every_steps=2", "train.patience=2")...)

@@ -69,6 +69,7 @@ func TestSameRunWhateverTheWorkers(t *testing.T) {
 
 // The gradient cache, in micro-batches of a shard's 6 rows, saves memory and changes no bit, on any number of workers.
 func TestGradientCacheIsExact(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, set := range map[string][]string{
 		"images fetched": {"mix.level=input", "mix.images=fetch", "mix.input.hardest=2"},

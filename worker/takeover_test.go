@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -60,6 +61,7 @@ func cutLog(t *testing.T, out string, step run.Step, n int) {
 // Rank 0 may die when a step or an evaluation is done by all, and not written down: the rank that takes
 // its place writes down what is missing, once.
 func TestWhatADeadWriterLeftUnwritten(t *testing.T) {
+	testenv.LongConcurrent(t)
 	t.Parallel()
 	r := parse(t, "train.eval_every_steps=5", "train.checkpoint_every_steps=0")
 	want, wantResult := undisturbed(t, r)

@@ -45,6 +45,7 @@ func TestFineTuningBeginsWithWhitening(t *testing.T) {
 var whitensTwice = []string{"model.search=auto", "schedule.name=cosine", "train.steps=2"}
 
 func TestFineTuningEndsWithWhitening(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	set := lit(t)
 	for _, average := range []string{"optimizer.average=0", "optimizer.average=0.5"} {

@@ -74,6 +74,7 @@ func TestDockerfilesAgreeWithThePods(t *testing.T) {
 // A binary that loads libraries at run time (purego) needs the C library's loader, with or without
 // cgo: on an image without one it would not start.
 func TestDockerfilesHaveTheLoaderThatTheirBinaryNeeds(t *testing.T) {
+	testenv.Long(t)
 	for image, d := range dockerfiles {
 		command := "github.com/metrixml/metrix/cmd/" + d.program
 		deps, err := testenv.Tool("go", "list", "-deps", command).Output()

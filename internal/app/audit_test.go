@@ -47,6 +47,7 @@ func misplaced(t *testing.T, w workspace) (root string, moved map[string]string)
 
 // The images that changed places are found, the page shows them, and the table trains without them.
 func TestAudit(t *testing.T) {
+	essential(t)
 	w := newWorkspace(t)
 	data, moved := misplaced(t, w)
 	network, _ := savedNetwork(t)

@@ -153,7 +153,7 @@ const endless = "train.steps=1000000"
 // Three coordinators and three workers, started by hand. A worker is killed, a new one joins, the
 // leader of the coordinators is killed: the run has the bits of an undisturbed one.
 func TestByHandWithWorkerAndLeaderKilled(t *testing.T) {
-	testenv.Long(t)
+	essential(t)
 	w := newWorkspace(t)
 	c, out := startByHand(t, w, 3), filepath.Join(w.dir, "run")
 	flags := []string{"--set", endless, "--min-workers", "3"}

@@ -25,6 +25,7 @@ func stopped(t *testing.T, finished, out string) {
 
 // compare reads finished runs and one that was stopped; those that differ only in their seed share a row.
 func TestCompare(t *testing.T) {
+	essential(t)
 	w := newWorkspace(t)
 	path := func(name string) string { return filepath.Join(w.dir, name) }
 	for name, set := range map[string]string{"one": "seed=1", "two": "seed=2", "plain": "mix.level=none"} {

@@ -29,6 +29,7 @@ func TestEmbedKeepsTheOrderOfATable(t *testing.T) {
 }
 
 func TestZipAndEncodedPackWorkLikeTheirFolder(t *testing.T) {
+	essential(t)
 	inFolder(t)
 	tiled(t, "photos/%d/%d.png", 0, 6, 0, 6)
 	var b bytes.Buffer

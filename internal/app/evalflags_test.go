@@ -2,7 +2,6 @@ package app
 
 import (
 	"encoding/json"
-	"math/bits"
 	"slices"
 	"strings"
 	"testing"
@@ -10,11 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // Every input is tried with every set of the flags that choose what is measured. Each gives scores, unless it has a flag that is known to
-// be refused there. Under -short, the sets have at most two flags.
+// be refused there.
 func TestEveryCombinationOfEvalsInputsAndFlags(t *testing.T) {
+	testenv.Long(t)
 	inFolder(t)
 	tiled(t, "photos/train/c%d/%d.png", 0, 3, 0, 2)
 	tiled(t, "photos/test/c%d/%d.png", 0, 3, 2, 4)
@@ -39,9 +40,6 @@ func TestEveryCombinationOfEvalsInputsAndFlags(t *testing.T) {
 	flags := []string{"--far=0.5", "--threshold=0.5", "--map --predictions=p.csv", "--rerank", "--nmi", "--geometry", "--split=all", "--json"}
 	for input, refused := range inputs {
 		for set := range 1 << len(flags) {
-			if bits.OnesCount(uint(set)) > 2 && testing.Short() {
-				continue
-			}
 			args := append([]string{"eval", "--threads=1"}, strings.Fields(input)...)
 			for k, flag := range flags {
 				if set>>k&1 == 1 {

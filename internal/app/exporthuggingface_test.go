@@ -168,6 +168,7 @@ func TestWhatTimmCannotComputeIsRefused(t *testing.T) {
 
 // The card tells of the run. A folder is replaced only if that is asked for, and one whose weights have changed has no head that metrix knows.
 func TestTheFolderOfAnExport(t *testing.T) {
+	essential(t)
 	w := newWorkspace(t)
 	run, folder := filepath.Join(w.dir, "run"), filepath.Join(w.dir, "model")
 	result := w.train(t, "--out", run, "--workers=1", "--set=train.steps=2", "--set=model.arch=vit4", "--set=model.norm=layer", "--set=data.fit=crop_down")

@@ -12,6 +12,7 @@ import (
 // On a volume, with duplicate images, a Job has the recipe and the summary of metrix train. The volume is there only for what kubectl
 // executes in a pod, and the recipe files only outside.
 func TestAJobOnAVolume(t *testing.T) {
+	essential(t)
 	trains(t)
 	exe, err := os.Executable()
 	require.NoError(t, err)

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -81,11 +82,18 @@ func newWorkspace(t *testing.T) workspace {
 	return w
 }
 
-// trains leaves out a test under -short, as under the race detector: workers are watched in package worker.
+// essentials has the names of the tests that train even under -short.
+var essentials sync.Map
+
+// essential keeps a test in make test, as the whole run of a main command.
+func essential(t *testing.T) { essentials.Store(t.Name(), true) }
+
+// trains skips a test under -short, unless it is essential. The race pass skips those too: it watches workers in package worker.
 func trains(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("trains in other processes")
+	test, _, _ := strings.Cut(t.Name(), "/")
+	if _, isEssential := essentials.Load(test); !isEssential || testenv.UnderRace {
+		testenv.Long(t)
 	}
 }
 

@@ -44,6 +44,7 @@ func (w workspace) sweepArgs(out string) []string {
 
 // A sweep is the runs of metrix train, tabulated; the same command with more seeds adds what is new.
 func TestSweep(t *testing.T) {
+	essential(t)
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "sweep")
 	grid := []string{"--grid", "mix.level=none,embed"}

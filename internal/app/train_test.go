@@ -19,6 +19,7 @@ import (
 
 // The whole path of a user: train with worker processes, look at the result, evaluate it.
 func TestTrainEvaluateReport(t *testing.T) {
+	essential(t)
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "run")
 	r := w.train(t, "--out", out, "--set", "compare=without_mixing")
@@ -55,6 +56,7 @@ func TestTrainEvaluateReport(t *testing.T) {
 
 // Ctrl-C stops with a checkpoint, and --resume goes on to the same bits.
 func TestInterruptAndResume(t *testing.T) {
+	essential(t)
 	trains(t)
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "parts")

@@ -76,6 +76,7 @@ func savedStep(out string) int64 {
 
 // All tasks train both runs of a comparison, one of them speaks, and nothing of the job stays in the folder.
 func TestTasksMakeOneRun(t *testing.T) {
+	essential(t)
 	w := newWorkspace(t)
 	out, compare := filepath.Join(w.dir, "job"), "--set=compare=without_mixing"
 	var all string

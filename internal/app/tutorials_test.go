@@ -71,6 +71,7 @@ func followTutorial(t *testing.T, name string, arrange func(), smaller ...string
 }
 
 func TestTutorialFromImagesToASearchPage(t *testing.T) {
+	essential(t)
 	output := followTutorial(t, "search.md", func() {
 		tiled(t, "photos/train/c%02d/%d.png", 0, 12, 0, 8)
 		tiled(t, "photos/test/c%02d/%d.png", 0, 12, 8, 11)

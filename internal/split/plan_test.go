@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -42,6 +43,7 @@ func (p *Plan) classes(images []int) []string { return p.Pool.Select(images).Cla
 
 // For sets of any shape, nothing that is scored is trained on, and nothing that is tested chooses.
 func TestHeldOutImagesDoNotLeak(t *testing.T) {
+	testenv.Long(t)
 	for seed := range uint64(200) {
 		d := random.Of(seed, random.Test)
 		images := []int{2, 3}

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine/cuda/kernels"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // card is a card with the kernels loaded: an emulated one, or with METRIX_CUDA_CARD=1 the first of the
@@ -74,6 +75,7 @@ func emulated(t *testing.T) {
 
 // built is the folder of the emulator, which is built if its sources have changed.
 func built(t testing.TB) string {
+	testenv.Long(t) // compiles the emulator
 	if _, err := exec.LookPath("g++"); err != nil || runtime.GOARCH != "amd64" {
 		t.Skip("needs g++ on x86-64")
 	}

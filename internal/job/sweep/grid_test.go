@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -76,6 +77,7 @@ func TestSettingsThatWouldBeIgnoredAreRefused(t *testing.T) {
 
 // An earlier release had another default. New seeds and new rows take it too, and a setting of the user still counts.
 func TestASweepOfAnEarlierReleaseGoesOnAsItBegan(t *testing.T) {
+	testenv.Long(t)
 	file := filepath.Join(t.TempDir(), "r.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("name: r\n"), 0o644))
 	for version := 1; version < recipe.Default().Version; version++ {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // twoRuns simulates two models on 60 classes of 20 queries. Both find the same classes and queries hard. The second gains 0.03 on
@@ -30,6 +31,7 @@ func twoRuns(trial uint64) [2]*scoring.Queries {
 }
 
 func TestTwoPairedStandardErrorsCoverTheTrueDifference(t *testing.T) {
+	testenv.Long(t)
 	const trials = 500
 	var covered, coveredUnclustered float64
 	for trial := range uint64(trials) {

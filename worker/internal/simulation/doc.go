@@ -7,7 +7,7 @@
 //
 // A failure prints its seed and the end of its trace. To repeat seed 17 five times, and keep the whole traces of failures:
 //
-//	METRIX_CHAOS_SEEDS=3000 go test ./worker/internal/simulation -run 'Schedules/seed=17$' -count 5 -artifacts
+//	METRIX_CHAOS_FIRST_SEED=17 go test ./worker/internal/simulation -run 'Schedules/seed=17$' -count 5 -artifacts
 //
 // A seed fixes the cluster and its faults, but not the order of goroutines or Raft's random timeouts. Sleeping takes no real time here.
 // Virtual time does not advance while a goroutine waits for a mutex, so look for one if a test hangs.
