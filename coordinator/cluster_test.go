@@ -141,6 +141,7 @@ func (c *cluster) grown(size int) {
 		}
 		return led
 	})
+	elapse(10 * time.Millisecond) // for their subscriptions to reach the NATS server
 }
 
 // connect opens a connection that ends with the test.

@@ -40,7 +40,7 @@ type Config struct {
 	Rescue bool
 
 	Lease     time.Duration // a member that sends no beat for so long is out; at least 3 beats of api.Interval; 0: 1.2 s
-	Heartbeat time.Duration // raft's: a follower that hears no leader for 1-3 heartbeats stands for election, whose timeout is 4; 0: 500 ms
+	Heartbeat time.Duration // raft's: a follower that hears no leader for 1-3 heartbeats stands for election, whose timeout is 5; 0: 500 ms
 
 	Logger   hclog.Logger // nil: silence
 	Listener net.Listener // used instead of listening on RaftAddr, and closed by the node

@@ -18,6 +18,7 @@ import (
 type consensus struct {
 	cfg    Config
 	log    hclog.Logger
+	life   *lifecycle
 	fsm    *fsm
 	writes *diskwatch.Watch
 
@@ -69,11 +70,13 @@ func (c *consensus) openTransport(admitted *atomic.Bool) (raft.Transport, error)
 		return nil, err
 	}
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		ServerAddressProvider: s, Stream: s, MaxPool: 3, Logger: raftLogger(c.log),
+		ServerAddressProvider: s, Stream: s, MaxPool: pooledConnections, Logger: raftLogger(c.log),
 		Timeout: max(time.Second, c.cfg.electionTimeout()), MsgpackUseNewTimeFormat: true,
 		MaxRPCsInFlight: 1, // with more, Shutdown of raft 1.8 can wait for ever after an election
 	})
-	c.transport, c.stream, c.address = &followers{NetworkTransport: network, log: c.log}, s, raft.ServerAddress(s.advertised)
+	c.transport = &followers{NetworkTransport: network, life: c.life, heartbeat: c.cfg.Heartbeat, log: c.log}
+	c.stream = s
+	c.address = raft.ServerAddress(s.advertised)
 	return c.transport, nil
 }
 

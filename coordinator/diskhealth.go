@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"context"
 	"fmt"
 	"math"
 	"time"
@@ -64,10 +63,10 @@ func (c *consensus) hasOthers() bool {
 	return len(ids) > 1 || len(c.cfg.Peers) > 1
 }
 
-// logDiskFaults logs each change of the disk's state until ctx ends.
-func (c *consensus) logDiskFaults(ctx context.Context) {
+// logDiskFaults logs each change of the disk's state until the node ends.
+func (c *consensus) logDiskFaults() {
 	logged := diskHealthy
-	for pause(ctx, probeInterval) {
+	for pause(c.life.ctx, probeInterval) {
 		state, fault := c.diskFault()
 		switch state {
 		case logged:
@@ -80,9 +79,9 @@ func (c *consensus) logDiskFaults(ctx context.Context) {
 	}
 }
 
-// probeDisk writes to an idle disk until ctx ends. So a fault shows before an election depends on the disk, and is no longer reported once it is over.
-func (c *consensus) probeDisk(ctx context.Context) {
-	for pause(ctx, probeInterval) {
+// probeDisk writes to an idle disk until the node ends. So a fault shows before an election depends on the disk, and is no longer reported once it is over.
+func (c *consensus) probeDisk() {
+	for pause(c.life.ctx, probeInterval) {
 		health := c.writes.Health()
 		electing := c.raft.State() == raft.Candidate // A probe would delay the votes.
 		if health.Idle >= idleProbe && (c.hasOthers() && !electing || health.Failure != nil) {

@@ -58,7 +58,7 @@ func (c *cluster) requireNoLoss() {
 // Raft draws its timeouts without a seed, and a vote can split, so the slowest failover does not count.
 func TestFailoverOnSlowDisks(t *testing.T) {
 	testenv.Long(t)
-	for fsync, limit := range map[time.Duration]time.Duration{time.Millisecond: 6 * time.Second, slowestFsync: 10 * time.Second} {
+	for fsync, limit := range map[time.Duration]time.Duration{time.Millisecond: 2500 * time.Millisecond, slowestFsync: 10 * time.Second} {
 		simulate(t, 0, func(t *testing.T, c *cluster) {
 			c.name("n0", "n1", "n2")
 			c.slow(fsync)
@@ -74,6 +74,29 @@ func TestFailoverOnSlowDisks(t *testing.T) {
 			t.Logf("fsync of %v: a new leader after %v", fsync, times)
 			require.Less(t, times[len(times)-2], limit)
 			c.requireNoLoss()
+		})
+	}
+}
+
+// Only one survivor can win, whichever misses the leader first. Its pooled connections to the other have broken.
+func TestFailoverWithAFollowerThatIsBehind(t *testing.T) {
+	for range 4 {
+		simulate(t, 3, func(t *testing.T, c *cluster) {
+			c.nodes["n0"].consensus.transferLeadership()
+			leader := c.leader()
+			behind := map[string]string{"n1": "n2", "n2": "n1"}[leader]
+			elapse(time.Second)
+			c.crash(behind)
+			c.start(behind)
+			elapse(time.Second)
+			c.hosts[behind].disk.Fill(time.Hour)
+			require.NoError(t, c.client().Create(c.ctx(), demo()))
+			c.crash(leader)
+			elapse(10 * time.Millisecond)
+			c.hosts[behind].disk.Fill(0)
+			start := time.Now()
+			require.Equal(t, "n0", c.leader())
+			require.Less(t, time.Since(start), 3*time.Second)
 		})
 	}
 }

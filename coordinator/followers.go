@@ -15,9 +15,11 @@ import (
 // A killed node refuses the next call. A frozen or disconnected one shows after the transport's timeout.
 type followers struct {
 	*raft.NetworkTransport
-	log    hclog.Logger
-	silent sync.Map                  // a set of raft.ServerID
-	own    atomic.Pointer[consensus] // nil until raft has started
+	life      *lifecycle
+	heartbeat time.Duration
+	log       hclog.Logger
+	silent    sync.Map                  // a set of raft.ServerID
+	own       atomic.Pointer[consensus] // nil until raft has started
 }
 
 var errStalled = errors.New("the disk of this coordinator has stalled")
@@ -40,17 +42,6 @@ func (f *followers) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	_, wasSilent := f.silent.LoadOrStore(id, true)
 	if !wasSilent && !f.IsShutdown() {
 		f.log.Warn("another coordinator does not answer", "id", id)
-	}
-	return err
-}
-
-// RequestPreVote implements raft.WithPreVote, and holds a slow answer back for a tenth of its time. Its sender has probably been writing
-// a vote for itself, and has just asked for this node's. That request must arrive first, or both stand for the same term, and neither wins.
-func (f *followers) RequestPreVote(id raft.ServerID, target raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
-	start := time.Now()
-	err := f.NetworkTransport.RequestPreVote(id, target, request, response)
-	if err == nil {
-		time.Sleep(time.Since(start) / 10)
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 // newNode connects the parts of a node, and starts none.
 func newNode(ctx context.Context, cfg Config, metrics instruments) *Node {
 	log, life := cfg.Logger.Named(cfg.ID), newLifecycle(ctx)
-	c := &consensus{cfg: cfg, log: log, fsm: &fsm{applied: cfg.applied, refused: life.fail}, writes: diskwatch.New(ctx)}
+	c := &consensus{cfg: cfg, log: log, life: life, fsm: &fsm{applied: cfg.applied, refused: life.fail}, writes: diskwatch.New(ctx)}
 	m := &membership{cfg: cfg, log: log, life: life, consensus: c, instance: rand.Text(), invited: map[string]string{}}
 	p := &proposer{cfg: cfg, log: log, consensus: c, metrics: metrics}
 	a := &admission{log: log, fsm: c.fsm, proposer: p, discover: m.discoverAll, leases: newLeases(cfg.Lease)}
@@ -76,8 +76,8 @@ func (n *Node) start() (err error) {
 	n.life.running.Go(n.leadership.run)
 	n.life.running.Go(n.membership.probe)
 	if n.consensus.store.disk != nil {
-		n.life.running.Go(func() { n.consensus.logDiskFaults(n.life.ctx) })
-		n.life.running.Go(func() { n.consensus.probeDisk(n.life.ctx) })
+		n.life.running.Go(n.consensus.logDiskFaults)
+		n.life.running.Go(n.consensus.probeDisk)
 	}
 	if err := n.membership.start(); err != nil {
 		return err

@@ -15,9 +15,9 @@ import (
 
 const (
 	// ElectionTimeout is the default. It suffices for disks whose fsync takes 150 ms.
-	ElectionTimeout = 2 * time.Second
+	ElectionTimeout = 2500 * time.Millisecond
 	// HeartbeatsPerElection is the election timeout in heartbeat timeouts. Those can be shorter, since a heartbeat waits for no disk.
-	HeartbeatsPerElection = 4
+	HeartbeatsPerElection = 5
 )
 
 // Unreachable returns the ids of the nodes that do not answer.

@@ -12,7 +12,7 @@ coordinator:
   image: metrix-coordinator:dev
   # What is set here takes the place of the defaults, such as limits: {cpu: "2"}. Without a quota on them, there are no limits of CPU.
   resources: {}
-  electionTimeout: "" # such as 10s, if "metrix status" reports slow disks; by default 2s
+  electionTimeout: "" # such as 10s, if "metrix status" reports slow disks; by default 2.5s
 # The images that "metrix job" gives to workers. By default, they have the registry and the tag of the coordinator's.
 worker:
   image: ""
