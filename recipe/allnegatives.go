@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// maxMixedValues bounds the embeddings of the mixes of a batch, which every worker holds: 24 GiB with their gradients.
+// maxMixedValues bounds the embeddings of the mixes of a batch, which every worker holds unless GPUs fuse them: 24 GiB with their gradients.
 const maxMixedValues = 1 << 30
 
 // negatives is the number of images of other classes among the mixup partners of an image.
@@ -40,7 +40,7 @@ func allNegativesCanBeMixed(r *Recipe) *problem {
 		return because("model.cut model.pool", "needs average pooling, max pooling or the class token directly after model.cut; "+
 			"this model would have to materialise %d mixed feature maps of %v, which take %.3g GiB without activations and gradients; "+
 			"set mix.hardest to 1 or more, or model.cut to pool", mixes, n.Features, float64(mixes)*float64(n.Features.Size())*4/(1<<30))
-	case mixes > maxMixedValues/n.Dim:
+	case mixes > maxMixedValues/n.Dim && !(r.mayUseXLA() && mixpool.Place(r.MixupSetup(0)).Fused):
 		return because("batch.classes batch.images mix.partners", "makes %d mixes of %d dimensions, and the limit is %d; "+
 			"set mix.partners to shard and use small shards, or set mix.hardest to 1 or more", mixes, n.Dim, maxMixedValues/n.Dim)
 	}

@@ -26,20 +26,26 @@ func (r *Recipe) normalisesLess(want evidence) bool {
 	return b.Classes%b.Shards != 0 || classes < want.classes || classes*b.Images < want.images
 }
 
+// shardsToNormalise is the largest number of shards, up to the present one, that gives live batch norm what it wants.
+func (r *Recipe) shardsToNormalise(want evidence) int {
+	fewer := *r
+	for fewer.normalisesLess(want) || !fewer.divides(fewer.Batch.Shards) {
+		fewer.Batch.Shards--
+	}
+	return fewer.Batch.Shards
+}
+
 // Advice names settings with which a run works, but worse than it could.
 func (r *Recipe) Advice() (found []string) {
-	if r.normalisesLess(least) {
-		better := *r
-		for better.normalisesLess(enough) {
-			better.Batch.Shards--
-		}
+	if r.normalisesLess(least) && !r.KeepsFeatures() { // whose steps have no backbone
+		better := r.shardsToNormalise(enough)
 		what, classes := "classes", r.Batch.Classes/r.Batch.Shards
 		if classes == 1 {
 			what = "class"
 		}
-		key, value := "batch.shards", better.Batch.Shards
+		key, value := "batch.shards", better
 		if r.Batch.Micro > 0 { // which decides the shards
-			key, value = "batch.micro", r.rows()/better.Batch.Shards
+			key, value = "batch.micro", r.rows()/better
 		}
 		found = append(found, fmt.Sprintf("batch norm normalises over each shard, here %d images of %d %s, which lowers Recall@K; set %s to %d, or model.batchnorm to frozen if the weights are pretrained",
 			classes*r.Batch.Images, classes, what, key, value))

@@ -65,7 +65,7 @@ func (s *resolution) decidedAtStart(begun *Recipe) (keys []string) {
 		inFile("batch.micro")
 	}
 	for _, key := range []string{"batch.classes", "batch.images", "batch.shards", "batch.micro"} {
-		if begun.Batch.GPUs > 0 && begun.Batch.GPUs != s.base.Batch.GPUs && s.inBase(key) {
+		if begun.Batch.GPUs > 0 && begun.Batch.GPUs != s.base.Batch.GPUs && (s.inBase(key) || s.isOutranked(key)) {
 			keys = append(keys, key)
 		}
 	}

@@ -29,13 +29,14 @@ type earlierBehaviour struct {
 	noAutoWhitening   bool // model.search auto does nothing if the trunk is trained
 	keepsProxyHead    bool // a loss with proxies has no final whitening
 	fusedMeanIsZero   bool // see package compat
+	uncheckedScaling  bool // the shards of a scaled batch ignore batch norm and mixup, and built-in extensions outrank batch.gpus
 }
 
 func (r *Recipe) earlier() earlierBehaviour {
 	if r.Version >= 4 {
-		return earlierBehaviour{keepsProxyHead: r.Version < 8, fusedMeanIsZero: r.Version < 9}
+		return earlierBehaviour{keepsProxyHead: r.Version < 8, fusedMeanIsZero: r.Version < 9, uncheckedScaling: r.Version < 9}
 	}
-	return earlierBehaviour{true, true, true, true, true, true, true, true}
+	return earlierBehaviour{true, true, true, true, true, true, true, true, true}
 }
 
 // pinWrittenOut gives a recipe that an earlier release has written out the keys that were added since, with the values of that time.

@@ -17,11 +17,11 @@ func (r *Recipe) GPUAdvice(gpus int) (found []string) {
 		found = append(found, "engine.precision is f32, which does not use tensor cores; bf16 is an estimated 2.5 times as fast on GPUs that have it")
 	}
 	found = append(found, r.hostMixup()...)
-	shards, rows := r.Batch.Shards, r.rows()/r.Batch.Shards
+	rows := r.rows() / r.Batch.Shards
 	switch idle := r.idleGPUs(gpus); {
 	case idle != "":
 		found = append(found, idle+"; "+r.sizeNewRun(gpus))
-	case rows < tinyShardRows && shards > gpus && !r.KeepsFeatures():
+	case r.hasTinyShards(gpus):
 		key := fmt.Sprintf("lower batch.shards towards %d", gpus)
 		if r.Batch.Micro > 0 {
 			key = "raise batch.micro"
@@ -29,6 +29,16 @@ func (r *Recipe) GPUAdvice(gpus int) (found []string) {
 		found = append(found, fmt.Sprintf("shards of %d images are too small to keep a GPU busy; if its memory allows, %s, which changes the result", rows, key))
 	}
 	return found
+}
+
+// hasTinyShards reports whether so many GPUs would be much faster with fewer shards. batch.gpus takes batch.micro for a limit on
+// memory, and never raises it, so half the usual size passes then.
+func (r *Recipe) hasTinyShards(gpus int) bool {
+	b, enough := r.Batch, tinyShardRows
+	if b.GPUs > 0 && b.Micro > 0 {
+		enough /= 2
+	}
+	return r.rows()/b.Shards < enough && b.Shards > gpus && !r.KeepsFeatures()
 }
 
 // idleGPUs says how the shards leave some of so many GPUs idle. It is empty if they do not.
@@ -87,6 +97,9 @@ func FitGPUs(path string, set []string, known facts.All[Recipe], count func(work
 	if fit.TooSmall {
 		fit.Remedy = fmt.Sprintf("the dataset is too small to be worth %d GPUs: its %d training images of %d classes are enough for %d",
 			gpus, s.knownImages(), s.knownClasses(), most)
+		if s.sizing != nil && s.sizing.flawed {
+			fit.Remedy += ", since " + s.sizing.limit
+		}
 	} else {
 		fit.Remedy, fit.Set = in.sizeFor(gpus, upgrade)
 	}
@@ -123,6 +136,13 @@ func (in input) sizeFor(gpus int, upgrade []string) (remedy string, set []string
 		if err != nil { // stated shards can be invalid for the new batch
 			added = append(added, openShards)
 			continue
+		}
+		if s.sizing != nil && s.sizing.flawed {
+			if more := s.classesForGPUs(least.classes * gpus); !s.followsGPUs("batch.classes") && more > s.Batch.Classes {
+				added = append(added, fmt.Sprint("batch.classes=", more))
+				continue
+			}
+			return "no batch uses them all, since " + s.sizing.limit, nil
 		}
 		if s.idleGPUs(gpus) == "" {
 			return fmt.Sprintf("--set %s gives them a batch of %d classes x %d images in %d shards",

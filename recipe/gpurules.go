@@ -4,20 +4,22 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/metrixml/metrix/dataset"
 )
 
-// The rules of batch.gpus, each of which takes its key from sizeBatch. Their targets follow from the first file and the data alone, so
-// stating a result moves no other.
+// The rules of batch.gpus, each of which takes its key from sizedBatch. Their targets follow from the recipe's own batch and the data alone,
+// so stating a result moves no other.
 
 // maxGPUs is the largest batch.gpus. So many default shards fill the largest batch.
 const maxGPUs = maxShards / gpuShardRows
 
 const (
-	whenSized = "`batch.gpus` is set, and the key is not set with it or after the first file"
+	whenSized = "`batch.gpus` is set, and the key is not set with it, by `--set` or by an extension of your own"
 	sized     = "sized for batch.gpus"
 )
 
-// followsGPUs reports whether batch.gpus decides a key: one that is open, was chosen for the first file's GPUs, or could not be kept.
+// followsGPUs reports whether batch.gpus decides a key: one that is open, was chosen for other GPUs, or could not be kept.
 func (s *resolution) followsGPUs(key string) bool {
 	return s.Batch.GPUs > 0 && (s.isOpen(key) || s.isForOtherGPUs(key) || s.isReplaced(key))
 }
@@ -28,31 +30,70 @@ func (s *resolution) sizesMicro(key string) bool { return s.Batch.Micro > 0 && s
 
 // batchRequest describes the batch as the rules have decided it so far.
 func (s *resolution) batchRequest(open batchKeys) batchRequest {
-	return batchRequest{Batch: s.Batch, open: open, base: s.unsizedBatch(), unlabelled: s.Semi.Unlabelled, live: s.live(), cached: s.KeepsFeatures()}
+	return batchRequest{Batch: s.Batch, open: open, base: s.batchToSize(), unlabelled: s.Semi.Unlabelled, live: s.live(), cached: s.KeepsFeatures()}
 }
 
 func (s *resolution) batchData() batchData {
 	return batchData{classes: s.knownClasses(), images: s.knownImages(), supers: s.knownSupers()}
 }
 
+// hasLoweredClasses reports whether the user has asked for more classes than the data has.
+func (s *resolution) hasLoweredClasses() bool {
+	const key = "batch.classes"
+	return s.isReplaced(key) && !s.isOpen(key) && !s.isForOtherGPUs(key)
+}
+
+// sizedBatch has the values of some keys. The search decides all of them when it is first asked.
 func (s *resolution) sizedBatch(open batchKeys) Batch {
-	return sizeBatch(s.batchRequest(open), s.batchData(), s.Batch.GPUs)
+	q := s.batchRequest(open)
+	q.lowered = s.hasLoweredClasses()
+	switch begun := s.facts.Begun; {
+	case !s.searchesBatch(), begun != nil && open.micro && s.Batch.Micro < begun.Batch.Micro:
+		return sizeBatch(q, s.batchData(), s.Batch.GPUs)
+	case begun != nil: // whose data is not counted again
+		return begun.Batch
+	case s.sizing == nil:
+		s.searchBatch(q)
+	}
+	return s.sizing.Batch
+}
+
+// searchBatch sets s.sizing, and names the limit if some GPUs get less work.
+func (s *resolution) searchBatch(q batchRequest) {
+	q.open = batchKeys{
+		classes: s.followsGPUs("batch.classes"), images: s.followsGPUs("batch.images"),
+		micro: s.followsGPUs("batch.micro"), shards: s.followsGPUs("batch.shards"),
+	}
+	if s.isForOtherGPUs("batch.micro") { // and perhaps lowered for another batch
+		q.Micro = q.base.Micro
+	}
+	found := batchSearch{q, s.batchData(), s.Batch.GPUs, s.limits()}.find()
+	s.sizing = &found
+	switch {
+	case found.limit == "":
+	case found.Shards%found.gpus == 0:
+		s.remarkOnGPUs(found.gpus, found.limit)
+	default:
+		s.remarks["batch.gpus"] = fmt.Sprintf("%d GPUs cannot have equally many shards, since %s", s.Batch.GPUs, found.limit)
+	}
+}
+
+func (s *resolution) remarkOnGPUs(usable int, limit string) {
+	s.remarks["batch.gpus"] = fmt.Sprintf("the batch is sized for %d of the %d GPUs, since %s", usable, s.Batch.GPUs, limit)
 }
 
 func (s *resolution) sizeClasses(key string) {
-	q := s.batchRequest(batchKeys{classes: true, images: s.sizesImages("batch.images"), shards: s.followsGPUs("batch.shards")})
-	q.lowered = !s.isOpen(key) && !s.isForOtherGPUs(key)
-	data := s.batchData()
-	s.Batch.Classes = sizeBatch(q, data, s.Batch.GPUs).Classes
+	s.Batch.Classes = s.sizedBatch(batchKeys{classes: true, images: s.sizesImages("batch.images"), shards: s.followsGPUs("batch.shards")}).Classes
 	delete(s.remarks, key)
+	data := s.batchData()
 	switch {
-	case q.lowered:
+	case s.hasLoweredClasses():
 		s.remarks[key] = fmt.Sprintf("batch.classes is %d, since %s, which batch.gpus divides into equal shards", s.Batch.Classes, s.whyFewerClasses())
 	case data.classes == 0 && s.imagesAreElsewhere():
 		s.remarks[key] = fmt.Sprintf("the classes cannot be counted from here, so batch.gpus takes %d for a batch; if there are fewer, set batch.classes", s.Batch.Classes)
 	}
-	if gpus := data.usableGPUs(s.Batch.GPUs); gpus < s.Batch.GPUs {
-		s.remarks["batch.gpus"] = fmt.Sprintf("the batch is sized for %d GPUs instead of %d, since there are only %[1]d classes to train on", gpus, s.Batch.GPUs)
+	if gpus := data.usableGPUs(s.Batch.GPUs); gpus < s.Batch.GPUs && !s.searchesBatch() {
+		s.remarkOnGPUs(gpus, fmt.Sprintf("there are only %d classes to train on", gpus))
 	}
 }
 
@@ -62,6 +103,9 @@ func (s *resolution) sizeImages(string) {
 
 func (s *resolution) sizeMicro(key string) {
 	s.Batch.Micro = s.sizedBatch(batchKeys{micro: true}).Micro
+	if s.searchesBatch() && s.isForOtherGPUs(key) {
+		delete(s.remarks, key)
+	}
 	if _, remarked := s.remarks[key]; remarked {
 		s.remarks[key] = fmt.Sprintf("batch.micro is lowered to %d, since %s", s.Batch.Micro, s.whyDivide())
 	}
@@ -78,21 +122,31 @@ func (s *resolution) classesForGPUs(classes int) int {
 	return s.batchRequest(batchKeys{shards: s.followsGPUs("batch.shards")}).roundClasses(classes, data, data.usableGPUs(s.Batch.GPUs))
 }
 
-// generates reports whether the run trains on generated images, which the resolver does not count.
-func (s *resolution) generates() bool { return s.trainingClasses() == 0 && s.images().Path == "" }
+// lacksDataset reports whether the run has no images to count: it generates them, or it is a dry run without data.
+func (s *resolution) lacksDataset() bool { return s.trainingClasses() == 0 && s.images().Path == "" }
+
+// expectedData is what such a run is planned with.
+func (s *resolution) expectedData() dataset.Count {
+	synth := s.Data.Synth
+	published, err := dataset.PublishedCounts(s.Data.Layout)
+	if synth.Classes == 0 && err == nil && s.searchesBatch() {
+		return published.Train
+	}
+	return dataset.Count{Classes: synth.Classes, Images: synth.Classes * synth.Images}
+}
 
 // knownClasses is the number of training classes, or 0 if that is unknown.
 func (s *resolution) knownClasses() int {
-	if s.generates() {
-		return s.Data.Synth.Classes
+	if s.lacksDataset() {
+		return s.expectedData().Classes
 	}
 	return s.trainingClasses()
 }
 
 // knownImages is the number of their images.
 func (s *resolution) knownImages() (images int) {
-	if s.generates() {
-		return s.Data.Synth.Classes * s.Data.Synth.Images
+	if s.lacksDataset() {
+		return s.expectedData().Images
 	}
 	for _, size := range s.classSizes() {
 		images += size

@@ -16,7 +16,7 @@ const manyShards = 256
 // wantsLossShards reports whether the loss gets large shards of its own: if the batch has its default shards, and these are many or
 // proxies are the candidates.
 func (s *resolution) wantsLossShards() bool {
-	return s.costlyLoss() && s.Batch.Shards == s.defaultShards()
+	return s.costlyLoss() && s.Batch.Shards == s.defaultShards() && !s.mixupNeedsAllLossShards()
 }
 
 func (r *Recipe) costlyLoss() bool {

@@ -35,7 +35,7 @@ func (s *resolution) remarkIfStated(key, note string) {
 // baseBatch is the batch of the first file. What that leaves out has its default for the data, so stating a default does not move it.
 func (s *resolution) baseBatch() Batch { return s.withDefaults(s.base.Batch, s.baseKeys) }
 
-// unsizedBatch is the batch that batch.gpus enlarges, and the default base of the scaling. If the first file has that key itself, its
+// unsizedBatch is the default base of the scaling, before batch.gpus enlarges it. If the first file has that key itself, its
 // other keys describe the enlarged batch, so the default batch takes their place.
 func (s *resolution) unsizedBatch() Batch {
 	if !s.baseIsSized() {
@@ -51,9 +51,25 @@ func (s *resolution) baseIsSized() bool {
 	return s.Batch.GPUs > 0 && s.Batch.GPUs == s.base.Batch.GPUs && !s.writtenOut
 }
 
-// isForOtherGPUs reports whether a value is the first file's, and batch.gpus has changed since.
+// isForOtherGPUs reports whether a value is that of the first file or of a built-in one, and batch.gpus has changed since.
 func (s *resolution) isForOtherGPUs(key string) bool {
-	return s.inBase(key) && s.Batch.GPUs != s.base.Batch.GPUs
+	return (s.inBase(key) || s.isOutranked(key)) && s.Batch.GPUs != s.base.Batch.GPUs
+}
+
+// searchesBatch reports whether batch.gpus checks its batch for flaws. With cached features, it only divides the batch.
+func (s *resolution) searchesBatch() bool {
+	return !s.earlier().uncheckedScaling && !s.plainSizing && !s.KeepsFeatures()
+}
+
+// isOutranked reports whether a value is that of a built-in recipe, and yields to batch.gpus.
+func (s *resolution) isOutranked(key string) bool { return s.searchesBatch() && s.isOfBuiltIn(key) }
+
+// batchToSize is the batch that batch.gpus enlarges: that of the built-in recipe, or else of the first file.
+func (s *resolution) batchToSize() Batch {
+	if s.searchesBatch() && s.builtIn.layer > 0 && !s.baseIsSized() {
+		return s.withDefaults(s.builtIn.batch, s.builtIn.keys)
+	}
+	return s.unsizedBatch()
 }
 
 // withDefaults gives the keys of a batch that are not among the stated ones their defaults for the data.

@@ -64,12 +64,12 @@ func (s *resolution) needsPairDraws(string) bool {
 
 func (s *resolution) drawAsLossNeeds(string) { s.Mix.Per, _ = s.leastMix() }
 
-// levelKeys lists the keys of mix.input, mix.feature and mix.embed.
-func levelKeys() string {
+// levelKeys lists some keys of mix.input, mix.feature and mix.embed.
+func levelKeys(names ...string) string {
 	var all []string
 	for _, level := range []string{metrix.LevelInput, metrix.LevelFeature, metrix.LevelEmbed} {
-		for _, f := range new(MixLevel).fields() {
-			all = append(all, "mix."+level+"."+f.key)
+		for _, name := range names {
+			all = append(all, "mix."+level+"."+name)
 		}
 	}
 	return strings.Join(all, " ")

@@ -29,6 +29,8 @@ func (r *Recipe) withBatch(setup mixpool.Setup, classes int) mixpool.Setup {
 	return setup
 }
 
+func (r *Recipe) mayUseXLA() bool { return r.Engine.Name == "xla" || r.Engine.Name == "auto" }
+
 // hostMixup warns of mixup that could run on the GPUs, and does not.
 func (r *Recipe) hostMixup() []string {
 	p := mixpool.Place(r.MixupSetup(0))
@@ -44,8 +46,7 @@ func (r *Recipe) hostMixup() []string {
 
 // droppedMixes warns of the fault that earlier versions keep, so that their runs resume and repeat.
 func (r *Recipe) droppedMixes() []string {
-	e := r.Engine
-	mayBeXLA := e.Name == "xla" || e.Name == "auto" && (e.Used == "" || e.Used == "xla")
+	mayBeXLA := r.mayUseXLA() && (r.Engine.Used == "" || r.Engine.Used == "xla")
 	if !r.earlier().fusedMeanIsZero || r.Loss.Params[averageMixes] == 0 || !mayBeXLA || !mixpool.Place(r.MixupSetup(0)).Fused {
 		return nil
 	}

@@ -45,7 +45,7 @@ func (s *resolution) unscaled() map[string]string {
 		return notes
 	}
 	rateIsOwn := s.stated("optimizer.lr") && !s.inBase("optimizer.lr") && !s.stated("optimizer.lr_batch_size") || s.statedBy(fromOverride, "optimizer.lr")
-	if rateIsOwn && !s.stated("optimizer.lr_scaling") && !s.statedBy(fromOverride, "optimizer.lr_batch_size") && o.LRScaling != "none" {
+	if rateIsOwn && !s.isOfBuiltIn("optimizer.lr") && !s.stated("optimizer.lr_scaling") && !s.statedBy(fromOverride, "optimizer.lr_batch_size") && o.LRScaling != "none" {
 		notes["optimizer.lr"] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
 			o.LRBatchSize, s.peakLR(), s.rows())
 	}
@@ -67,7 +67,7 @@ func (s *resolution) unscaled() map[string]string {
 		return notes
 	}
 	moreShards := s.shardsOf(int(float64(s.Batch.Shards)*growthSince("batch.shards")), 1)
-	inFile(s.Batch.Micro == 0 && leftBehind("batch.shards") && moreShards > s.Batch.Shards, "batch.shards", "each shard grows with the batch",
+	inFile(s.Batch.Micro == 0 && !s.followsGPUs("batch.shards") && leftBehind("batch.shards") && moreShards > s.Batch.Shards, "batch.shards", "each shard grows with the batch",
 		fmt.Sprint("batch.shards=", moreShards))
 	betas := scaledBetas(Default().Optimizer.Betas, float64(s.rows())/float64(o.LRBatchSize))
 	inFile(stays("optimizer.betas") && s.usesBetas() && (o.Betas[0] > betas[0] || o.Betas[1] > betas[1]), "optimizer.betas",

@@ -33,6 +33,7 @@ type input struct {
 	fill  Completer // may be nil
 
 	beganOnSmallClasses bool // is assumed of the run that is resumed, whose classes are not counted again
+	plainSizing         bool // batch.gpus sizes as in version 8, because stated values are valid only with that batch
 }
 
 // resolve is the resolver: it stacks the layers, pins what a begun run or an earlier version has decided, and applies the rules. It reads
@@ -79,10 +80,17 @@ func (in input) resolveOnce() (*resolution, error) {
 	if s.err != nil {
 		return nil, s.err
 	}
+	p := s.problem()
+	if p != nil && s.sizing != nil {
+		in.plainSizing = true
+		if plain, err := in.resolveOnce(); err == nil {
+			return plain, nil
+		}
+	}
 	if s.explain != nil {
 		s.explain(s.origins())
 	}
-	if p := s.problem(); p != nil {
+	if p != nil {
 		p = s.blameChange(p)
 		return nil, fmt.Errorf("%s: %s", p.place(in.files[len(in.files)-1].file, s.given), p.text)
 	}
@@ -93,12 +101,16 @@ func (in input) resolveOnce() (*resolution, error) {
 func (in input) stack(files []layer) (*resolution, error) {
 	s := newResolution(in.facts)
 	s.beganOnSmallClasses = in.beganOnSmallClasses
+	s.plainSizing = in.plainSizing
 	for i, l := range files {
 		if err := s.apply(l, fromFile); err != nil {
 			return nil, err
 		}
 		if i == 0 {
 			s.keepBase()
+		}
+		if builtInTexts()[string(l.text)] {
+			s.builtIn = builtInBatch{s.layers, s.Batch, maps.Clone(s.given)}
 		}
 		s.filesRows = s.rows()
 		s.given[lrInFile] = s.given["optimizer.lr"]
@@ -139,8 +151,9 @@ type resolution struct {
 	writtenOut bool              // the first file sets every key, as a run's recipe.yaml does
 	baseModel  bool              // it has all that its initial model would give
 	baseKeys   map[string]string // that it sets, with their places
-	filesRows  int               // the batch size after the last file
-	resized    bool              // the overrides have changed that
+	builtIn    builtInBatch
+	filesRows  int  // the batch size after the last file
+	resized    bool // the overrides have changed that
 
 	fixed        map[string]bool       // keys that no rule may change
 	pins         []pin                 // of an earlier version
@@ -152,8 +165,10 @@ type resolution struct {
 	fineTunes   bool                 // the run begins from a pretrained model
 	sizes       *[]int               // of the training classes; nil until they are counted
 	weightScale *float64             // nil until it is measured
+	sizing      *sizing              // nil until batch.gpus has searched for a batch
 
 	beganOnSmallClasses bool // see input
+	plainSizing         bool // see input
 	askedWorkers        int  // before they were limited to the shards; 0 if they were not
 
 	reasons map[string]string // for each key that a rule has set, its origin

@@ -15,8 +15,8 @@ import (
 //
 // A rule reads facts, the values of the first file, and other keys. A key whose rows are further down still has its stated value or its
 // constant default. About the layers, a rule knows only its reach and what layerqueries.go answers: whether a value is open, for which
-// batch it was chosen, and whether the first file is a resolved recipe. So from version 5 on, no rule can tell an override from a file
-// that extends the recipe.
+// batch it was chosen, whether a built-in recipe states it, and whether the first file is a resolved recipe. So from version 5 on, no
+// rule can tell an override from a file of the user's that extends the recipe.
 //
 // The first file states values for its own batch. A scaled value that is copied there is therefore scaled again, unless its batch is
 // copied with it. laws_test.go and firstfile_test.go check the laws of docs/guides/recipes.md.
@@ -148,6 +148,11 @@ func rules() []rule {
 				return "only a head search chooses inner blocks, of a vision transformer or ResNet, and not on engine cuda"
 			}},
 
+		// What is mixed, which limits the batch of batch.gpus.
+		{key: "mix.hardest", value: "1, or 2 if the loss learns nothing from a single mix", when: "`mix.level` is `feature`",
+			applies: func(s R, _ string) bool { return s.Mix.Level == "feature" }, set: func(s R, _ string) { _, s.Mix.Hardest = s.leastMix() }},
+		{key: levelKeys("weight", "alpha", "pairs", "hardest"), value: "as in `mix`; but for images, and for feature maps unless `mix.level` is `feature`, `hardest` 0 becomes 1 or 2", when: always, set: R.takeFromMix, from: mixOrigin},
+
 		// The size of the batch.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: R.searchesManyClasses, set: R.takePairs},
 		{key: "batch.images", value: "2", when: whenSmallClasses, applies: R.tunesOnSmallClasses, set: R.takePairs},
@@ -179,16 +184,18 @@ func rules() []rule {
 		{key: "batch.shards", value: "[as few as keep the hardware busy](../guides/recipes.md#the-default-shards)", when: always, set: func(s R, _ string) { s.Batch.Shards = s.defaultShards() }, from: R.shardsOrigin},
 		{key: "batch.shards", value: "lowered with the batch", when: whenFewClasses + ", and the value is not the default for that batch", reach: ofBase,
 			applies: R.baseIsTooLarge, set: R.fitBase, change: fitted},
-		{key: "batch.shards", value: "as many as keep at least the classes that a shard of the first file has", when: whenLarger, reach: ofBase,
+		{key: "batch.shards", value: "as many as keep at least the classes and images that a shard of the first file has", when: whenLarger, reach: ofBase,
 			applies: R.grows, set: R.scaleShards, change: scaled},
 		{key: "batch.shards", value: "the batch size divided by `batch.micro`", when: "`batch.micro` differs from that of the first file", reach: ofBase,
 			applies: R.hasOwnMicro, set: func(s R, _ string) { s.Batch.Shards = s.rows() / s.Batch.Micro }, change: "replaced by batch.micro"},
 		{key: "batch.shards", value: "the next lower one that does", when: whenIndivisive, reach: everyValue,
 			applies: R.shardsDoNotFit, set: R.fitShards, change: "lowered to divide the batch", because: R.whyDivide},
-		{key: "batch.shards", value: "equally many for each GPU", when: whenSized, reach: everyValue, applies: R.followsGPUs, set: R.sizeShards, change: sized},
+		{key: "batch.shards", value: "as few as give live batch norm 4 classes and 16 images", when: whenResized + ", and a row above has changed the value", reach: ofBase,
+			applies: R.starvesBatchNorm, set: R.feedBatchNorm, change: scaled},
+		{key: "batch.shards", value: "equally many for each GPU, [within some limits](../guides/scaling.md#size-the-batch)", when: whenSized, reach: everyValue, applies: R.followsGPUs, set: R.sizeShards, change: sized},
 		{key: "workers", value: "at most `batch.shards`", when: always, reach: everyValue,
 			applies: func(s R, _ string) bool { return s.Workers > s.Batch.Shards }, set: R.limitWorkers, change: "lowered to batch.shards"},
-		{key: "loss.shards", value: "one for every 256 images", when: "`batch.shards` has its default, `batch.micro` is 0, and there are more than 256 shards or images are compared with proxies",
+		{key: "loss.shards", value: "one for every 256 images", when: "`batch.shards` has its default, `batch.micro` is 0, and there are more than 256 shards or images are compared with proxies; unless that moves a scaled batch's mixup to the host",
 			applies: func(s R, _ string) bool { return s.wantsLossShards() }, set: func(s R, _ string) { s.Loss.Shards = s.largeLossShards() }},
 		{key: "engine.precision", value: "`bf16`", when: "the run is for GPUs that have it", applies: R.hasBF16, set: to("bf16")},
 
@@ -215,12 +222,12 @@ func rules() []rule {
 		{key: "schedule.warmup_limit_epochs", value: "a fifth of `train.epochs`", when: whenLarger + ", `schedule.warmup_steps` is 100, and `train.steps` is 0", reach: ofBase,
 			applies: R.limitsWarmup, set: R.limitWarmup, change: scaled},
 
-		// Mixup.
+		// The partners and the draws of mixup.
+		{key: "mix.partners", value: "`shard`", when: "the batch is sized or enlarged for GPUs, and its mixed feature maps fit there only within shards",
+			applies: R.outgrowsGPUs, set: R.mixWithinShards},
 		{key: "mix.per", value: "`class` in place of `step`", when: whenLarger, reach: ofBase, applies: R.needsMoreDraws, set: to("class"), change: scaled},
 		{key: "mix.per", value: "`pair`", when: "the loss learns nothing from mixes with one lambda: `nca` and `proxy_nca`", applies: R.needsPairDraws, set: R.drawAsLossNeeds},
-		{key: "mix.hardest", value: "1, or 2 if the loss learns nothing from a single mix", when: "`mix.level` is `feature`",
-			applies: func(s R, _ string) bool { return s.Mix.Level == "feature" }, set: func(s R, _ string) { _, s.Mix.Hardest = s.leastMix() }},
-		{key: levelKeys(), value: "as in `mix`; but for images, and for feature maps unless `mix.level` is `feature`, `hardest` 0 becomes 1 or 2", when: always, set: R.takeFromMix, from: mixOrigin},
+		{key: levelKeys("per"), value: "as in `mix`", when: always, set: R.takeFromMix, from: mixOrigin},
 		{key: "mix.input.per mix.feature.per mix.embed.per", value: "`class` in place of `step`", when: whenLarger, reach: ofBase, applies: R.levelNeedsMoreDraws, set: to("class"), change: scaled},
 
 		// The prediction of classes.

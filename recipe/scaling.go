@@ -149,16 +149,30 @@ func (s *resolution) limitWarmup(string) {
 	s.Schedule.WarmupLimitEpochs = float64(s.length().Epochs) / runsPerWarmupFloor
 }
 
-// scaleShards takes the largest number of shards that leaves each at least as many classes as the file that set batch.shards did. That
-// keeps the statistics of batch norm, the mixup partners and the memory of a shard about as they were.
+// scaleShards takes the largest number of shards that leaves each at least as many classes and images as the file that set batch.shards
+// did. That keeps the statistics of batch norm, the mixup partners and the memory of a shard about as they were.
 func (s *resolution) scaleShards(key string) {
 	b := &s.Batch
 	if s.isOpen(key) || b.Micro > 0 {
 		return
 	}
-	if shards := s.shardsOf(max(1, b.Classes*b.Shards/s.classesOfLayer(key)), 1); shards > b.Shards {
+	images := s.chosenFor(key) / b.Shards
+	if s.earlier().uncheckedScaling {
+		images = 1
+	}
+	if shards := s.shardsOf(max(1, b.Classes*b.Shards/s.classesOfLayer(key)), images); shards > b.Shards {
 		b.Shards = shards
 	}
+}
+
+// starvesBatchNorm reports whether the rules have given a scaled batch shards against which Advice would warn.
+func (s *resolution) starvesBatchNorm(key string) bool {
+	return !s.earlier().uncheckedScaling && s.scaled() && !s.KeepsFeatures() && s.Batch.Micro == 0 && s.isReplaced(key) && s.normalisesLess(least)
+}
+
+func (s *resolution) feedBatchNorm(key string) {
+	s.Batch.Shards = s.shardsToNormalise(least)
+	delete(s.remarks, key)
 }
 
 func (s *resolution) needsMoreDraws(key string) bool {

@@ -3,8 +3,10 @@ package recipe
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/recipes"
 )
 
 // layerKind is the kind of layer that has set a key. No rule looks at it; notes and the pins of earlier versions do.
@@ -22,6 +24,23 @@ type statement struct {
 	layer         int // 1 for the first file; a later layer has a higher number
 	rows, classes int // of the batch after that layer
 }
+
+// builtInBatch is the batch after the last file that is a built-in recipe.
+type builtInBatch struct {
+	layer int // 0 if there is no such file
+	batch Batch
+	keys  map[string]string // that are stated up to there
+}
+
+// builtInTexts has the text of each built-in recipe, by which it is recognised under any path.
+var builtInTexts = sync.OnceValue(func() map[string]bool {
+	texts := map[string]bool{}
+	for _, name := range recipes.Names() {
+		_, text, _ := recipes.Find(name)
+		texts[string(text)] = true
+	}
+	return texts
+})
 
 // statedParams are the hyperparameters of the loss in one layer.
 type statedParams struct {
@@ -100,6 +119,11 @@ func (s *resolution) statedBy(kind layerKind, key string) bool {
 
 // inBase reports whether the value of a key is that of the first file.
 func (s *resolution) inBase(key string) bool { return s.statements[key].layer == 1 }
+
+// isOfBuiltIn reports whether the value of a key is that of a built-in recipe.
+func (s *resolution) isOfBuiltIn(key string) bool {
+	return s.stated(key) && s.statements[key].layer <= s.builtIn.layer
+}
 
 // pin sets a key as if a layer had done so, and keeps the rules from changing it. Errors name where as its origin.
 func (s *resolution) pin(setting, where string) error {

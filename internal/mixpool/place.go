@@ -32,6 +32,9 @@ type Placement struct {
 	Setting  string // an override of the recipe that removes the reason; may be empty
 }
 
+// WithinShards is the Setting for a batch whose shards are small enough to be mixed one by one.
+const WithinShards = "mix.partners=shard"
+
 // OnHost reports whether the host mixes in some steps.
 func (p Placement) OnHost() bool { return p.Reason != "" }
 
@@ -75,7 +78,7 @@ func (s Setup) placeAllNegatives() Placement {
 	}
 	p := Placement{Reason: fmt.Sprintf("a shard's %d images x %d partners are too many mixes for a GPU", rows, partners), TooLarge: true, Setting: hardest}
 	if _, fitsWithin := Workspace(s.Network, rows, rows); fitsWithin && rows > s.ClassRows {
-		p.Setting = "mix.partners=shard"
+		p.Setting = WithinShards
 	}
 	return p
 }

@@ -174,3 +174,11 @@ func TestTheSmallStoreInARecipe(t *testing.T) {
 	scripted(t, "") // its keys are for Amazon
 	require.NotContains(t, manifestOf(t, Pods{}, Planned{Out: "s3://metrix/run"}), "AWS_SHARED_CREDENTIALS_FILE")
 }
+
+func TestAJobRunsIfBatchNormLimitsItsGPUs(t *testing.T) {
+	o := Order{Paths: []string{"demo"}, Set: []string{"model.norm=batch", "data.synth.classes=16", "batch.gpus=8"}, Out: "s3://b", GPUs: 8}
+	said := ""
+	_, err := o.Plan(t.Context(), job.Request{Say: func(format string, args ...any) { said += fmt.Sprintf(format, args...) }})
+	require.NoError(t, err)
+	require.Contains(t, said, "live batch norm needs")
+}

@@ -66,6 +66,13 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 	return all, err
 }
 
+// isResized reports whether a batch follows batch.gpus, or has another size than its base. Limits such as batch norm then decide its
+// shards, so idle GPUs are no mistake in the command.
+func isResized(r *recipe.Recipe) bool {
+	base := r.Optimizer.LRBatchSize
+	return r.Batch.GPUs > 0 || base > 0 && base != r.Batch.Classes*r.Batch.Images+r.Semi.Unlabelled
+}
+
 // gpuAdvice is that for all GPUs of a run's pods. What it says about idle ones comes last.
 func (o *Order) gpuAdvice(j *job.Job, r *recipe.Recipe) []string {
 	return j.GPUAdvice(r, func(workers int) int { return max(workers, o.Workers) * o.GPUs })
@@ -82,7 +89,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	switch {
 	case j.Data == "" && r.Data.Synth.Classes == 0:
 		return p, fmt.Errorf("recipe %s names no dataset; give its URL with --data", r.Name)
-	case o.GPUs > r.Batch.Shards:
+	case o.GPUs > r.Batch.Shards && !isResized(&r):
 		advice := o.gpuAdvice(j, &r)
 		return p, fmt.Errorf("%s. As it is, %s runs with --devices %d", advice[len(advice)-1], r.Name, r.Batch.Shards)
 	case j.Images != nil:

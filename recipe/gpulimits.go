@@ -1,0 +1,72 @@
+package recipe
+
+import (
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// limits returns batchSearch.exceeded for the recipe. It asks the functions that give the advice, so a sound batch gets none.
+func (s *resolution) limits() func(b Batch) string {
+	classes := s.knownClasses()
+	setup := s.MixupSetup(classes)
+	trial := *s.Recipe
+	trial.Loss.Shards = 0
+	return func(b Batch) string {
+		trial.Batch = b
+		mixup := trial.withBatch(setup, classes)
+		switch {
+		case b.Classes*b.Images > maxShards:
+			return fmt.Sprintf("a batch has at most %d images", maxShards)
+		case b.Micro > 0 && b.Shards*b.Micro != trial.rows():
+			return fmt.Sprintf("each shard must have the %d images of batch.micro", b.Micro)
+		case trial.normalisesLess(least):
+			return fmt.Sprintf("live batch norm needs at least %d classes and %d images in each shard", least.classes, least.images)
+		case trial.lacksPartners(setup.Loss):
+			return "mixup within shards needs several classes in each"
+		case mixpool.Place(mixup).TooLarge && !fitsOnlyWithinShards(mixup):
+			return "the mixes of a larger batch would not fit on the GPUs"
+		}
+		return ""
+	}
+}
+
+// lacksPartners reports whether an image has fewer negatives among its partners than some level mixes.
+func (r *Recipe) lacksPartners(f metrix.Form) bool {
+	m, negatives := &r.Mix, r.negatives()
+	return m.mixesAt(metrix.LevelInput) && negatives < m.Input.Hardest ||
+		m.mixesAt(metrix.LevelFeature) && negatives < max(1, m.Feature.Hardest) ||
+		m.mixesAt(metrix.LevelEmbed) && negatives == 0 && f.Candidates == metrix.Example && !f.Virtual
+}
+
+func fitsOnlyWithinShards(s mixpool.Setup) bool {
+	return mixpool.Place(s).Setting == mixpool.WithinShards
+}
+
+// scalesOnGPUs reports whether the batch is sized for GPUs, or enlarged on them.
+func (s *resolution) scalesOnGPUs() bool {
+	return !s.earlier().uncheckedScaling && !s.KeepsFeatures() && (s.Batch.GPUs > 0 || s.scaledUp() && s.onGPUs())
+}
+
+// outgrowsGPUs reports whether the scaled batch has more mixes than GPUs hold, and its shards do not.
+func (s *resolution) outgrowsGPUs(string) bool {
+	return s.scalesOnGPUs() && fitsOnlyWithinShards(s.MixupSetup(s.knownClasses()))
+}
+
+func (s *resolution) mixWithinShards(key string) {
+	s.Mix.Partners = "shard"
+	s.remarks[key] = fmt.Sprintf("feature maps are mixed within their shard (mix.partners: shard), since mixes with all %d images of the batch do not fit on the GPUs", s.rows())
+}
+
+// mixupNeedsAllLossShards reports whether larger shards of the loss would move the mixup of a scaled batch to the host.
+func (s *resolution) mixupNeedsAllLossShards() bool {
+	if !s.scalesOnGPUs() {
+		return false
+	}
+	all := s.MixupSetup(s.knownClasses())
+	all.WithinShards = true // mix.partners is decided later
+	few := all
+	few.LossShards = s.largeLossShards()
+	return mixpool.Place(few).OnHost() && !mixpool.Place(all).OnHost()
+}

@@ -1,0 +1,194 @@
+package recipe
+
+import (
+	"fmt"
+	"iter"
+)
+
+// sizeBatch knows only arithmetic. Its batch can still have a flaw, such as too few classes in a shard for batch norm. The search then
+// gives up, in this order, images of each class, a few classes, and GPUs. gpulaws_test.go has the laws that the result obeys.
+
+// batchSearch looks for the batch of batch.gpus.
+type batchSearch struct {
+	batchRequest
+	data batchData
+	gpus int
+	// exceeded returns, as a clause, the limit of the model or of mixup that a batch exceeds, or is empty.
+	exceeded func(b Batch) string
+}
+
+// sizing is the result of a search.
+type sizing struct {
+	Batch
+	gpus   int    // among which the shards were divided
+	limit  string // why not all GPUs of batch.gpus get equally many shards; empty if they do
+	flawed bool   // the batch for all of them has a flaw, which is that limit
+}
+
+// fewerClassesTries is how often the search takes classes away before it gives up a GPU.
+const fewerClassesTries = 8
+
+// find returns a batch that stays as it is if any of its values is stated. So where it has had to replace a stated value, it searches
+// again with the new one.
+func (z batchSearch) find() sizing {
+	found := z.withFewestStated()
+	if !z.lowered && z.agrees(found.Batch) {
+		return found
+	}
+	z.Classes, z.Shards = found.Classes, found.Shards
+	if !z.open.micro {
+		z.Micro = found.Micro
+	}
+	z.open.classes = z.open.classes && !z.lowered
+	z.lowered = false
+	if again := z.withFewestStated(); again.Batch != found.Batch {
+		return again
+	}
+	return found
+}
+
+// withFewestStated ignores the stated values that the search would choose anyway.
+func (z batchSearch) withFewestStated() sizing {
+	const keys = 4
+	for bits := range 1 << keys {
+		open := batchKeys{classes: bits&1 == 0, images: bits&2 == 0, micro: bits&4 == 0, shards: bits&8 == 0}
+		if !open.covers(z.open) || open == z.open {
+			continue
+		}
+		found := z.opening(open).search()
+		kept := batchKeys{classes: !open.classes, images: !open.images, micro: !open.micro, shards: !open.shards}
+		if kept.covers(z.replaced(found.Batch)) {
+			return found
+		}
+	}
+	return z.search()
+}
+
+// covers reports whether k has all keys of another.
+func (k batchKeys) covers(other batchKeys) bool {
+	return (k.classes || !other.classes) && (k.images || !other.images) && (k.micro || !other.micro) && (k.shards || !other.shards)
+}
+
+// opening is the search as if further keys had not been stated.
+func (z batchSearch) opening(open batchKeys) batchSearch {
+	if open.micro && !z.open.micro {
+		z.Micro = z.base.Micro
+	}
+	z.open = open
+	return z
+}
+
+// replaced returns the stated keys for which a batch has another value.
+func (q batchRequest) replaced(b Batch) batchKeys {
+	return batchKeys{
+		classes: !q.open.classes && b.Classes != q.Classes, images: !q.open.images && b.Images != q.Images,
+		micro: !q.open.micro && b.Micro != q.Micro, shards: !q.open.shards && b.Shards != q.Shards,
+	}
+}
+
+// agrees reports whether a batch has all stated values.
+func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{} }
+
+// search returns the sound batch that keeps the most GPUs busy. If stated values leave none, it returns that of sizeBatch.
+func (z batchSearch) search() sizing {
+	most := z.data.usableGPUs(z.gpus)
+	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
+	best, busy := first, 0
+	for gpus := most; gpus > busy; gpus-- {
+		for b := range z.candidates(gpus) {
+			switch {
+			case z.agrees(first) && !z.agrees(b), z.flaw(b, gpus) != "":
+			case b.Shards%gpus == 0:
+				return z.explain(b, gpus)
+			case gpus == most && busy == 0:
+				best, busy = b, b.Shards/ceilDiv(b.Shards, gpus)
+			}
+		}
+	}
+	return z.explain(best, most)
+}
+
+// flaw says what is wrong with a batch for so many GPUs. It is empty for a sound one.
+func (z batchSearch) flaw(b Batch, gpus int) string {
+	fillsMicro := b.Micro > 0 && b.Micro+z.base.Images > z.Micro
+	z.Batch = b
+	if limit := z.exceeded(b); limit != "" || fillsMicro || !z.recipe().hasTinyShards(gpus) {
+		return limit
+	}
+	return "smaller shards would not keep a GPU busy"
+}
+
+// candidates yields batches for so many GPUs, beginning with that of sizeBatch.
+func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
+	return func(yield func(Batch) bool) {
+		q := z.batchRequest
+		q.open.classes = false
+		for _, q.Classes = range z.classCounts(gpus) {
+			for b := sizeBatch(q, z.data, gpus); ; b.Images-- {
+				b = z.cut(b, gpus)
+				if !yield(b) {
+					return
+				}
+				lacksClasses := b.Micro == 0 && b.Shards == b.Classes // which smaller shards would only hide
+				if !q.open.images || b.Images <= q.base.Images || lacksClasses {
+					break
+				}
+			}
+		}
+	}
+}
+
+// classCounts returns the classes of sizeBatch, and some lower numbers, down to half, that divide as well.
+func (z batchSearch) classCounts(gpus int) []int {
+	counts := []int{sizeBatch(z.batchRequest, z.data, gpus).Classes}
+	for fewer := z.data; z.open.classes && len(counts) <= fewerClassesTries; {
+		fewer.classes = counts[len(counts)-1] - 1
+		next := z.roundClasses(fewer.classes, fewer, gpus)
+		if next > fewer.classes || 2*next < counts[0] {
+			break
+		}
+		counts = append(counts, next)
+	}
+	return counts
+}
+
+// cut divides the classes and images of a batch into shards. Like the rules, it replaces stated values that do not divide them.
+func (q batchRequest) cut(b Batch, gpus int) Batch {
+	q.Classes, q.Images = b.Classes, b.Images
+	if q.Micro > 0 && (q.open.micro || !q.recipe().microFits()) {
+		q.Micro = q.microFor(1)
+		q.Micro = q.microFor(gpus)
+	}
+	if q.open.shards || q.Micro == 0 && !q.recipe().divides(q.Shards) {
+		q.Shards = q.shardsFor(gpus)
+	}
+	return q.Batch
+}
+
+// explain finds the limit that keeps a batch for so many GPUs from using all of batch.gpus alike.
+func (z batchSearch) explain(b Batch, gpus int) sizing {
+	if b.Shards%z.gpus == 0 {
+		return sizing{Batch: b, gpus: z.gpus}
+	}
+	most := z.data.usableGPUs(z.gpus)
+	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
+	found := sizing{Batch: b, gpus: gpus}
+	switch {
+	case first.Shards%most == 0 && b == first:
+		found.limit = fmt.Sprintf("there are only %d classes to train on", most)
+	case first.Shards%most == 0:
+		found.limit = z.flaw(first, most)
+		found.flawed = true
+	case z.unlabelled%most != 0:
+		found.limit = fmt.Sprintf("the shards must divide semi.unlabelled, which is %d", z.unlabelled)
+	case !z.open.shards && z.Shards%most != 0:
+		found.limit = fmt.Sprintf("batch.shards is set to %d", z.Shards)
+	case first.Classes%most != 0 && !z.open.classes:
+		found.limit = fmt.Sprintf("batch.classes is set to %d", z.Classes)
+	case first.Classes%most != 0:
+		found.limit = fmt.Sprintf("the dataset has too few classes to fill both the GPUs and the %d of batch.super_classes equally", z.SuperClasses)
+	default:
+		found.limit = fmt.Sprintf("batch.micro is %d", first.Micro)
+	}
+	return found
+}
