@@ -3,6 +3,7 @@ package worker
 import (
 	"fmt"
 
+	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -41,7 +42,7 @@ func (t *trainer) watchCollapse(similarity float64) {
 	switch {
 	case collapsed && t.collapse.warning == "":
 		t.collapse.warning = fmt.Sprintf("the embeddings are collapsing: at step %d, images of different classes have a mean cosine similarity of %.4f. "+
-			"Unless that is temporary, the model will be poor. %s (see 'metrix help docs/guides/troubleshooting.md')", t.step, similarity, t.collapseRemedy())
+			"Unless that is temporary, the model will be poor. %s (see 'metrix help docs/guides/troubleshooting.md')", t.step, similarity, collapseRemedy(t.cfg.Recipe))
 		t.log.Warn(t.collapse.warning)
 	case !collapsed && t.collapse.warning != "":
 		t.collapse.warning = ""
@@ -49,10 +50,27 @@ func (t *trainer) watchCollapse(similarity float64) {
 	}
 }
 
-func (t *trainer) collapseRemedy() string {
-	lower := fmt.Sprintf("a lower learning rate, such as --set optimizer.lr=%.2g", t.schedule.Base/4)
-	if m := t.cfg.Recipe.Model; m.Norm == "group" && m.Pretrained == "" {
+// collapseRemedy names the likeliest cause first.
+func collapseRemedy(r *recipe.Recipe) string {
+	lower := "a lower learning rate, such as " + quarterRate(r)
+	switch {
+	case r.Loss.Form == "triplet" && r.Loss.Params["hard"] != 0:
+		return "Batch-hard mining often collapses. Start again with --set loss.params.hard=0, or with " + lower
+	case r.Model.Norm == "group" && r.Model.Pretrained == "":
 		return "Start again with --set model.norm=batch, or with " + lower
 	}
 	return "Start again with " + lower + ", or with a longer warm-up"
+}
+
+// quarterRate returns the overrides that divide all learning rates by four. optimizer.lr is scaled to the batch size as before.
+func quarterRate(r *recipe.Recipe) string {
+	o := r.Optimizer
+	set := fmt.Sprintf("--set optimizer.lr=%.2g", o.LR/4)
+	if r.Schedule.MinLR > 0 {
+		set += fmt.Sprintf(" --set schedule.min_lr=%.2g", r.Schedule.MinLR/4)
+	}
+	if r.Model.Pretrained != "" && r.NewSchedule().Base > o.LR { // the scaling may have capped the backbone's rate, and would raise it to the cap again
+		set += fmt.Sprintf(" --set optimizer.trunk_lr_scale=%g", o.TrunkLRScale)
+	}
+	return set
 }

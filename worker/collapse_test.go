@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/recipe"
 )
 
 func TestACollapseIsASpreadThatHasShrunkOrStaysSmall(t *testing.T) {
@@ -57,4 +58,20 @@ func TestACollapseIsLoggedOnceAndReportedWithItsRemedy(t *testing.T) {
 	tr.report()
 	require.Empty(t, reported.Warning)
 	require.Contains(t, log.String(), "recovered")
+}
+
+func TestTheAdvisedRateIsAQuarterOfTheRuns(t *testing.T) {
+	resolve := func(set []string) *recipe.Recipe {
+		r, err := recipe.Parse("r.yaml", []byte("optimizer: {lr: 0.004}"), set)
+		require.NoError(t, err)
+		return r
+	}
+	for _, command := range []string{"", "batch.gpus=16", "schedule.min_lr=0.002", "batch.gpus=16 model.pretrained=weights.pth"} {
+		set := strings.Fields(command)
+		before := resolve(set)
+		after := resolve(append(set, strings.Fields(strings.ReplaceAll(quarterRate(before), "--set", ""))...))
+		require.InEpsilon(t, before.NewSchedule().Base/4, after.NewSchedule().Base, 0.05, command)
+		require.Equal(t, before.Optimizer.TrunkLRScale, after.Optimizer.TrunkLRScale, command)
+	}
+	require.Contains(t, collapseRemedy(resolve([]string{"loss.form=triplet", "loss.params.hard=1"})), "again with --set loss.params.hard=0")
 }

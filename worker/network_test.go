@@ -133,16 +133,17 @@ func TestWhatCountsAsWaitingForTheNetwork(t *testing.T) {
 func TestASlowNetworkIsReportedOnce(t *testing.T) {
 	s := stepTraffic{seconds: 1, waited: 0.6, busy: 0.8, bytes: 30e6}
 	for want, set := range map[string][]string{
-		"--set train.wire=byte":  {},
-		"--set train.wire=short": {"optimizer.name=sgd"},
-		"a larger batch.classes": {"train.wire=byte"},
+		"--set train.wire=byte":    {},
+		"--set train.wire=short":   {"optimizer.name=sgd"},
+		"--set mix.partners=shard": {"mix.level=feature", "batch.shards=2"},
+		"a larger batch.classes":   {"train.wire=byte"},
 	} {
 		var log bytes.Buffer
 		r := parse(t, set...)
 		var watch networkWatch
 		for _, waited := range []float32{0.3, 0.6, 0.7} {
 			s.waited = waited
-			watch.judge(slog.New(slog.NewTextHandler(&log, nil)), s, networkRemedy(&Config{Recipe: r}, true, s))
+			watch.judge(slog.New(slog.NewTextHandler(&log, nil)), s, networkRemedy(&Config{Recipe: r}, 0, true, s))
 		}
 		require.Equal(t, 1, strings.Count(log.String(), "\n"))
 		require.Contains(t, log.String(), "during 60 % of a step: each sends 30 MB at 300 Mbit/s")

@@ -10,6 +10,9 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/gradscale"
+	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -86,7 +89,7 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	}
 	if g.Rank == 0 {
 		s := typicalTraffic(byRank)
-		t.slowNetwork.judge(t.log, s, networkRemedy(t.cfg, gradscale.Supported(t.steps.Replica()), s))
+		t.slowNetwork.judge(t.log, s, networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), gradscale.Supported(t.steps.Replica()), s))
 		t.report()
 	}
 	return nil
@@ -122,17 +125,43 @@ func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepT
 	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
 }
 
-// networkRemedy names the setting that helps most. scales says whether the engine can scale gradients.
-func networkRemedy(cfg *Config, scales bool, s stepTraffic) string {
+// networkRemedy names the setting that helps most, with so many training classes. scales says whether the engine can scale gradients.
+func networkRemedy(cfg *Config, classes int, scales bool, s stepTraffic) string {
 	r := cfg.Recipe
 	scales = scales && (r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw")
+	mixup := lighterMixup(r, classes, s)
 	switch {
 	case cfg.Ring:
 		return "Without --transport nats, they connect to each other directly"
+	case mixup != "":
+		return "Most of that is for mixup. A new run with --set " + mixup + " sends less"
 	case s.bytes >= fewBytes && scales && r.Train.Wire != "byte":
 		return "A new run with --set train.wire=byte sends one byte per gradient"
 	case s.bytes >= fewBytes && r.Train.Wire == "exact":
 		return "A new run with --set train.wire=short sends two bytes per gradient"
 	}
 	return "Use fewer machines, or start a new run with a larger batch.classes"
+}
+
+// lighterMixup returns the override that lowers the traffic of feature mixup, if gradients cannot be half of what a step sends.
+func lighterMixup(r *recipe.Recipe, classes int, s stepTraffic) string {
+	const mostGradientBytes = 8 + 4 // an exact sum, and the float that comes back
+	setup := r.MixupSetup(classes)
+	level := setup.Mix.Level
+	if level != metrix.LevelFeature && level != metrix.LevelRandom {
+		return ""
+	}
+	weights := setup.Network.NumParams() + setup.Proxies*setup.Network.Dim
+	if s.bytes < float32(max(fewBytes, 2*mostGradientBytes*weights)) {
+		return ""
+	}
+	within := *r
+	within.Mix.Partners = "shard"
+	switch p := mixpool.Place(setup); {
+	case p.TooLarge && p.Setting != "":
+		return p.Setting
+	case !setup.WithinShards && within.Validate() == nil:
+		return mixpool.WithinShards
+	}
+	return ""
 }
