@@ -30,7 +30,7 @@ func advisedFor24GB(t testing.TB, recipe string) string {
 	return setting
 }
 
-// BenchmarkViTL prints the table of docs/guides/gpu.md, and fails if a figure misses its budget. It counts, and times nothing. It needs
+// BenchmarkViTL prints the table of a large model in README.md, and fails if a figure misses its budget. It counts, and times nothing. It needs
 // about 8 GB of memory.
 func BenchmarkViTL(b *testing.B) {
 	card, machine := newTarget(b), standin.New(b)
