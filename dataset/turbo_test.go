@@ -105,7 +105,6 @@ func TestTurboFromManyGoroutines(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.LessOrEqual(t, len(tb.Idle), cap(tb.Idle))
 }
 
 func FuzzTurbo(f *testing.F) {

@@ -250,7 +250,11 @@ func (t *frozenTrunk) store(x extractor, frozen bool) *featurecache.Store {
 	if t.cfg.Cache.Folder == "" {
 		return nil
 	}
-	return featurecache.Open(t.cfg.Cache.Folder, t.maker(x, frozen)...)
+	maker := t.maker(x, frozen)
+	if revision := featurecache.DecoderRevision(t.cfg.Recipe); revision != "" {
+		maker = append(maker, revision)
+	}
+	return featurecache.Open(t.cfg.Cache.Folder, maker...)
 }
 
 // maker lists all that decides the features of an image.

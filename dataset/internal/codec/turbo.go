@@ -3,7 +3,6 @@ package codec
 import (
 	"errors"
 	"image"
-	"runtime"
 )
 
 // Numbers of the interface of libturbojpeg that this package uses. They are the same in versions 2
@@ -32,8 +31,7 @@ type Turbo struct {
 	header     func(handle uintptr, data *byte, bytes uintptr, w, h, sampling, colours *int32) int32
 	decompress func(handle uintptr, data *byte, bytes uintptr, dst *byte, w, pitch, h, format, flags int32) int32
 
-	Path string       // of the library
-	Idle chan uintptr // handles not in use; a handle serves one goroutine at a time
+	Path string // of the library
 }
 
 // OpenTurbo finds the library or says how to install it.
@@ -44,7 +42,6 @@ func OpenTurbo() (*Turbo, error) {
 			"apt-get install libturbojpeg0, or libturbojpeg; macOS: brew install jpeg-turbo), or train a new run with --set data.decoder=go, " +
 			"which needs no library; its pixels differ slightly")
 	}
-	t.Idle = make(chan uintptr, 2*runtime.GOMAXPROCS(0))
 	return t, nil
 }
 
@@ -62,11 +59,12 @@ func (t *Turbo) Decode(data []byte, s *Scratch) (*image.RGBA, error) {
 
 // TryDecode returns nil if the file is not for the library.
 func (t *Turbo) TryDecode(data []byte, s *Scratch) *image.RGBA {
-	handle := t.take()
+	// A handle keeps the tables of its last file, and its state after an error, so each file gets a new one.
+	handle := t.init()
 	if handle == 0 {
 		return nil
 	}
-	defer t.give(handle)
+	defer t.destroy(handle)
 	var w, h, sampling, colours int32
 	n := uintptr(len(data))
 	if t.header(handle, &data[0], n, &w, &h, &sampling, &colours) != 0 {
@@ -91,21 +89,4 @@ func (t *Turbo) TryDecode(data []byte, s *Scratch) *image.RGBA {
 	}
 	s.Intact = true
 	return img
-}
-
-func (t *Turbo) take() uintptr {
-	select {
-	case h := <-t.Idle:
-		return h
-	default:
-		return t.init()
-	}
-}
-
-func (t *Turbo) give(handle uintptr) {
-	select {
-	case t.Idle <- handle:
-	default:
-		t.destroy(handle)
-	}
 }
