@@ -63,11 +63,10 @@ func (x *Index) plan(q Query) (*plan, error) {
 	if q.GroupBy == "" {
 		return p, nil
 	}
-	prepared, ok := x.columns[q.GroupBy]
-	if !ok {
+	p.groups = x.column(q.GroupBy)
+	if p.groups == nil {
 		return nil, x.noColumn(q.GroupBy)
 	}
-	p.groups = prepared()
 	if len(x.names) == 0 && p.groups == x.labels {
 		return nil, fmt.Errorf("the index has no labels, so its hits cannot be grouped by %s", q.GroupBy)
 	}
@@ -76,9 +75,9 @@ func (x *Index) plan(q Query) (*plan, error) {
 
 // parseFilter splits COLUMN=VALUE at the first equals sign that follows the name of a column, as both may contain one.
 func (x *Index) parseFilter(filter string) (*column, string, error) {
-	for name, rest, found := strings.Cut(filter, "="); found && len(name) <= x.longestName; {
-		if prepared, ok := x.columns[name]; ok {
-			return prepared(), rest, nil
+	for name, rest, found := strings.Cut(filter, "="); found && len(name) <= x.longestName+longestField; {
+		if c := x.column(name); c != nil {
+			return c, rest, nil
 		}
 		var more string
 		more, rest, found = strings.Cut(rest, "=")

@@ -39,9 +39,10 @@ type Found struct {
 type Index struct {
 	*vectors.Set
 	labels      *column
-	names       []string                  // of the classes, sorted
-	columns     map[string]func() *column // all that a query can name; each is prepared when it is first used
-	longestName int                       // of those, in bytes
+	names       []string                         // of the classes, sorted
+	columns     map[string]func() *column        // all that a query can name; each is prepared when it is first used
+	longestName int                              // of those, in bytes
+	fields      func() map[string]func() *column // see fieldsOf
 	classifier  *evaluate.Classifier
 }
 
@@ -59,6 +60,7 @@ func NewIndex(set *vectors.Set, rule string) *Index {
 	for name, values := range set.Columns {
 		x.columns[name] = lazily(values)
 	}
+	x.fields = sync.OnceValue(func() map[string]func() *column { return fieldsOf(&set.Table) })
 	for name := range x.columns {
 		x.longestName = max(x.longestName, len(name))
 	}

@@ -1,0 +1,88 @@
+package serve
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// An object with many rare fields is one column of JSON in an index. A query names its fields like columns, as in details.colour.
+
+// longestField bounds the bytes of a field's name in a filter.
+const longestField = 256
+
+// column returns the column or the field with a name, or nil.
+func (x *Index) column(name string) *column {
+	prepared := x.columns[name]
+	if owner, _, isField := strings.Cut(name, "."); isField && x.Columns[owner] != nil {
+		if field := x.fields()[name]; field != nil {
+			prepared = field
+		}
+	}
+	if prepared == nil {
+		return nil
+	}
+	return prepared()
+}
+
+// fieldsOf finds the fields of the objects in a table's columns. Each is prepared when it is first used.
+func fieldsOf(t *vectors.Table) map[string]func() *column {
+	cells := map[string]map[int][]string{} // by field and row, with a value for each line
+	for name, texts := range t.Columns {
+		for row, text := range texts {
+			lines := []string{text}
+			if strings.HasPrefix(text, `["{`) {
+				lines = vectors.ValuesOf(text)
+			}
+			for k, line := range lines {
+				eachField(name, line, func(field, value string) {
+					if cells[field] == nil {
+						cells[field] = map[int][]string{}
+					}
+					if cells[field][row] == nil {
+						cells[field][row] = make([]string, len(lines))
+					}
+					cells[field][row][k] = value
+				})
+			}
+		}
+	}
+	fields := map[string]func() *column{}
+	for name, byRow := range cells {
+		fields[name] = sync.OnceValue(func() *column {
+			texts := make([]string, t.Len())
+			copy(texts, t.Columns[name]) // Some shards may have given the field a column.
+			for row, lines := range byRow {
+				texts[row] = lines[0]
+				if slices.Max(lines) != slices.Min(lines) {
+					texts[row] = usertext.JSON(lines)
+				}
+			}
+			return newColumn(texts)
+		})
+	}
+	return fields
+}
+
+// eachField passes on the fields of a text if that is a JSON object, and reports whether it is one.
+func eachField(name, text string, take func(field, value string)) bool {
+	var object map[string]json.RawMessage
+	if !strings.HasPrefix(text, "{") || len(text) > vectors.MaxCell || json.Unmarshal([]byte(text), &object) != nil {
+		return false
+	}
+	for key, raw := range object {
+		if eachField(name+"."+key, string(raw), take) {
+			continue
+		}
+		var value string
+		if json.Unmarshal(raw, &value) != nil {
+			value = strings.TrimSuffix(string(raw), ".0")
+		}
+		take(name+"."+key, value)
+	}
+	return true
+}
