@@ -55,7 +55,8 @@ func TestSeveralArchivesAreReadLikeTheirFolder(t *testing.T) {
 		"repeated names": {want: "-:a:1.ppm -:a:1.ppm -:b:2.ppm", note: "1 name occurs in several archives", archives: map[string]fileMap{
 			"part1.zip": with(imagesAt("a/1.ppm"), "README.txt", ""),
 			"part2.zip": with(imagesAt("a/1.ppm", "b/2.ppm"), "README.txt", "")}},
-		"an archive without a split": {want: "-:a:1.ppm -:b:2.ppm", note: "left out: extra.zip", archives: map[string]fileMap{
+		"an archive without a split": {want: split, note: "left out: extra.zip", archives: map[string]fileMap{
+			"test.zip":  imagesAt("a/3.ppm", "b/4.ppm"),
 			"train.zip": imagesAt("a/1.ppm", "b/2.ppm"),
 			"extra.zip": imagesAt("a/3.ppm", "b/4.ppm")}},
 	} {

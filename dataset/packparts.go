@@ -30,12 +30,17 @@ func indexParts(ctx context.Context, p packfile.FinishedParts, index func([]*pac
 	return c.writeIndex(p.Put(ctx))
 }
 
+// errOtherPack ends the refusal of a folder that has another pack in parts.
+var errOtherPack = errors.New("remove it or give another folder")
+
 // partedPack is a pack that tasks write in parts.
 type partedPack struct {
 	parts int
 	// id covers all that decides the parts, and options all else that decides the index. A command whose index has failed can therefore
 	// be repeated with other options, and keeps its parts.
 	id, options string
+	// alias is another text for the same options, or empty.
+	alias string
 
 	write  func(ctx context.Context, part int, out io.Writer) (*packfile.PartIndex, error)
 	finish func(context.Context, packfile.FinishedParts) error // finish writes the index.
@@ -43,7 +48,10 @@ type partedPack struct {
 
 // do takes its share of the work, and returns when the pack is complete.
 func (p partedPack) do(ctx context.Context, dir string, opt PackOptions) (trainable bool, err error) {
-	source := fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, p.id, p.options, opt.SkipBroken)))
+	sourceOf := func(options string) string {
+		return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, p.id, options, opt.SkipBroken)))
+	}
+	source := sourceOf(p.options)
 	task := parts.Task{Rank: opt.Task, Count: opt.Tasks}
 	packed, shown := progress.Begin(ctx, "parts packed", p.parts), 0
 	job := parts.Job{
@@ -62,7 +70,7 @@ func (p partedPack) do(ctx context.Context, dir string, opt PackOptions) (traina
 	}
 	outcome, err := job.Do(ctx, task)
 	if errors.Is(err, parts.ErrOther) || errors.Is(err, parts.ErrOvertaken) {
-		return false, fmt.Errorf("dataset: pack: %s holds parts of other data, of data that has changed since, or of other options; remove it or give another folder", dir)
+		return false, fmt.Errorf("dataset: pack: %s holds parts of other data, of data that has changed since, or of other options; %w", dir, errOtherPack)
 	}
 	var x packIndex
 	if err == nil {
@@ -71,8 +79,8 @@ func (p partedPack) do(ctx context.Context, dir string, opt PackOptions) (traina
 	if err != nil {
 		return false, fmt.Errorf("dataset: pack: %w", err)
 	}
-	if x.Source != source {
-		return false, fmt.Errorf("dataset: pack: %s already exists, with other labels or options; remove it or give another folder", dir)
+	if x.Source != source && x.Source != sourceOf(p.alias) {
+		return false, fmt.Errorf("dataset: pack: %s already exists, with other labels or options; %w", dir, errOtherPack)
 	}
 	if outcome.Written < p.parts {
 		opt.note("This command has written %d of %d parts.", outcome.Written, p.parts)

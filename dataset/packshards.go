@@ -59,7 +59,12 @@ func (r Reading) inShards(f *packfile.ShardFolder, opt PackOptions) partedPack {
 		return f.Explain(r.mergeShards(ctx, f, told, finished))
 	}
 	r.Layout = cmp.Or(r.Layout, LayoutAuto)
-	return partedPack{parts: len(f.Shards), id: fmt.Sprint("shards", f.Shards), options: fmt.Sprintf("%#v %v %q", r, f.Notes, f.Others), write: write, finish: finish}
+	optionsOf := func(r Reading) string { return fmt.Sprintf("%#v %v %q", r, f.Notes, f.Others) }
+	unnumbered := r
+	if r.Version == previousVersion { // It was the latest when such a pack was written.
+		unnumbered.Version = 0
+	}
+	return partedPack{parts: len(f.Shards), id: fmt.Sprint("shards", f.Shards), options: optionsOf(r), alias: optionsOf(unnumbered), write: write, finish: finish}
 }
 
 // mergeShards writes the index from the sorted rows of the parts, unless those follow only from all shards together.

@@ -142,10 +142,10 @@ func TestTheLastTaskOnlyMerges(t *testing.T) {
 		{"test-000 other-000", "", "a,b", ""},
 		{"query-000 test-000 other-000", "", "a,b", ""},
 		{"shard-0 shard-1", "", ",", ""},
-		{"shard-0 shard-1 old", "", "a,b", "left out: old.tar"},
+		{"shard-0 shard-1 old", "", "a,b", "any backup: old.tar"},
 		{"train-000 test-000", "train/", "a,b", ""},
 		{"shop-099 shop-100", "", ",", ""},
-		{"099 100 backup-2024", "", "a,b", "left out: backup-2024.tar"},
+		{"099 100 backup-2024", "", "a,b", "any backup: backup-2024.tar"},
 	} {
 		dir := t.TempDir()
 		if c.labels[0] == '1' {

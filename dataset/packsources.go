@@ -32,8 +32,20 @@ func (r Reading) Pack(ctx context.Context, dir string, sources []string, opt Pac
 	ctx = dircache.With(ctx, new(dircache.Cache))
 	_, err = manifestOf(ctx, dir)
 	begun := err == nil || errors.Is(err, parts.ErrUnfinished)
-	return r.pack(ctx, dir, sources, opt, begun || !parts.Task{Count: opt.Tasks}.Alone())
+	trainable, err = r.pack(ctx, dir, sources, opt, begun || !parts.Task{Count: opt.Tasks}.Alone())
+	if r.Version != 0 || !begun || !errors.Is(err, errOtherPack) {
+		return trainable, err
+	}
+	r.Version = previousVersion
+	trainable, err = r.pack(ctx, dir, sources, opt, true)
+	if err == nil {
+		opt.note("Warning: %s has the rows that an earlier release read, since that began it. Pack into a new folder for the corrected rows.", dir)
+	}
+	return trainable, err
 }
+
+// previousVersion is the Reading.Version of the packs that the last release has begun. They are finished by its rules if it chose other files or rows.
+const previousVersion = 8
 
 // pack is Pack that writes parts if inParts is set, and otherwise only for a large dataset.
 func (r Reading) pack(ctx context.Context, dir string, sources []string, opt PackOptions, inParts bool) (trainable bool, err error) {

@@ -56,7 +56,7 @@ func TestConfigurationsAndSplitsOfTheHub(t *testing.T) {
 		"only a pattern": {readme: "---\nconfigs:\n- data_files: '*.parquet'\n---\n", files: []string{"train.parquet", "test.parquet"}, want: both},
 		"other splits": {
 			readme: "---\nconfigs:\n- data_files: [{split: day, path: a*}, {split: night, path: b*}]\n---\n",
-			files:  []string{"a.parquet", "b.parquet"}, want: "-:a:0 -:a:1 -:b:0 -:b:1", note: "day, night are read as one"},
+			files:  []string{"a.parquet", "b.parquet"}, fail: `a.parquet has the split "day"`},
 		"a folder":        {readme: "---\rconfigs:\r- data_dir: x\r---\r", files: []string{"x/train.parquet", "x/test.parquet", "y/test.parquet"}, want: both},
 		"only names":      {readme: "---\nconfigs:\n- x\n---\n", files: []string{"train.parquet", "test.parquet"}, want: both},
 		"a broken header": {readme: "---\nconfigs: [\n---\n", files: []string{"train.parquet"}, fail: "README.md cannot be read"},

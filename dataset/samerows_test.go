@@ -33,9 +33,9 @@ func (r plainRow) tagsText() string { return fmt.Sprintf("[%q, %q]", r.Tags[0], 
 // splitMixes has the splits of some datasets. ? marks one without labels, ! one whose labels are all "unknown", and - is no split.
 var splitMixes = []string{
 	"-", "- -?", "train", "test", "train test", "train val", "train val test -?", "train test?", "train val test?", "train val? test", "train test!",
-	"train query gallery", "train val query gallery test", "train query? gallery?", "train test query", "train test dev", "train dev", "train -?",
+	"train query gallery", "train val query gallery test", "train query? gallery?", "train test query", "train test dev", "train -?",
 	"test -?", "train train? test", "train train?", "train test test?",
-	"train query", "val test", "query gallery",
+	"train query", "val test", "query gallery", "train dev",
 }
 
 func plainRows(r *random.Rand, mix string) (all []plainRow) {
@@ -116,7 +116,7 @@ func TestTheSameRowsAreTheSameDataset(t *testing.T) {
 			r := random.Of(uint64(seed), random.Test)
 			all := plainRows(r, mix)
 			wantRoles := rolesIn(writePlainRows(t, r, "folder", all))
-			require.Equal(t, seed >= len(splitMixes)-3, wantRoles == nil, "only the last three are refused")
+			require.Equal(t, seed >= len(splitMixes)-4, wantRoles == nil, "only the last four are refused")
 			wantRows := map[string]string{}
 			for _, row := range all {
 				cells := map[string]string{"tags": row.tagsText(), "maker.brand": row.Maker.Brand}

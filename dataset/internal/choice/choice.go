@@ -22,9 +22,9 @@ type Shard struct {
 	Path  string // Path is relative to the root of the set, with forward slashes.
 	Split string // Split is what the README or the path calls the split, or "" if neither does.
 	Part  string // Part is the part of the set that the split is, or "" if it is none.
-}
 
-var numberedShard = regexp.MustCompile(`(?i)(\d{3}|-of-.*)\.(tar|tar\.gz|tgz|parquet)$`)
+	Imageless bool // It can only have the labels of a split, as train.csv.zip does, and so is no split of its own.
+}
 
 // tableNames returns what Hugging Face, Kaggle and Roboflow call the table that labels the images of a folder.
 func tableNames() []string {
@@ -65,6 +65,7 @@ type Chooser struct {
 	IsIndexed func() bool
 
 	result  Files
+	numbers map[string]Number
 	images  int
 	indexes []string // indexes are the Parquet files without images that were left out.
 	lake    error    // lake refuses the first table of a data lake that cannot be read.
@@ -76,7 +77,8 @@ const mostFigures = 10
 // Choose returns the shards below a folder that is no dataset in another way.
 func (c Chooser) Choose() (Files, error) {
 	files := c.list(".")
-	numbered := slices.ContainsFunc(files, numberedShard.MatchString)
+	c.numbers = NumbersOf(c.Rules, files)
+	numbered := slices.ContainsFunc(files, func(name string) bool { return c.numbers[name].Long })
 	if c.images > mostFigures || c.images > 0 && !numbered {
 		return Files{Loose: c.result.Loose}, nil
 	}
@@ -171,7 +173,7 @@ func (c *Chooser) ofOneFormat(files []string) []string {
 		return stores
 	}
 	alone := c.images+len(archives) == 0 && TableIn(c.Tree, c.Dir) == ""
-	outnumbered := !c.KeepsLeftovers && isSeries(archives) && !slices.ContainsFunc(tables, belongsToSeries)
+	outnumbered := !c.KeepsLeftovers && c.isSeries(archives) && !slices.ContainsFunc(tables, c.belongsToSeries)
 	if !alone && (outnumbered || !slices.ContainsFunc(tables, hasImages)) {
 		return archives
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/earlier"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
@@ -22,6 +23,7 @@ func FuzzHubConfigs(f *testing.F) {
 		}
 		splitIn(columns.Naming{}, file)
 		PartitionsIn(file)
+		NumbersOf(earlier.Rules{}, []string{file})
 	})
 }
 
@@ -32,15 +34,16 @@ func TestLeftoversAreNoShards(t *testing.T) {
 		{"part-00000.parquet", "_temporary/0/part-00000.parquet _SUCCESS", "underscore"},
 		{"_day=1/0.parquet", "", ""},
 		{two, "a-00002-of-00003.parquet", "a-*-of-00003"},
-		{two, "a.parquet", "left out: a.parquet"},
+		{two + " a.parquet", "", "may have other rows"},
 		{"a-00000-of-00002.parquet a.parquet", "", "is missing"},
 		{"000.tar 001.tar 002.tar.gz", "000.tar.gz 001.tgz", "left out: 000.tar.gz, 001.tgz"},
 		{"000.tar 001.tar", "_tmp/000.tar", "underscore"},
 		{"_other.tar boots.tar", "", ""},
 		{two, "index.parquet old.zip", "old.zip"},
 		{two, "out/part-00000-of-00001-0123456789abcdef.parquet", ""},
-		{"000.tar 001.tar test.tar", "000.parquet old.tar", "old.tar"},
-		{"test/data.tar train/000.tar train/001.tar", "train/old.tar", "old.tar"},
+		{"000.tar 001.tar old.tar test.tar", "000.parquet", "old.tar"},
+		{"test/data.tar train/000.tar train/001.tar train/old.tar", "", "old.tar"},
+		{"099.tar 100.tar", "099.tgz 100.tgz code.zip", "without images are left out: code.zip"},
 		{"boeing-737.tar boeing-747.tar cessna.tar", "", ""},
 		{"0.parquet", "_delta_log/00000000000000000000.json", ""},
 		{"", "a/1.jpg old.tar", ""},

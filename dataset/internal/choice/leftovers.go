@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
@@ -21,13 +21,16 @@ func marksOutput(file fs.DirEntry) bool { return outputName.MatchString(file.Nam
 // That also holds among numbered archives. Others may be named after their classes.
 func (c *Chooser) withoutUnderscores(files []string) []string {
 	ignored := func(name string) bool {
+		if !c.GuessesLeftovers && archive.Is(name) && !archive.Scannable(name) {
+			name = path.Dir(name) // No writer of shards leaves a zip file behind.
+		}
 		return slices.ContainsFunc(strings.Split(name, "/"), func(element string) bool {
 			return strings.HasPrefix(element, "_") && !strings.Contains(element, "=") && !IsTableName(element)
 		})
 	}
 	kept, left := divideBy(files, ignored)
 	_, shards := divideBy(kept, archive.Is)
-	if !slices.ContainsFunc(shards, archive.IsParquet) && !isSeries(shards) {
+	if !slices.ContainsFunc(shards, archive.IsParquet) && !c.isSeries(shards) {
 		return files
 	}
 	_, left = divideBy(left, archive.Is)
@@ -47,11 +50,8 @@ func divideBy(names []string, test func(string) bool) (failing, passing []string
 	return failing, passing
 }
 
-// Counter matches the number that a program gives to a shard, unlike that of a class such as cessna-172.tar.
-var Counter = regexp.MustCompile(`(^|[-_./])(0\d{2,}|shard[-_]?\d+)[-_.][^/]*$`)
-
-func belongsToSeries(name string) bool {
-	return Counter.MatchString(name) || numberedShard.MatchString(name) || namesSplit(name)
+func (c *Chooser) belongsToSeries(name string) bool {
+	return c.numbers[name].Padded || c.numbers[name].Long || namesSplit(name)
 }
 
 func namesSplit(name string) bool {
@@ -59,19 +59,22 @@ func namesSplit(name string) bool {
 }
 
 // isSeries reports whether most files are numbered shards.
-func isSeries(names []string) bool {
-	others, numbered := divideBy(names, belongsToSeries)
-	return len(numbered) > len(others) && slices.ContainsFunc(numbered, Counter.MatchString)
+func (c *Chooser) isSeries(names []string) bool {
+	others, numbered := divideBy(names, c.belongsToSeries)
+	return len(numbered) > len(others) && slices.ContainsFunc(numbered, func(name string) bool { return c.numbers[name].Padded })
 }
 
-// withoutStrays leaves out the archives that lie beside a numbered series, and the few Parquet files with names of their own that have
-// no images, such as an index.
+// withoutStrays leaves out the few files with names of their own that have no images, such as an index.
 func (c *Chooser) withoutStrays(names []string) []string {
 	const mostProbed = 16
-	others, numbered := divideBy(names, belongsToSeries)
+	others, numbered := divideBy(names, c.belongsToSeries)
 	if !slices.ContainsFunc(names, archive.IsParquet) {
-		if !isSeries(names) {
+		if !c.isSeries(names) {
 			return names
+		}
+		if !c.GuessesLeftovers {
+			unnumbered, _ := divideBy(names, func(name string) bool { return c.numbers[name].Padded || namesSplit(path.Base(name)) })
+			return c.withoutEmptyZips(names, unnumbered)
 		}
 		numbered, dated := withoutDated(numbered)
 		c.leaveOut(append(others, dated...), "archives that are not numbered like the shards")
@@ -93,18 +96,16 @@ func (c *Chooser) withoutStrays(names []string) []string {
 	return kept
 }
 
-// withoutDated sets aside the archives beside a series whose words no other name has, such as backup-2024.tar.
-func withoutDated(names []string) (kept, dated []string) {
-	wordsOf := func(name string) string { return OriginOf(columns.Naming{}, name).words }
-	sharing := map[string]int{}
-	counted := map[string]bool{} // counted has the folders of series.
-	for _, name := range names {
-		sharing[wordsOf(name)]++
-		if Counter.MatchString(name) {
-			counted[path.Dir(name)] = true
-		}
-	}
-	return divideBy(names, func(name string) bool {
-		return counted[path.Dir(name)] && sharing[wordsOf(name)] == 1 && !Counter.MatchString(name) && !namesSplit(path.Base(name))
+// withoutEmptyZips leaves out the zip files beside a series of tar shards that hold neither images nor a table of them. The other
+// archives without a number may well be data, so they are read, and named.
+func (c *Chooser) withoutEmptyZips(names, unnumbered []string) []string {
+	ofTars := slices.ContainsFunc(names, func(name string) bool { return c.numbers[name].Padded && archive.Scannable(name) })
+	read, empty := divideBy(unnumbered, func(name string) bool {
+		return ofTars && !archive.Scannable(name) && !c.Tree.HoldsImages(c.file(name)) && TableIn(c.Tree, c.file(name)) == ""
 	})
+	c.leaveOut(empty, "zip files without images")
+	if len(read) > 0 {
+		c.result.Notes.Add("archives that are not numbered like the others are read too, so move away any backup: %s", phrase.FirstOf(read))
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(empty, name) })
 }

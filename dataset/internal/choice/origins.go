@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/earlier"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
@@ -74,13 +75,14 @@ func DatasetNames(sources []string) ([]string, error) {
 // on its test images.
 func CheckSeparate(sources []string) error {
 	series := map[string]string{}
+	numbers := NumbersOf(earlier.Rules{}, sources)
 	for _, source := range sources {
 		name := path.Base(filepath.ToSlash(source))
 		if part := rows.PartOfFolder(strings.TrimSuffix(shardEnding.ReplaceAllString(name, ""), path.Ext(name))); part != "" && part != rows.PartTrain {
 			return fmt.Errorf("%s is named like a split, and would be trained on as a dataset of its own; give the folder that holds all its splits", source)
 		}
 		key := path.Join(path.Dir(source), rows.WordsOf(shardEnding.ReplaceAllString(name, "")))
-		if !numberedShard.MatchString(name) {
+		if !numbers[source].Long {
 			continue
 		}
 		if other := series[key]; other != "" {

@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// Series matches the name of a shard on the Hugging Face Hub. Its groups are the split, the number and the total.
-var Series = regexp.MustCompile(`^(.*-)(\d{5})-of-(\d{5})`)
+// hubSeries reads the name of a shard on the Hugging Face Hub. Its groups are the split, the number and the total.
+var hubSeries = regexp.MustCompile(`^(.*-)(\d{5})-of-(\d{5})`)
 
 // missingFiles counts the files that each series lacks, by a pattern for its names. Repeated numbers make the count negative.
 func missingFiles(shards []Shard) map[string]int {
@@ -30,7 +30,7 @@ func missingFiles(shards []Shard) map[string]int {
 }
 
 func seriesOf(s Shard) string {
-	return Series.ReplaceAllString(Series.FindString(s.Path), "$1*-of-$3")
+	return hubSeries.ReplaceAllString(hubSeries.FindString(s.Path), "$1*-of-$3")
 }
 
 // noteMissing says which series are incomplete.
@@ -47,7 +47,7 @@ func noteMissing(shards []Shard, notes *phrase.Notes) {
 func (c *Chooser) withOneSeries(shards []Shard) ([]Shard, error) {
 	first := map[string]string{}
 	for _, s := range shards {
-		number := Series.FindString(s.Path)
+		number := hubSeries.FindString(s.Path)
 		if other := first[number]; other != "" && number != "" {
 			return nil, c.errTwoSeries([]string{other, s.Path})
 		}
@@ -77,27 +77,53 @@ func (c *Chooser) errTwoSeries(names []string) error {
 }
 
 // withoutSecondForms leaves out what repeats a series in another form: 000.tar.gz beside 000.tar, and train.parquet beside all files
-// of train-*-of-00002.parquet.
+// of train-*-of-00002.parquet, if it has as many rows.
 func (c *Chooser) withoutSecondForms(shards []Shard) []Shard {
 	repeats := map[string]bool{}
+	pieces := map[string][]string{} // pieces has each complete series, by the name that it would have as one file.
 	missing := missingFiles(shards)
 	for _, s := range shards {
 		stem, isTar := strings.CutSuffix(s.Path, ".tar")
-		if isTar && Counter.MatchString(s.Path) {
+		if isTar && c.numbers[s.Path].Padded {
 			repeats[stem+".tar.gz"] = true
 			repeats[stem+".tgz"] = true
 		}
 		series := seriesOf(s)
 		if split, _, found := strings.Cut(series, "-*"); found && missing[series] == 0 {
-			repeats[split+path.Ext(s.Path)] = true
+			whole := split + path.Ext(s.Path)
+			pieces[whole] = append(pieces[whole], s.Path)
 		}
 	}
 	var left []string
 	for _, s := range shards {
+		switch series := pieces[s.Path]; {
+		case series == nil:
+		case c.GuessesLeftovers || c.hasRowsOf(s.Path, series):
+			repeats[s.Path] = true
+		default:
+			c.result.Notes.Add("%s is read beside %s, since it may have other rows; move it away if it is outdated", s.Path, series[0])
+		}
 		if repeats[s.Path] {
 			left = append(left, s.Path)
 		}
 	}
 	c.leaveOut(left, "files that are named like a copy of other shards")
 	return slices.DeleteFunc(shards, func(s Shard) bool { return repeats[s.Path] })
+}
+
+// hasRowsOf reports whether a Parquet file has as many rows as some others together.
+func (c *Chooser) hasRowsOf(name string, others []string) bool {
+	whole, err := c.Tree.Table(c.file(name))
+	if err != nil {
+		return false
+	}
+	left := whole.Rows
+	for _, other := range others {
+		piece, err := c.Tree.Table(c.file(other))
+		if err != nil {
+			return false // Who reads a damaged file names it.
+		}
+		left -= piece.Rows
+	}
+	return left == 0
 }

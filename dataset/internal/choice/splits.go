@@ -2,10 +2,8 @@ package choice
 
 import (
 	"fmt"
-	"net/url"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/columns"
@@ -42,45 +40,36 @@ func AssignParts(r columns.Naming, root string, shards []Shard, notes *phrase.No
 			return err
 		}
 	}
-	splits := map[string][]string{} // by part
+	if r.SplitsByForm {
+		assignAsEarlier(shards, declared, notes)
+		return nil
+	}
+	if !declared {
+		splitByPartition(r, shards, notes)
+	}
+	var names []string
+	nameOf := func(s Shard) string { return strings.TrimSuffix(s.Split, "_part") } // train_part2.zip continues train.zip.
+	for _, s := range shards {
+		if rows.PartMeant(s.Split) != "" && !s.Imageless {
+			names = append(names, nameOf(s))
+		}
+	}
+	splits := rows.SplitsOf(names)
 	for i, s := range shards {
-		part := rows.PartIn(s.Split)
-		shards[i].Part = part
-		if !slices.Contains(splits[part], s.Split) {
-			splits[part] = append(splits[part], s.Split)
+		shards[i].Part = splits[nameOf(s)]
+		if s.Imageless {
+			shards[i].Part = rows.PartMeant(s.Split)
 		}
 	}
-
-	// On the Hub, each name is a split of its own. Other archives, such as train.zip and train_extra.zip, are meant to be joined.
-	separate := declared || archive.IsParquet(shards[0].Path) || Series.MatchString(shards[0].Path)
-	var unused []string
-	for _, part := range rows.NamedParts() {
-		isPlain := func(split string) bool { return rows.PartOfFolder(split) != "" }
-		var used []string
-		for _, split := range splits[part] {
-			overlaps := rows.TrainAndVal.MatchString(split) && len(splits[rows.PartTrain])+len(splits[rows.PartVal]) > 1
-			if overlaps || separate && !isPlain(split) && slices.ContainsFunc(splits[part], isPlain) {
-				unused = append(unused, split)
-			} else {
-				used = append(used, split)
-			}
-		}
-		if len(used) > 1 {
-			notes.Add("the splits %s are read as one, %s; move away the files that do not belong to it", phrase.FirstOf(used), part)
-		}
-	}
-	if len(splits) == 1 && len(splits[""]) > 1 {
-		notes.Add("the splits %s are read as one, since none is called train or test", phrase.FirstOf(splits[""]))
-	}
-	for i, s := range shards {
-		if slices.Contains(unused, s.Split) {
-			shards[i].Part = rows.PartOther
-		}
-	}
-	if len(unused) > 0 {
-		notes.Add("further splits are neither trained on nor tested: %s", phrase.FirstOf(unused))
-	}
+	splits.NoteJoined(notes)
+	noteFurther(splits.Names(rows.PartOther), notes)
 	return nil
+}
+
+func noteFurther(splits []string, notes *phrase.Notes) {
+	if len(splits) > 0 {
+		notes.Add("further splits are neither trained on nor tested: %s", phrase.FirstOf(splits))
+	}
 }
 
 // nameSplits sets the splits that the paths of shards name. Parquet files of one split in several folders are the configurations
@@ -128,26 +117,4 @@ func givesSplit(r columns.Naming, key, value, shard string) bool {
 		return false
 	}
 	return splitKey.MatchString(key) && (!strings.Contains(key, "_") || rows.PartOfFolder(value) != "")
-}
-
-// PartitionsIn returns the columns that the folders of a path give to all rows of a file, as in Hive: label=boots/part-0.parquet.
-// The split is not among them, since splitIn reads it.
-func PartitionsIn(name string) map[string]string {
-	const null = "__HIVE_DEFAULT_PARTITION__"
-	partitions := map[string]string{}
-	for folder := range strings.SplitSeq(path.Dir(name), "/") {
-		key, value, isPartition := strings.Cut(folder, "=")
-		if !isPartition || columns.Key(key) == columns.Split {
-			continue
-		}
-		unescaped, err := url.PathUnescape(value)
-		if err == nil {
-			value = unescaped
-		}
-		if value == null {
-			value = ""
-		}
-		partitions[key] = value
-	}
-	return partitions
 }

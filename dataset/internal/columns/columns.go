@@ -40,6 +40,28 @@ var otherNames = map[string][]string{
 // meaningful matches the keys of columns that may hold a label, a split, a camera or a box.
 var meaningful = regexp.MustCompile(`label|class|categor|identity|species|split|(^|_)(fold|set|subset|partition|cam|camera|roi)($|_)|box`)
 
+// IsMeaningful reports whether a user may expect a column of this name to be used.
+func IsMeaningful(name string) bool { return meaningful.MatchString(Key(name)) }
+
+// SplitKeys are the keys that people use for splits and for other things, the likeliest first. Their values decide.
+func SplitKeys() []string {
+	return []string{"splits", "data_split", "dataset_split", "split_name", "subset", "set", "partition", "dataset_type", "usage", "phase", "stage", "mode", "data_set", "dataset", "fold"}
+}
+
+// MayHaveSplits reports whether a name is one of SplitKeys.
+func MayHaveSplits(name string) bool { return slices.Contains(SplitKeys(), Key(name)) }
+
+// Shape says what the cells of a column are. Only scalars count when the label is looked for as the only other column.
+type Shape int
+
+// The shapes.
+const (
+	Scalar Shape = iota
+	List
+	Object // A JSON object can be a label or a group, but no path or box.
+	Field  // A piece of a struct has a meaning only if the user names it.
+)
+
 // OneHotTable is what Roboflow calls a table with a column for each class.
 const OneHotTable = "_classes.csv"
 
@@ -55,8 +77,10 @@ type Columns struct {
 
 // Key is the name of a column without case and with _ between its words.
 func Key(name string) string {
-	return strings.ToLower(strings.NewReplacer(" ", "_", "-", "_").Replace(strings.TrimSpace(strings.TrimPrefix(name, "\ufeff"))))
+	return strings.ToLower(underscores.Replace(strings.TrimSpace(strings.TrimPrefix(name, "\ufeff"))))
 }
+
+var underscores = strings.NewReplacer(" ", "_", "-", "_")
 
 // Naming finds columns by their names.
 type Naming struct {
@@ -84,9 +108,21 @@ func (r Naming) Aliases(column string) []string {
 
 // Find reads the names of a table's columns.
 func (r Naming) Find(header []string, otherwise Fallback) Columns {
+	return r.FindNested(header, nil, otherwise)
+}
+
+// FindNested is Find for a table that may have lists and structs.
+func (r Naming) FindNested(header []string, shapes map[string]Shape, otherwise Fallback) Columns {
 	c, keys := Columns{Header: slices.Clone(header), At: map[string]int{}}, make([]string, len(header))
 	for i, name := range header {
 		keys[i] = Key(name)
+		if r.mayMean(keys[i], shapes[name]) {
+			continue
+		}
+		if shapes[name] == Field && meaningful.MatchString(keys[i]) {
+			c.Unused = append(c.Unused, phrase.Clip(name))
+		}
+		keys[i] = ""
 	}
 	take := func(column string, names ...string) {
 		for _, name := range names {
@@ -111,7 +147,13 @@ func (r Naming) Find(header []string, otherwise Fallback) Columns {
 	if !r.Legacy {
 		c.findBox(keys)
 	}
-	if left := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == "" }); !c.Has(Label) && r.Label == "" {
+	var left []string
+	for i, key := range keys {
+		if key != "" && shapes[header[i]] == Scalar {
+			left = append(left, key)
+		}
+	}
+	if !c.Has(Label) && r.Label == "" {
 		lone := len(left) == 1 && !c.Has(Super)
 		switch {
 		case lone && otherwise == AnyLoneColumn:
@@ -132,6 +174,17 @@ func (r Naming) Find(header []string, otherwise Fallback) Columns {
 		}
 	}
 	return c
+}
+
+// mayMean reports whether the key of a column with a shape can have a meaning.
+func (r Naming) mayMean(key string, shape Shape) bool {
+	switch shape {
+	case Field:
+		return key == Key(r.Label)
+	case Object:
+		return slices.ContainsFunc([]string{Label, Split, Camera, Super, Group}, func(column string) bool { return slices.Contains(r.Aliases(column), key) })
+	}
+	return true
 }
 
 // Has reports whether the table has a column.

@@ -15,6 +15,7 @@ type Rules struct {
 	// The choice of files:
 	KeepsLeftovers     bool // Every archive or Parquet file below a folder is a shard.
 	AnyPartitionSplits bool // The value of any Hive partition but the label's can name a split.
+	GuessesLeftovers   bool // The name of a file alone decides whether it is numbered, and whether it is a stray or a copy.
 
 	// The formats:
 	UntypedText     bool // Dates are numbers, lists have commas, and the fields of structs are no columns.
@@ -24,12 +25,14 @@ type Rules struct {
 	SchemaByFile     bool // Each file has its own, and the first 100 JSON files say whether the others are read.
 	LoneKeyIsNoGroup bool // The only other key of a JSON or Parquet file is not read as the group.
 	FewSampleKeys    bool // The JSON files of samples give no super classes, queries or gallery.
+	NestedKeysCount  bool // Lists and the fields of structs count like other columns, and a label is the whole text of its list.
 
 	// The roles:
 	StrictSplits          bool // A table or a folder is refused unless it has no splits, or all that a run needs.
 	DropsLooseImages      bool // An image beside the class folders of a split is no row.
 	HiddenOnlyInFolders   bool // Elsewhere, a split whose only label is "unknown" has that class.
 	UnlabelledOnlyInLists bool // Only the unlabelled rows of a single table and of the folder "unlabelled" are trained on.
+	SplitsByForm          bool // Columns, folders and shards each have their own names for splits, and unknown ones can be pooled or replaced.
 
 	// The benchmarks:
 	ImagesBesideIndex bool // The images of SOP and Cars196 are looked for only where the original download has them.
@@ -55,6 +58,9 @@ func Of(version int, legacy bool) Rules {
 		DropsLooseImages:      before(8),
 		HiddenOnlyInFolders:   before(8),
 		UnlabelledOnlyInLists: before(8),
+		GuessesLeftovers:      before(9),
+		NestedKeysCount:       before(9),
+		SplitsByForm:          before(9),
 		ImagesBesideIndex:     before(9),
 		ValSharesANumber:      before(9),
 	}

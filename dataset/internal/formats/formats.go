@@ -48,6 +48,9 @@ type Header struct {
 	Classes map[string][]string // Classes has the names that the file gives to the numbers of a column.
 	Binary  []string            // Binary are the keys whose cells are not read.
 
+	Shapes    map[string]columns.Shape // Shapes has the keys that are no scalars.
+	Flattened []string                 // Flattened are the structs whose fields are columns, so that an index needs no column for the whole.
+
 	HandWritten bool // People choose the keys, as in a CSV file.
 	Stored      bool // The file holds the images.
 

@@ -10,15 +10,15 @@ import (
 )
 
 func TestJSONOfPython(t *testing.T) {
-	cells, err := parseObject([]byte(`{"a": "\udcb0\udcfc", "b": "\ud800 \ud83e\udd7e \\udcb0", "c": -Infinity, "d": "NaN \" NaN", "e": NaN}`), earlier.Rules{})
+	o, err := parseObject([]byte(`{"a": "\udcb0\udcfc", "b": "\ud800 \ud83e\udd7e \\udcb0", "c": -Infinity, "d": "NaN \" NaN", "e": NaN}`), earlier.Rules{})
 	require.NoError(t, err)
-	require.Equal(t, map[string]string{"a": "%B0%FC", "b": `%uD800 🥾 \udcb0`, "c": "", "d": `NaN " NaN`, "e": ""}, cells)
+	require.Equal(t, map[string]string{"a": "%B0%FC", "b": `%uD800 🥾 \udcb0`, "c": "", "d": `NaN " NaN`, "e": ""}, o.cells)
 }
 
 func TestListsAndObjectsOfJSONHaveOneText(t *testing.T) {
-	cells, err := parseObject([]byte("{\"tags\": [\n  \"r\\u00e9d\",\n  7\n], \"maker\": {\"brand\": \"A\", \"site\": {\"zip\": 1}}}"), earlier.Rules{})
+	o, err := parseObject([]byte("{\"tags\": [\n  \"r\\u00e9d\",\n  7\n], \"maker\": {\"brand\": \"A\", \"site\": {\"zip\": 1}}}"), earlier.Rules{})
 	require.NoError(t, err)
-	require.Equal(t, map[string]string{"tags": `["réd", 7]`, "maker.brand": "A", "maker.site.zip": "1"}, cells)
+	require.Subset(t, o.cells, map[string]string{"tags": `["réd", 7]`, "maker.brand": "A", "maker.site.zip": "1"})
 }
 
 func TestALongLineIsNotReadToItsEnd(t *testing.T) {

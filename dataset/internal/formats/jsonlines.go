@@ -9,39 +9,81 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
 // readJSONLines reads a table with an object on each line. Its columns are the keys of all objects.
 func readJSONLines(r *Request, text io.Reader, name string) error {
-	cells, read := map[string][]string{}, 0
+	t := &jsonTable{cells: map[string]sparseColumn{}, shapes: map[string]columns.Shape{}, outer: map[string]bool{}, fields: fieldCounts{}}
 	lines := bufio.NewScanner(text)
-	for lines.Buffer(nil, rows.MaxTableLine); lines.Scan(); read++ {
-		if len(cells) == 0 && read < maxPreamble && isJSONPreamble(lines.Text()) {
+	for lines.Buffer(nil, rows.MaxTableLine); lines.Scan(); t.rows++ {
+		if len(t.outer) == 0 && t.rows < maxPreamble && isJSONPreamble(lines.Text()) {
 			continue
 		}
-		object, err := parseObject(lines.Bytes(), r.Rules)
+		o, err := parseObject(lines.Bytes(), r.Rules)
 		if err != nil && len(bytes.TrimSpace(lines.Bytes())) > 0 {
-			return fmt.Errorf("%s:%d: %w; write one on each line", name, read+1, err)
+			return fmt.Errorf("%s:%d: %w; write one on each line", name, t.rows+1, err)
 		}
-		for key, cell := range object {
-			if cells[key] = append(append(cells[key], make([]string, read-len(cells[key]))...), cell); len(cells) > MostKeys {
-				return fmt.Errorf("%s:%d: the table has more than the limit of %d keys; use the same on each line", name, read+1, MostKeys)
-			}
+		t.add(r, o)
+		if len(t.outer) > MostKeys {
+			return fmt.Errorf("%s:%d: the table has more than the limit of %d keys; use the same on each line", name, t.rows+1, MostKeys)
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return fmt.Errorf("%s:%d: %w; the limit of a line is %d KiB", name, read+1, err, rows.MaxTableLine>>10)
+		return fmt.Errorf("%s:%d: %w; the limit of a line is %d KiB", name, t.rows+1, err, rows.MaxTableLine>>10)
 	}
-	h := &Header{Keys: slices.Sorted(maps.Keys(cells))}
+	h := t.header(r)
 	if _, err := r.Begin(h); err != nil {
 		return err
 	}
-	var byColumn [][]string
-	for _, key := range h.Keys {
-		byColumn = append(byColumn, cells[key])
+	byColumn := make([][]string, len(h.Keys))
+	for at, key := range h.Keys {
+		byColumn[at] = t.cells[key].dense()
+		delete(t.cells, key)
 	}
-	return r.yieldColumns(h, byColumn, read)
+	return r.yieldColumns(h, byColumn, t.rows)
+}
+
+// jsonTable collects the objects of a file.
+type jsonTable struct {
+	cells  map[string]sparseColumn
+	shapes map[string]columns.Shape
+	outer  map[string]bool // outer has the keys that are no fields, and whether any line has a value for one that is no object.
+	fields fieldCounts
+	rows   int
+}
+
+func (t *jsonTable) add(r *Request, o *object) {
+	t.fields.add(o)
+	for key, cell := range o.cells {
+		shape := o.shapes[key]
+		t.shapes[key] = max(t.shapes[key], shape)
+		if shape != columns.Field {
+			t.outer[key] = t.outer[key] || cell != "" && shape != columns.Object
+		}
+		if cell != "" && (shape != columns.Field || r.KeepsCells || r.isLabel(key)) {
+			t.cells[key] = append(t.cells[key], sparseCell{t.rows, cell})
+		}
+	}
+}
+
+// header drops the fields of sparse objects, and describes the other columns.
+func (t *jsonTable) header(r *Request) *Header {
+	h := &Header{Shapes: t.shapes}
+	for owner, isSparse := range t.fields.sparse(t.rows) {
+		if !isSparse && !t.outer[owner] {
+			h.Flattened = append(h.Flattened, owner)
+		}
+		for field := range t.fields[owner] {
+			if _, isOuter := t.outer[field]; isSparse && !isOuter && !r.isLabel(field) {
+				delete(t.shapes, field)
+				delete(t.cells, field)
+			}
+		}
+	}
+	h.Keys = slices.Sorted(maps.Keys(t.shapes))
+	return h
 }
 
 // isJSONPreamble reports whether a line above the first object of a JSON Lines file is a title or a comment.

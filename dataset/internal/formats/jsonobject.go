@@ -10,24 +10,71 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/dataset/internal/earlier"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
+// object is a JSON object as the cells of a table.
+type object struct {
+	cells  map[string]string
+	shapes map[string]columns.Shape
+	owners map[string]string // owners has the outermost key of each field.
+}
+
 // parseObject returns the values of a JSON object as the cells of a table. Like Python, it accepts NaN and Infinity, which are empty.
-func parseObject(text []byte, rules earlier.Rules) (map[string]string, error) {
+func parseObject(text []byte, rules earlier.Rules) (*object, error) {
 	var values map[string]json.RawMessage
 	err := json.Unmarshal(text, &values)
 	if err != nil {
 		err = json.Unmarshal(withoutNaN(text), &values)
 	}
 	if err != nil || !utf8.Valid(text) {
-		return nil, fmt.Errorf("%q is not a JSON object in UTF-8", phrase.Clip(string(text)))
+		return &object{}, fmt.Errorf("%q is not a JSON object in UTF-8", phrase.Clip(string(text)))
 	}
-	cells := make(map[string]string, len(values))
-	addCells(cells, "", values, rules)
-	return cells, nil
+	o := &object{cells: make(map[string]string, len(values))}
+	if rules.NestedKeysCount {
+		addCells(o.cells, "", values, rules)
+		return o, nil
+	}
+	var inner []string
+	for key, value := range values {
+		o.cells[key] = cellOf(value, rules)
+		if value[0] == '[' || value[0] == '{' {
+			inner = append(inner, key)
+		}
+	}
+	slices.Sort(inner)
+	for _, key := range inner {
+		o.addNested(key, values[key], rules)
+	}
+	return o, nil
+}
+
+// addNested notes the shape of a list or an inner object, and adds the fields of the latter.
+func (o *object) addNested(key string, value json.RawMessage, rules earlier.Rules) {
+	if o.shapes == nil {
+		o.shapes = map[string]columns.Shape{}
+		o.owners = map[string]string{}
+	}
+	if value[0] == '[' {
+		o.shapes[key] = columns.List
+		return
+	}
+	o.shapes[key] = columns.Object
+	fields := map[string]string{}
+	addCells(fields, "", map[string]json.RawMessage{key: value}, rules)
+	if len(fields) == 0 {
+		o.cells[key] = ""
+	}
+	for field, cell := range fields {
+		if _, taken := o.cells[field]; !taken {
+			o.cells[field] = cell
+			o.shapes[field] = columns.Field
+			o.owners[field] = key
+		}
+	}
 }
 
 // addCells adds the values of an object, and those of an inner object as NAME.FIELD.

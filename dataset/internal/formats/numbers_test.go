@@ -10,11 +10,11 @@ import (
 
 func TestNumbersOfJSONHaveTheTextOfThoseInParquet(t *testing.T) {
 	const object = `{"small": 1e-05, "list": [1.0, 2.5E3], "id": 9007199254740993, "flag": true, "code": "1e5"}`
-	cells, err := parseObject([]byte(object), earlier.Rules{})
+	o, err := parseObject([]byte(object), earlier.Rules{})
 	require.NoError(t, err)
-	require.Equal(t, map[string]string{"small": "0.00001", "list": "[1, 2500]", "id": "9007199254740993", "flag": "true", "code": "1e5"}, cells)
+	require.Equal(t, map[string]string{"small": "0.00001", "list": "[1, 2500]", "id": "9007199254740993", "flag": "true", "code": "1e5"}, o.cells)
 
-	cells, err = parseObject([]byte(object), earlier.Of(7, false))
+	o, err = parseObject([]byte(object), earlier.Of(7, false))
 	require.NoError(t, err)
-	require.Equal(t, "1e-05", cells["small"])
+	require.Equal(t, "1e-05", o.cells["small"])
 }

@@ -43,7 +43,11 @@ func readParquet(r *Request, file string) error {
 		return fmt.Errorf("dataset: %w", err)
 	}
 	h := &Header{Keys: slices.Clone(table.Columns), Classes: table.Classes, Binary: table.OtherImages}
+	sources, whole := r.describeNested(h, table)
 	byColumn := make([][]string, len(h.Keys))
+	for at, key := range h.Keys {
+		byColumn[at] = whole[key]
+	}
 	var nulls []int
 	h.Stored, _ = StoresImages(r.Tree, file) // The file is open.
 	if h.Stored {
@@ -67,10 +71,10 @@ func readParquet(r *Request, file string) error {
 	}
 	for at, key := range h.Keys {
 		isNeeded := slices.Contains(needed, at)
-		if byColumn[at] != nil || !isNeeded && (!r.KeepsCells || slices.Contains(h.Binary, key)) {
+		if byColumn[at] != nil || !isNeeded && (!r.KeepsCells || slices.Contains(h.Binary, key) || sources[key] != "") {
 			continue
 		}
-		byColumn[at], err = table.Column(key)
+		byColumn[at], err = table.Column(cmp.Or(sources[key], key))
 		if err != nil && isNeeded {
 			return fmt.Errorf("dataset: %s: %w", file, err)
 		}

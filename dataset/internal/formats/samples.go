@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/progress"
@@ -32,14 +33,15 @@ const (
 // ReadSamples yields a record for each of some images below root. field is the extension of label files, or "".
 func ReadSamples(r *Request, root string, images []string, field string) error {
 	headings := map[string]*Header{}
+	whole := r.sparseObjects(root, images)
 	looked := progress.Logged("samples read", len(images))
 	for _, image := range images {
 		looked(1)
-		e, h, err := r.readSample(root, image, field)
+		e, h, err := r.readSample(root, image, field, whole)
 		if err != nil {
 			return err
 		}
-		id := strings.Join(h.Keys, "\x00") + fmt.Sprint("\x00", len(h.Keys), h.Field, h.Caption)
+		id := strings.Join(h.Keys, "\x00") + fmt.Sprint("\x00", len(h.Keys), h.Field, h.Caption, h.Shapes)
 		if !slices.Equal(cmp.Or(headings[id], h).Keys, h.Keys) || headings[id] == nil {
 			headings[id] = h
 			_, err = r.Begin(h)
@@ -55,7 +57,39 @@ func ReadSamples(r *Request, root string, images []string, field string) error {
 	return nil
 }
 
-func (r *Request) readSample(root, image, field string) (Record, *Header, error) {
+// sparseObjects returns the objects that stay whole, judging by the first samples.
+func (r *Request) sparseObjects(root string, images []string) map[string]bool {
+	const fewest, most = 8, 256
+	if r.NestedKeysCount || !r.KeepsCells {
+		return nil
+	}
+	counts, read := fieldCounts{}, 0
+	for ; read < min(len(images), most) && (read < fewest || len(counts) > 0); read++ {
+		_, text, _ := r.readField(root, images[read], ".json") // Reading the sample meets the errors, too.
+		o, _ := parseObject([]byte(text), r.Rules)
+		counts.add(o)
+	}
+	return counts.sparse(read)
+}
+
+// describeSample gives a header the keys of an object, without the fields that nobody needs.
+func (r *Request) describeSample(h *Header, o *object, whole map[string]bool) {
+	for field, owner := range o.owners {
+		if !r.isLabel(field) && (whole[owner] || !r.KeepsCells && !columns.IsMeaningful(field)) {
+			delete(o.cells, field)
+			delete(o.shapes, field)
+		}
+	}
+	h.Keys = slices.Sorted(maps.Keys(o.cells))
+	h.Shapes = o.shapes
+	for _, key := range h.Keys {
+		if o.shapes[key] == columns.Object && !whole[key] {
+			h.Flattened = append(h.Flattened, key)
+		}
+	}
+}
+
+func (r *Request) readSample(root, image, field string, whole map[string]bool) (Record, *Header, error) {
 	e, h := Record{Image: image}, &Header{Sample: true}
 	file, label, err := r.readField(root, image, field)
 	if err == nil && (len(label) > rows.MaxTableCell || !utf8.ValidString(label)) {
@@ -68,18 +102,18 @@ func (r *Request) readSample(root, image, field string) (Record, *Header, error)
 		e.Label = label
 		h.Field = field
 	}
-	var object map[string]string
+	o := &object{}
 	file, text, err := r.readField(root, image, ".json")
 	if err == nil && file != "" {
 		e.Number = 1
-		object, err = parseObject([]byte(text), r.Rules)
+		o, err = parseObject([]byte(text), r.Rules)
 	}
 	if err != nil {
 		e.Fault = fmt.Errorf("%s: %w", rows.PathFrom(filepath.Clean(root), file), err)
 	}
-	h.Keys = slices.Sorted(maps.Keys(object))
+	r.describeSample(h, o, whole)
 	for _, key := range h.Keys {
-		e.Cells = append(e.Cells, object[key])
+		e.Cells = append(e.Cells, o.cells[key])
 	}
 	if !r.KeepsCells || field == ".txt" || slices.Contains(h.Keys, CaptionColumn) {
 		return e, h, nil

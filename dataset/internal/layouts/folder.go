@@ -25,7 +25,7 @@ func (r Reader) readFolder(root string) *Survey {
 		byPaths.items = nil
 		byPaths.Refusal = err
 	}
-	d, err := byPaths, byPaths.Check()
+	d, err := byPaths, byPaths.checkClasses()
 	if r.detects() || r.Label != "" {
 		d, err = d.orTable(r, root, err)
 		if d == byPaths {
@@ -92,12 +92,17 @@ func (s *Survey) listClasses(r Reader) error {
 			continue
 		}
 		var items []rows.Row
-		items, labels, err = s.listLabelled(r, labels, s.Root, folder)
-		if err != nil {
-			return err
-		}
-		if len(items) == 0 && part != rows.PartTrain && !r.Legacy {
-			items = s.listUnlabelled(folder)
+		for _, name := range s.foldersWith(r, folder) {
+			var some []rows.Row
+			some, labels, err = s.listLabelled(r, labels, s.Root, name)
+			if err != nil {
+				return err
+			}
+			if len(some) == 0 && part != rows.PartTrain && !r.Legacy {
+				some = s.listUnlabelled(name)
+			}
+			items = append(items, some...)
+			used = append(used, name)
 		}
 		s.where[part] = filepath.Join(s.Root, folder)
 		switch {
@@ -109,7 +114,9 @@ func (s *Survey) listClasses(r Reader) error {
 			s.matchMoved(trained, items)
 		}
 		s.add(part, ".", items)
-		used = append(used, folder)
+	}
+	if loose == "" { // A catalogue needs no test split.
+		s.findUnknownSplit(r, labels, used)
 	}
 	s.noteUnused(append(used, loose)...)
 	return nil
@@ -192,9 +199,9 @@ func (s *Survey) unwrap(r Reader) {
 	}
 }
 
-// findParts returns the folders of root that hold parts of a set. train and test are always meant as such; other names for
+// findPlainParts is findParts for names without further words. train and test are always meant as such; other names for
 // them could be those of classes, and count where there are two parts. query and gallery count together, also inside test.
-func (t Reader) findParts(root string, legacy bool) (map[string]string, error) {
+func (t Reader) findPlainParts(root string, legacy bool) (map[string]string, error) {
 	parts, err := t.partsIn(root, rows.PartOf, rows.PartTrain, rows.PartTest, rows.PartVal)
 	if err != nil {
 		return nil, err

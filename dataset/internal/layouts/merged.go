@@ -63,10 +63,14 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	if len(repeated) > 0 && !LabelsInPaths(d.Layout) {
 		return nil, view.errRepeated(dir, repeated[0])
 	}
+	if d.Refusal != nil && about.policy.Unknown != "" {
+		d.Refusal = fmt.Errorf("%w; %s", d.Refusal, about.policy.Unknown)
+	}
 	if d.Refusal != nil {
 		d.Refusal = unpacked(d.Refusal)
 	}
 	d.Refusal = cmp.Or(about.Refusal, d.Refusal)
+	d.policy.Unknown = cmp.Or(d.policy.Unknown, about.policy.Unknown)
 	d.amend(func(amended *Survey) {
 		if amended != d {
 			r.addArchives(amended, dir, others)

@@ -73,7 +73,7 @@ func (r Reader) Plan(root string, files choice.Files, sums []*Summary, embeds bo
 		}
 		highest = max(highest, s.Highest)
 	}
-	parts, counts := newShardParts(files.Shards, sums)
+	parts, counts := r.newShardParts(d, files.Shards, sums)
 	p := &Plan{Survey: d, shardParts: parts, Names: d.classNames(root, highest), Sharing: r.newSharing(files.Shards)}
 	d.noteBeside(root, files)
 	p.assign(counts, embeds)

@@ -95,13 +95,13 @@ func (r Reader) readLabelFiles(root string) (*Survey, error) {
 	if err != nil || !sums[0].hasLabels() {
 		return nil, err
 	}
-	d.items = withParts(folder, lists, sums)
+	d.items = r.withParts(d, folder, lists, sums)
 	d.Samples = true
 	d.sorts = true
 	d.Ordered = false
 	d.noteSamples(sums)
 	d.nameClasses(root)
-	return d, d.Check()
+	return d, d.checkClasses()
 }
 
 // CellsBeside returns the cells of those files that are samples in tar files, for rows whose labels come from elsewhere. It is nil if
@@ -150,7 +150,7 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 	case set == nil:
 	case failed != nil || r.Label != "":
 		return set, nil
-	case set.relabels(s, set.labelKey == ".cls"):
+	case set.relabels(s, set.labelKey == ".cls"), r.addsSplits(set, s):
 		set.ambiguity += fmt.Sprintf("; --layout %s reads %s from the paths instead", s.Layout, phrase.Count(s.countClasses(), "class", "classes"))
 		return set, nil
 	}

@@ -51,7 +51,7 @@ func (r Reader) readShards(root, name string, files choice.Files) (*Survey, erro
 	if err := r.describeShards(d, files.Shards, sums); err != nil {
 		return nil, err
 	}
-	d.items = withParts(files.Shards, lists, sums)
+	d.items = r.withParts(d, files.Shards, lists, sums)
 	if !d.Samples {
 		numberClasses(d.Layout, d.items, classes)
 	}
@@ -97,10 +97,15 @@ func (r Reader) areSamples(root string, sums []*Summary) bool {
 	var all Summary
 	var images roles.Tally
 	mayHaveLabels := !r.detects() || choice.TableIn(r.FS, root) != ""
+	var names []string
+	for _, s := range sums {
+		names = append(names, s.Name)
+	}
+	numbers := choice.NumbersOf(r.Rules, names)
 	counted := map[string]bool{} // counted has the words of each series, whose later numbers have no leading zero.
 	for _, s := range sums {
 		words := rows.WordsOf(s.Name)
-		counted[words] = counted[words] || choice.Counter.MatchString(s.Name)
+		counted[words] = counted[words] || numbers[s.Name].Padded
 		for _, n := range s.Census {
 			images.Join(n)
 		}

@@ -23,7 +23,7 @@ func splitFolderOf(sample string) string {
 
 // partsOfFolders returns the part of each such folder that is a split. A folder with one class is that class, even if it is called
 // train or test tube.
-func partsOfFolders(byFolder roles.Census) map[string]string {
+func (r Reader) partsOfFolders(byFolder roles.Census) map[string]string {
 	parts := map[string]string{}
 	for folder, n := range byFolder {
 		if folder != "" && (n.Labelled == 0 || n.Several) {
@@ -34,7 +34,10 @@ func partsOfFolders(byFolder roles.Census) map[string]string {
 	if len(slices.Compact(slices.Sorted(maps.Values(parts)))) < 2 {
 		maps.DeleteFunc(parts, func(folder, _ string) bool { return rows.PartOfFolder(folder) == "" })
 	}
-	return parts
+	if r.SplitsByForm {
+		return parts
+	}
+	return rows.SplitsOf(slices.Collect(maps.Keys(parts)))
 }
 
 // countByFolder counts the samples of an archive or a folder, for each result of splitFolderOf.
@@ -54,10 +57,13 @@ func countByFolder(name string, items []rows.Row) map[string]roles.Census {
 type shardParts struct {
 	shards   []choice.Shard
 	ofFolder map[string]string
+	ofName   map[string]string // ofName replaces the parts that rows name.
+	// rowsDecide says that a row with an unknown split does not get that of its shard, as all files of a repository may be called train.
+	rowsDecide bool
 }
 
-// newShardParts also counts the rows of each part.
-func newShardParts(shards []choice.Shard, sums []*Summary) (shardParts, roles.Census) {
+// newShardParts also counts the rows of each part, and tells the survey of unknown splits.
+func (r Reader) newShardParts(d *Survey, shards []choice.Shard, sums []*Summary) (shardParts, roles.Census) {
 	byFolder := roles.Census{}
 	for k, s := range shards {
 		for folder, counts := range sums[k].foldersOf(s) {
@@ -66,15 +72,24 @@ func newShardParts(shards []choice.Shard, sums []*Summary) (shardParts, roles.Ce
 			}
 		}
 	}
-	p := shardParts{shards, partsOfFolders(byFolder)}
+	p := shardParts{shards: shards, ofFolder: r.partsOfFolders(byFolder)}
+	if !r.SplitsByForm {
+		rows.Splits(p.ofFolder).NoteJoined(&d.Notes)
+		p.readNames(sums, &d.Notes)
+	}
+	unknown := unknownSplits{parts: p, notes: &d.Notes, byPaths: p.countPathParts() > 0, groups: map[string]bool{}}
 	byPart := roles.Census{}
 	for k, s := range shards {
 		folders := sums[k].foldersOf(s)
 		for _, folder := range slices.Sorted(maps.Keys(folders)) {
 			for _, named := range slices.Sorted(maps.Keys(folders[folder])) {
 				byPart.Add(p.within(s, folder, named), folders[folder][named])
+				unknown.add(s, sums[k], folder, named)
 			}
 		}
+	}
+	if !r.SplitsByForm {
+		d.policy.Unknown = unknown.describe()
 	}
 	return p, byPart
 }
@@ -88,6 +103,12 @@ func (s *Summary) foldersOf(shard choice.Shard) map[string]roles.Census {
 }
 
 func (p shardParts) within(s choice.Shard, folder, named string) string {
+	if part, isReplaced := p.ofName[named]; isReplaced {
+		named = part
+	}
+	if p.rowsDecide && named != "" {
+		return named
+	}
 	return rows.PartWithin(s.Part, rows.PartWithin(p.ofFolder[folder], named))
 }
 
@@ -101,12 +122,15 @@ func (p shardParts) PartOf(shard int, image, named string) string {
 }
 
 // withParts joins the rows of some shards, and gives each its part.
-func withParts(shards []choice.Shard, lists [][]rows.Row, sums []*Summary) []rows.Row {
-	parts, _ := newShardParts(shards, sums)
+func (r Reader) withParts(d *Survey, shards []choice.Shard, lists [][]rows.Row, sums []*Summary) []rows.Row {
+	parts, _ := r.newShardParts(d, shards, sums)
 	for k, items := range lists {
 		for i, it := range items {
 			items[i].Part = parts.PartOf(k, it.Path, it.Part)
 		}
+	}
+	if len(lists) == 1 {
+		return lists[0]
 	}
 	return slices.Concat(lists...)
 }

@@ -87,6 +87,16 @@ func (d *Survey) Check() error {
 	return d.refuse(roles.Assign(roles.CensusOf(d.items), d.policy).Refusal)
 }
 
+// checkClasses is Check for choosing between the labels of paths and of tables. An unknown split is no reason to take other labels.
+func (d *Survey) checkClasses() error {
+	lenient := *d
+	lenient.policy.Unknown = ""
+	if lenient.Check() == nil {
+		return nil
+	}
+	return d.Check()
+}
+
 // refuse completes the refusal of an assignment, which may be nil.
 func (d *Survey) refuse(why error) error {
 	if why == nil {

@@ -25,17 +25,20 @@ func (s *Survey) orTable(r Reader, root string, failed error) (*Survey, error) {
 		listed, table, err = r.readSplitTables(s.Root)
 	}
 	if listed != nil && err == nil {
-		err = listed.Check()
+		err = listed.checkClasses()
 	}
 	switch {
 	case table == "":
 	case err != nil && (failed != nil || r.Label != ""):
 		return nil, err
 	case err != nil:
+		if listed != nil && listed.policy.Unknown != "" && r.addsSplits(listed, s) {
+			s.policy.Unknown = listed.policy.Unknown
+		}
 		s.Notes.Add("the classes are those of the paths, because %s cannot be used: %v", table, err)
 	case !s.Tree.IsFile(listed.firstFile()):
 		s.Notes.Add("%s is not used, because its first image is not at %s", table, listed.firstFile())
-	case failed != nil || r.Label != "" || s.Layout == Names || s.countClasses() < listed.countClasses():
+	case failed != nil || r.Label != "" || s.Layout == Names || s.countClasses() < listed.countClasses() || r.addsSplits(listed, s):
 		if listed.Name, listed.ambiguity = s.Name, "the classes are those of "+table; failed == nil {
 			listed.ambiguity += fmt.Sprintf("; --layout %s reads %s from the paths instead", s.Layout, phrase.Count(s.countClasses(), "class", "classes"))
 		}
@@ -52,7 +55,8 @@ func (r Reader) readTable(file string) (*Survey, error) {
 	d.Name = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 	d.OneTable = true
 	d.where[""] = file
-	lists, sums, err := r.gather(d, []choice.Shard{{Path: filepath.Base(file)}}, schema.Schema{Naming: r.Naming}, Reader.readFile)
+	table := []choice.Shard{{Path: filepath.Base(file)}}
+	lists, sums, err := r.gather(d, table, schema.Schema{Naming: r.Naming}, Reader.readFile)
 	if err == nil && !sums[0].hasLabels() {
 		err = r.refuseUnlabelled(d, sums[0])
 	}
@@ -60,7 +64,7 @@ func (r Reader) readTable(file string) (*Survey, error) {
 		return nil, err
 	}
 	d.policy.Strict = r.StrictSplits
-	d.items = lists[0]
+	d.items = r.withParts(d, table, lists, sums)
 	d.locate()
 	return d, nil
 }
@@ -77,12 +81,14 @@ func (r Reader) readSplitTables(root string) (d *Survey, first string, err error
 	d.where = folders
 	var tables []choice.Shard
 	for _, part := range rows.NamedParts() {
-		switch table := choice.TableIn(r.FS, filepath.Join(root, folders[part])); {
-		case folders[part] == "":
-		case table != "":
-			tables = append(tables, choice.Shard{Path: relative(root, table), Part: part})
-		default:
-			d.add(part, ".", d.listUnlabelled(folders[part]))
+		for _, folder := range d.foldersWith(r, folders[part]) {
+			switch table := choice.TableIn(r.FS, filepath.Join(root, folder)); {
+			case folder == "":
+			case table != "":
+				tables = append(tables, choice.Shard{Path: relative(root, table), Part: part})
+			default:
+				d.add(part, ".", d.listUnlabelled(folder))
+			}
 		}
 	}
 	lists, sums, err := r.gather(d, tables, schema.Schema{Naming: r.Naming}, Reader.readFile)

@@ -1,10 +1,10 @@
 package layouts
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -46,7 +46,7 @@ func (a unpacking) imageFolders() []string {
 // It notes in set what a user should check.
 func (r Reader) planUnpacking(set *Survey, archives []unpacking) (used, others []unpacking, err error) {
 	findWrappers(archives)
-	if r.Pattern == "" && r.Layout != Names && choice.TableIn(r.FS, set.Root) == "" && namedAfterClasses(archives) {
+	if r.Pattern == "" && r.Layout != Names && choice.TableIn(r.FS, set.Root) == "" && r.namedAfterClasses(archives) {
 		for i, a := range archives {
 			archives[i].into = a.stem()
 		}
@@ -57,6 +57,7 @@ func (r Reader) planUnpacking(set *Survey, archives []unpacking) (used, others [
 	shards := make([]choice.Shard, len(archives))
 	for i, a := range archives {
 		shards[i] = a.Shard
+		shards[i].Imageless = len(a.imageFolders()) == 0
 	}
 	if !slices.ContainsFunc(archives, unpacking.isClassFolder) {
 		err := choice.AssignParts(r.Naming, set.Root, shards, &set.Notes)
@@ -78,6 +79,9 @@ func (r Reader) planUnpacking(set *Survey, archives []unpacking) (used, others [
 		case named && rows.IsUnlabelledFolder(rows.WordsOf(a.stem())) && !r.UnlabelledOnlyInLists:
 			a.into = "unlabelled"
 		case named:
+			if !r.SplitsByForm && len(a.imageFolders()) > 1 && rows.PartMeant(a.Split) != rows.PartTrain {
+				set.policy.Unknown = cmp.Or(set.policy.Unknown, inNoSplit(a.Path))
+			}
 			others = append(others, a)
 			unnamed = append(unnamed, a.Path)
 			continue
@@ -118,12 +122,14 @@ func findWrappers(archives []unpacking) {
 	}
 }
 
-// numberedPart matches the names of archives that are numbered parts of a whole.
-var numberedPart = regexp.MustCompile(`(?i)(^|[ _.(-]|part|shard|chunk|batch|vol|volume|data|images?)\d+\)?$`)
-
 // namedAfterClasses reports whether the names of archives tell more than their folders do: there are at least as many names as
 // folders with images, and no table labels these.
-func namedAfterClasses(archives []unpacking) bool {
+func (r Reader) namedAfterClasses(archives []unpacking) bool {
+	var paths []string
+	for _, a := range archives {
+		paths = append(paths, a.Path)
+	}
+	numbers := choice.NumbersOf(r.Rules, paths)
 	names := map[string]bool{}
 	folders := map[string]bool{}
 	for _, a := range archives {
@@ -131,7 +137,7 @@ func namedAfterClasses(archives []unpacking) bool {
 			return false
 		}
 		name := path.Base(a.stem())
-		if !numberedPart.MatchString(name) && !choice.Series.MatchString(a.Path) && rows.PartIn(name) == "" {
+		if !numbers[a.Path].Apart && rows.PartIn(name) == "" {
 			names[name] = true
 		}
 		for _, folder := range a.imageFolders() {
@@ -154,7 +160,7 @@ func (a unpacking) holdsSplitFolders() bool {
 	for _, folder := range folders {
 		components := strings.Split(folder, "/")
 		at := slices.IndexFunc(components, func(name string) bool { return rows.PartOfFolder(name) != "" })
-		if at < 0 || at == len(components)-1 && a.Part != "" && rows.PartOfFolder(components[at]) != a.Part {
+		if at < 0 || at == len(components)-1 && a.Part != "" && rows.PartOfFolder(components[at]) != rows.PartIn(a.Split) {
 			return false
 		}
 	}

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"image"
 	"os"
+	"path"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/metrixml/metrix/dataset/internal/choice"
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/rows"
@@ -32,7 +34,7 @@ type TakeImages func(x *PartIndex, names []string, files [][]byte) error
 func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, most int, take TakeImages) (*PartIndex, error) {
 	w := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, most: most, take: take}
 	err := f.Read(ctx, from, func(file *os.File) (err error) {
-		w.Listing, err = archive.Scan(f.Path(from.Name), file, w.standIn)
+		w.Listing, err = archive.Scan(f.Path(from.Name), file, wantedBytes, w.standIn)
 		return err
 	})
 	if err == nil && len(w.waiting) > 0 {
@@ -56,14 +58,39 @@ type shardScanner struct {
 	waitingBytes int
 }
 
+// wantedBytes is an archive.Wanted. It refuses a file that may hold labels if no reader would take one of its size.
+func wantedBytes(name string, size int64, head []byte) (int64, error) {
+	const mostIndexBytes = 16 << 20 // The index of a benchmark has a few MiB.
+	limit := int64(rows.MaxTableLine)
+	switch {
+	case choice.IsTableName(name):
+		return size, nil
+	case path.Ext(name) == ".txt" || path.Ext(name) == ".mat":
+		limit = mostIndexBytes
+	case listing.MayHoldLabels.MatchString(name):
+	case isImage(name, head):
+		return size, nil
+	default:
+		return 0, nil
+	}
+	if size > limit {
+		return 0, fmt.Errorf("it has %d bytes, more than the limit of %d", size, limit)
+	}
+	return size, nil
+}
+
+func isImage(name string, head []byte) bool {
+	format := codec.Sniff(head)
+	return name == "" || codec.IsImageName(name) || format != nil && format.Decode != nil
+}
+
 // standIn is an archive.StandIn. Of a file that is no image, it keeps all if that may be a label or a table.
 func (w *shardScanner) standIn(name string, data []byte) (string, error) {
 	head := string(data[:min(len(data), codec.SniffBytes)])
-	format := codec.Sniff(data)
 	switch {
 	case listing.MayHoldLabels.MatchString(name):
 		return string(data), w.ctx.Err()
-	case name == "" || codec.IsImageName(name) || format != nil && format.Decode != nil:
+	case isImage(name, data):
 	case len(data) <= 2*rows.MaxTableCell && utf8.Valid(data):
 		return string(data), w.ctx.Err()
 	default:

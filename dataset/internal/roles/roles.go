@@ -37,6 +37,8 @@ type Policy struct {
 	Halves   bool // Halves is for benchmarks whose splits are for classification, and are merged.
 	// KeepsLoneSplit is for embedding a table, whose index names a split even if there is no other.
 	KeepsLoneSplit bool
+	// Unknown says where the data sets labelled rows apart under a name that is no part, or is empty.
+	Unknown string
 
 	// These follow from earlier.Rules.
 	Strict          bool // Labelled rows must have no splits, or all that a run needs and no other.
@@ -48,6 +50,8 @@ type Policy struct {
 type Assignment struct {
 	// Halved says that no split tests, so that the second half of the training classes does; see FirstHalf.
 	Halved bool
+	// Incomplete says that the parts lack one to train or to test on, which an unknown split may be meant as.
+	Incomplete bool
 	// Refusal says why a run cannot use the rows. They have roles all the same.
 	Refusal error
 
@@ -80,6 +84,7 @@ func Assign(c Census, p Policy) Assignment {
 	} else {
 		a.byNames(has)
 	}
+	a.Incomplete = !p.Halves && (a.Halved || !has[rows.PartTrain] || has[rows.PartQuery] != has[rows.PartGallery] && !has[rows.PartTest])
 	a.Refusal = a.check(c, has, len(named))
 	return a
 }
@@ -124,6 +129,9 @@ func (a *Assignment) check(c Census, has map[string]bool, named int) error {
 	switch {
 	case len(has) == 0:
 		return errors.New("no image has a label; give each a label file or a line in a table, or put each class into a folder")
+	case a.Incomplete && a.policy.Unknown != "":
+		return fmt.Errorf("it has no %s split, and %s; call each split train, val, test, query or gallery, or remove the splits so that they are drawn",
+			missingPart(has, named), a.policy.Unknown)
 	case !has[rows.PartTrain] && named > 0 && (has[""] || has[rows.PartOther]):
 		return fmt.Errorf("it has no training split, and %s belongs to no split; put the word train into the split or the file names of the images to train on",
 			cmp.Or(c[""].Example, c[rows.PartOther].Example))
@@ -137,6 +145,19 @@ func (a *Assignment) check(c Census, has map[string]bool, named int) error {
 		return errors.New("before version 8 of recipes, either no image has a split, or each is of train, val and test, or of train, val, query and gallery")
 	}
 	return nil
+}
+
+// missingPart names what incomplete parts lack.
+func missingPart(has map[string]bool, named int) string {
+	switch {
+	case !has[rows.PartTrain] && named > 0:
+		return "training"
+	case has[rows.PartQuery]:
+		return rows.PartGallery
+	case has[rows.PartGallery]:
+		return rows.PartQuery
+	}
+	return "labelled test"
 }
 
 // Of returns the role of a row, and its label, which is empty if that only stands for a hidden one.

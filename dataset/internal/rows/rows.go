@@ -23,7 +23,7 @@ type Row struct {
 	Group           int
 	Box             image.Rectangle
 	Line            int    // Line counts the rows of the tables or shards from 1, and is 0 elsewhere.
-	Part            string // Part is the one that the data names, or "".
+	Part            string // Part is the one that the data names, or ""; see also Given.
 	Cells           *Cells // Cells is nil unless they were asked for.
 }
 

@@ -50,6 +50,7 @@ func (s Schema) Apply(r formats.Request, root, name string, read formats.Reader)
 		Outline: &Outline{Name: name}, schema: s, request: &r, file: filepath.Join(root, name),
 		bindings: map[*formats.Header]*binding{}, seen: map[crop]int{}, lines: sharedLines{},
 	}
+	b.Splits = SplitNames{First: map[string]string{}, Keys: map[string]bool{}}
 	r.Naming = s.Naming
 	r.Notes = &b.Notes
 	r.Begin = b.begin
@@ -95,7 +96,11 @@ func (b *batch) rowOf(e formats.Record) rows.Row {
 		if !c.Has(column) {
 			return ""
 		}
-		return text(c.At[column])
+		at := c.At[column]
+		if e.Header.Shapes[e.Header.Keys[at]] != columns.Scalar {
+			return formats.Elements(text(at))
+		}
+		return text(at)
 	}
 	split := cell(columns.Split)
 	it := rows.Row{
@@ -104,12 +109,19 @@ func (b *batch) rowOf(e formats.Record) rows.Row {
 	}
 	switch query, gallery := columns.IsTrue(cell(columns.Query)), columns.IsTrue(cell(columns.Gallery)); {
 	case it.Part == rows.PartTrain || query == gallery:
+	case !b.schema.SplitsByForm && rows.PartMeant(split) == rows.PartTrain:
 	case query:
 		it.Part = rows.PartQuery
 	default:
 		it.Part = rows.PartGallery
 	}
-	if it.Part == "" && split != "" && (!rows.IsUnlabelledFolder(split) || b.schema.StrictSplits) {
+	switch {
+	case it.Part != "":
+	case c.possibleSplit >= 0:
+		it.Part = b.markedSplit(rows.Possible, text(c.possibleSplit), e)
+	case !b.schema.SplitsByForm:
+		it.Part = b.markedSplit(rows.Given, split, e)
+	case split != "" && (!rows.IsUnlabelledFolder(split) || b.schema.StrictSplits):
 		it.Part = rows.PartOther
 		b.Notes.Tally(1, "row has a split", "rows have a split", fmt.Sprintf(" that is none of train, val, test, query and gallery, such as %q", phrase.Clip(split)))
 	}
@@ -195,6 +207,9 @@ func (b *batch) addLine(e formats.Record) (err error) {
 func (b *batch) repeat(first, again rows.Row, line int) error {
 	cells := again.Cells
 	again.Cells = first.Cells
+	if b.agreeInSplit(first.Part, again.Part) {
+		again.Part = first.Part
+	}
 	switch {
 	case again != first:
 		return fmt.Errorf("image %q is a duplicate, with another label or split than before; an image has one line", phrase.Clip(again.Path))

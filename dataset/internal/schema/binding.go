@@ -17,6 +17,8 @@ type binding struct {
 	places     []int // places and otherNames are those of the other columns.
 	otherNames []string
 	inherited  map[int][]string // inherited has the class names that other files give to the numbers of a column.
+
+	possibleSplit int // possibleSplit is the place of a column that may have splits, or -1.
 }
 
 // begin binds a header, and returns the places of the columns that have a meaning.
@@ -27,6 +29,8 @@ func (b *batch) begin(h *formats.Header) ([]int, error) {
 		return nil, fmt.Errorf("dataset: %s has no column %q, nor file_name or image: its first line has %s, and must name the columns", b.file, columns.Path, c.Names())
 	}
 	b.recordUses(h, c)
+	b.recordShapes(h, c)
+	b.bindPossibleSplit(h, bound)
 	b.Classes = h.Classes
 	for at, key := range h.Keys {
 		if names := b.schema.classes[key]; names != nil && len(h.Classes) == 0 {
@@ -39,7 +43,7 @@ func (b *batch) begin(h *formats.Header) ([]int, error) {
 		b.bindTable(h, bound)
 	}
 	b.bindings[h] = bound
-	return slices.AppendSeq(slices.Clone(c.Box), maps.Values(c.At)), nil
+	return slices.AppendSeq(append([]int{bound.possibleSplit}, c.Box...), maps.Values(c.At)), nil
 }
 
 // find returns the columns of a header by their names, and by the type of a lone ClassLabel.
@@ -48,7 +52,8 @@ func (b *batch) find(h *formats.Header) columns.Columns {
 	if h.HandWritten {
 		otherwise = columns.AnyLoneColumn
 	}
-	c := names.Find(h.Keys, otherwise)
+	shapes := b.shapesOf(h)
+	c := names.FindNested(h.Keys, shapes, otherwise)
 	classes := h.Classes
 	if len(classes) == 0 {
 		classes = b.schema.classes
@@ -58,10 +63,10 @@ func (b *batch) find(h *formats.Header) columns.Columns {
 	case filepath.Base(b.file) == columns.OneHotTable && c.Has(columns.Path):
 		return columns.Columns{Header: c.Header, At: map[string]int{columns.Path: c.At[columns.Path]}, OneHot: true}
 	case h.Field != "" || b.schema.bars(keyUse{columns.Label, columns.Key(c.NameOf(columns.Label))}):
-		c = names.Find(h.Keys, columns.NoColumn)
+		c = names.FindNested(h.Keys, shapes, columns.NoColumn)
 	case !c.Has(columns.Label) && len(classes) == 1:
 		names.Label = slices.Collect(maps.Keys(classes))[0]
-		c = names.Find(h.Keys, otherwise)
+		c = names.FindNested(h.Keys, shapes, otherwise)
 	}
 	if h.Stored && b.schema.IgnoresBoxes {
 		c.Box = nil
@@ -72,6 +77,35 @@ func (b *batch) find(h *formats.Header) columns.Columns {
 		}
 	}
 	return c
+}
+
+// shapesOf returns those of a header's keys in the whole dataset.
+func (b *batch) shapesOf(h *formats.Header) map[string]columns.Shape {
+	shapes := map[string]columns.Shape{}
+	for _, key := range h.Keys {
+		shapes[key] = h.Shapes[key]
+		if b.schema.nested[key] {
+			shapes[key] = max(shapes[key], columns.List)
+		}
+	}
+	return shapes
+}
+
+// recordShapes adds the keys of a header to the Nested and the Doubts of the outline.
+func (b *batch) recordShapes(h *formats.Header, c *columns.Columns) {
+	add := func(keys *[]string, key string) {
+		if len(*keys) < formats.MostKeys && !slices.Contains(*keys, key) {
+			*keys = append(*keys, key)
+		}
+	}
+	for _, key := range h.Keys {
+		switch shape := h.Shapes[key]; {
+		case shape == columns.List || shape == columns.Object:
+			add(&b.Nested, key)
+		case shape == columns.Scalar && !b.schema.nested[key] && c.Has(columns.Super) && !c.Has(columns.Label) && h.Field == "":
+			add(&b.Doubts, key)
+		}
+	}
 }
 
 // recordUses takes the barred keys out of some columns, and adds the others to the outline.
@@ -91,7 +125,7 @@ func (b *batch) recordUses(h *formats.Header, c *columns.Columns) {
 		}
 		for _, name := range h.Keys {
 			rival := keyUse{column, columns.Key(name)}
-			if rival != use && slices.Contains(rivals, rival.Key) && !slices.Contains(b.Outranked, rival) {
+			if rival != use && h.Shapes[name] != columns.Field && slices.Contains(rivals, rival.Key) && !slices.Contains(b.Outranked, rival) {
 				b.Outranked = append(b.Outranked, rival)
 			}
 		}
@@ -114,7 +148,7 @@ func (b *batch) bindTable(h *formats.Header, bound *binding) {
 		b.ByLine.Join(phrase.Note{Topic: b.Keys, Text: fmt.Sprintf("%s has no labels: its columns are %s; name the one with the class with --label", b.Name, b.Keys)})
 	}
 	for at, key := range h.Keys {
-		if slices.Contains(h.Binary, key) {
+		if slices.Contains(h.Binary, key) || slices.Contains(h.Flattened, key) {
 			bound.Header[at] = ""
 		}
 	}
@@ -137,7 +171,7 @@ func (b *batch) bindSample(h *formats.Header, bound *binding) {
 	}
 	for _, key := range slices.Sorted(slices.Values(keys)) {
 		switch {
-		case key == "" || key == bound.NameOf(columns.Label) || key == bound.NameOf(columns.Split):
+		case key == "" || key == bound.NameOf(columns.Label) || key == bound.NameOf(columns.Split) || slices.Contains(h.Flattened, key):
 		case b.keys.Of(key) > formats.MostKeys:
 			b.Notes.Add("only the first %d keys of the *.json files are columns", formats.MostKeys)
 		default:

@@ -30,6 +30,11 @@ type Outline struct {
 
 	Cameras, Supers, Groups []string // These are the names of the numbers in its rows.
 
+	Splits SplitNames
+	// A null or empty value does not show that its key has lists or objects elsewhere.
+	Nested []string // Nested are the keys with lists or objects.
+	Doubts []string // Doubts are the scalar keys beside a category that is not taken for the label.
+
 	Keys   string // Keys lists the columns of a table that has none for the label.
 	Fault  string // Fault is that of the first JSON file that cannot be read.
 	Probes probes
@@ -58,6 +63,7 @@ type Schema struct {
 	IgnoresBoxes bool // IgnoresBoxes is for the stored images of a benchmark, whose published results are without their boxes.
 
 	barred  map[keyUse]bool
+	nested  map[string]bool
 	classes map[string][]string // classes are the names on which all files agree that have any.
 }
 
@@ -69,8 +75,12 @@ func (s Schema) Settle(files []*Outline) Schema {
 		s.barAsEarlier(files)
 		return s
 	}
+	s.nested = map[string]bool{}
 	disputed := map[string]bool{}
 	for _, o := range files {
+		for _, key := range o.Nested {
+			s.nested[key] = true
+		}
 		for _, use := range o.Outranked {
 			s.barred[use] = true
 		}
@@ -98,7 +108,8 @@ func IsField(key string) bool { return strings.HasPrefix(key, ".") }
 
 // Differs reports whether a file must be read again, because its own names gave it another schema.
 func (s Schema) Differs(o *Outline) bool {
-	return slices.ContainsFunc(o.Uses, s.bars) || len(s.classes) > 0 && len(o.Classes) == 0 && o.Rows > 0
+	isNested := func(key string) bool { return s.nested[key] }
+	return slices.ContainsFunc(o.Uses, s.bars) || slices.ContainsFunc(o.Doubts, isNested) || len(s.classes) > 0 && len(o.Classes) == 0 && o.Rows > 0
 }
 
 // NoteDifferences names the files that were not read like the others.

@@ -32,13 +32,14 @@ type Table struct {
 	Inferred    bool     // Neither the name nor the type of Image says that it has the images.
 	OtherImages []string // OtherImages are further columns with images, which are not read.
 
-	tree   *Tree
-	mount  *mount
-	file   *parquet.File
-	leaves map[string]*parquet.Column // that have the text of a column
-	lists  map[string][]int           // see addColumn
-	chunks []*chunk                   // of Image
-	listed *listedTable               // takes the place of all these in a table that Tree.Show has made
+	tree    *Tree
+	mount   *mount
+	file    *parquet.File
+	leaves  map[string]*parquet.Column // that have the text of a column
+	lists   map[string][]int           // see addColumn
+	structs map[string][]string        // has the Columns of each struct
+	chunks  []*chunk                   // of Image
+	listed  *listedTable               // takes the place of all these in a table that Tree.Show has made
 }
 
 // Table opens a Parquet file.
@@ -69,7 +70,7 @@ func openParquet(tree *Tree, f *mount) (_ contents, err error) {
 	if _, err := f.ReadAt(footer[:], max(0, f.info.Size()-8)); err != nil || int64(binary.LittleEndian.Uint32(footer[:])) > f.info.Size() {
 		return nil, cmp.Or(err, errors.New("no Parquet footer"))
 	}
-	t := &Table{tree: tree, mount: f, leaves: map[string]*parquet.Column{}, lists: map[string][]int{}, Classes: map[string][]string{}}
+	t := &Table{tree: tree, mount: f, leaves: map[string]*parquet.Column{}, lists: map[string][]int{}, structs: map[string][]string{}, Classes: map[string][]string{}}
 	if t.file, err = parquet.OpenFile(f, f.info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true)); err != nil {
 		return nil, err
 	}
@@ -107,8 +108,12 @@ func (t *Table) listColumns() {
 		}
 		if t.tree.EarlierText {
 			t.addAsEarlier(name, c)
-		} else {
-			t.addColumn(name, c, nil)
+			continue
+		}
+		before := len(t.Columns)
+		t.addColumn(name, c, nil)
+		if added := t.Columns[before:]; len(added) > 0 && strings.HasPrefix(added[0], name+".") {
+			t.structs[name] = slices.Clone(added)
 		}
 	}
 }

@@ -24,9 +24,13 @@ func Scannable(name string) bool {
 // StandIn returns what a Listing has in place of a member, and owns its data. The name of an image in a Parquet file is empty.
 type StandIn func(name string, data []byte) (string, error)
 
+// Wanted says how many of the first bytes of a large member a StandIn needs, given its name, its size and the first of them. With an
+// error, the member is not read, and the Listing has the error in its place.
+type Wanted func(name string, size int64, head []byte) (int64, error)
+
 // Scan reads the members of a tar file, or the images of a Parquet file, once and in the order in which they are stored. name is that of
 // the archive, and gives its format.
-func Scan(name string, file *os.File, standIn StandIn) (*Listing, error) {
+func Scan(name string, file *os.File, wanted Wanted, standIn StandIn) (*Listing, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
@@ -45,11 +49,11 @@ func Scan(name string, file *os.File, standIn StandIn) (*Listing, error) {
 	case IsParquet(name):
 		l, err = scanParquet(&mount{path: name, info: info, file: file}, watched)
 	case IsGzip(name):
-		l, err = scanGzip(in, info.Size(), watched)
+		l, err = scanGzip(in, info.Size(), wanted, watched)
 	case bytes.HasPrefix(head, []byte(gzipMagic)):
 		err = errGzipAsTar
 	default:
-		l, err = scanTar(in, watched)
+		l, err = scanTar(in, wanted, watched)
 	}
 	if err != nil && failed == nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -57,13 +61,13 @@ func Scan(name string, file *os.File, standIn StandIn) (*Listing, error) {
 	return l, failed
 }
 
-func scanGzip(in io.Reader, size int64, standIn StandIn) (*Listing, error) {
+func scanGzip(in io.Reader, size int64, wanted Wanted, standIn StandIn) (*Listing, error) {
 	z, err := gzip.NewReader(in)
 	if err != nil {
 		return nil, damaged(err)
 	}
 	limited := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*size}
-	l, err := scanTar(limited, standIn)
+	l, err := scanTar(limited, wanted, standIn)
 	if err == nil {
 		_, err = io.Copy(io.Discard, limited) // up to the checksum
 		err = damaged(err)
@@ -74,11 +78,10 @@ func scanGzip(in io.Reader, size int64, standIn StandIn) (*Listing, error) {
 	return l, err
 }
 
-func scanTar(file io.Reader, standIn StandIn) (*Listing, error) {
+func scanTar(file io.Reader, wanted Wanted, standIn StandIn) (*Listing, error) {
 	in := &counting{Reader: file}
 	list, err := listTar(in, in.position, func(m listed, content io.Reader) (listed, error) {
-		text, err := readMember(content, m.name, m.size, standIn)
-		return listed{text: text}, err
+		return readMember(content, m, wanted, standIn)
 	})
 	if err == nil {
 		_, err = list.contents(nil) // which refuses the names that a Tree would
@@ -86,14 +89,24 @@ func scanTar(file io.Reader, standIn StandIn) (*Listing, error) {
 	return &Listing{members: list}, err
 }
 
-func readMember(in io.Reader, name string, size int64, standIn StandIn) (string, error) {
-	const believed = 16 << 20 // A larger size may be that of a damaged header.
-	data := bytes.NewBuffer(make([]byte, 0, min(size, believed)+bytes.MinRead))
-	_, err := data.ReadFrom(in)
-	if err != nil {
-		return "", damaged(err)
+func readMember(in io.Reader, m listed, wanted Wanted, standIn StandIn) (listed, error) {
+	const small = 256 << 10
+	data := make([]byte, min(m.size, small))
+	_, err := io.ReadFull(in, data)
+	if err == nil && m.size > small {
+		size, refusal := wanted(m.name, m.size, data)
+		if refusal != nil {
+			return faultyMember(refusal), nil
+		}
+		whole := make([]byte, max(size, small))
+		_, err = io.ReadFull(in, whole[copy(whole, data):])
+		data = whole
 	}
-	return standIn(name, data.Bytes())
+	if err != nil {
+		return listed{}, damaged(err)
+	}
+	text, err := standIn(m.name, data)
+	return listed{text: text}, err
 }
 
 func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
@@ -130,6 +143,7 @@ func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
 		}
 		table.faults[name] = fmt.Sprint(cmp.Or[any](err, ""))
 	}
+	table.keepNested(t.Nested())
 	table.nulls, err = t.NullImages()
 	return &Listing{members: table.images, table: table}, err
 }

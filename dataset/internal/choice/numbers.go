@@ -1,0 +1,67 @@
+package choice
+
+import (
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/earlier"
+	"github.com/metrixml/metrix/internal/storage/archive"
+)
+
+// Number describes the number in the name of an archive or a Parquet file. It is zero if there is none.
+type Number struct {
+	Apart  bool // It ends the name and is no piece of a word: photos-7 or part7, but not n01440764.
+	Long   bool // It ends the name of a tar or Parquet file, and has three digits or more.
+	Padded bool // A program has counted the file, as in photos-007 and unlike cessna-172.
+}
+
+// number finds the numbers in a name without its extension. Its groups are what sets the digits apart, the digits, and the end of the
+// name if at most a total or a random text follows them.
+var number = regexp.MustCompile(`(?i)(^|shard[-_]?|[ _.(-]|part|chunk|batch|vol|volume|data|images?)?(\d+)(\)?$|-of-\d.*|[-_.][0-9a-f]{8}.*)?`)
+
+var (
+	digits    = regexp.MustCompile(`\d+`)
+	extension = regexp.MustCompile(`(?i)\.(zip|tar|tar\.gz|tgz|parquet)$`)
+)
+
+// NumbersOf returns the numbers of some files. Names that differ only in digits are one series, so photos-100 is padded like photos-099.
+func NumbersOf(rules earlier.Rules, names []string) map[string]Number {
+	numbers := map[string]Number{}
+	if rules.GuessesLeftovers {
+		for _, name := range names {
+			numbers[name] = earlierNumber(name)
+		}
+		return numbers
+	}
+	bySeries := map[string][]string{}
+	for _, name := range names {
+		if archive.Is(name) {
+			series := digits.ReplaceAllString(name, "0")
+			bySeries[series] = append(bySeries[series], name)
+		}
+	}
+	for _, members := range bySeries {
+		var n Number
+		for _, name := range members {
+			n.add(name, len(members) > 1)
+		}
+		for _, name := range members {
+			numbers[name] = n
+		}
+	}
+	return numbers
+}
+
+// add takes in what a name shows. A number before further words counts only in a series, since 001_boot.tar is named after a class.
+func (n *Number) add(name string, inSeries bool) {
+	stem := extension.ReplaceAllString(path.Base(name), "")
+	for _, at := range number.FindAllStringSubmatchIndex(stem, -1) {
+		apart, ends := at[2] >= 0, at[6] >= 0
+		text, count := stem[at[0]:at[1]], stem[at[4]:at[5]]
+		padded := len(count) > 2 && count[0] == '0' || strings.HasPrefix(text, "shard")
+		n.Apart = n.Apart || apart && ends
+		n.Long = n.Long || ends && archive.Scannable(name) && (len(count) > 2 || strings.Contains(text, "-of-"))
+		n.Padded = n.Padded || apart && padded && (ends || inSeries)
+	}
+}

@@ -1,0 +1,78 @@
+package choice
+
+import (
+	"maps"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// PartitionsIn returns the columns that the folders of a path give to all rows of a file, as in Hive: label=boots/part-0.parquet.
+// The split is not among them, since AssignParts reads it.
+func PartitionsIn(name string) map[string]string {
+	partitions := allPartitionsIn(name)
+	maps.DeleteFunc(partitions, func(key, _ string) bool { return columns.Key(key) == columns.Split })
+	return partitions
+}
+
+func allPartitionsIn(name string) map[string]string {
+	const null = "__HIVE_DEFAULT_PARTITION__"
+	partitions := map[string]string{}
+	for folder := range strings.SplitSeq(path.Dir(name), "/") {
+		key, value, isPartition := strings.Cut(folder, "=")
+		if !isPartition {
+			continue
+		}
+		unescaped, err := url.PathUnescape(value)
+		if err == nil {
+			value = unescaped
+		}
+		if value == null {
+			value = ""
+		}
+		partitions[key] = value
+	}
+	return partitions
+}
+
+// splitByPartition gives the shards the values of the partition that has splits, if their paths have named fewer than two parts so far.
+func splitByPartition(r columns.Naming, shards []Shard, notes *phrase.Notes) {
+	parts, values := map[string]bool{}, map[string][]string{}
+	for _, s := range shards {
+		parts[rows.PartIn(s.Split)] = true
+		for key, value := range allPartitionsIn(s.Path) {
+			if value != "" {
+				values[key] = append(values[key], value)
+			}
+		}
+	}
+	delete(parts, "")
+	if len(parts) > 1 {
+		return
+	}
+	chosen, doubtful := "", ""
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		distinct := slices.Compact(slices.Sorted(slices.Values(values[key])))
+		switch {
+		case len(distinct) < 2 || r.Find([]string{key}, columns.LoneCategory).Has(columns.Label):
+		case columns.Key(key) == columns.Split, chosen == "" && rows.AreSplits(distinct, columns.MayHaveSplits(key)):
+			chosen = key
+		case slices.ContainsFunc(distinct, func(value string) bool { return rows.PartOf(value) != "" }):
+			doubtful = key
+		}
+	}
+	if chosen == "" {
+		if doubtful != "" && len(parts) == 0 {
+			notes.Add("the partition %s gives no splits, since only one of its values is named like one; call it split if it should", doubtful)
+		}
+		return
+	}
+	for i, s := range shards {
+		shards[i].Split = allPartitionsIn(s.Path)[chosen]
+	}
+}

@@ -1,0 +1,83 @@
+package formats
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+)
+
+// Each field of a struct or a JSON object is a column, such as maker.brand. An object with many rare fields, such as the attributes of
+// all kinds of products, stays one column of JSON instead, since an index stores each column for every row.
+
+// mostPlainFields is the number of fields up to which an object is never sparse.
+const mostPlainFields = 64
+
+// isSparse decides that from the number of an object's fields, and from the cells that they have in some rows.
+func isSparse(fields, cells, rows int) bool {
+	return fields > MostKeys || fields > mostPlainFields && 16*cells < fields*rows
+}
+
+// sparseColumn has only the cells that exist.
+type sparseColumn []sparseCell
+
+type sparseCell struct {
+	row  int
+	text string
+}
+
+func (c sparseColumn) dense() []string {
+	if len(c) == 0 {
+		return nil
+	}
+	cells := make([]string, c[len(c)-1].row+1)
+	for _, cell := range c {
+		cells[cell.row] = cell.text
+	}
+	return cells
+}
+
+// fieldCounts counts the cells of each field of each object.
+type fieldCounts map[string]map[string]int
+
+func (c fieldCounts) add(o *object) {
+	for field, owner := range o.owners {
+		if c[owner] == nil {
+			c[owner] = map[string]int{}
+		}
+		c[owner][field]++
+	}
+}
+
+// sparse returns the objects that stay whole in so many rows.
+func (c fieldCounts) sparse(rows int) map[string]bool {
+	whole := map[string]bool{}
+	for owner, fields := range c {
+		cells := 0
+		for _, n := range fields {
+			cells += n
+		}
+		whole[owner] = isSparse(len(fields), cells, rows)
+	}
+	return whole
+}
+
+// isLabel reports whether the user has named a key as that of the label.
+func (r *Request) isLabel(key string) bool {
+	return r.Label != "" && columns.Key(key) == columns.Key(r.Label)
+}
+
+// Elements returns the text of a list as a label, a split or a group: its elements with commas, and so nothing for an empty list.
+func Elements(cell string) string {
+	var list []json.RawMessage
+	if !strings.HasPrefix(cell, "[") || json.Unmarshal([]byte(cell), &list) != nil {
+		return cell
+	}
+	texts := make([]string, len(list))
+	for i, element := range list {
+		if json.Unmarshal(element, &texts[i]) != nil {
+			texts[i] = string(element)
+		}
+	}
+	return strings.Join(texts, ", ")
+}

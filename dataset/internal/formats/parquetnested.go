@@ -1,0 +1,77 @@
+package formats
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// describeNested gives a header the shapes of a table's lists and structs. It returns the column of the file behind each key that it
+// has added for a struct, and the cells of the structs that stay whole.
+func (r *Request) describeNested(h *Header, table *archive.Table) (sources map[string]string, whole map[string][]string) {
+	if r.NestedKeysCount {
+		return nil, nil
+	}
+	sources = map[string]string{}
+	whole = map[string][]string{}
+	h.Shapes = map[string]columns.Shape{}
+	lists, structs := table.Nested()
+	for _, name := range slices.Sorted(maps.Keys(structs)) {
+		fields := structs[name]
+		for _, field := range fields {
+			h.Shapes[field] = columns.Field
+		}
+		switch {
+		case slices.Contains(h.Keys, name):
+		case len(fields) == 1:
+			sources[name] = fields[0]
+		case slices.Contains(fields, name+".path"):
+			sources[name] = name + ".path"
+		case r.KeepsCells && len(fields) > mostPlainFields && !slices.ContainsFunc(fields, r.isLabel):
+			whole[name] = sparseStruct(table, name, fields)
+		}
+		if sources[name] != "" { // The struct only wraps a value, as a list may.
+			h.Keys = append(h.Keys, name)
+			h.Shapes[name] = columns.List
+			h.Flattened = append(h.Flattened, name)
+		}
+		if whole[name] != nil {
+			h.Keys = append(slices.DeleteFunc(h.Keys, func(key string) bool { return slices.Contains(fields, key) }), name)
+			h.Shapes[name] = columns.Field
+		}
+	}
+	for _, name := range lists {
+		h.Shapes[name] = columns.List
+	}
+	return sources, whole
+}
+
+// sparseStruct returns the fields of each row as a JSON object, or nil if the struct is not sparse.
+func sparseStruct(table *archive.Table, name string, fields []string) []string {
+	members := make([][]string, table.Rows)
+	cells := 0
+	for _, field := range fields {
+		column, err := table.Column(field)
+		key := usertext.JSON(strings.TrimPrefix(field, name+"."))
+		for row, text := range column {
+			if text != "" {
+				members[row] = append(members[row], key+": "+usertext.JSON(text))
+				cells++
+			}
+		}
+		if err != nil || !isSparse(len(fields), cells, table.Rows) { // Who reads the fields names the error.
+			return nil
+		}
+	}
+	objects := make([]string, table.Rows)
+	for row, own := range members {
+		if own != nil {
+			objects[row] = "{" + strings.Join(own, ", ") + "}"
+		}
+	}
+	return objects
+}

@@ -1,0 +1,130 @@
+package layouts
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// readNames finds the parts of the splits that rows name in their own words. Where the paths give two parts, those count instead.
+func (p *shardParts) readNames(sums []*Summary, notes *phrase.Notes) {
+	p.ofName = map[string]string{}
+	byPaths := p.countPathParts() > 1
+	usesPossible := hasSplitsInAnotherColumn(sums, byPaths, notes)
+	names := map[string]string{} // by Row.Part
+	for _, s := range sums {
+		for part := range s.Census {
+			switch {
+			case strings.HasPrefix(part, rows.Possible) && !usesPossible:
+				p.ofName[part] = ""
+			case s.Splits.First[part] != "" && byPaths:
+				p.ofName[part] = rows.PartOther
+			case s.Splits.First[part] != "":
+				names[part] = part[1:]
+			case part != "" && !byPaths:
+				names[part] = part
+			}
+		}
+	}
+	splits := rows.SplitsOf(slices.Collect(maps.Values(names)))
+	splits.NoteJoined(notes)
+	for part, name := range names {
+		p.ofName[part] = splits[name]
+	}
+	hasBlanks := slices.ContainsFunc(sums, func(s *Summary) bool { return s.Has(columns.Split) && s.Census[""].Labelled > 0 })
+	p.rowsDecide = len(splits) > 1 || len(splits) == 1 && hasBlanks
+}
+
+// countPathParts counts the parts that the paths of the shards and their folders give.
+func (p *shardParts) countPathParts() int {
+	parts := slices.Collect(maps.Values(p.ofFolder))
+	for _, s := range p.shards {
+		parts = append(parts, s.Part)
+	}
+	return len(slices.DeleteFunc(rows.NamedParts(), func(part string) bool { return !slices.Contains(parts, part) }))
+}
+
+// hasSplitsInAnotherColumn reports whether a column such as subset gives the splits, and notes the answer.
+func hasSplitsInAnotherColumn(sums []*Summary, outranked bool, notes *phrase.Notes) bool {
+	keys, values := map[string]bool{}, map[string]bool{}
+	suggestive := false
+	for _, s := range sums {
+		outranked = outranked || s.Has(columns.Split) || s.Splits.Overlaps
+		maps.Copy(keys, s.Splits.Keys)
+		for part := range s.Splits.First {
+			if value, isPossible := strings.CutPrefix(part, rows.Possible); isPossible {
+				values[value] = true
+				suggestive = suggestive || rows.PartOf(value) != ""
+			}
+		}
+	}
+	used := !outranked && len(keys) == 1 && rows.AreSplits(slices.Collect(maps.Keys(values)), true)
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		if used {
+			notes.Add("the column %s gives the splits", key)
+		} else if keys[key] || suggestive {
+			notes.Add("the column %s is not used", key)
+		}
+	}
+	return used
+}
+
+// unknownSplits collects the rows that the data sets apart in a way that gives them no part.
+type unknownSplits struct {
+	parts   shardParts
+	notes   *phrase.Notes
+	byPaths bool            // The paths give a part to some rows.
+	groups  map[string]bool // groups are the splits with labels, known or not.
+	first   string          // first says where the first unknown one is.
+}
+
+// add takes the rows of a shard that share a folder and a name, and so a part.
+func (u *unknownSplits) add(s choice.Shard, sum *Summary, folder, named string) {
+	p, n := u.parts, sum.foldersOf(s)[folder][named]
+	part := p.within(s, folder, named)
+	name, place := s.Split, s.Path
+	switch {
+	case p.ofName[named] == rows.PartOther:
+		name = named[1:]
+		place = sum.Splits.First[named]
+		u.notes.Tally(n.Labelled+n.Unlabelled, "row has a split", "rows have a split", fmt.Sprintf(" that is none of train, val, test, query and gallery, such as %q in %s", name, place))
+	case p.ofFolder[folder] != "":
+		name = folder
+		place = n.Example
+	}
+	if n.Labelled == 0 || !n.Several && len(n.Dummies) > 0 {
+		return
+	}
+	u.groups[part+" "+name] = true
+	switch {
+	case part != "" && part != rows.PartOther, rows.PartMeant(name) == rows.PartTrain: // train_extra is not meant for testing.
+	case name != "":
+		u.first = cmp.Or(u.first, fmt.Sprintf("%s has the split %q", place, name))
+	case u.byPaths:
+		u.first = cmp.Or(u.first, inNoSplit(n.Example))
+	}
+}
+
+// describe returns roles.Policy.Unknown. A name that all rows have divides nothing.
+func (u *unknownSplits) describe() string {
+	if len(u.groups) < 2 {
+		return ""
+	}
+	return u.first
+}
+
+func inNoSplit(name string) string { return name + " belongs to no split" }
+
+// addsSplits reports whether a table or label files give splits to the classes of some paths, which have none.
+func (r Reader) addsSplits(listed, byPaths *Survey) bool {
+	isHalved := func(d *Survey) bool { return roles.Assign(roles.CensusOf(d.items), d.policy).Halved }
+	return !r.SplitsByForm && (!isHalved(listed) || listed.policy.Unknown != "") && isHalved(byPaths) && len(rows.ClassesOf(listed.items)) >= byPaths.countClasses()
+}

@@ -1,0 +1,118 @@
+package layouts
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+)
+
+// Folders name their splits as columns and shards do, but a name with further words may also be that of a class, such as test tube.
+
+// findParts returns the folders of root that hold parts of a set. Of several with one part, it has the first; see foldersWith.
+func (r Reader) findParts(root string, legacy bool) (map[string]string, error) {
+	parts, err := r.findPlainParts(root, legacy)
+	if err != nil || legacy || r.SplitsByForm {
+		return parts, err
+	}
+	splits, folders := r.splitsIn(root)
+	all := map[string]string{}
+	for _, part := range rows.NamedParts() {
+		if names := splits.Names(part); len(names) > 0 {
+			all[part] = names[0]
+		}
+	}
+	if all[rows.PartQuery] == "" || all[rows.PartGallery] == "" {
+		delete(all, rows.PartQuery)
+		delete(all, rows.PartGallery)
+	}
+	if all[rows.PartTrain] == "" || len(all) < 2 || len(parts) == 0 && (2*len(splits) <= folders || !r.areNoClasses(root, all)) {
+		return parts, nil
+	}
+	maps.Copy(all, parts)
+	return all, nil
+}
+
+// splitsIn reads the names of those folders of root that suggest a split and hold images, and counts all folders.
+func (r Reader) splitsIn(root string) (splits rows.Splits, folders int) {
+	const most = 64               // More are classes, such as test_001.
+	entries, _ := r.ReadDir(root) // Who lists the classes meets the error, too.
+	var names []string
+	for _, e := range entries {
+		if listing.Hidden(e.Name()) || e.Type().IsRegular() {
+			continue
+		}
+		folders++
+		if rows.PartMeant(e.Name()) != "" {
+			names = append(names, e.Name())
+		}
+	}
+	if len(names) > most {
+		return nil, folders
+	}
+	return rows.SplitsOf(slices.DeleteFunc(names, func(name string) bool {
+		dir := filepath.Join(root, name)
+		return !r.IsFolder(dir) || rows.PartOf(name) == "" && !r.HoldsImages(dir)
+	})), folders
+}
+
+// areNoClasses reports whether the folder for training holds classes, and has a plain name or the other words of another, as seg_train has
+// those of seg_test.
+func (r Reader) areNoClasses(root string, folders map[string]string) bool {
+	otherWords := func(name string) []string {
+		return slices.DeleteFunc(strings.Split(rows.WordsOf(name), "_"), func(word string) bool { return rows.PartOf(word) != "" })
+	}
+	train := folders[rows.PartTrain]
+	plain := rows.PartOfFolder(train) != ""
+	for part, name := range folders {
+		plain = plain || part != rows.PartTrain && slices.Equal(otherWords(name), otherWords(train))
+	}
+	return rows.TrainAndVal.MatchString(train) || plain && r.holdsFolder(filepath.Join(root, train))
+}
+
+// foldersWith returns a folder of the survey's root and the others that share its part, as test_unseen does with test_seen.
+func (s *Survey) foldersWith(r Reader, folder string) []string {
+	if r.SplitsByForm || r.Legacy || rows.PartOf(filepath.Base(folder)) != "" {
+		return []string{folder}
+	}
+	splits, _ := r.splitsIn(s.Root)
+	names := splits.Names(splits[folder])
+	if len(names) == 0 || names[0] != folder || splits[folder] == rows.PartOther {
+		return []string{folder}
+	}
+	splits.NoteJoined(&s.Notes)
+	if len(names) == 1 && rows.PartOfFolder(folder) == "" {
+		s.Notes.Add("the folder %s is the split %s", folder, splits[folder])
+	}
+	return names
+}
+
+// findUnknownSplit looks for a folder of classes beside those of the splits, if these lack one that a run needs.
+func (s *Survey) findUnknownSplit(r Reader, labels *labeller, used []string) {
+	if r.SplitsByForm || r.Legacy || !roles.Assign(roles.CensusOf(s.items), s.policy).Incomplete {
+		return
+	}
+	entries, _ := r.ReadDir(s.Root) // The splits were found in it.
+	for _, e := range entries {
+		name := e.Name()
+		dir := filepath.Join(s.Root, name)
+		if listing.Hidden(name) || slices.Contains(used, name) || rows.PartMeant(name) == rows.PartTrain || !r.IsFolder(dir) {
+			continue
+		}
+		if own, _ := r.findParts(dir, false); len(own) > 0 { // It is a dataset itself, such as a small sample.
+			continue
+		}
+		var paths []string
+		for _, it := range s.listUnlabelled(name) {
+			paths = append(paths, rows.PathFrom(name, it.Path))
+		}
+		if len(labels.classes(paths)) > 1 {
+			s.policy.Unknown = inNoSplit("the folder " + name)
+			return
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package rows
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+)
+
+// The meaning of a split's name can depend on the other names of its dataset. Until all are known, Row.Part has such a name behind one
+// of these marks.
+const (
+	Given    = "=" // The column split has the name.
+	Possible = "?" // A column such as subset has it, which may also mean something else.
+)
+
+// How plainly a name means a part.
+const (
+	inWords  = 1 + iota // test_seen, shop-test
+	withNoun            // image_test, test2
+	exactly             // test, Testing
+)
+
+func meaningOf(name string) (part string, plainness int) {
+	switch {
+	case PartOf(name) != "":
+		return PartOf(name), exactly
+	case PartOfFolder(name) != "":
+		return PartOfFolder(name), withNoun
+	case PartIn(name) != "":
+		return PartIn(name), inWords
+	}
+	return "", 0
+}
+
+// PartMeant returns the part that a name suggests by itself, or "".
+func PartMeant(name string) string {
+	part, _ := meaningOf(name)
+	return part
+}
+
+// Splits gives each name of a dataset's splits its part, or PartOther.
+type Splits map[string]string
+
+// SplitsOf reads the names of all splits of a dataset, whether a column, folders or the paths of shards have them.
+// A part goes to its plainest names, so test_blurred is the test split only if there is no test.
+func SplitsOf(names []string) Splits {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	claims, plainest := map[string][]string{}, map[string]int{}
+	for _, name := range names {
+		part, plainness := meaningOf(name)
+		claims[part] = append(claims[part], name)
+		plainest[part] = max(plainest[part], plainness)
+	}
+	splits := Splits{}
+	for _, name := range names {
+		splits[name] = PartOther
+	}
+	overlaps := len(claims[PartTrain])+len(claims[PartVal]) > 1
+	for _, part := range NamedParts() {
+		kept := slices.DeleteFunc(claims[part], func(name string) bool {
+			_, plainness := meaningOf(name)
+			return plainness < plainest[part] || overlaps && TrainAndVal.MatchString(name)
+		})
+		if plainest[part] == inWords && !haveTheSameParts(kept) {
+			continue
+		}
+		// In VeRi-776 and Market-1501, image_test and bounding_box_test are the gallery.
+		if part == PartTest && plainest[PartQuery] > 0 && plainest[PartGallery] == 0 && (plainest[PartTest] == withNoun || plainest[PartTrain] == withNoun) {
+			part = PartGallery
+		}
+		for _, name := range kept {
+			splits[name] = part
+		}
+	}
+	return splits
+}
+
+// haveTheSameParts reports whether some names may be joined, unlike val_query and test_query.
+func haveTheSameParts(names []string) bool {
+	distinct := map[string]bool{}
+	for _, name := range names {
+		parts := ""
+		for word := range strings.SplitSeq(WordsOf(name), "_") {
+			parts += PartOf(word)
+		}
+		distinct[parts] = true
+	}
+	return len(distinct) < 2
+}
+
+// Names returns the sorted names of a part.
+func (s Splits) Names(part string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(name string) bool { return s[name] != part })
+}
+
+// NoteJoined names the splits that share a part.
+func (s Splits) NoteJoined(notes *phrase.Notes) {
+	for _, part := range NamedParts() {
+		if names := s.Names(part); len(names) > 1 {
+			notes.Add("the splits %s are read as one, %s; to use only one of them, call it %[2]s", phrase.FirstOf(names), part)
+		}
+	}
+}
+
+// AreSplits reports whether the distinct values of a column or a partition are splits: two of them name different parts. A key that is
+// usual for splits needs less, but mode=train beside mode=bus and mode=car is still none.
+func AreSplits(values []string, usualKey bool) bool {
+	plain, meant := map[string]bool{}, map[string]bool{}
+	for _, value := range values {
+		part, plainness := meaningOf(value)
+		meant[part] = true
+		if plainness > inWords || TrainAndVal.MatchString(value) {
+			plain[part] = true
+		}
+	}
+	delete(meant, "")
+	return len(plain) > 1 || usualKey && plain[PartTrain] && (len(meant) > 1 || len(values) == 2)
+}

@@ -1,0 +1,83 @@
+package schema
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/dataset/internal/formats"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// SplitNames is what a file says of splits whose names are not exactly those of parts.
+type SplitNames struct {
+	First map[string]string // First has the first line or sample with each name, by its Row.Part.
+	// Keys are the columns that have given rows.Possible names. True says that a user may well expect one to be used.
+	Keys     map[string]bool
+	Overlaps bool // Such a column gives an image two names.
+}
+
+// bindPossibleSplit finds the column that may have the splits, if none is called split. It stays one of the other columns.
+func (b *batch) bindPossibleSplit(h *formats.Header, bound *binding) {
+	bound.possibleSplit = -1
+	if b.schema.SplitsByForm || b.schema.Legacy || bound.OneHot || bound.Has(columns.Split) {
+		return
+	}
+	taken := slices.Collect(maps.Values(bound.At))
+	for _, wanted := range columns.SplitKeys() {
+		at := slices.IndexFunc(h.Keys, func(key string) bool { return columns.Key(key) == wanted })
+		if at < 0 || slices.Contains(taken, at) || h.Shapes[h.Keys[at]] != columns.Scalar || slices.Contains(h.Binary, h.Keys[at]) {
+			continue
+		}
+		key := h.Keys[at]
+		expected := slices.Contains(bound.Unused, key)
+		value, isPartition := b.request.Partitions[key]
+		if !isPartition || rows.PartMeant(value) != "" {
+			bound.Unused = slices.DeleteFunc(bound.Unused, func(name string) bool { return name == key })
+		}
+		if !isPartition {
+			bound.possibleSplit = at
+			b.Splits.Keys[key] = expected
+			return
+		}
+	}
+}
+
+// markedSplit returns the Row.Part of a split whose meaning depends on the others.
+func (b *batch) markedSplit(mark, name string, e formats.Record) string {
+	const mostNames = 100 // A column with more holds something else, or numbers its splits.
+	if name == "" || rows.IsUnlabelledFolder(name) {
+		return ""
+	}
+	part := mark + disk.Text(phrase.Clip(name))
+	if b.Splits.First[part] == "" && len(b.Splits.First) >= mostNames {
+		part = mark + rows.PartMeant(name) + "..."
+		if rows.PartOf(name) != "" {
+			part = mark + rows.PartOf(name)
+		}
+	}
+	if b.Splits.First[part] == "" {
+		b.Splits.First[part] = fmt.Sprintf("%s:%d", b.Name, e.Number)
+		if e.Header.Sample {
+			b.Splits.First[part] = e.Image
+		}
+	}
+	return part
+}
+
+// agreeInSplit reports whether two lines with one image may have these parts, as they may in a table with a line for each fold.
+func (b *batch) agreeInSplit(first, again string) bool {
+	isPossible := func(part string) bool { return part == "" || strings.HasPrefix(part, rows.Possible) }
+	switch {
+	case first == again:
+		return true
+	case isPossible(first) && isPossible(again):
+		b.Splits.Overlaps = true
+		return true
+	}
+	return strings.HasPrefix(first, rows.Given) && strings.HasPrefix(again, rows.Given) && rows.PartIn(first) == rows.PartIn(again)
+}
