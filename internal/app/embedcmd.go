@@ -12,19 +12,22 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
 // embedOptions are the flags of metrix embed.
 type embedOptions struct {
 	encoding
-	out           string
-	reading       dataset.Reading
-	force, update bool
+	out            string
+	reading        dataset.Reading
+	readingVersion int // see embedOrContinue
+	force, update  bool
 }
 
 func newEmbed() *cobra.Command {
@@ -50,7 +53,7 @@ folder of parts (docs/guides/large.md).`,
 		Example: `  metrix embed facebook/dinov2-small photos --out photos.npy
   metrix embed runs/photos photos --out photos.npy --update`,
 		Args: ordered(cobra.ExactArgs(2)),
-		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.embed(cmd, args[0], args[1]) }),
+		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.embedOrContinue(cmd, args[0], args[1]) }),
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.out, "out", "", "file to write: FILE.npy or FILE.parquet, also in a bucket (required)")
@@ -62,6 +65,20 @@ folder of parts (docs/guides/large.md).`,
 	o.devicesFlag(f, "all")
 	_ = cmd.MarkFlagRequired("out") // the flag exists
 	return cmd
+}
+
+// embedOrContinue is embed that finishes the parts of an earlier release by that release's rules, if they do not fit today's.
+func (o *embedOptions) embedOrContinue(cmd *cobra.Command, folder, images string) error {
+	err := o.embed(cmd, folder, images)
+	if !errors.Is(err, parts.ErrOther) {
+		return err
+	}
+	o.readingVersion = compat.PreviousReading
+	err = o.embed(cmd, folder, images)
+	if err == nil {
+		newPrinter(cmd, false).line("%s has the rows that an earlier release read, since that began it; --update reads them anew.", o.out)
+	}
+	return err
 }
 
 func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
@@ -212,6 +229,7 @@ func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vec
 	} else {
 		reading, recorded = indexer.Recorded(old.Reading), true
 	}
+	reading.Version = o.readingVersion
 	if old != nil && o.update {
 		reading = indexer.ForUpdate(reading, old)
 	}

@@ -7,6 +7,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// PreviousReading is the dataset.Reading.Version by which the last release has read the images of its indexes.
+const PreviousReading = 8
+
 // Reading returns how the run of a recipe reads its dataset: where the labels are, and by the rules of which version.
 func Reading(r *recipe.Recipe) dataset.Reading {
 	reading := r.Data.Reading()

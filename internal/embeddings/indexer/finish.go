@@ -33,7 +33,7 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	case err != nil:
 		return err
 	}
-	if err := p.update.check(p.target.Address, p.whole); err != nil {
+	if err := p.checkTable(p.whole); err != nil {
 		return err
 	}
 	p.finished = true

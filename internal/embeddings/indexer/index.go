@@ -43,6 +43,8 @@ type indexing struct {
 	embedded int      // images that this task has given to the network
 	missing  []string // the paths that it has left out
 
+	toldOfLabels bool // see checkTable
+
 	mu       sync.Mutex             // guards show and the following
 	unread   []int                  // images that are there but cannot be read now
 	faults   int                    // those of them that are not for want of permission
@@ -174,7 +176,7 @@ func (w *indexing) embedAll(ctx context.Context) error {
 	if err := w.embedRows(ctx, todo, progress.Begin(ctx, "images embedded", len(todo))); err != nil {
 		return err
 	}
-	return w.update.check(w.target.Address, &w.table) // again, without the images that turned out to be broken
+	return w.checkTable(&w.table) // again, without the images that turned out to be broken
 }
 
 func (w *indexing) lacksKey(row int) bool  { return w.table.Contents[row] == vectors.Key{} }
@@ -185,7 +187,7 @@ func (w *indexing) checkUpdate() error {
 	if kept := w.update.keep(&w.table, w.unread, w.set); kept > 0 {
 		w.show.Line("%d images cannot be read now and keep their embeddings.", kept)
 	}
-	return w.update.check(w.target.Address, &w.table)
+	return w.checkTable(&w.table)
 }
 
 // hasVectors reports whether addOld adds any.

@@ -7,9 +7,11 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/storage/piecewise"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -50,6 +52,9 @@ func (p *Pieces) Write(ctx context.Context, e *encoder.Encoder, show Progress, t
 	}
 	switch pieces := p.Dataset.(type) {
 	case piecewise.Shards[*dataset.Set]:
+		if err := w.addVersionToPlan(ctx); err != nil {
+			return err
+		}
 		return w.writeShards(ctx, pieces)
 	case piecewise.Pack[*dataset.Set]:
 		if w.isLate() { // The plan covers the contents of a pack.
@@ -67,8 +72,32 @@ func (p *Pieces) plan(e *encoder.Encoder) (string, error) {
 	data, err := absolute(p.source.Data)
 	r := p.source.Reading
 	r.Layout = cmp.Or(r.Layout, dataset.LayoutAuto)
+	if r.Version == compat.PreviousReading { // It was the latest when such a plan was made.
+		r.Version = 0
+	}
 	about := fmt.Appendf(nil, "%s %q %#v", p.vectorsID(e), data, r)
 	return fmt.Sprintf("%.16x", sha256.Sum256(about)), err
+}
+
+// addVersionToPlan keeps the parts of shards apart from those of the last release, which may have other labels. If that release has
+// begun to write them, the error is parts.ErrOther, and compat.PreviousReading continues them.
+func (w *indexing) addVersionToPlan(ctx context.Context) error {
+	if w.pieces.source.Reading.Version != 0 || w.isLate() && w.update.Refusal != nil {
+		return nil
+	}
+	earlier := w.job(w.table.Plan)
+	w.table.Plan = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Append(nil, w.table.Plan, compat.PreviousReading+1)))
+	if w.target.Folder == "" || w.target.Exists || w.update != nil && w.update.Force {
+		return nil
+	}
+	if !w.target.InParts() {
+		earlier.ID += w.target.Version()
+	}
+	begun, err := earlier.Begun(ctx)
+	if begun {
+		return fmt.Errorf("%s %w", w.target.Folder, parts.ErrOther)
+	}
+	return err
 }
 
 // vectorsID covers what decides the vectors. The scans of shards therefore survive a command that has failed to read their labels.

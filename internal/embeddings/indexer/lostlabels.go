@@ -1,0 +1,63 @@
+package indexer
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// checkTable is Update.check that also warns, once, if most rows are about to lose their labels.
+func (w *indexing) checkTable(t *vectors.Table) error {
+	if err := w.update.check(w.target.Address, t); err != nil || !w.update.hasOld() || w.toldOfLabels {
+		return err
+	}
+	if text := lostLabels(w.update.Old, t); text != "" {
+		w.toldOfLabels = true
+		w.show.Line("Warning: in %s, %s.", w.target.Address, text)
+	}
+	return nil
+}
+
+// lostLabels says that most labelled rows of an index have no label in a new table, and probably why. Otherwise it is empty.
+func lostLabels(old, now *vectors.Table) string {
+	labelled := countLabels(old)
+	if labelled == 0 || 2*(now.Len()-countLabels(now)) <= labelled {
+		return ""
+	}
+	lost, example := 0, ""
+	holders := map[string]int{} // holders counts the lost labels that each column has.
+	for i, row := range vectors.Match(old, now) {
+		if row < 0 || old.Labels[i] == "" || now.Labels[row] != "" {
+			continue
+		}
+		lost++
+		example = cmp.Or(example, now.Paths[row])
+		for name, cells := range now.Columns {
+			if cells[row] == old.Labels[i] {
+				holders[name]++
+			}
+		}
+	}
+	if 2*lost <= labelled {
+		return ""
+	}
+	cause := "Probably their label column or label files were removed, renamed or emptied; --label, --layout and --pattern say where the labels are"
+	for _, name := range now.ColumnNames() {
+		if 2*holders[name] > lost {
+			cause = fmt.Sprintf("The column %s still has them, but is not taken for the label; repeat the command with --label %s", name, usertext.Quote(name))
+			break
+		}
+	}
+	return fmt.Sprintf("%d of %d labelled images lose their labels, such as %s. %s", lost, labelled, example, cause)
+}
+
+func countLabels(t *vectors.Table) (n int) {
+	for _, label := range t.Labels {
+		if label != "" {
+			n++
+		}
+	}
+	return n
+}

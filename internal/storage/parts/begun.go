@@ -1,0 +1,19 @@
+package parts
+
+import (
+	"context"
+	"slices"
+	"strings"
+)
+
+// Begun reports whether the folder has a part of the job, which must replace no result.
+func (j Job) Begun(ctx context.Context) (bool, error) {
+	f, err := Open(ctx, j.Address)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	names, err := f.list(ctx)
+	ending := "-" + j.hash() + j.Ext
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ending) }), err
+}
