@@ -65,7 +65,7 @@ var fates = []fate{
 		}
 		c.away = true
 		assert.NoError(c.t, os.Rename(c.out, c.out+".away"))
-		return assert.NoError(c.t, os.WriteFile(c.out, nil, 0o644)) // a file in its place stops root, too
+		return assert.NoError(c.t, blockFolder(c.out)) // a file in its place stops root, too
 	}},
 	{"a worker cannot read its images", func(c *crew, some *hand) bool {
 		if len(c.present()) == 1 {
@@ -207,8 +207,7 @@ func (c *crew) shrink() bool {
 func (c *crew) mount() {
 	if c.away {
 		c.away = false
-		assert.NoError(c.t, os.Remove(c.out))
-		assert.NoError(c.t, os.Rename(c.out+".away", c.out))
+		assert.NoError(c.t, restoreFolder(c.out))
 	}
 }
 

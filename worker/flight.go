@@ -22,6 +22,7 @@ import (
 type flight struct {
 	step    run.Step
 	best    *snapshot
+	saves   bool         // a checkpoint
 	size    int          // MiB of the checkpoint
 	written atomic.Int64 // MiB
 	moved   atomic.Pointer[time.Time]
@@ -41,8 +42,8 @@ func (f *flight) hangs(limit time.Duration) bool {
 // launch begins to store some writes in the background.
 func (o *output) launch(writes outbox.Writes) error {
 	s := o.state
-	b := rundir.Batch{Progress: s.reached(), BestAt: -1, Keep: s.cfg.Recipe.Train.Keep, Delivers: writes.Has(outbox.Delivery)}
-	f := &flight{step: s.step, staged: make(chan struct{}), done: make(chan struct{})}
+	b := rundir.Batch{Progress: s.reached(), BestAt: -1, Keep: s.cfg.Recipe.Train.Keep, Delivers: writes.Has(outbox.Delivery), WholeLog: o.wholeLog}
+	f := &flight{step: s.step, saves: writes.Has(outbox.Checkpoint), staged: make(chan struct{}), done: make(chan struct{})}
 	if s.best.Best >= 0 {
 		b.BestAt = int64(s.best.BestAt)
 	}
@@ -100,7 +101,7 @@ func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batc
 
 // fly stores a batch in the background, and tells the coordinators of its checkpoint. hashed are the tensors of the parameter hash.
 func (o *output) fly(f *flight, writes outbox.Writes, b rundir.Batch, hashed []checkpoint.Tensor) {
-	cfg := o.state.cfg
+	cfg, earlier := o.state.cfg, o.flight
 	o.box.Begin(time.Now(), writes)
 	o.flight = f
 	f.moved.Store(new(time.Now()))
@@ -118,6 +119,9 @@ func (o *output) fly(f *flight, writes outbox.Writes, b rundir.Batch, hashed []c
 	go func() {
 		defer b.Staged()
 		defer close(f.done)
+		if earlier != nil { // see makeRoom
+			<-earlier.done
+		}
 		f.receipt, f.err = cfg.folder.Store(b)
 		hashing.Wait()
 		if f.receipt.Warning != nil {

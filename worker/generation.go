@@ -125,6 +125,7 @@ func (t *trainer) generation(ctx, joined context.Context, plan api.Plan, rank ru
 
 // assumeRank makes the products of the state due, and has rank 0 begin to write them.
 func (t *trainer) assumeRank(g *generation) error {
+	t.out.wholeLog = g.World > 1 && g.protocol < readsSegments
 	t.out.box.Add(outbox.Log)
 	if t.bestNetwork != nil || len(t.files) > 0 {
 		t.out.box.Add(outbox.Scores)

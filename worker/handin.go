@@ -44,14 +44,14 @@ func (t *trainer) handIn(ctx context.Context) error {
 	o.box.Add(outbox.Scores | outbox.Checkpoint)
 	o.box.Hurry()
 	err := o.flush(ctx, deadline)
+	o.owesLog = err == nil
 	o.notes.settle(lastNotes) // who continues the run must know of it
 	return err
 }
 
-// flush delivers until everything is stored. The time of writing or uploading a checkpoint does not count against the deadline. What
+// flush delivers until everything is stored. The time of writing or uploading does not count against the deadline. What
 // fails after the deadline is not tried again.
 func (o *output) flush(ctx context.Context, deadline time.Time) error {
-	const look = 100 * time.Millisecond
 	for idle := time.Until(deadline); idle > 0; {
 		if err := o.deliver(true); err != nil || o.isBehind() || !o.box.Unstored().Urgent() {
 			return err
@@ -59,13 +59,46 @@ func (o *output) flush(ctx context.Context, deadline time.Time) error {
 		if o.fault != "" && o.flight == nil && time.Now().After(deadline) {
 			break
 		}
-		o.awaitStaged()
-		o.rest(ctx, look)
-		if !o.state.cfg.folder.Uploading() {
-			idle -= look
-		}
+		idle -= o.awaitBriefly(ctx)
 	}
 	return errors.New(cmp.Or(o.fault, "the output folder does not answer"))
+}
+
+// awaitBriefly waits for the batch in flight, and returns the time in which that has made no progress.
+func (o *output) awaitBriefly(ctx context.Context) (idle time.Duration) {
+	const look = 100 * time.Millisecond
+	o.awaitStaged()
+	o.rest(ctx, look)
+	if o.state.cfg.folder.Transferring() {
+		return 0
+	}
+	return look
+}
+
+// land waits for the batch in flight while that progresses, and returns its error.
+func (o *output) land() error {
+	f := o.flight
+	if f == nil {
+		return nil
+	}
+	for idle := handInTime; !isClosed(f.done); idle -= o.awaitBriefly(context.Background()) {
+		if idle <= 0 {
+			return errors.New("the output folder does not answer")
+		}
+	}
+	return f.err
+}
+
+// completeLog stores the whole step log of a run that stops or fails. The worker has left by then, so nobody waits for it.
+func (o *output) completeLog() error {
+	if !o.owesLog || o.fault != "" || o.state.empty {
+		return nil
+	}
+	o.wholeLog = true
+	if err := errors.Join(o.append(), o.land()); err != nil {
+		return err
+	}
+	return errors.Join(o.launch(outbox.Log), o.land())
 }
 
 // lastPatience bounds how long a worker that has left waits to learn whether others are alive: longer than a lease.

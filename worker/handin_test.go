@@ -18,7 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// slowStore takes a while for each KiB of a checkpoint, and may then fail.
+// slowStore takes a while for each KiB of a checkpoint and of the step log, and may then fail.
 type slowStore struct {
 	bucket.Store
 	each time.Duration
@@ -26,7 +26,7 @@ type slowStore struct {
 }
 
 func (s slowStore) Write(ctx context.Context, name string, content io.ReaderAt, size int64, owner string) error {
-	if !strings.HasSuffix(name, "optimizer.safetensors") {
+	if !strings.HasSuffix(name, "optimizer.safetensors") && name != "steps.jsonl" {
 		return s.Store.Write(ctx, name, content, size, owner)
 	}
 	for at := int64(0); at < size; at += 1024 {
@@ -83,6 +83,7 @@ func TestAStoppedWorkerWaitsWhileItsUploadProgresses(t *testing.T) {
 			defer cfg.folder.Close()
 			tr.out.notes = unheardNotes(t)
 			tr.step = 1
+			require.NoError(t, tr.addLine(StepRecord{Step: 1, Reason: strings.Repeat("long", 2000)}))
 			tr.standing = writer
 			began := time.Now()
 			err = tr.handIn(t.Context())

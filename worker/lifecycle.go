@@ -173,7 +173,7 @@ func (t *trainer) result() *Result {
 		r.ImagesPerSecond = round3(float64(t.trained) * float64(t.sampler.Rows()) / s)
 	}
 	best := t.cfg.folder.Address(rundir.Best(t.cfg.Out))
-	records := t.records()
+	records := t.wholeLog().Notable()
 	scoring.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
 	for _, rec := range records { // a run that resumed after its last step has computed no loss
 		if rec.Step == t.step && rec.Loss != nil {

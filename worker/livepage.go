@@ -34,10 +34,7 @@ func (t *trainer) recallCourse() {
 		return
 	}
 	t.shown.whole = true
-	t.shown.course = history.Run{}
-	for _, rec := range t.records() {
-		rundir.AddTo(&t.shown.course, &rec)
-	}
+	t.shown.course = t.wholeLog().History()
 }
 
 // show adds a record to what people see.

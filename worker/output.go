@@ -8,13 +8,12 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/run"
 )
 
-// output carries out the writes that its outbox makes due. All requests to an object store are made in the background, so neither a
-// step nor a generation waits for one. A full disk, or one that is gone, does not end a run either: rank 0 reports it and tries again.
+// output carries out the writes that its outbox makes due. All are made in the background, so no step waits for one, except in
+// makeRoom and launchCheckpoint. A full disk, or one that is gone, does not end a run either: rank 0 reports it and tries again.
 type output struct {
 	state  *state
 	box    outbox.Box
@@ -26,8 +25,9 @@ type output struct {
 	fault  string    // why the folder cannot be written; empty if it can
 	ahead  run.Step  // of a stored checkpoint that is later than the state; 0 if none was seen
 
-	events    []byte // for TensorBoard
-	eventFile *tfevents.File
+	events   []byte // for TensorBoard, until the folder takes them
+	wholeLog bool   // an earlier release takes part, which reads no segments of the step log
+	owesLog  bool   // this worker is the last that it knows to have written
 }
 
 // outputViewer is what output needs of the trainer.
@@ -37,11 +37,8 @@ type outputViewer interface {
 	result() *Result
 }
 
-// maxEvents bounds the events for TensorBoard that are kept while the output folder cannot be written.
-const maxEvents = 16 << 20
-
 func (o *output) addEvents(events []byte) {
-	if len(o.events) < maxEvents {
+	if len(o.events) < rundir.MaxEvents {
 		o.events = append(o.events, events...)
 	}
 }
@@ -49,50 +46,54 @@ func (o *output) addEvents(events []byte) {
 // deliver begins what is due. compared says whether the state may become a checkpoint. An error says that this worker cannot get
 // at its own state, or cannot deliver the best model. Any other is a fault, which is reported.
 func (o *output) deliver(compared bool) error {
-	if o.state.cfg.Kept == nil && o.box.Due().Urgent() { // a disk gets every checkpoint of the recipe
-		o.awaitStaged()
+	o.owesLog = true
+	if compared && o.box.Due().Has(outbox.Checkpoint) {
+		o.makeRoom()
 	}
 	if err := o.collect(); err != nil || o.box.Pauses(time.Now()) {
 		return err
+	}
+	if o.flight.hangs(o.state.cfg.patience.hangs) {
+		o.alarm(errors.New("the disk does not answer"), o.box.Faulted(time.Now()))
+		return nil
+	}
+	if o.state.cfg.folder.AppendFails() {
+		o.box.Check()
 	}
 	writes := o.box.Next(time.Now(), compared)
 	if writes.Has(outbox.Checkpoint) { // it waits for the sums anyway
 		o.state.noteSums()
 	}
-	if err := o.writeLocally(); err != nil {
-		o.alarm(err, o.box.Faulted(time.Now()))
-		return nil
-	}
-	if writes == 0 {
-		return nil
+	if err := o.append(); err != nil || writes == 0 {
+		return err
 	}
 	return o.launch(writes)
 }
 
-// writeLocally writes the small files that go to the folder of this machine at once.
-func (o *output) writeLocally() error {
+// makeRoom lets a due checkpoint begin now, because a folder gets every checkpoint of the recipe. It queues behind other writes, and waits
+// only for the last checkpoint, whose memory it needs. A bucket gets that of a later step instead, so that training outlasts an outage.
+func (o *output) makeRoom() {
+	s, f := o.state, o.flight
+	switch {
+	case f == nil || isClosed(f.done) || s.cfg.Kept != nil:
+	case f.saves && (s.evaluated || s.times.saves(s.step)):
+		o.awaitStaged()
+	case !f.saves && !o.box.Failing():
+		o.box.Reopen()
+	}
+}
+
+// append hands the folder what people follow: the step log, the events and the split.
+func (o *output) append() (err error) {
 	s := o.state
-	if o.flight.hangs(s.cfg.patience.hangs) {
-		return errors.New("the disk does not answer")
-	}
-	if err := s.cfg.folder.WriteLog(s.reached()); err != nil {
-		return err
-	}
-	if n := s.cfg.folder.DamagedLines(); n > 0 {
-		s.log.Warn("lines of the step log are damaged: their records are lost, and nothing else", "lines", n, "log", rundir.JournalFile(s.cfg.Out))
-	}
+	a := rundir.Additions{Progress: s.reached(), Events: o.events}
 	if plan := s.training.Plan; plan != nil && !plan.Stored {
-		if err := split.Store(s.cfg.Out, plan); err != nil {
-			return err
-		}
-		plan.Stored = true
+		a.Split, err = split.Encode(plan)
+		plan.Stored = err == nil
 	}
-	if err := o.eventFile.Append(o.events); err != nil {
-		s.log.Warn("the TensorBoard events could not be written; trying again after the next step", "error", err)
-		return nil
-	}
+	s.cfg.folder.Append(a)
 	o.events = o.events[:0]
-	return nil
+	return err
 }
 
 // collect takes the outcome of the batch in flight, if that has ended.
@@ -103,6 +104,9 @@ func (o *output) collect() error {
 	}
 	o.flight = nil
 	o.state.noteStored(f)
+	if n := o.state.cfg.folder.DamagedLines(); n > 0 {
+		o.state.log.Warn("lines of the step log are damaged: their records are lost, and nothing else", "lines", n, "log", rundir.JournalFile(o.state.cfg.Out))
+	}
 	switch {
 	case errors.Is(f.err, rundir.ErrBestLost):
 		o.box.Failed(time.Now())
@@ -127,6 +131,7 @@ func (o *output) collect() error {
 func (o *output) follow(unstored outbox.Writes) {
 	_ = o.collect() // a batch from a time as rank 0, whose writes are now those of the successor
 	o.box.Follow(time.Now(), unstored)
+	o.owesLog = false
 	o.setFault("")
 }
 
@@ -154,7 +159,7 @@ func (o *output) rest(ctx context.Context, limit time.Duration) {
 }
 
 // close gives up an upload, and lets a write to a disk end.
-func (o *output) close() error {
+func (o *output) close() {
 	o.awaitStaged()
 	if f := o.flight; f != nil && isClosed(f.staged) {
 		o.state.cfg.folder.Close()
@@ -163,7 +168,6 @@ func (o *output) close() error {
 	if err := o.state.cfg.folder.RepairLog(handInTime); err != nil {
 		o.state.log.Warn("the last upload of the step log could not be checked", "error", err)
 	}
-	return o.eventFile.Close()
 }
 
 func (o *output) address() string { return o.state.cfg.folder.Address(o.state.cfg.Out) }

@@ -17,6 +17,27 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
+// blockFolder puts a file in the place of a folder.
+func blockFolder(out string) error {
+	return takePlace(out, func() error { return os.WriteFile(out, nil, 0o644) })
+}
+
+// restoreFolder brings back a folder that was moved away.
+func restoreFolder(out string) error {
+	return takePlace(out, func() error { return os.Rename(out+".away", out) })
+}
+
+// takePlace frees a path and puts something there. A write in the background can make a folder in between.
+func takePlace(path string, put func() error) (err error) {
+	for range 100 {
+		_ = os.RemoveAll(path)
+		if err = put(); err == nil {
+			break
+		}
+	}
+	return err
+}
+
 // TestAFolderThatCannotBeWritten: training goes on without the output folder, also through a change of
 // rank 0; everybody can see why nothing is written; the log, the best network, the checkpoint and the result
 // are made up for once the folder is back. The run ends only then.
@@ -34,7 +55,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 		switch s {
 		case 3: // a file in its place: not even root can write there
 			assert.NoError(t, os.Rename(out, out+".away"))
-			assert.NoError(t, os.WriteFile(out, nil, 0o644))
+			assert.NoError(t, blockFolder(out))
 		case 12:
 			leave()
 		}
@@ -46,8 +67,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 	waitFor(t, c, func(s api.RunStatus) bool { // at the end of the run
 		return s.Step == 20 && s.Phase == api.Running && len(s.Members) == 1 && s.Members[0].Progress.Fault != ""
 	})
-	require.NoError(t, os.Remove(out))
-	require.NoError(t, os.Rename(out+".away", out))
+	require.NoError(t, restoreFolder(out))
 	require.NoError(t, (<-b).err)
 
 	got, gotResult := written(t, out)
@@ -84,8 +104,7 @@ func TestAFolderThatRank0CannotWrite(t *testing.T) {
 	first, second := c.config("run", "w0", r, mount), c.config("run", "w1", r, out)
 	first.patience = patience{writes: time.Millisecond}
 	first.Logger = slog.New(onEvaluated{Handler: slog.DiscardHandler, step: wantResult.Best.Step, once: new(sync.Once), f: func() {
-		assert.NoError(t, os.Remove(mount))
-		assert.NoError(t, os.WriteFile(mount, nil, 0o644))
+		assert.NoError(t, blockFolder(mount))
 	}})
 	a := start(context.Background(), first)
 	waitFor(t, c, func(s api.RunStatus) bool { return len(s.Members) == 1 }) // so that w0 has rank 0
@@ -115,10 +134,9 @@ func TestAFullDiskWithoutACoordinator(t *testing.T) {
 			case name == "w0" && s == 3:
 				assert.NoError(t, c.nodes[0].Close())
 				assert.NoError(t, os.Rename(out, out+".away"))
-				assert.NoError(t, os.WriteFile(out, nil, 0o644))
+				assert.NoError(t, blockFolder(out))
 			case name == "w0" && s == 15:
-				assert.NoError(t, os.Remove(out))
-				assert.NoError(t, os.Rename(out+".away", out))
+				assert.NoError(t, restoreFolder(out))
 			}
 		}
 		workers = append(workers, start(t.Context(), cfg))

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/outbox"
@@ -58,9 +59,33 @@ func (p *products) holdsBest(step run.Step) bool {
 	return p.bestNetwork != nil && p.bestNetwork.manifest.Step == int64(step)
 }
 
+// diskPatience is how long a meeting waits for a look at the output folder.
+const diskPatience = time.Second
+
 // hasBestOnDisk reports whether the output is a disk on which this worker sees the best model of a step. Other hosts may have other disks.
 func (s *state) hasBestOnDisk(step run.Step) bool {
-	return s.cfg.Kept == nil && s.cfg.folder.HasBest(int64(step))
+	if s.cfg.Kept != nil {
+		return false
+	}
+	select {
+	case has := <-s.cfg.folder.HasBest(int64(step)):
+		return has
+	case <-time.After(diskPatience):
+		return false
+	}
+}
+
+// seesOnDisk is hasBestOnDisk for a step, which must not wait: it takes the answer to an earlier call.
+func (s *state) seesOnDisk(best *snapshot) (sees bool) {
+	if best.visible == nil {
+		best.visible = s.cfg.folder.HasBest(int64(s.best.BestAt))
+	}
+	select {
+	case sees = <-best.visible:
+		best.visible = nil
+	default:
+	}
+	return sees
 }
 
 // noteStored takes the receipt of a batch.
@@ -81,19 +106,19 @@ func (s *state) release(lead vote) {
 		return
 	}
 	s.files = nil
-	if s.bestNetwork != nil && (s.cfg.Kept != nil || s.hasBestOnDisk(s.best.BestAt)) {
+	if s.bestNetwork != nil && (s.cfg.Kept != nil || s.seesOnDisk(s.bestNetwork)) {
 		s.bestNetwork = nil
 	}
 }
 
-// records returns the step log up to this state, as far as this worker knows it.
-func (s *state) records() []StepRecord {
+// wholeLog returns the step log up to this state, as far as this worker knows it.
+func (s *state) wholeLog() rundir.Lines {
 	stored, known := s.cfg.folder.StoredLog()
-	if !known {
+	if !known && s.cfg.Recipe.Data.Broken == "replace" { // of a result, only the count of these images needs all lines
 		text, _ := os.ReadFile(rundir.JournalFile(s.cfg.Out)) // only a disk has it
 		stored, _ = rundir.ParseLines(text)
 	}
-	return s.lines.With(stored).UpTo(s.step).Records()
+	return stored.Merged(s.lines).UpTo(s.step)
 }
 
 // shareProducts returns those of the root's state, joined with this rank's own. selected is the root's best model.

@@ -37,6 +37,7 @@ const (
 	omitsFrozenMoments
 	sharesUnstored
 	votesAtBoundaries
+	readsSegments // of the step log
 )
 
 // handover is what a state has beside its blocks. It is not part of what is compared: figures of its
@@ -197,7 +198,7 @@ func mostAdvanced(all []greeting) (rank int) {
 
 // introduce tells all ranks the step and the checksum of each other's state.
 func (s *state) introduce(ctx context.Context, g *generation, phase string) (all []greeting, err error) {
-	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: votesAtBoundaries}
+	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: readsSegments}
 	if s.empty {
 		own.Step = noStep
 	}

@@ -19,6 +19,7 @@ type snapshot struct {
 	tensors  []checkpoint.Tensor
 	record   *split.Record // nil for that of this run
 	stored   bool          // by this worker
+	visible  <-chan bool   // says whether this worker sees it on its disk; nil unless it is looking
 }
 
 // snapshotOf returns the network of a best model.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/training/analysis"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/optim"
@@ -58,7 +57,7 @@ func newTrainer(ctx context.Context, cfg *Config) (t *trainer, err error) {
 		network: training.Network, form: training.Loss, classes: training.Train, steps: training.Steps, times: newTimetable(training),
 		downloading: new(sync.WaitGroup),
 	}
-	t.out = output{state: &t.state, eventFile: tfevents.New(cfg.Out), viewer: t}
+	t.out = output{state: &t.state, viewer: t}
 	if cfg.images != nil {
 		cfg.images.show = t.showPhases()
 	}
@@ -68,12 +67,16 @@ func newTrainer(ctx context.Context, cfg *Config) (t *trainer, err error) {
 
 func (t *trainer) close() error {
 	t.closeDownloads()
-	err := t.out.close()
+	t.out.owesLog = t.out.owesLog && !t.finished
+	if err := t.out.completeLog(); err != nil && !errors.Is(err, context.Canceled) {
+		t.log.Warn("steps.jsonl may lack its last lines until the run is resumed", "error", err)
+	}
+	t.out.close()
 	if t.probe.running() {
 		t.cfg.folder.Close()
 		t.probe.await()
 	}
-	return errors.Join(err, t.steps.Close())
+	return t.steps.Close()
 }
 
 // figures are what a worker tells of its own part in a run.

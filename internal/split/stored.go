@@ -58,6 +58,15 @@ func drawnBy(r *recipe.Recipe) string {
 
 // Store writes the split to the output folder of a run.
 func Store(out string, plan *Plan) error {
+	text, err := Encode(plan)
+	if err != nil {
+		return err
+	}
+	return rundir.WriteSplit(out, text)
+}
+
+// Encode returns what Store writes.
+func Encode(plan *Plan) ([]byte, error) {
 	set, r := plan.Source()
 	s := storedSplit{
 		Format: rundir.SplitFormat, Digest: digest(set, r), Annotations: annotations(set, r), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
@@ -69,9 +78,9 @@ func Store(out string, plan *Plan) error {
 	}
 	text, err := json.Marshal(s)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return rundir.WriteSplit(out, append(bytes.ReplaceAll(text, []byte(`{"path":`), []byte("\n"+`{"path":`)), '\n'))
+	return append(bytes.ReplaceAll(text, []byte(`{"path":`), []byte("\n"+`{"path":`)), '\n'), nil
 }
 
 func (p *Plan) list() []storedImage {

@@ -98,6 +98,20 @@ func (b *Box) Hurry() {
 	b.pause = 0
 }
 
+// Check makes a batch of the step log due at once, to find out whether the output folder works.
+func (b *Box) Check() {
+	if b.flying == 0 {
+		b.due |= Log
+		b.began = time.Time{}
+	}
+}
+
+// Reopen makes the writes in flight due again, for a batch that takes the place of theirs.
+func (b *Box) Reopen() {
+	b.due |= b.flying
+	b.flying = 0
+}
+
 // Next returns the batch that may begin now, or none. compared says whether the workers have compared the current state.
 func (b *Box) Next(now time.Time, compared bool) Writes {
 	batch := b.due

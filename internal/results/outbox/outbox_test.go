@@ -57,6 +57,7 @@ func TestNoOrderOfEventsLosesAWrite(t *testing.T) {
 		func(w *world) { w.store() },
 		func(w *world) { w.end(func() { w.Failed(w.now) }) },
 		func(w *world) { w.end(func() { w.Deferred(w.now) }) },
+		func(w *world) { w.end(w.Reopen) },
 		func(w *world) { w.Faulted(w.now) },
 		func(w *world) { w.now = w.now.Add(lastPause) },
 	}

@@ -3,12 +3,10 @@ package rundir
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -33,6 +31,7 @@ type Batch struct {
 	Checkpoint *Contents
 	Keep       int  // how many checkpoints stay
 	Delivers   bool // the best model must be loadable, or the error is ErrBestLost
+	WholeLog   bool // no segment may stay beside the step log
 	Result     *scoring.Result
 
 	// Staged, if not nil, is called before the first request to an object store. The tensors are no longer needed then.
@@ -48,22 +47,15 @@ type Receipt struct {
 	Warning    error
 }
 
-// WriteLog merges lines into the step log if that is on a disk, where people follow it. It must precede Store, and may run beside it.
-func (w *Writer) WriteLog(p Progress) error {
-	if w.kept != nil {
-		return nil
-	}
-	return w.log.write(p)
-}
-
-// Store writes a batch. One goroutine at a time may call it.
+// Store writes a batch, and the additions that are left. One goroutine at a time may call it.
 func (w *Writer) Store(b Batch) (r Receipt, err error) {
-	stages := []func(*Batch, *Receipt) error{w.syncLog, w.lookAhead, w.writeFiles, w.saveModels, w.deliver}
-	if w.kept != nil {
-		stages = []func(*Batch, *Receipt) error{w.stageModels, w.uploadLog, w.lookAhead, w.writeFiles, w.publishModels, w.deliver}
-	}
+	stages := []func(*Batch, *Receipt) error{w.stageModels, w.storeLog, w.lookAhead, w.writeFiles, w.storeModels, w.compactLog, w.deliver}
 	for _, stage := range stages {
-		err = stage(&b, &r)
+		err = w.reachDisk()
+		if err == nil {
+			err = stage(&b, &r)
+		}
+		w.kept.rest()
 		if err != nil || r.Ahead > 0 {
 			break
 		}
@@ -71,19 +63,36 @@ func (w *Writer) Store(b Batch) (r Receipt, err error) {
 	return r, err
 }
 
-// syncLog makes the step log outlast the loss of this host.
-func (w *Writer) syncLog(_ *Batch, r *Receipt) error {
-	err := disk.Sync(currentLog(JournalFile(w.out)))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // otherwise it is being replaced by a file that is synced
-		return fmt.Errorf("step log: %w", err)
-	}
-	r.Logged = true
-	return nil
+// storeLog makes the lines of a batch outlast the loss of this host.
+func (w *Writer) storeLog(b *Batch, r *Receipt) error {
+	return w.withLog(func() error {
+		if err := w.writeAdditions(b.Progress, r); err != nil {
+			return err
+		}
+		if err := w.log.file.sync(); err != nil {
+			return fmt.Errorf("step log: %w", err)
+		}
+		r.Logged = true
+		return nil
+	})
 }
 
-func (w *Writer) uploadLog(b *Batch, r *Receipt) error {
-	err := w.log.write(b.Progress)
-	r.Logged = err == nil
+// compactLog joins the step log and its segments, if that is due. It follows the checkpoint, which a long upload must not delay.
+func (w *Writer) compactLog(b *Batch, r *Receipt) error {
+	required := b.WholeLog || b.Final
+	err := w.withLog(func() error {
+		if required || w.log.file.needsCompaction() {
+			return w.log.writeWhole(b.Progress)
+		}
+		return nil
+	})
+	if err == nil && w.kept != nil && w.kept.mayHaveCut.Load() {
+		err = w.lookAhead(b, r)
+	}
+	if !required { // no line is lost, and later checkpoints must not wait for it
+		r.Warning = errors.Join(r.Warning, err)
+		return nil
+	}
 	return err
 }
 
@@ -108,24 +117,11 @@ func (w *Writer) writeFiles(b *Batch, r *Receipt) error {
 	return w.kept.uploadLocalFiles()
 }
 
-// saveModels writes the best model and the checkpoint to a disk.
-func (w *Writer) saveModels(b *Batch, r *Receipt) (err error) {
-	if err := w.saveBest(b.Best); err != nil {
-		return err
-	}
-	r.Best = true
-	if b.Checkpoint == nil {
+// stageModels writes the best model and the checkpoint to this worker's own folder, if they are to be uploaded.
+func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
+	if w.kept == nil {
 		return nil
 	}
-	if err := w.keepBest(b.BestAt, r); err != nil {
-		return err
-	}
-	r.Checkpoint, err = w.saveCheckpoint(b, b.Keep)
-	return err
-}
-
-// stageModels writes the best model and the checkpoint to this worker's own folder.
-func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
 	if b.Staged != nil {
 		defer b.Staged()
 	}
@@ -150,13 +146,10 @@ func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
 	return path, w.dropBest(before(b.BestAt))
 }
 
-// publishModels uploads what stageModels has written.
-func (w *Writer) publishModels(b *Batch, r *Receipt) error {
-	k := w.kept
-	if b.Best != nil {
-		if err := k.publish(bestName, b.BestAt, math.MaxInt); err != nil {
-			return err
-		}
+// storeModels puts the best model into the output, and then the checkpoint that names it.
+func (w *Writer) storeModels(b *Batch, r *Receipt) (err error) {
+	if err := w.storeBest(b); err != nil {
+		return err
 	}
 	r.Best = true
 	if b.Checkpoint == nil {
@@ -165,11 +158,26 @@ func (w *Writer) publishModels(b *Batch, r *Receipt) error {
 	if err := w.keepBest(b.BestAt, r); err != nil {
 		return err
 	}
-	if err := k.publish(checkpointsName, int64(b.Step), b.Keep); err != nil {
-		return err
+	r.Checkpoint, err = w.storeCheckpoint(b)
+	return err
+}
+
+func (w *Writer) storeBest(b *Batch) error {
+	if w.kept == nil || b.Best == nil {
+		return w.saveBest(b.Best)
 	}
-	r.Checkpoint = k.Folder.Address(stepName(checkpointsName, int64(b.Step)))
-	return k.dropBest(before(b.BestAt))
+	return w.kept.publish(bestName, b.BestAt, math.MaxInt)
+}
+
+func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
+	k := w.kept
+	if k == nil {
+		return w.saveCheckpoint(b, b.Keep)
+	}
+	if err := k.publish(checkpointsName, int64(b.Step), b.Keep); err != nil {
+		return "", err
+	}
+	return k.Folder.Address(stepName(checkpointsName, int64(b.Step))), k.dropBest(before(b.BestAt))
 }
 
 // deliver makes sure of the best model, and writes the result. Only the model that the result reports stays.

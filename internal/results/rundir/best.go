@@ -67,8 +67,12 @@ func (w *Writer) FindBest(step int64) (path string, err error) {
 	return path, err
 }
 
-// HasBest reports whether the folder of this machine has the best network of a step.
-func (w *Writer) HasBest(step int64) bool { return stepFolders(Best(w.out))[step] != "" }
+// HasBest finds out in the background whether the folder of this machine has the best network of a step, and sends the answer.
+func (w *Writer) HasBest(step int64) <-chan bool {
+	answer := make(chan bool, 1)
+	go func() { answer <- w.reachDisk() == nil && stepFolders(Best(w.out))[step] != "" }()
+	return answer
+}
 
 // keepBest restores a missing best model while the checkpoint of its step exists. It reads only names unless the model is missing.
 func (w *Writer) keepBest(step int64, r *Receipt) error {

@@ -3,49 +3,113 @@ package rundir
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"time"
 
+	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/run"
 )
 
-// bucketLog is the step log in an object store, which is replaced whole by a conditional write.
+// bucketLog is the step log in an object store. It grows by segments, and is replaced whole by a conditional write.
 type bucketLog struct {
-	store *kept
-	known bool          // the next field is valid
-	seen  bucket.Object // of the last read or write; zero if there was no log
+	store    *kept
+	known    bool          // the next three fields are valid
+	seen     bucket.Object // of the last read or write; zero if there was no log
+	segments []string      // that this writer has read or written
+	beside   int64         // their bytes
+	replaced time.Time     // when this writer last wrote the whole log
 }
 
-func (b *bucketLog) read() (text []byte, changed bool, err error) {
-	now, err := b.store.look(logName)
-	if err != nil || b.known && now == b.seen {
-		return nil, false, err
+// A short log is kept current for those who read only that object: with every batch up to tinyLog bytes, and with the regular batches,
+// which are more than shortLogAge apart, up to shortLog bytes.
+const (
+	tinyLog     = 128 << 10
+	shortLog    = 1 << 20
+	shortLogAge = 15 * time.Second
+)
+
+func (b *bucketLog) read(whole bool) (text *logText, err error) {
+	k := b.store
+	now, err := k.look(logName)
+	unchanged := b.known && now == b.seen
+	if err != nil || unchanged && !whole { // appending does without the segments of other writers
+		return nil, err
 	}
-	text, err = b.store.content(logName, now)
-	b.seen = now
-	b.known = err == nil
-	return text, true, err
-}
-
-func (b *bucketLog) write(all Lines, stored int) error {
-	if stored == len(all) {
-		return nil
+	names, err := k.List(k.ctx, segmentsName+"/")
+	names = slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) })
+	if err != nil || unchanged && slices.Equal(names, b.segments) {
+		return nil, err
 	}
 	b.known = false
-	b.store.mayHaveCut.Store(true)
-	text := all.Text()
-	err := b.store.WriteIf(b.store.ctx, logName, text, b.seen.Version)
+	text = new(logText)
+	text.segments, err = readSegments(k.ctx, names, func(name string) ([]byte, error) {
+		k.move()
+		segment, _, err := k.ReadVersion(k.ctx, name, math.MaxInt64)
+		return segment, err
+	})
+	if err == nil {
+		text.log, err = k.content(logName, now)
+	}
+	if err != nil {
+		return nil, err
+	}
+	b.known = true
+	b.seen = now
+	b.segments = names
+	b.beside = int64(len(text.segments))
+	return text, nil
+}
+
+func (b *bucketLog) write(all Lines, stored int, whole bool) error {
+	size := b.seen.Size + b.beside
+	whole = whole || stored == 0 || size <= tinyLog || size <= shortLog && time.Since(b.replaced) >= shortLogAge
+	switch {
+	case stored == len(all) && (!whole || len(b.segments) == 0):
+		return nil
+	case whole:
+		return b.replace(all.Text())
+	}
+	name, text := newSegment(all[stored]), all[stored:].Text()
+	if err := b.store.WriteIf(b.store.storing, name, text, bucket.Absent); err != nil {
+		return err
+	}
+	b.segments = append(b.segments, name)
+	b.beside += int64(len(text))
+	return nil
+}
+
+// replace writes the whole log, and deletes the segments that it includes.
+func (b *bucketLog) replace(text []byte) error {
+	k := b.store
+	b.known = false
+	b.replaced = time.Now()
+	k.mayHaveCut.Store(true)
+	err := k.WriteIf(k.storing, logName, text, b.seen.Version)
 	if errors.Is(err, bucket.ErrChanged) {
 		return errChanged
 	}
 	if err != nil {
 		return err
 	}
-	b.seen, err = b.store.look(logName)
-	b.known = err == nil && b.seen.Size == int64(len(text))
+	b.seen, err = k.look(logName)
+	if err != nil || b.seen.Size != int64(len(text)) { // another writer's log may lack the segments
+		return err
+	}
+	err = parallel.Each(k.ctx, segmentRequests, len(b.segments), func(i int) error {
+		k.move()
+		return k.Delete(k.ctx, b.segments[i])
+	})
+	b.known = err == nil
+	b.segments = nil
+	b.beside = 0
 	return err
 }
 
+func (b *bucketLog) needsCompaction() bool { return b.beside > b.seen.Size/segmentShare }
+
+func (*bucketLog) sync() error  { return nil }
 func (*bucketLog) close() error { return nil }
 
 // A store without conditional writes lets a delayed upload of the log overwrite a longer one. While the run goes on, the next merge of
@@ -64,7 +128,7 @@ func (w *Writer) repairLog(ahead int64) error {
 			return err
 		}
 		lines, _ := readExcerpt(m) // a manifest that is damaged, deleted or of an earlier release has none
-		if err := w.log.write(Progress{Lines: lines}); err != nil {
+		if err := w.withLog(func() error { return w.log.writeWhole(Progress{Lines: lines}) }); err != nil {
 			return err
 		}
 		ahead, err = w.ahead(run.Step(ahead))

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/simstore"
 	"github.com/metrixml/metrix/run"
 )
@@ -16,19 +15,12 @@ import (
 func TestAClosedWriterRepairsTheLogThatItHasCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		service := simstore.New(simstore.Google(), 0)
-		open := func(name string) *Writer {
-			ctx := service.Client(name).Context(t.Context())
-			folder, err := bucket.Open(ctx, "sim://bucket")
-			require.NoError(t, err)
-			return NewWriter(ctx, t.TempDir(), folder, name)
-		}
 		steps := func() []run.Step {
 			out := t.TempDir()
 			require.NoError(t, service.Export(out))
 			return stepsIn(t, out)
 		}
-		late, current := open("late"), open("current")
-		defer current.Close()
+		late, current := simulatedWriter(t, service, "late"), simulatedWriter(t, service, "current")
 		overtaking := []Batch{evaluated(3, logged(t, 1, 1, 2, 3)), evaluated(4, logged(t, 1, 1, 2, 3, 4))}
 		service.Delay = func(r simstore.Request) time.Duration {
 			if r.Client != "late" || !r.Changes() || len(overtaking) == 0 {

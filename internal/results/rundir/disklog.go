@@ -1,6 +1,8 @@
 package rundir
 
 import (
+	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -22,6 +24,8 @@ type diskLog struct {
 	known bool        // the next field is valid
 	seen  fs.FileInfo // of the last read or write; nil if there was no log
 	own   *os.File    // nil unless this writer has made the file that it has seen
+
+	segments []string // that were read with the log
 }
 
 // What follows the name of the step log in those of its successor and its predecessor.
@@ -30,45 +34,59 @@ const (
 	asideMark = ".old-"
 )
 
+// statShared describes a file that another node may have replaced or appended to.
+func statShared(path string) (fs.FileInfo, error) {
+	f, err := os.Open(disk.Fresh(path))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // nothing was written
+	return f.Stat()
+}
+
 // isSeen reports whether a path has the file of the last read or write, without any further line.
 func (d *diskLog) isSeen(path string) bool {
-	now, err := os.Stat(path)
+	now, err := statShared(path)
 	if err != nil || d.seen == nil {
 		return d.seen == nil && errors.Is(err, fs.ErrNotExist)
 	}
 	return os.SameFile(now, d.seen) && now.Size() == d.seen.Size()
 }
 
-func (d *diskLog) read() (text []byte, changed bool, err error) {
-	path := currentLog(d.path)
-	if d.known && d.isSeen(path) {
-		return nil, false, nil
+func (d *diskLog) read(bool) (text *logText, err error) {
+	if d.known && d.seen != nil && d.isSeen(d.path) {
+		return nil, nil
 	}
 	_ = d.close() // its lines are checked by the next merge
-	d.seen, err = os.Stat(path)
+	d.known = false
+	d.segments = segmentsIn(filepath.Dir(d.path))
+	text = new(logText)
+	text.segments, err = readSegments(context.Background(), d.segments, os.ReadFile)
+	if err != nil {
+		return nil, err
+	}
+	path := currentLog(d.path)
+	d.seen, err = statShared(path)
 	if err == nil {
-		text, err = os.ReadFile(path)
+		text.log, err = os.ReadFile(path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		d.seen = nil
 		err = nil
 	}
 	d.known = err == nil
-	return text, true, err
+	return text, err
 }
 
-func (d *diskLog) write(all Lines, stored int) (err error) {
-	inPlace := d.seen != nil && d.isSeen(d.path) && (stored > 0 || d.seen.Size() == 0)
+func (d *diskLog) write(all Lines, stored int, _ bool) (err error) {
+	inPlace := d.seen != nil && len(d.segments) == 0 && (stored > 0 || d.seen.Size() == 0)
 	switch {
-	case inPlace && stored == len(all):
+	case inPlace && stored == len(all) && d.isSeen(d.path):
 		return nil
 	case inPlace && d.own != nil:
-		_, err = d.own.WriteAt(all[stored:].Text(), d.seen.Size())
+		err = d.append(all[stored:].Text())
 	default:
 		err = d.replace(all.Text())
-	}
-	if err == nil {
-		d.seen, err = d.own.Stat()
 	}
 	if err == nil && !d.isSeen(d.path) {
 		err = errChanged
@@ -76,6 +94,35 @@ func (d *diskLog) write(all Lines, stored int) (err error) {
 	d.known = err == nil
 	return err
 }
+
+// append adds text to the file of this writer.
+func (d *diskLog) append(text []byte) (err error) {
+	end := d.seen.Size()
+	if _, err := d.own.WriteAt(text, end); err != nil {
+		return err
+	}
+	d.seen, err = d.own.Stat()
+	if err == nil && d.seen.Size() != end+int64(len(text)) { // NFS reports a failed write late
+		return cmp.Or(d.own.Sync(), errChanged)
+	}
+	return err
+}
+
+func (d *diskLog) sync() error {
+	if d.own != nil { // only this descriptor hears of its failed writes
+		err := d.own.Sync()
+		d.known = d.known && err == nil
+		return err
+	}
+	err := disk.Sync(currentLog(d.path))
+	if errors.Is(err, fs.ErrNotExist) { // it is being replaced by a file that is synced
+		return nil
+	}
+	return err
+}
+
+// needsCompaction is false, since every write takes in the segments.
+func (*diskLog) needsCompaction() bool { return false }
 
 // replace makes a new file the log, and keeps it open.
 func (d *diskLog) replace(text []byte) error {
@@ -94,7 +141,9 @@ func (d *diskLog) replace(text []byte) error {
 	}
 	if err == nil {
 		d.own = draft
-		return nil
+		d.removeSegments()
+		d.seen, err = draft.Stat()
+		return err
 	}
 	_ = draft.Close()
 	_ = os.Remove(draft.Name()) // or the next writer deletes it
@@ -102,6 +151,15 @@ func (d *diskLog) replace(text []byte) error {
 		return errChanged
 	}
 	return err
+}
+
+// removeSegments deletes the segments whose lines the log has now. One that stays only repeats them.
+func (d *diskLog) removeSegments() {
+	for _, segment := range d.segments {
+		_ = os.Remove(segment)
+		_ = os.Remove(filepath.Dir(segment)) // with the last one
+	}
+	d.segments = nil
 }
 
 // swap gives a draft the name of the log, if that is unchanged.

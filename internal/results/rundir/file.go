@@ -73,7 +73,7 @@ func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
 		if w.kept == nil {
 			return writeObject(filepath.Join(w.out, f.Name), f.Name, f.Text)
 		}
-		err = w.kept.WriteIf(w.kept.ctx, f.Name, f.Text, version)
+		err = w.kept.WriteIf(w.kept.storing, f.Name, f.Text, version)
 		if !errors.Is(err, bucket.ErrChanged) {
 			break
 		}

@@ -28,11 +28,29 @@ type Progress struct {
 
 // logFile is the stored step log, on a disk or in an object store.
 type logFile interface {
-	// read returns the text of the log, unless it is unchanged since the last read or write.
-	read() (text []byte, changed bool, err error)
-	// write stores lines, of which the first so many are stored already. The error is errChanged if another writer was faster.
-	write(all Lines, stored int) error
+	// read returns the text of the log, or nil if it is unchanged since the last read or write. Unless whole is set, it may overlook
+	// new segments.
+	read(whole bool) (*logText, error)
+	// write stores lines, of which the first so many are stored already. With whole, it leaves no segment. The error is errChanged if
+	// another writer was faster.
+	write(all Lines, stored int, whole bool) error
+	// sync makes what was written outlast the loss of this host.
+	sync() error
+	needsCompaction() bool
 	close() error
+}
+
+// logText is the text of a step log, and that of its segments.
+type logText struct{ log, segments []byte }
+
+// parse returns the lines of both, and the number of damaged ones.
+func (t *logText) parse(name string) (_ Lines, damaged int, err error) {
+	lines, damaged, err := parseLog(t.log, name)
+	if err != nil || len(t.segments) == 0 {
+		return lines, damaged, err
+	}
+	later, more, err := parseLog(t.segments, name)
+	return later.With(lines), damaged + more, err
 }
 
 var errChanged = errors.New("another worker has written it meanwhile")
@@ -53,9 +71,14 @@ type journal struct {
 }
 
 // write merges the lines of a state into the log.
-func (j *journal) write(p Progress) (err error) {
+func (j *journal) write(p Progress) error { return j.mergeUntilStored(p, false) }
+
+// writeWhole is write that leaves no segments.
+func (j *journal) writeWhole(p Progress) error { return j.mergeUntilStored(p, true) }
+
+func (j *journal) mergeUntilStored(p Progress, whole bool) (err error) {
 	for range writeTries {
-		err = j.merge(p)
+		err = j.merge(p, whole)
 		if !errors.Is(err, errChanged) {
 			break
 		}
@@ -66,8 +89,8 @@ func (j *journal) write(p Progress) (err error) {
 	return nil
 }
 
-func (j *journal) merge(p Progress) error {
-	stored, err := j.refresh()
+func (j *journal) merge(p Progress, whole bool) error {
+	stored, err := j.refresh(whole)
 	if err != nil {
 		return err
 	}
@@ -91,7 +114,7 @@ func (j *journal) merge(p Progress) error {
 	default:
 		all = append(all, news...)
 	}
-	if err := j.file.write(all, kept); err != nil {
+	if err := j.file.write(all, kept, whole); err != nil {
 		return err
 	}
 	j.stored.Store(&all)
@@ -100,13 +123,13 @@ func (j *journal) merge(p Progress) error {
 }
 
 // refresh returns the stored lines.
-func (j *journal) refresh() (Lines, error) {
-	text, changed, err := j.file.read()
+func (j *journal) refresh(whole bool) (Lines, error) {
+	text, err := j.file.read(whole)
 	if err != nil {
 		return nil, err
 	}
-	if changed {
-		lines, damaged, err := parseLog(text, j.name)
+	if text != nil {
+		lines, damaged, err := text.parse(j.name)
 		j.stored.Store(&lines)
 		j.damaged.Store(int64(damaged))
 		j.invalid = err
@@ -128,6 +151,12 @@ func (l Lines) lacking(others Lines) (news Lines, conflicts bool) {
 	return news, conflicts
 }
 
+// Merged returns stored lines with those that a merge would take from a writer's own.
+func (l Lines) Merged(own Lines) Lines {
+	news, _ := l.lacking(own)
+	return l.With(news)
+}
+
 // skippedBy returns the positions of the evaluations of l that other lines lack between two consecutive steps.
 func (l Lines) skippedBy(others Lines) (positions []int64) {
 	for i := 1; i < len(others); i++ {
@@ -142,10 +171,10 @@ func (l Lines) skippedBy(others Lines) (positions []int64) {
 	return positions
 }
 
-// since returns the last line of an earlier copy of l and those that were appended, or all if l has changed otherwise.
+// since returns the last line that l shares with another copy of it, and those that follow, or all if l has changed otherwise.
 func (l Lines) since(earlier Lines) Lines {
-	if len(earlier) > 0 && len(l) >= len(earlier) && &l[0] == &earlier[0] {
-		return l[len(earlier)-1:]
+	if len(earlier) > 0 && len(l) > 0 && &l[0] == &earlier[0] {
+		return l[min(len(l), len(earlier))-1:]
 	}
 	return l
 }

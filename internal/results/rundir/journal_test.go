@@ -46,7 +46,7 @@ func writeLog(t *testing.T, out string, done run.Step, l Lines) *Writer {
 	t.Helper()
 	w := NewWriter(t.Context(), out, nil, "")
 	t.Cleanup(w.Close)
-	require.NoError(t, w.WriteLog(Progress{Step: done, Lines: l}))
+	require.NoError(t, w.log.write(Progress{Step: done, Lines: l}))
 	return w
 }
 
@@ -85,7 +85,7 @@ func TestADamagedLineCostsThatLine(t *testing.T) {
 	require.ErrorContains(t, err, refusal)
 	require.ErrorContains(t, NewWriter(t.Context(), out, nil, "").Check(), refusal)
 	for range 2 {
-		require.ErrorContains(t, w.WriteLog(Progress{Step: 7, Lines: logged(t, 1, 7)}), refusal)
+		require.ErrorContains(t, w.log.write(Progress{Step: 7, Lines: logged(t, 1, 7)}), refusal)
 	}
 	after, err := os.ReadFile(JournalFile(out))
 	require.NoError(t, err)
@@ -129,7 +129,7 @@ func TestConcurrentWritersLoseNoLine(t *testing.T) {
 		w := writeLog(t, out, 0, nil)
 		all.Go(func() {
 			for s := run.Step(i); s < steps; s += writers {
-				if w.WriteLog(Progress{Step: s, Lines: logged(t, 1, s)}) == nil {
+				if w.log.write(Progress{Step: s, Lines: logged(t, 1, s)}) == nil {
 					written[i] = append(written[i], s)
 				}
 			}

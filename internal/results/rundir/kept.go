@@ -12,18 +12,21 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
 // kept is an output folder in an object store. The worker stages its files in a folder of its own.
 type kept struct {
 	Mirror
-	ctx    context.Context
-	cancel context.CancelFunc
-	name   string // of this worker
+	ctx     context.Context
+	storing context.Context // is ctx, whose uploads count as progress
+	cancel  context.CancelFunc
+	name    string // of this worker
 
 	patience patience
-	moved    atomic.Pointer[time.Time] // when the store last took bytes of a checkpoint; nil unless one is being uploaded
+	moved    atomic.Pointer[time.Time] // when the store last took bytes; nil between the stages of a batch
+	fetching atomic.Int32              // downloads under way; the client ends one that falls silent
 	uploaded map[string]fs.FileInfo    // see uploadLocalFiles
 
 	mayHaveCut atomic.Bool // see repairLog
@@ -52,6 +55,8 @@ func (k *kept) content(name string, o bucket.Object) ([]byte, error) {
 	if o.Size == 0 {
 		return nil, nil
 	}
+	k.fetching.Add(1)
+	defer k.fetching.Add(-1)
 	path := filepath.Join(k.local, "."+rand.Text())
 	if err := k.Get(k.ctx, name, path); err != nil {
 		return nil, err
@@ -63,16 +68,28 @@ func (k *kept) content(name string, o bucket.Object) ([]byte, error) {
 // uploadPause is the longest pause of an upload that progresses. The network's buffers must drain, and the store must join the parts.
 const uploadPause = time.Minute
 
-// Uploading reports whether the upload of a checkpoint or of the best model progresses.
-func (w *Writer) Uploading() bool {
+// Transferring reports whether an upload progresses, or a download that a batch needs.
+func (w *Writer) Transferring() bool {
 	if w.kept == nil {
 		return false
 	}
 	moved := w.kept.moved.Load()
-	return moved != nil && time.Since(*moved) < uploadPause
+	return moved != nil && time.Since(*moved) < uploadPause || w.kept.fetching.Load() > 0
 }
 
-// uploadLocalFiles uploads what other packages write to the worker's folder, if it has changed: the split and TensorBoard's events.
+func (k *kept) move() { k.moved.Store(new(time.Now())) }
+
+// rest says that no upload is under way.
+func (k *kept) rest() {
+	if k != nil {
+		k.moved.Store(nil)
+	}
+}
+
+// eventFileBytes is the size at which an event file is complete. Until then, it is uploaded again as it grows.
+const eventFileBytes = 128 << 10
+
+// uploadLocalFiles uploads the additions in the worker's folder, if they have changed: the split and TensorBoard's events.
 func (k *kept) uploadLocalFiles() error {
 	if k == nil {
 		return nil
@@ -83,7 +100,7 @@ func (k *kept) uploadLocalFiles() error {
 	}
 	for _, e := range entries {
 		name := e.Name()
-		if name != splitName && !strings.HasPrefix(name, "events.") {
+		if name != splitName && !strings.HasPrefix(name, tfevents.Prefix) {
 			continue
 		}
 		info, err := e.Info()
@@ -93,19 +110,20 @@ func (k *kept) uploadLocalFiles() error {
 		if last := k.uploaded[name]; last != nil && last.Size() == info.Size() && last.ModTime().Equal(info.ModTime()) {
 			continue
 		}
-		if err := k.Put(k.ctx, name, filepath.Join(k.local, name), ""); err != nil {
+		if err := k.Put(k.storing, name, filepath.Join(k.local, name), ""); err != nil {
 			return err
 		}
 		k.uploaded[name] = info
+		if name != splitName && info.Size() >= eventFileBytes && os.Remove(filepath.Join(k.local, name)) == nil { // which begins the next
+			delete(k.uploaded, name)
+		}
 	}
 	return nil
 }
 
 // publish uploads a staged checkpoint or best model, of which so many are kept.
 func (k *kept) publish(dir string, step int64, keep int) error {
-	ctx := bucket.WithUploadProgress(k.ctx, func() { k.moved.Store(new(time.Now())) })
-	defer k.moved.Store(nil)
-	return checkpoint.Publish(ctx, k.Folder, dir, filepath.Join(k.local, stepName(dir, step)), keep)
+	return checkpoint.Publish(k.storing, k.Folder, dir, filepath.Join(k.local, stepName(dir, step)), keep)
 }
 
 // newest names the newest checkpoint of a later step than the one given, or is empty.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
@@ -16,11 +17,14 @@ type line struct {
 	position int64
 	values   [2]float64 // equal in the lines of all workers that have computed the same
 	begins   bool       // a generation, and says why
+	notable  bool       // it says more than a point of the history
+	speed    float64    // in images per second
 	text     []byte
 }
 
 func newLine(rec *scoring.StepRecord, text []byte) line {
-	l := line{position: position(rec.Step, rec.Evaluation != nil), begins: rec.Reason != "", text: text}
+	l := line{position: position(rec.Step, rec.Evaluation != nil), begins: rec.Reason != "", speed: rec.ImagesPerSecond, text: text}
+	l.notable = l.begins || rec.Evaluation != nil || rec.Loss == nil || rec.Replaced > 0
 	switch {
 	case rec.Evaluation != nil:
 		l.values = [2]float64{rec.Evaluation.RecallAt1(), rec.Evaluation.Metrics.MAPAtR}
@@ -39,6 +43,7 @@ func position(step run.Step, evaluated bool) int64 {
 }
 
 func (l line) isEvaluation() bool { return l.position%2 == 1 }
+func (l line) step() int64        { return l.position / 2 }
 
 // Lines are lines of a run's log, in their order. A copy of the slice never changes, so another goroutine can read it.
 type Lines []line
@@ -96,14 +101,21 @@ func (l Lines) Excerpt(first, best run.Step) Lines {
 }
 
 // With returns the lines of both. Where both have one, that of the others counts.
-func (l Lines) With(others Lines) Lines {
-	all := slices.Concat(others, l)
-	slices.SortStableFunc(all, func(a, b line) int { return cmp.Compare(a.position, b.position) })
-	return slices.CompactFunc(all, func(a, b line) bool { return a.position == b.position })
+func (l Lines) With(others Lines) Lines { return slices.Concat(others, l).ordered() }
+
+// ordered sorts lines in place, and keeps the first of each position.
+func (l Lines) ordered() Lines {
+	slices.SortStableFunc(l, func(a, b line) int { return cmp.Compare(a.position, b.position) })
+	return slices.CompactFunc(l, func(a, b line) bool { return a.position == b.position })
 }
 
 // Text returns the lines as they stand in a log.
 func (l Lines) Text() (text []byte) {
+	size := 0
+	for _, one := range l {
+		size += len(one.text)
+	}
+	text = slices.Grow(text, size)
 	for _, one := range l {
 		text = append(text, one.text...)
 	}
@@ -119,20 +131,44 @@ func (l Lines) Records() []scoring.StepRecord {
 	return records
 }
 
+// Notable returns the records that a result needs: those of evaluations, of steps that have replaced images, and of the last step.
+func (l Lines) Notable() []scoring.StepRecord {
+	var notable Lines
+	for _, one := range l {
+		if one.notable || one.step() == l[len(l)-1].step() {
+			notable = append(notable, one)
+		}
+	}
+	return notable.Records()
+}
+
+// History returns how the run went. It decodes only the notable lines.
+func (l Lines) History() (h history.Run) {
+	for i, one := range l {
+		if one.notable {
+			AddTo(&h, &l[i : i+1].Records()[0])
+			continue
+		}
+		h.Step(history.Point{Step: one.step(), Loss: one.values[0], LearningRate: one.values[1], ImagesPerSecond: one.speed})
+	}
+	return h
+}
+
 // ParseLines is the inverse of Text.
 func ParseLines(text []byte) (Lines, error) {
 	l, _, err := parseLog(text, "the step log of another worker")
 	return l, err
 }
 
-// parseLog returns the whole lines of a log, and the number of damaged ones.
-func parseLog(text []byte, name string) (l Lines, damaged int, err error) {
-	err = eachLine(bytes.NewReader(text), name, func(text []byte, rec *scoring.StepRecord) {
+// parseLog returns the whole lines of a log, which share its memory, and the number of damaged ones.
+func parseLog(log []byte, name string) (l Lines, damaged int, err error) {
+	err = eachLine(bytes.NewReader(log), name, func(text []byte, rec *scoring.StepRecord) {
 		if rec == nil {
 			damaged++
 		} else if text[len(text)-1] == '\n' {
-			l = append(l, newLine(rec, text))
+			l = append(l, newLine(rec, log[:len(text):len(text)]))
 		}
+		log = log[len(text):]
 	})
-	return l.With(nil), damaged, err
+	return l.ordered(), damaged, err
 }

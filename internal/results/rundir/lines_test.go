@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
@@ -62,4 +63,21 @@ func FuzzParseLines(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, lines, again)
 	})
+}
+
+func TestLinesGiveTheHistoryOfTheirRecords(t *testing.T) {
+	var lines Lines
+	var want history.Run
+	for _, rec := range []scoring.StepRecord{
+		{Step: 1, Loss: &scoring.Loss{Total: 4}, Reason: "start"},
+		{Step: 2, Loss: &scoring.Loss{Total: 3}, LearningRate: 0.1, ImagesPerSecond: 7},
+		{Step: 3, Loss: &scoring.Loss{Total: 2}, Replaced: 1},
+		{Step: 4, Loss: &scoring.Loss{Total: 1}},
+		{Step: 4, Evaluation: &scoring.Evaluation{Images: "test"}},
+	} {
+		require.NoError(t, lines.Add(rec))
+		AddTo(&want, &rec)
+	}
+	require.Equal(t, want, lines.History())
+	require.Equal(t, []run.Step{1, 3, 4, 4}, stepsOf(lines.Notable()))
 }

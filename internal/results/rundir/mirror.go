@@ -69,6 +69,9 @@ func (m *Mirror) Pull(ctx context.Context) error {
 		return nil
 	}
 	files, err := m.List(ctx, "")
+	if err == nil {
+		err = m.pullSegments(ctx, files)
+	}
 	for _, file := range files {
 		local := filepath.Join(m.local, filepath.FromSlash(file))
 		switch name := path.Base(file); {
@@ -90,7 +93,7 @@ func (m *Mirror) Push(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
-	others := append([]string{coordinatorName, clusterName}, telling[2:]...)
+	others := append([]string{coordinatorName, clusterName, segmentsName}, telling[2:]...)
 	return filepath.WalkDir(m.local, func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):

@@ -3,11 +3,13 @@ package rundir
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 
@@ -62,28 +64,51 @@ func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.Step
 }
 
 // ReadJournal reads the step log of an output folder, without lines that are damaged.
-func ReadJournal(out string) ([]scoring.StepRecord, error) {
+func ReadJournal(out string) (records []scoring.StepRecord, err error) {
+	err = eachRecord(out, func(rec *scoring.StepRecord) { records = append(records, *rec) })
+	if err != nil {
+		return nil, err
+	}
+	return records, nil
+}
+
+// eachRecord passes on the records of ReadJournal, and holds only the segments in memory.
+func eachRecord(out string, do func(*scoring.StepRecord)) error {
+	text, unread := readSegments(context.Background(), segmentsIn(out), os.ReadFile)
+	segments, _, invalid := parseLog(text, filepath.Join(out, segmentsName))
+	if err := cmp.Or(unread, invalid); err != nil {
+		return fmt.Errorf("worker: step log: %w", err)
+	}
+	passSegments := func(before int64) {
+		for ; len(segments) > 0 && segments[0].position <= before; segments = segments[1:] {
+			if segments[0].position < before {
+				do(&segments[:1].Records()[0])
+			}
+		}
+	}
 	f, err := os.Open(currentLog(JournalFile(out)))
 	if err != nil {
-		return nil, fmt.Errorf("worker: step log: %w", err)
+		return fmt.Errorf("worker: step log: %w", err)
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
-	var records []scoring.StepRecord
-	damaged := 0
+	damaged, whole := 0, 0
 	err = eachLine(f, f.Name(), func(_ []byte, rec *scoring.StepRecord) {
 		if rec == nil {
 			damaged++
-		} else {
-			records = append(records, *rec)
+			return
 		}
+		whole++
+		passSegments(position(rec.Step, rec.Evaluation != nil))
+		do(rec)
 	})
-	if err == nil && damaged > 0 && len(records) == 0 {
+	if err == nil && damaged > 0 && whole == 0 {
 		err = fmt.Errorf("%s is not a step log", f.Name())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("worker: %w", err)
+		return fmt.Errorf("worker: %w", err)
 	}
-	return records, nil
+	passSegments(math.MaxInt64)
+	return nil
 }
 
 // checkLog refuses to continue the log of a newer version, by its last lines.
@@ -107,12 +132,8 @@ func checkLog(out string) error {
 
 // ReadHistory is the history of the run in an output folder, by its step log.
 func ReadHistory(out string) (*history.Run, error) {
-	records, err := ReadJournal(out)
 	c := &history.Run{Folder: out}
-	for i := range records {
-		AddTo(c, &records[i])
-	}
-	return c, err
+	return c, eachRecord(out, func(rec *scoring.StepRecord) { AddTo(c, rec) })
 }
 
 // readObject reads a file that holds one JSON object, of which what names it to people.

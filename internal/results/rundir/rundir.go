@@ -35,9 +35,10 @@ const (
 // Its folders.
 const (
 	checkpointsName = "checkpoints"
-	twinName        = "plain" // the folder of the run without mixing that a recipe with compare asks for
-	refitName       = "refit" // that of the run on all images, after one that held some out
-	bestName        = "best"  // the checkpoint that Selection has chosen
+	twinName        = "plain"         // the folder of the run without mixing that a recipe with compare asks for
+	refitName       = "refit"         // that of the run on all images, after one that held some out
+	bestName        = "best"          // the checkpoint that Selection has chosen
+	segmentsName    = "steps.pending" // lines that the step log lacks so far
 	coordinatorName = "coordinator"
 	logsName        = "logs" // of the workers that metrix train has started
 )
@@ -103,7 +104,11 @@ func hasWholeRecipe(out string) bool {
 
 // WriteRecipe writes the recipe of a run.
 func WriteRecipe(out string, r *recipe.Recipe) error {
-	if err := disk.WriteDurably(filepath.Join(out, recipeName), r.Canonical()); err != nil {
+	path, text := filepath.Join(out, recipeName), r.Canonical()
+	if old, _ := os.ReadFile(disk.Fresh(path)); bytes.Equal(old, text) { // so a new leader can take over while the disk is full
+		return nil
+	}
+	if err := disk.WriteDurably(path, text); err != nil {
 		return fmt.Errorf("output folder: %w", err)
 	}
 	return nil

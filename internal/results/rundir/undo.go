@@ -84,7 +84,7 @@ func (u *Undo) replaceable() map[string]int64 {
 
 // progressNow changes once a worker has written a step, an evaluation or a checkpoint.
 func (u *Undo) progressNow() string {
-	return fmt.Sprint(u.find(logName, checkpointsName+"/*/"+manifestName))
+	return fmt.Sprint(u.find(logName, segmentsName+"/*", checkpointsName+"/*/"+manifestName))
 }
 
 // After takes the changes back if an error has ended the command before any training, and returns the error. That is done for a refusal,

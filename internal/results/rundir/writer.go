@@ -1,6 +1,7 @@
 package rundir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,8 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/run"
 )
@@ -18,20 +22,42 @@ import (
 type Writer struct {
 	out  string // folder of this machine
 	kept *kept  // nil if that is the output folder
-	log  journal
+
+	log         journal
+	events      *tfevents.File
+	logInUse    chan struct{} // see withLog
+	backlog     backlog
+	appendFails atomic.Bool
+
+	reachDisk func() error // see WithDiskFaults
+	closing   sync.Once
+	closed    chan struct{}
 
 	damaged       sync.Map // has the steps of the checkpoints that could not be loaded
 	earlierResult string   // that the output had when this worker started
 }
 
+type diskFaultsKey struct{}
+
+// WithDiskFaults is for simulations. A Writer of the returned context calls faults before each group of accesses to its disk, which that
+// may delay or fail.
+func WithDiskFaults(ctx context.Context, faults func() error) context.Context {
+	return context.WithValue(ctx, diskFaultsKey{}, faults)
+}
+
 // NewWriter returns the writer of a folder. If a store is given, that has the output, and the folder is the worker's own and empty at
 // first. Close must be called.
 func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker string) *Writer {
-	w := &Writer{out: out}
+	w := &Writer{out: out, events: tfevents.New(out), logInUse: make(chan struct{}, 1), closed: make(chan struct{})}
+	w.reachDisk = func() error { return nil }
+	if faults, ok := ctx.Value(diskFaultsKey{}).(func() error); ok {
+		w.reachDisk = faults
+	}
 	w.log.file = &diskLog{path: JournalFile(out)}
 	if store != nil {
 		w.kept = &kept{Mirror: Mirror{store, out}, name: worker, uploaded: map[string]fs.FileInfo{}}
 		w.kept.ctx, w.kept.cancel = context.WithCancel(ctx)
+		w.kept.storing = bucket.WithUploadProgress(w.kept.ctx, w.kept.move)
 		w.log.file = &bucketLog{store: w.kept}
 	}
 	w.log.name = w.Address(JournalFile(out))
@@ -42,12 +68,19 @@ func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker str
 	return w
 }
 
-// Close ends all requests to an object store. It may be called again.
+// Close ends appending, and all requests to an object store. It may be called again.
 func (w *Writer) Close() {
 	if w.kept != nil {
 		w.kept.cancel()
 	}
-	_ = w.log.file.close() // Store syncs the lines that a checkpoint relies on
+	w.closing.Do(func() {
+		close(w.closed)
+		select {
+		case w.logInUse <- struct{}{}:
+			_ = w.log.file.close() // Store syncs the lines that a checkpoint relies on
+		case <-time.After(leastPatience): // the disk hangs
+		}
+	})
 }
 
 // Address is where others find a file or folder of the output, or the output itself.
@@ -70,7 +103,7 @@ func (w *Writer) Check() error {
 
 // Probe writes and deletes a small file. It may run beside Store.
 func (w *Writer) Probe() error {
-	err := os.MkdirAll(w.out, 0o777)
+	err := cmp.Or(w.reachDisk(), os.MkdirAll(w.out, 0o777))
 	if err == nil {
 		var f *os.File
 		if f, err = os.CreateTemp(w.out, ".can-be-written-"); err == nil {

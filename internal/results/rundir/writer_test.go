@@ -38,7 +38,6 @@ func onDiskAndInBucket(t *testing.T, test func(t *testing.T, out string, open fu
 
 func store(t *testing.T, w *Writer, b Batch) Receipt {
 	t.Helper()
-	require.NoError(t, w.WriteLog(b.Progress))
 	r, err := w.Store(b)
 	require.NoError(t, err)
 	return r

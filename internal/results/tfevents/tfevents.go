@@ -4,8 +4,10 @@ package tfevents
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -29,11 +31,14 @@ type Scalar struct {
 	Value float64
 }
 
-// File is an event file, made when it is first written to.
+// Prefix begins the name of every event file.
+const Prefix = "events.out.tfevents."
+
+// File is an event file, made when it is first written to. If it is deleted, a new one takes the later events.
 type File struct {
 	dir  string
-	file *os.File
-	size int64 // of what was written whole
+	path string // empty until the file is made
+	size int64  // of what was written whole
 }
 
 // New returns a file in a folder. Its name holds the time: TensorBoard reads those of a folder in that order.
@@ -44,29 +49,34 @@ func (f *File) Append(events []byte) error {
 	if len(events) == 0 {
 		return nil
 	}
-	if f.file == nil {
-		now := time.Now()
-		name := fmt.Sprintf("events.out.tfevents.%010d.%09d", now.Unix(), now.Nanosecond())
-		file, err := os.OpenFile(filepath.Join(f.dir, name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
-		if err != nil {
-			return err
-		}
-		f.file = file
-		events = append(event(0, protowire.AppendString(protowire.AppendTag(nil, eventVersion, protowire.BytesType), "brain.Event:2")), events...)
+	file, err := f.open()
+	if err != nil {
+		return err
 	}
-	if _, err := f.file.WriteAt(events, f.size); err != nil {
+	if f.size == 0 {
+		events = append(event(0, message(nil, eventVersion, []byte("brain.Event:2"))), events...)
+	}
+	_, err = file.WriteAt(events, f.size)
+	if err := errors.Join(err, file.Close()); err != nil { // NFS reports a full disk only on closing
 		return err
 	}
 	f.size += int64(len(events))
 	return nil
 }
 
-// Close closes the file, if there is one.
-func (f *File) Close() error {
-	if f.file == nil {
-		return nil
+func (f *File) open() (*os.File, error) {
+	file, err := os.OpenFile(f.path, os.O_WRONLY, 0)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return file, err
 	}
-	return f.file.Close()
+	now := time.Now()
+	path := filepath.Join(f.dir, fmt.Sprintf("%s%010d.%09d", Prefix, now.Unix(), now.Nanosecond()))
+	file, err = os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+	if err == nil {
+		f.path = path
+		f.size = 0
+	}
+	return file, err
 }
 
 // Begin says that the events of a step and of later ones follow, and that what was written of them is void.

@@ -62,7 +62,6 @@ func TestEventFile(t *testing.T) {
 	require.NoError(t, f.Append(nil))
 	require.NoError(t, f.Append(append(Begin(5), Scalars(5, Scalar{"loss", 0.5}, Scalar{"rate", 2})...)))
 	require.NoError(t, f.Append(Image(6, "picture", 3, 2, []byte("jpeg"))))
-	require.NoError(t, f.Close())
 	files, err := filepath.Glob(filepath.Join(dir, "events.out.tfevents.*"))
 	require.NoError(t, err)
 	require.Len(t, files, 1)

@@ -46,6 +46,8 @@ type setup struct {
 	shard, image    time.Duration    // to train on a shard, and to evaluate an image
 	transfer        time.Duration    // of a model to or from the store; a checkpoint takes three times as long
 	checkpointEvery time.Duration
+	shareLatency    time.Duration // of each group of accesses to an output folder
+	earlierLog      int           // bytes with which the step log in a bucket begins
 }
 
 // cluster is all processes of a run.
@@ -58,6 +60,7 @@ type cluster struct {
 	recipe  *recipe.Recipe
 	network simnet.Network
 	store   *simstore.Store
+	share   share
 	nats    *simnet.Broker
 	broker  process // of the NATS server
 	nodes   []*node

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,10 +19,11 @@ func (c *cluster) outcome() (facts []string) {
 	out := c.output()
 	records, err := worker.ReadJournal(out)
 	require.NoError(c.t, err)
+	add("steps.jsonl ends at %d", c.logged())
 	for _, r := range records {
 		if r.Evaluation != nil {
 			add("evaluation %d: %v", r.Step, r.Evaluation.RecallAt1())
-		} else {
+		} else if r.Step > 0 { // see padLog
 			add("step %d: %v", r.Step, r.Loss.Total)
 		}
 	}
@@ -51,4 +53,14 @@ func undisturbed(t *testing.T, data *dataset.Set, set []string) (facts []string)
 		facts = c.outcome()
 	})
 	return facts
+}
+
+// stepsIn counts the steps of an outcome.
+func stepsIn(facts []string) (n int) {
+	for _, fact := range facts {
+		if strings.HasPrefix(fact, "step ") {
+			n++
+		}
+	}
+	return n
 }

@@ -270,7 +270,7 @@ func TestPreemptionLosesNoStep(t *testing.T) {
 		r := random.Of(seed, random.Test)
 		s := setup{
 			seed: seed, set: sharded(4, "train.checkpoint_every_steps=12"), minWorkers: 2 + r.IntN(3), service: simstore.Google(),
-			shard: time.Second, transfer: between(r, time.Second, 5*time.Second),
+			shard: time.Second, transfer: between(r, time.Second, 5*time.Second), earlierLog: 1 << 20,
 		}
 		simulate(t, data, s, func(c *cluster) {
 			c.begin(10 + r.IntN(12))
@@ -278,6 +278,7 @@ func TestPreemptionLosesNoStep(t *testing.T) {
 			c.toAll(func(w *member) { time.AfterFunc(time.Duration(r.IntN(3000))*time.Millisecond, w.terminate) })
 			c.await("the end of all workers", c.allEnded)
 			require.GreaterOrEqual(c.t, c.saved(), reached)
+			require.GreaterOrEqual(c.t, c.logged(), reached)
 		})
 	}
 }

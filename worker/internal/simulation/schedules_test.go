@@ -47,6 +47,11 @@ var faults = []struct {
 	{"store slow", free, func(i incident) { i.store.Fail(simstore.Slow, 2*i.lasts) }},
 	{"answers of the store lost", free, func(i incident) { i.worker.store.Fail(simstore.Unanswered, i.lasts) }},
 	{"store down for one", free, func(i incident) { i.worker.store.Fail(simstore.Unavailable, 3*i.lasts) }},
+	{"share full", free, func(i incident) { i.share.full.extend(i.lasts) }},
+	{"share full for one", free, func(i incident) { i.worker.mount.full.extend(3 * i.lasts) }},
+	{"share slow", lasting, func(i incident) { i.share.slow.extend(i.lasts) }}, // a checkpoint of the recipe waits for the last
+	{"share stalled", lasting, func(i incident) { i.share.stalled.extend(i.lasts) }},
+	{"share stalled for one", lasting, func(i incident) { i.worker.mount.stalled.extend(i.lasts) }},
 	{"kill", recovering, func(i incident) { i.worker.kill() }},
 	{"vanish", recovering, func(i incident) { i.worker.vanish() }},
 	{"terminate", recovering, func(i incident) { i.worker.terminate() }},
@@ -81,6 +86,7 @@ func (c *cluster) toAll(do func(*member)) {
 type schedule struct {
 	*cluster
 	wanted    int   // workers
+	lastStep  int   // which early stopping may bring forward
 	noRestart until // of coordinators
 	noHire    until
 	excused   until // from making steps
@@ -114,7 +120,7 @@ func (s *schedule) supervise() bool {
 func (s *schedule) requireProgress() {
 	reached := int64(s.reached())
 	hasState := func(w *member) bool { return w.step.Load() == reached }
-	if reached == 0 || reached == int64(s.recipe.Train.Steps) || !slices.ContainsFunc(s.alive(), hasState) {
+	if reached == 0 || reached == int64(s.lastStep) || !slices.ContainsFunc(s.alive(), hasState) {
 		return
 	}
 	// One worker may have to do a step and an evaluation alone, and to repeat them if rank 0 yields.
@@ -175,6 +181,7 @@ func randomSetup(r *random.Rand, set []string) setup {
 		service: []simstore.Service{{}, simstore.Amazon(), simstore.Google()}[r.IntN(3)],
 		shard:   between(r, 100*time.Millisecond, 500*time.Millisecond), image: 20 * time.Millisecond,
 		transfer: between(r, 20*time.Millisecond, 2*time.Second), checkpointEvery: time.Duration(r.IntN(2)) * 5 * time.Second,
+		shareLatency: between(r, time.Millisecond, 50*time.Millisecond), earlierLog: r.IntN(2) * 130 << 10,
 	}
 }
 
@@ -188,11 +195,14 @@ func TestSchedules(t *testing.T) {
 	testenv.Seeds(t, seeds, func(t *testing.T, seed uint64) {
 		r, kind := random.Of(seed, random.Test), seed%5
 		set := []string{fmt.Sprint("seed=", kind), "train.eval_every_steps=6", fmt.Sprint("train.checkpoint_every_steps=", kind%2*4)}
+		if kind == 4 {
+			set = append(set, "train.patience=2", "optimizer.lr=1e-12", "optimizer.ema_decay=0.9")
+		}
 		if wanted[kind] == nil {
 			wanted[kind] = undisturbed(t, data, set)
 		}
 		simulate(t, data, randomSetup(r, set), func(c *cluster) {
-			s := &schedule{cluster: c, wanted: 1 + r.IntN(4)}
+			s := &schedule{cluster: c, lastStep: stepsIn(wanted[kind]), wanted: 1 + r.IntN(4)}
 			for range s.wanted {
 				s.hire()
 			}

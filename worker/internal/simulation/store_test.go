@@ -3,12 +3,14 @@ package simulation
 import (
 	"net/http"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/simstore"
 )
 
@@ -35,6 +37,17 @@ func (c *cluster) openStore() {
 			c.downloads.Add(1)
 		}
 	}
+	if c.inBucket() && c.earlierLog > 0 {
+		c.padLog()
+	}
+}
+
+// padLog begins the step log with a line that says nothing, so that a few steps are stored as those of a long run are.
+func (c *cluster) padLog() {
+	ctx := c.store.Client("user").Context(c.t.Context())
+	folder, err := bucket.Open(ctx, "sim://bucket")
+	require.NoError(c.t, err)
+	require.NoError(c.t, folder.WriteSmall(ctx, "steps.jsonl", []byte("{}"+strings.Repeat(" ", c.earlierLog)+"\n")))
 }
 
 func (s setup) inBucket() bool { return s.service != simstore.Service{} }

@@ -25,6 +25,7 @@ type member struct {
 	process
 	host   string
 	store  *simstore.Client
+	mount  share
 	cancel context.CancelFunc
 	stop   chan struct{}
 
@@ -73,6 +74,8 @@ func (c *cluster) runWorker(ctx context.Context, w *member) (err error) {
 	if c.inBucket() {
 		cfg.Out = filepath.Join(c.dir, w.name)
 		cfg.Kept, err = bucket.Open(ctx, "sim://bucket")
+	} else {
+		ctx = c.mountShare(ctx, w)
 	}
 	if err == nil {
 		_, err = worker.Run(ctx, cfg)

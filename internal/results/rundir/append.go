@@ -1,0 +1,125 @@
+package rundir
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"time"
+)
+
+// Additions are what a step or an evaluation adds to the files that people follow.
+type Additions struct {
+	Progress
+	Events []byte // for TensorBoard
+	Split  []byte // the new text of the stored split, or nil
+}
+
+// backlog has the additions that are not written yet.
+type backlog struct {
+	sync.Mutex
+	Additions
+	news    bool // have come since the last write began
+	writing bool // a goroutine is at it
+}
+
+// MaxEvents bounds the bytes of events that are kept while the output folder cannot be written.
+const MaxEvents = 16 << 20
+
+// After appending, a writer pauses for ten times as long, within these limits. So a slow file server gets fewer requests.
+const (
+	leastAppendPause = 25 * time.Millisecond
+	mostAppendPause  = time.Second
+)
+
+// Append takes additions, and never waits. They are written in the background if the output can be appended to, and otherwise with the
+// next batch. Only a batch makes them durable.
+func (w *Writer) Append(a Additions) {
+	b := &w.backlog
+	b.Lock()
+	defer b.Unlock()
+	b.Progress = a.Progress
+	if len(b.Events) < MaxEvents {
+		b.Events = append(b.Events, a.Events...)
+	}
+	if a.Split != nil {
+		b.Split = a.Split
+	}
+	b.news = true
+	if !b.writing && w.kept == nil {
+		b.writing = true
+		go w.appendAll()
+	}
+}
+
+// AppendFails reports whether the last additions could not be written. A batch finds out why.
+func (w *Writer) AppendFails() bool { return w.appendFails.Load() }
+
+// appendAll writes the backlog until it has no news, or the writer is closed.
+func (w *Writer) appendAll() {
+	for w.backlog.takeNews() {
+		began := time.Now()
+		_ = w.withLog(func() error { return w.writeAdditions(w.backlog.peek().Progress, new(Receipt)) }) // see AppendFails
+		select {
+		case <-w.closed:
+			return
+		case <-time.After(min(max(10*time.Since(began), leastAppendPause), mostAppendPause)):
+		}
+	}
+}
+
+func (b *backlog) takeNews() bool {
+	b.Lock()
+	defer b.Unlock()
+	b.writing = b.news
+	b.news = false
+	return b.writing
+}
+
+func (b *backlog) peek() Additions {
+	b.Lock()
+	defer b.Unlock()
+	return b.Additions
+}
+
+// remove forgets what has been written.
+func (b *backlog) remove(written Additions) {
+	b.Lock()
+	defer b.Unlock()
+	b.Events = b.Events[len(written.Events):]
+	if bytes.Equal(b.Split, written.Split) {
+		b.Split = nil
+	}
+}
+
+// withLog calls a function that has the step log and the event file to itself.
+func (w *Writer) withLog(do func() error) error {
+	select {
+	case <-w.closed:
+		return fs.ErrClosed
+	case w.logInUse <- struct{}{}:
+	}
+	defer func() { <-w.logInUse }()
+	return do()
+}
+
+// writeAdditions writes the files of the backlog to the folder of this machine, and merges lines into the step log. It needs withLog.
+func (w *Writer) writeAdditions(p Progress, r *Receipt) (err error) {
+	defer func() { w.appendFails.Store(err != nil) }()
+	if err := w.reachDisk(); err != nil {
+		return err
+	}
+	a := w.backlog.peek()
+	if a.Split != nil {
+		if err := WriteSplit(w.out, a.Split); err != nil {
+			return err
+		}
+	}
+	if err := w.events.Append(a.Events); err != nil {
+		r.Warning = errors.Join(r.Warning, fmt.Errorf("the TensorBoard events could not be written: %w", err))
+		a.Events = nil
+	}
+	w.backlog.remove(a)
+	return w.log.write(p)
+}

@@ -1,0 +1,87 @@
+package rundir
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// An object cannot be appended to. So the new lines of a long log go into segments: immutable objects in a folder beside it. The lines
+// of a run are those of its log and of all segments. Where both have a line, that of the log counts.
+//
+// Compaction writes the whole log, and then deletes the segments that went into it. A reader therefore takes the segments first, and
+// skips those that are gone. A disk has segments only in the copy of such a run.
+
+// segmentShare says that a log is compacted when its segments exceed a quarter of it. Each line is then uploaded up to seven times.
+const segmentShare = 4
+
+// segmentRequests is how many segments are read or deleted at a time.
+const segmentRequests = 32
+
+// newSegment names a segment that begins with a line.
+func newSegment(first line) string {
+	return fmt.Sprintf("%s/%012d-%s.jsonl", segmentsName, first.step(), rand.Text()[:12])
+}
+
+// isSegment reports whether an object is a segment of some run.
+func isSegment(object string) bool {
+	return path.Base(path.Dir(object)) == segmentsName && path.Ext(object) == ".jsonl"
+}
+
+// segmentsIn lists the paths of the segments in an output folder on a disk.
+func segmentsIn(out string) (paths []string) {
+	names, _ := fs.Glob(os.DirFS(out), segmentsName+"/*.jsonl") // the pattern is valid
+	for _, name := range names {
+		paths = append(paths, filepath.Join(out, name))
+	}
+	return paths
+}
+
+// readSegments returns the text of those of some segments that still exist.
+func readSegments(ctx context.Context, names []string, read func(name string) ([]byte, error)) ([]byte, error) {
+	texts := make([][]byte, len(names))
+	err := parallel.Each(ctx, segmentRequests, len(names), func(i int) (err error) {
+		texts[i], err = read(names[i])
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	return slices.Concat(texts...), err
+}
+
+// pullSegments makes the copies of segments those among some objects.
+func (m *Mirror) pullSegments(ctx context.Context, objects []string) error {
+	missing := map[string]bool{}
+	for _, object := range objects {
+		if isSegment(object) {
+			missing[object] = true
+		}
+	}
+	for _, object := range objects {
+		if path.Base(object) != logName {
+			continue
+		}
+		for _, copied := range segmentsIn(filepath.Join(m.local, path.Dir(object))) {
+			name := bucket.Name(copied, m.local)
+			if !missing[name] {
+				_ = os.Remove(copied) // the log has its lines
+			}
+			delete(missing, name)
+		}
+	}
+	_, err := readSegments(ctx, slices.Collect(maps.Keys(missing)), func(name string) ([]byte, error) {
+		return nil, m.Get(ctx, name, filepath.Join(m.local, filepath.FromSlash(name)))
+	})
+	return err
+}
