@@ -13,6 +13,14 @@ import (
 
 // A boundary lies before each step and each evaluation. All ranks have the same state there, and each tells the others a few bits. So
 // they decide alike what only one of them can know: that a worker waits to join, that a checkpoint is due, or what is stored.
+//
+// A vote is a further round trip, which short steps notice. Rank 0 can therefore announce that some steps follow without one.
+
+// After rateWindow steps that took less than shortStep on average, only one in stepsPerVote has a vote.
+const (
+	shortStep    = 50 * time.Millisecond
+	stepsPerVote = 8
+)
 
 // errJoined ends a generation in favour of a plan with more workers.
 var errJoined = errors.New("workers have joined")
@@ -32,6 +40,7 @@ const (
 	cannotWrite                         // rank 0 has failed to write
 	seeksWriter                         // for longer than its patience
 	wantsComparison                     // rank 0 is ready to write a checkpoint
+	hasShortSteps                       // so rank 0 announces steps without a vote
 )
 
 func (v vote) says(s signals) bool { return v.signals&s != 0 }
@@ -61,10 +70,13 @@ func (g *generation) gatherVotes(ctx context.Context, own vote) ([]vote, error) 
 	return votes, err
 }
 
-// boundary has rank 0 begin its due writes, and returns the votes.
+// boundary has rank 0 begin its due writes, and returns the votes, if any are taken.
 func (t *trainer) boundary(ctx context.Context, g *generation) ([]vote, error) {
 	if err := t.deliver(g); err != nil {
 		return nil, err
+	}
+	if t.step < g.nextVote && !t.evaluationDue() && !t.times.over(&t.state) {
+		return nil, nil
 	}
 	began := time.Now()
 	votes, err := g.gatherVotes(ctx, t.vote(g))
@@ -75,6 +87,9 @@ func (t *trainer) boundary(ctx context.Context, g *generation) ([]vote, error) {
 		t.phases.book("gather", time.Since(began))
 	}
 	lead := votes[0]
+	if lead.says(hasShortSteps) {
+		g.nextVote = t.step + stepsPerVote
+	}
 	t.release(lead)
 	if g.Rank != 0 {
 		t.out.follow(lead.unstored)
@@ -97,6 +112,7 @@ func (t *trainer) vote(g *generation) vote {
 		v.say(canWrite, t.probe.succeeded())
 		return v
 	}
+	v.say(hasShortSteps, g.World > 1 && g.protocol >= skipsVotes && t.rate.fasterThan(shortStep))
 	v.say(cannotWrite, box.Failing())
 	v.say(seeksWriter, box.SeeksWriter(now, t.cfg.patience.writes))
 	v.say(wantsComparison, g.votes() && !t.evaluationDue() && box.Next(now, true).Has(outbox.Checkpoint))

@@ -33,6 +33,7 @@ type generation struct {
 	interrupt func()          // ends the generation for such a plan
 	committed run.Step        // of the last checkpoint that the coordinators know
 	compared  run.Step        // at which the ranks have last compared their states
+	nextVote  run.Step        // before which steps need no vote
 	outdated  bool            // rank 0 has asked for the next generation, to load a later checkpoint
 
 	networked bool // the ranks are on several machines

@@ -230,6 +230,12 @@ func (r *rate) skip(now time.Time) {
 	}
 }
 
+// fasterThan reports whether the steps of a whole window took less than a time on average.
+func (r *rate) fasterThan(step time.Duration) bool {
+	n := len(r.times)
+	return n == rateWindow && r.times[n-1].Sub(r.times[0]) < time.Duration(n-1)*step
+}
+
 func (r *rate) perSecond() float64 {
 	n := len(r.times)
 	if n < 2 {

@@ -38,6 +38,7 @@ const (
 	sharesUnstored
 	votesAtBoundaries
 	readsSegments // of the step log
+	skipsVotes
 )
 
 // handover is what a state has beside its blocks. It is not part of what is compared: figures of its
@@ -198,7 +199,7 @@ func mostAdvanced(all []greeting) (rank int) {
 
 // introduce tells all ranks the step and the checksum of each other's state.
 func (s *state) introduce(ctx context.Context, g *generation, phase string) (all []greeting, err error) {
-	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: readsSegments}
+	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: skipsVotes}
 	if s.empty {
 		own.Step = noStep
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/simstore"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/worker"
 )
 
@@ -117,6 +118,25 @@ func TestJoinsAndTimedCheckpointsDiscardNoWork(t *testing.T) {
 		c.await("the end of the run", c.allEnded)
 		require.Equal(c.t, shards, c.work.shards.Load())
 		require.Equal(c.t, evaluated, c.work.evaluated.Load())
+	})
+}
+
+// Short steps have fewer votes, and still admit a newcomer, survive rank 0 and get timed checkpoints.
+func TestShortStepsSkipVotes(t *testing.T) {
+	testenv.Long(t)
+	data, set := images(t, 4, 2), sharded(4, "train.steps=150", "train.eval_every_steps=67")
+	want := undisturbed(t, data, set)
+	simulate(t, data, setup{set: set, minWorkers: 2, shard: 10 * time.Millisecond, checkpointEvery: time.Second}, func(c *cluster) {
+		c.begin(60)
+		require.Positive(c.t, c.saved())
+		records, err := worker.ReadJournal(c.output())
+		require.NoError(c.t, err)
+		require.Less(c.t, records[31].SentFrames, records[10].SentFrames)
+		c.hire()
+		c.awaitStep()
+		c.ofRank(0).kill()
+		c.await("the end of the run", c.allEnded)
+		require.Equal(c.t, want, c.outcome())
 	})
 }
 
