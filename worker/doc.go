@@ -32,9 +32,12 @@
 //     costs at most the step in progress.
 //   - No step calls the coordinator. The heartbeats have their own goroutine and their own connection.
 //   - While a member has the state, neither a step nor a new generation waits for an object store (output.go, catchup.go).
+//   - A step waits for a folder only if the recipe asks for a checkpoint while the last is being written, or if the state is too large
+//     to copy, as with Partial FC (output.go, flight.go). The end of a run waits until everything is stored.
+//   - Rank 0 yields only to a worker that can write (yield.go).
 //   - The step log, the scores and the best model are part of the state (products.go).
-//   - A join takes effect at the next boundary, and discards no work (boundary.go).
-//   - The output stays whole whichever workers write it, however far behind (internal/results/rundir).
+//   - A join takes effect at the next vote, and discards no step, evaluation or head search (boundary.go).
+//   - Any worker may write the output, and a stale rank 0 cannot truncate the log (internal/results/rundir).
 //
-// internal/simulation tests these in virtual time.
+// internal/simulation tests these in virtual time. They hold in a ring without workers of release 52bb12f5 or earlier.
 package worker

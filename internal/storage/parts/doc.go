@@ -35,7 +35,22 @@
 //  2. Deletion follows publishing, and takes only the plans that can no longer be published. In doubt, garbage stays and is named.
 //     A failed cleanup fails no job (tidy.go).
 //  3. Do returns nil only if the result of this very job was published. A task whose job has lost to another one says so (job.go).
-//  4. Timers decide only who works (turn.go). Marks are no locks: the other invariants hold even if all tasks do everything.
+//  4. Timeouts never affect the result (turn.go). Marks are no locks: the other invariants hold even if all tasks do everything.
 //
-// With several tasks, a part costs one listing, its own file, and three small requests for each beat of its mark.
+// With several tasks, a part costs one listing, its own file, and three small requests for each beat of its mark. A live task's part is
+// repeated only if it seems to hang: after ten minutes, and ten times as long as other parts.
+//
+// The invariants assume consistent listings, and that no release before 8277fd2b writes the same result at the same time.
+//
+// # Simulation
+//
+// make chaos runs the protocol in virtual time, on a store with the documented rate limits and multipart rules of Amazon or Google. Updates
+// overlap, and tasks are killed, frozen and cut off. None of 3 000 schedules with text, or of 180 with embeddings, lacked a whole result.
+// Left out are HTTP, disks, and requests that arrive after their own retry. No real cloud was tested.
+//
+// With 256 tasks, 30 s for a part and 15 s for the join, no task fails and no part is written twice. The last task needs this much longer:
+//
+//	parts   Amazon   Google
+//	   64      7 s     11 s
+//	2 442      9 s     13 s
 package parts

@@ -3,7 +3,18 @@
 //
 //	schedules_test.go   random, overlapping faults; every run must equal an undisturbed one, and must not stall without a cause
 //	scenarios_test.go   single events, and the time or traffic that each may cost
+//	outputdisk_test.go  slow, stalled and full output folders
 //	cluster_test.go     the processes of a run
+//
+// Each schedule has up to 12 faults. The scenarios print their figures with -v:
+//
+//	steps during a five-minute outage of the store                    99 % of the usual
+//	steps or evaluations that ten joins discard                       0
+//	longest pause when rank 0 is replaced, with checkpoints of 30 s   4 s
+//	control traffic that 256 workers receive when all stop            7 MB
+//
+// Left out are shared memory, TLS, NATS clusters, the launcher, the head search and the test stage, which make chaos covers in part
+// in real time. The faults of an output folder strike between groups of accesses, and it has no caches.
 //
 // A failure prints its seed and the end of its trace. To repeat seed 17 five times, and keep the whole traces of failures:
 //
