@@ -65,6 +65,9 @@ const synthVersion = 1
 
 const synthManifest = "synth.json"
 
+// hiddenSynthManifest is the manifest beside class folders, where a visible JSON file might hold labels.
+const hiddenSynthManifest = "." + synthManifest
+
 // manifest lies in a finished synthetic set and tells what it is.
 type manifest struct {
 	Generator string      `json:"generator"`
@@ -121,6 +124,9 @@ func holds(dir string, m manifest) (bool, error) {
 	}
 	var old manifest
 	b, err := os.ReadFile(filepath.Join(dir, synthManifest))
+	if errors.Is(err, fs.ErrNotExist) {
+		b, err = os.ReadFile(filepath.Join(dir, hiddenSynthManifest))
+	}
 	if err != nil || json.Unmarshal(b, &old) != nil || old.Generator != m.Generator {
 		return false, fmt.Errorf("dataset: synth: %s holds files other than a synthetic dataset; give an "+
 			"empty or new folder", dir)
@@ -137,5 +143,9 @@ func writeSynth(ctx context.Context, root string, m manifest) error {
 		return err
 	}
 	text, _ := json.MarshalIndent(m, "", "  ") // It has only texts and numbers.
-	return os.WriteFile(filepath.Join(root, synthManifest), append(text, '\n'), 0o666)
+	name := synthManifest
+	if m.Config.Layout == LayoutFolder {
+		name = hiddenSynthManifest
+	}
+	return os.WriteFile(filepath.Join(root, name), append(text, '\n'), 0o666)
 }

@@ -218,3 +218,15 @@ func recallAt1(rows [][]float64, labels []int32) float64 {
 	}
 	return float64(hits) / float64(len(rows))
 }
+
+func TestSynthInClassFoldersDrawsNoNote(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "set")
+	for range 2 {
+		require.NoError(t, Synth(t.Context(), dir, SynthConfig{Classes: 3, TestClasses: 2, Images: 4, Side: 16, Layout: LayoutFolder}))
+	}
+	set, err := Open(dir, LayoutAuto)
+	require.NoError(t, err)
+	require.Len(t, set.Train.Classes, 3)
+	require.Len(t, set.Test.Classes, 2)
+	require.Empty(t, set.Notes())
+}
