@@ -21,3 +21,10 @@ func TestTheDatasetIsReadInOneVersion(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[int]bool{latestVersion: true}, versions)
 }
+
+func TestTheTextOfVersion8HasNoKeyThatItsReleaseLacks(t *testing.T) {
+	r := Default()
+	require.Contains(t, string(r.Canonical()), "sampler:")
+	r.Version = 8
+	require.NotContains(t, string(r.Canonical()), "sampler:")
+}

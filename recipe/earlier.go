@@ -161,6 +161,15 @@ func (s *resolution) pinsOfVersion7() []pin {
 	return []pin{{key: "loss.proxy_init", upTo: 7, when: true}}
 }
 
+// forEarlierWorkers takes an unused batch.sampler out of the text of an earlier version's recipe. In a rolling upgrade, workers that do
+// not know this key read the text too.
+func (r *Recipe) forEarlierWorkers(text []byte) []byte {
+	if r.Version >= 9 {
+		return text
+	}
+	return bytes.Replace(text, []byte("\n  sampler: \"\"\n"), []byte("\n"), 1)
+}
+
 // preferredParams is metrix.Row.Preferred of a loss, as the recipe's version knew it.
 func (r *Recipe) preferredParams(form string) map[string]float64 {
 	sinceVersion8 := []string{"binomial_deviance", "nca", "cosface", "arcface"}

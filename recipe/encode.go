@@ -19,7 +19,7 @@ import (
 func (r *Recipe) Canonical() []byte {
 	var b bytes.Buffer
 	encode(&b, r, "", true)
-	return b.Bytes()
+	return r.forEarlierWorkers(b.Bytes())
 }
 
 // Hash identifies what decides a run: the SHA-256, in hexadecimal, of the canonical form without
