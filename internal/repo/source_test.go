@@ -58,6 +58,9 @@ func TestTestsWaitForEvents(t *testing.T) {
 // A stream of random numbers makes a run depend on who has been reading it: internal/numeric/random does not.
 func TestRandomnessComesFromDraw(t *testing.T) {
 	for _, s := range sources(t) {
+		if s.path == "examples/extend/sampler.go" { // Another module cannot import that package, and seeds a generator for each step.
+			continue
+		}
 		for _, spec := range s.tree.Imports {
 			name := strings.Trim(spec.Path.Value, `"`)
 			assert.False(t, name == "math/rand" || name == "math/rand/v2", "%s imports %s", s.path, name)
