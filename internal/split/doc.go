@@ -15,4 +15,11 @@
 //
 // An Inventory is the identity of the data: the paths, labels and contents of its images, wherever the dataset lies and whether or not
 // it is packed. Whatever reuses or combines results compares inventories first, and tells the user the Changes (changes.go).
+// A resume, a sweep and a job ask through job.Request.Recall, and compare through Distinguish. A Record has no paths.
+//
+// Standalone workers have no leading process, so each decides the same plan, and rank 0 stores it. Rank 0 stores it again when a head
+// search has found near-duplicates. A run that draws nothing starts without the hashes of its images: rank 0 adds them with the first
+// checkpoint, and updates them if a corrupt image was replaced.
+//
+// A tar file has no index, so the leader passes its listing to the workers (listing.go). They use it for files with the same inode and times.
 package split

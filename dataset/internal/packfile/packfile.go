@@ -1,5 +1,10 @@
 // Package packfile encodes the index and the parts of a pack. For shards, the task of each part parses and sorts its rows, and one task
 // merges them.
+//
+// That task first settles the schema and the roles from the parts' summaries. A part also has its shard's listing, from which rows are
+// read again if the schema differs, or if labels follow only from all paths together. metrix embed writes the same parts with embeddings in
+// place of the images, and reads their rows one shard at a time (lines.go). Other datasets are divided into ranges of rows. A reader sees
+// the parts as one file.
 package packfile
 
 import (

@@ -1,6 +1,11 @@
 // Package probe is the method of model.search: a linear probe on cached features, whose kind validation chooses (package headsearch).
 // The files of a run call the pretrained model step 0, and the chosen head step 1. The result follows from the features and the seed, so
 // a group in which a rank lacks it searches again.
+//
+// The workers divide a fixed list of fits among themselves, and gather the results. One that joins meanwhile waits for the end of the run.
+//
+// A search reads each image twice: the leader hashes it, and one worker decodes it. split.json passes the hashes on, with each file's size,
+// times and inode. Only fixed samples, such as the report's neighbours, are read more often.
 package probe
 
 import (

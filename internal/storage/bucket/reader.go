@@ -32,6 +32,9 @@ func CacheLimit() (int64, error) {
 // Reader reads a large object, of which this machine keeps what has been read, up to a limit: a file with holes, which
 // processes share. What it has there may be missing, damaged or of an earlier object: whoever reads checks it. It is safe
 // for concurrent use until it is closed.
+//
+// The part that is kept is always the beginning, because every epoch reads all images, and would find nothing in an LRU cache. Announced
+// spans wait in memory until they are used, and neighbours share a request. So even without a cache, an image is fetched once per use.
 type Reader struct {
 	folder  *Folder
 	name    string

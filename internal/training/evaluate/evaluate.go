@@ -1,5 +1,8 @@
 // Package evaluate embeds splits and readies their rows for package retrieval: for workers, who share a
 // split among them, and for commands, who have one to themselves.
+//
+// Workers embed whole blocks of images, without padding. Each scores its share of the queries against all embeddings, and the per-query
+// scores are gathered, so metrics are bitwise reproducible. If earlier evaluations use a sample of the queries, the last one scores it too.
 package evaluate
 
 import (

@@ -3,6 +3,9 @@
 // Features are known by all that decides their bits: the network, the engine, the preprocessing and the images. So nothing is ever out of
 // date, and whatever is damaged or missing is computed again. Rows has them by image. Where the bits of an image can depend on the rest of
 // its batch, a Store has them by batch.
+//
+// A head search on onednn or xla uses Rows, and other runs a Store. A worker that joins gets the features from the others. Those of a
+// sampled search stay in the output folder until the run ends (Saved).
 package featurecache
 
 import (
