@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/usertext"
 )
 
@@ -110,6 +111,7 @@ func rolesIn(data string) map[string]string {
 }
 
 func TestTheSameRowsAreTheSameDataset(t *testing.T) {
+	testenv.Long(t)
 	store := buckettest.Folder(t)
 	for seed, mix := range splitMixes {
 		t.Run(mix, func(t *testing.T) {

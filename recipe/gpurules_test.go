@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // onGPUsWith are the facts of a run on GPUs, whose training classes have these sizes.
@@ -114,6 +115,7 @@ var advisedOverride = regexp.MustCompile(`--set (\S+)`)
 
 // Whatever the data and the GPUs, a user who follows the advice has no idle GPU, and is not advised again.
 func TestFollowingTheAdviceUsesAllGPUs(t *testing.T) {
+	testenv.Long(t)
 	commands := []struct {
 		recipe string
 		set    []string

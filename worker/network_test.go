@@ -18,6 +18,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -63,6 +64,7 @@ func (b brittle) Write(p []byte) (int, error) {
 
 // The third of a peer's four connections breaks while it carries its stripe of the gradients.
 func TestOneOfSeveralConnectionsBreaksInMidStep(t *testing.T) {
+	testenv.LongConcurrent(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8)) // the number of connections follows the cores
 	for _, wire := range []string{"exact", "byte"} {
 		r, out := parse(t, "model.width=32", "train.steps=7", "train.wire="+wire), t.TempDir()

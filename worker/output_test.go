@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -94,6 +95,7 @@ func TestAFolderThatCannotBeWrittenAtTheStart(t *testing.T) {
 // TestAFolderThatRank0CannotWrite: another worker that can write it takes the place of rank 0, and writes the best network, too,
 // though that was evaluated when rank 0 could not write it.
 func TestAFolderThatRank0CannotWrite(t *testing.T) {
+	testenv.LongConcurrent(t)
 	t.Parallel()
 	r := parse(t, "train.eval_every_steps=2", "train.checkpoint_every_steps=4")
 	want, wantResult := undisturbed(t, r)
