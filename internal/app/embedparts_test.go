@@ -92,6 +92,7 @@ func (s shop) stopped(t *testing.T, out, folder string) {
 		require.ErrorIs(t, pieces.Write(ctx, e, show, target, nil), context.Canceled)
 		return
 	}
+	cmd.SetContext(t.Context())
 	source, err := new(embedOptions).openSource(cmd, s.network, s.images, nil)
 	require.NoError(t, err)
 	defer source.Close()
