@@ -92,7 +92,9 @@ func TestPrepareOpensTheDatasetOnceAndObeysItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := Resolve(ctx, q)
-	require.ErrorIs(t, err, context.Canceled, "before the images are hashed")
+	require.ErrorIs(t, err, context.Canceled, "before the folder is listed")
+	_, err = Resolve(t.Context(), q)
+	require.NoError(t, err)
 
 	photos(t, "a")
 	j, err := Prepare(t.Context(), q)
