@@ -28,7 +28,7 @@ func classFolders(t *testing.T) (string, fileMap) {
 	return dir, files
 }
 
-// seemSlow makes the storage of a split count as slow for its next hundred reads.
+// seemSlow makes the storage of a split count as slow for its next few dozen reads.
 func seemSlow(s *Split) {
 	tree, _ := s.origin.(fileTree)
 	gauge := tree.Gauge()

@@ -7,7 +7,7 @@ import (
 
 // A read from the page cache takes less than cachedRead, and cachedByte for each byte. Any further time is waiting.
 const (
-	cachedRead = 100 * time.Microsecond
+	cachedRead = 250 * time.Microsecond
 	cachedByte = 2 * time.Nanosecond
 	// mostWait is the most that one read counts, so that a thread which has lost its core does not make the storage slow.
 	mostWait = 2 * time.Millisecond
