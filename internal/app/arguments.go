@@ -148,7 +148,7 @@ func networkFirst(c *cobra.Command, args []string) error {
 		return wrong(args[0]+" holds embeddings", append(append([]string{network}, args[1:]...), rest...)...)
 	case len(args) == 1 && c.Flag("index") == nil && job.IsImages(args[0]) && !holdsNetwork(args[0]):
 		return wrong("which model should embed "+args[0]+"?", append([]string{job.ExampleNetwork, args[0]}, rest...)...)
-	case len(args) == 2 && holdsNetwork(args[1]) && job.IsImages(args[0]) && !holdsNetwork(args[0]):
+	case len(args) == 2 && job.IsImages(args[0]) && !holdsNetwork(args[0]) && holdsNetwork(args[1]): // The last one lists the images.
 		return wrong(args[1]+" holds a model and no images", append([]string{args[1], args[0]}, rest...)...)
 	}
 	return nil

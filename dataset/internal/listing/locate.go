@@ -67,6 +67,7 @@ func (t FS) CompletePaths(paths []*string, base, table string) {
 		!slices.ContainsFunc(first, func(p *string) bool { return find(*p) != "" }) {
 		return
 	}
+	t.ListTogether(base, []string{folders[0]}) // One listing answers for all rows.
 	for _, p := range paths {
 		*p = cmp.Or(find(*p), *p)
 	}
