@@ -70,6 +70,8 @@ func TestEverySourceIsPrefetched(t *testing.T) {
 			wantSums, wantPixels := use()
 			seemSlow(s)
 			s.PrefetchSums(images)
+			synctest.Wait()
+			seemSlow(s)
 			s.Ahead(func() []int { return images })
 			synctest.Wait()
 			require.NoError(t, filepath.WalkDir(path, func(file string, e fs.DirEntry, err error) error {
