@@ -152,7 +152,7 @@ func (s *Survey) listWhole(r Reader) error {
 		return fmt.Errorf("dataset: %s holds neither two or more class folders nor a public benchmark; "+
 			"put the images of each class into a folder, %s; or search them without classes (metrix embed)", s.Root, otherLayouts)
 	}
-	s.noteInnerSplits(items)
+	s.checkInnerSplits(r, items)
 	s.add("", ".", items)
 	return nil
 }

@@ -1,6 +1,7 @@
 package layouts
 
 import (
+	"fmt"
 	"maps"
 	"path"
 	"path/filepath"
@@ -119,8 +120,8 @@ func (r Reader) noteSharedClasses(d *Survey, root string, shards []choice.Shard)
 	sharing.Note(root, &d.Notes)
 }
 
-// noteInnerSplits says if a folder that is read without splits has folders with both a training and a test split inside.
-func (s *Survey) noteInnerSplits(items []rows.Row) {
+// checkInnerSplits keeps a run from a folder without splits that has folders with both a training and a test split inside.
+func (s *Survey) checkInnerSplits(r Reader, items []rows.Row) {
 	trains, tests := map[string]bool{}, map[string]bool{} // by the folder above the split
 	last, classesInside := "", true
 	for _, it := range items {
@@ -151,7 +152,11 @@ func (s *Survey) noteInnerSplits(items []rows.Row) {
 	if classesInside {
 		advice = "if they are datasets, combine them with " + phrase.CombineAdvice(sources...)
 	}
-	if len(sources) > 0 {
+	switch {
+	case len(sources) == 0:
+	case r.SplitsByForm || r.Legacy:
 		s.Notes.Add("the splits inside %s are not used, so test images are trained on; %s", phrase.FirstOf(sources), advice)
+	default:
+		s.Refusal = fmt.Errorf("dataset: the splits inside %s cannot be used, and a run would train on their test images; %s", phrase.FirstOf(sources), advice)
 	}
 }
