@@ -1,0 +1,130 @@
+name: tiny
+seed: 1
+data:
+  layout: auto
+  path: ""
+  decoder: go
+  store: 24
+  exif_rotation: auto
+  validation: 0
+  broken: end
+  synth:
+    classes: 0
+    images: 8
+    side: 64
+    seed: 1
+  size: 16
+  resize: 18
+  augment:
+    scale: [0.08, 1]
+    ratio: [0.75, 1.333]
+    flip: 0.5
+    color: 0
+  mean: [0.485, 0.456, 0.406]
+  std: [0.229, 0.224, 0.225]
+model:
+  arch: vit4
+  dim: 16
+  norm: layer
+  width: 16
+  pool: class
+  registers: 0
+  lora: 0
+  drop_path: 0
+  frozen: ""
+  batchnorm: live
+  cut: ""
+  pretrained: ""
+  parent: ""
+loss:
+  form: multi_similarity
+  params: {}
+  reduction: default
+mix:
+  level: feature
+  weight: 0.4
+  alpha: 2
+  pairs: both
+  per: step
+  hardest: 0
+  partners: batch
+  wire: float32
+  images: load
+  memory: "no"
+  input:
+    weight: 0.4
+    alpha: 2
+    pairs: both
+    per: step
+    hardest: 1
+  feature:
+    weight: 0.4
+    alpha: 2
+    pairs: both
+    per: step
+    hardest: 1
+  embed:
+    weight: 0.4
+    alpha: 2
+    pairs: both
+    per: step
+    hardest: 0
+memory:
+  size: 0
+  start_step: 0
+semi:
+  labelled: 1
+  least: 2
+  unlabelled: 0
+  weight: 1
+  neighbors: 10
+  damping: 0.5
+  form: triplet
+  margin: 0.2
+  angle: 45
+  signed: "no"
+  orthogonal: "no"
+batch:
+  classes: 4
+  images: 2
+  shards: 2
+  gradient_cache: "off"
+  micro: 0
+optimizer:
+  name: adamw
+  lr: 0.001
+  weight_decay: 0.0001
+  momentum: 0.9
+  betas: [0.9, 0.999]
+  eps: 1e-08
+  trunk_lr_scale: 1
+  layer_decay: 1
+  proxy_lr_scale: 100
+  clip_value: 10
+  clip_norm: 0
+schedule:
+  name: constant
+  warmup_epochs: 0
+  every_epochs: 10
+  factor: 0.25
+  head_only_epochs: 0
+  min_lr: 0
+train:
+  epochs: 60
+  steps: 4
+  eval_every_epochs: 0
+  eval_every_steps: 0
+  checkpoint_every_steps: 0
+  patience: 0
+  keep: 3
+  wire: short
+eval:
+  recall: [1, 10, 100, 1000]
+  geometry: "no"
+compare: none
+workers: 1
+engine:
+  name: onednn
+  precision: f32
+  isa: avx2
+  threads: 1
