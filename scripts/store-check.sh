@@ -22,7 +22,7 @@ else
         posix "$files" >bin/store-check.log 2>&1 &
 fi
 server=$!
-trap 'kill $server 2>/dev/null; rm -rf "$files"' EXIT
+trap 'kill -KILL $server 2>/dev/null || true; wait 2>/dev/null; rm -rf "$files"' EXIT # The next server needs its ports.
 until (exec 3<>"/dev/tcp/127.0.0.1/${S3_PORT:-7070}") 2>/dev/null; do
     kill -0 $server 2>/dev/null || { cat bin/store-check.log >&2; exit 1; }
     sleep 0.1

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Repeats the command lines of earlier releases on their files (upgrade-commands.sh). Then it replaces the coordinators of the last one while
-# a run goes on (TestRollingUpgrade). FROM lists the commits, by default the last two in the upgrade guide's table.
+# Repeats the command lines of earlier releases on their files (upgrade-commands.sh), with the S3 server of store-check.sh. Then it
+# replaces the coordinators of the last one while a run goes on (TestRollingUpgrade).
+# FROM lists the commits, by default the last two in the upgrade guide's table.
 set -eu
 cd "$(dirname "$0")/.."
 commits=${FROM:-$(awk '$2 ~ /^v?[0-9]+\./ && $4 ~ /^[0-9a-f]+$/ { print $4 }' docs/guides/upgrading.md | tail -n 2)}
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-go build -o "$tmp/bin/" ./cmd/metrix
+go build -o "$tmp/bin/" ./cmd/metrix ./cmd/coordinator github.com/nats-io/nats-server/v2
 for from in $commits; do
     git cat-file -e "$from^{commit}" 2>/dev/null || {
         echo "upgrade-check: this clone has no commit $from; 'git fetch --unshallow' gets all" >&2
@@ -15,8 +16,8 @@ for from in $commits; do
     echo "upgrade-check: from $from"
     mkdir -p "$tmp/$from"
     git archive "$from" | tar -x -C "$tmp/$from"
-    go build -C "$tmp/$from" -o bin/ ./cmd/metrix
-    scripts/upgrade-commands.sh "$tmp/$from/bin/metrix" "$tmp/bin/metrix"
+    go build -C "$tmp/$from" -o bin/ ./cmd/metrix ./cmd/coordinator
+    BUCKET=s3://tests PATH=$tmp/bin:$PATH scripts/store-check.sh -- scripts/upgrade-commands.sh "$tmp/$from/bin/metrix" "$tmp/bin/metrix"
 done
-go build -C "$tmp/$from" -o bin/ ./cmd/coordinator ./cmd/worker
+go build -C "$tmp/$from" -o bin/ ./cmd/worker
 METRIX_EARLIER=$tmp/$from/bin go test -count=1 -v -run TestRollingUpgrade ./internal/app

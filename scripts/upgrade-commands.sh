@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # upgrade-commands.sh OLD NEW: runs command lines with the program OLD, and repeats them unchanged with NEW on the files that OLD has left,
 # finished or killed. Models, scores and search results must be those of OLD.
+#
+# With BUCKET, the address of an empty folder in an object store, it also repeats the commands of clusters. Those need nats-server in PATH,
+# and the program coordinator beside OLD and NEW.
 set -euo pipefail
 old=$(realpath "$1")
 new=$(realpath "$2")
@@ -160,6 +163,73 @@ index_in_parts() {
     done
 }
 
+# await PROCESS COMMAND...: waits until a command succeeds, while a process lives.
+await() {
+    for _ in {1..3000}; do
+        "${@:2}" && return
+        kill -0 "$1"
+        sleep 0.1
+    done
+    return 1
+}
+
+# The next three functions take a program and the folder of all runs, and become the process that trains the run "small" there.
+as_train() { exec env SLURM_JOB_ID=1 "$1" train "${long[@]}" --out "$2/small"; } # A requeued job resumes by itself.
+
+as_worker() { exec "$1" worker --recipe "${long[@]}" --out "$2/small" --nats "$nats"; }
+
+# A folder stands for a volume, which the command does not see. With POD=train, the pod is one without a control plane.
+as_job() {
+    local place=(--out "$2")
+    [[ $2 = *://* ]] || place=(--volume runs:/only-in-pods --out /only-in-pods)
+    KUBECONFIG=/dev/null "$1" job "${long[@]}" "${place[@]}" --image worker >job.yaml
+    sed -n '/^ *metrix.dev\/recipe: /,/^    spec/s/^          //p' job.yaml >pod.yaml
+    export METRIX_DATA=$BUCKET/pack METRIX_OUT=$2/small
+    [ "${POD:-}" != train ] || exec "$1" train --in-pod pod.yaml
+    exec "$1" worker --recipe pod.yaml --nats "$nats"
+}
+
+# fetched PROGRAM RUN: copies a run to the folder "copy", and succeeds if it has a checkpoint.
+fetched() {
+    rm -rf copy
+    if [[ $2 = *://* ]]; then "$1" fetch "$2" copy; else cp -r "$2" copy; fi &>/dev/null
+    compgen -G 'copy/checkpoints/*/manifest.json'
+}
+
+# stopped_on_cluster FUNCTION FOLDER [STATE]: a run is stopped, and all programs are replaced. The new coordinator has its data in the
+# folder STATE, and the earlier one in "first".
+stopped_on_cluster() {
+    local nats=nats://127.0.0.1:${NATS_PORT:-14222} coordinator
+    trap 'jobs -p | xargs -r kill; wait' EXIT
+    rm -rf first second
+    nats-server --addr 127.0.0.1 --port "${nats##*:}" 2>nats.log &
+    "${old%/*}/coordinator" --id c --data-dir first --nats "$nats" 2>coordinator.log &
+    coordinator=$!
+    "$1" "$old" "$2" &
+    await $! fetched "$old" "$2/small"
+    kill $!
+    wait $! || true
+    kill $coordinator
+    wait $coordinator || true
+    fetched "$old" "$2/small"
+    [ ! -e copy/result.json ]
+    head -n 1 copy/steps.jsonl >begun
+    "${new%/*}/coordinator" --id c --data-dir "${3:-second}" --nats "$nats" 2>coordinator.log &
+    ("$1" "$new" "$2")
+    fetched "$new" "$2/small"
+    [ "$(hash_of copy)" = "$(hash_of long)" ]
+    head -n 1 copy/steps.jsonl | cmp - begun # It has not started over.
+}
+
+sweep_in_bucket() {
+    local line=(sweep small.yaml --data "$BUCKET/pack" --set loss.form=arcface)
+    "$old" "${line[@]}" --seeds 2 --out seeds
+    "$old" "${line[@]}" --seeds 1 --out "$BUCKET/sweep"
+    "$new" "${line[@]}" --seeds 2 --out "$BUCKET/sweep"
+    fetched "$new" "$BUCKET/sweep/small-s2"
+    [ "$(hash_of copy)" = "$(hash_of seeds/small-s2)" ]
+}
+
 # make_images FOLDER IMAGES CLASSES...: the images of a class are its pattern with noise.
 make_images() {
     python3 - "$@" <<'END'
@@ -227,5 +297,18 @@ if [[ $("$old" help embed) = *"Under srun"* ]]; then # The release writes parts.
     both "$old" embed run photos --out updated.parquet 2>log
     rm "${images[1]}"
     check "an update in parts" index_in_parts photos updated.parquet "" --update
+fi
+if [ -n "${BUCKET:-}" ]; then
+    long=(small.yaml --data "$BUCKET/pack" --set loss.form=arcface --set mix.level=embed --set engine.threads=1
+        --set train.steps=600 --set train.checkpoint_every_steps=50)
+    "$old" data pack photos "$BUCKET/pack" >log
+    "$old" train "${long[@]}" --out long >log 2>&1
+    check "a run in a bucket" stopped_on_cluster as_train "$BUCKET/train"
+    check "a sweep in a bucket" sweep_in_bucket
+    check "a worker on a disk" stopped_on_cluster as_worker workers first
+    check "a worker in a bucket, with a new coordinator" stopped_on_cluster as_worker "$BUCKET/workers"
+    check "a Job in a bucket, with a new coordinator" stopped_on_cluster as_job "$BUCKET/jobs"
+    check "a Job on a volume" stopped_on_cluster as_job volume first
+    POD=train check "a Job on a volume, without a control plane" stopped_on_cluster as_job alone
 fi
 [ $failures = 0 ]
