@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/compat"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/recipe"
@@ -97,8 +96,11 @@ func applyNotes(text, notes string, begun *recipe.Recipe) string {
 			set = append(set, note[2])
 		}
 	}
+	if begun.Version == 1 { // Its releases differ in these.
+		set = append(set, begun.Settings("data.protocol", "data.refit", "model.search")...)
+	}
 	values := map[string]string{}
-	for _, setting := range append(set, compat.Settings(begun)...) {
+	for _, setting := range set {
 		key, value, _ := strings.Cut(setting, "=")
 		values[key] = " " + value + "\n"
 	}

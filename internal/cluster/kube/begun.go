@@ -84,10 +84,14 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) job.Request {
 			continue
 		}
 		begun, err := recipe.Parse(folder, []byte(o.Begun[folder]), nil)
-		if err == nil && job.HasEarlierRules(begun) {
-			q.Say("Note: the run in %s began with recipe version %d, which this command keeps.", o.folder(folder), begun.Version)
+		if err != nil || !job.HasEarlierRules(begun) {
+			continue
+		}
+		q.Say("Note: the run in %s began with recipe version %d, which this command keeps.", o.folder(folder), begun.Version)
+		if begun.Version > 1 || o.Sweeps() {
 			return q.WithRulesOf(begun)
 		}
+		q.Begun = begun // The releases of version 1 had different defaults, which only the run records.
 	}
 	return q
 }

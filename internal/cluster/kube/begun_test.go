@@ -90,3 +90,12 @@ func TestAJobThatHasNotEndedTellsItsRecipe(t *testing.T) {
 	s := Submission{Pods: Pods{Namespace: "team", Volumes: []Volume{{Claim: "claim", Path: "/v"}}}, Order: Order{Out: "/v/runs"}}
 	require.Equal(t, Recipes{"running": "version: 7"}, s.recipesOfJobs(t.Context(), []string{"running", "failed"}))
 }
+
+func TestARepeatedCommandKeepsTheDefaultsOfTheFirstRelease(t *testing.T) {
+	const released = "../../app/testdata/4c8ddad/"
+	begun, err := rundir.ReadRecipe(released + "run")
+	require.NoError(t, err)
+	order := Order{Paths: []string{released + "recipe.yaml"}, Data: released + "pack", Out: t.TempDir()}
+	order.Begun = Recipes{begun.Name: string(begun.Canonical())}
+	require.Empty(t, inPod(t, planWith(t, order)[0], begun).Changes(begun))
+}
