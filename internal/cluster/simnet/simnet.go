@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // Host is a process on the network. Implementations embed Sockets, and override the faults that they need.
@@ -35,12 +37,20 @@ func (s *Sockets) CloseAll() {
 }
 
 // IsolateTimers empties the NATS client's pool of timers now, and when end is called: using a timer outside its bubble is a fatal error.
-// Call it around synctest.Test, in a test that is not parallel.
+// Call it around synctest.Test, in a test that is not parallel. Under the race detector it also leaves one thread, because two that
+// fire timers of a bubble at once can crash the detector (golang/go#78156).
 func IsolateTimers() (end func()) {
 	emptyPools := func() {
 		runtime.GC()
 		runtime.GC() // A sync.Pool survives one collection.
 	}
 	emptyPools()
-	return emptyPools
+	if !testenv.UnderRace {
+		return emptyPools
+	}
+	threads := runtime.GOMAXPROCS(1)
+	return func() {
+		runtime.GOMAXPROCS(threads)
+		emptyPools()
+	}
 }
