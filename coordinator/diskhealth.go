@@ -35,12 +35,10 @@ func (c *consensus) diskFault() (diskState, string) {
 	switch {
 	case health.Failure != nil:
 		return diskFailing, "it cannot write its log: " + health.Failure.Error()
-	case !c.hasOthers():
-		return diskHealthy, ""
 	case health.Pending > stallTimeouts*max(timeout, health.Typical):
 		return diskStalled, fmt.Sprintf("its disk has stalled: a write to %s has not ended after %v; check that volume",
 			c.cfg.DataDir, health.Pending.Round(time.Second))
-	case health.Typical*fewestWrites > timeout:
+	case health.Typical*fewestWrites > timeout && c.hasOthers():
 		advised := math.Ceil(advisedWrites * health.Typical.Seconds())
 		return diskSlow, fmt.Sprintf("its disk is too slow for elections: a synced write takes %v; use a faster disk, or start all coordinators with "+
 			"--election-timeout %.0fs (coordinator.electionTimeout in the Helm chart)", health.Typical.Round(time.Millisecond), advised)
@@ -54,7 +52,7 @@ func (c *consensus) stalled() bool {
 		return false
 	}
 	state, _ := c.diskFault()
-	return state == diskStalled
+	return state == diskStalled && c.hasOthers()
 }
 
 // hasOthers reports whether the group has other nodes, or is about to.

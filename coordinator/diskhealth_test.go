@@ -229,5 +229,12 @@ func TestASingleNodeWaitsOnlyForItsDisk(t *testing.T) {
 		c.start("n0")
 		require.NoError(t, c.client().Create(c.ctx(), demo()))
 		require.Empty(t, c.warnings())
+
+		c.hosts["n0"].disk.Stall(time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		require.Error(t, c.client().Finish(ctx, "demo", 1))
+		require.Contains(t, c.warnings(), "n0 says that its disk has stalled")
+		require.True(t, c.nodes["n0"].Leading(), "nobody could replace it")
 	})
 }
