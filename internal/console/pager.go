@@ -78,13 +78,34 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 	return append(lines, code...)
 }
 
-// wrapCode wraps shell commands and help texts. Other code stays as it is, because a line break could change its meaning.
+// wrapCode wraps shell commands, their output and help texts. Other code stays as it is, because a line break could change its meaning.
 func wrapCode(fence string, code []string, width int) []string {
 	switch fence {
 	case "```sh":
 		return wrapCommands(code, width)
+	case "```console":
+		return wrapTranscript(code, width)
 	case "```help":
 		return wrapHelp(strings.Join(code, "\n"), width)
 	}
 	return code
+}
+
+// wrapTranscript wraps commands, which follow a prompt, and their output. Further lines of output are indented.
+func wrapTranscript(transcript []string, width int) (lines []string) {
+	for _, line := range transcript {
+		switch {
+		case uniseg.StringWidth(line) <= width:
+			lines = append(lines, line)
+		case strings.HasPrefix(line, "$ "), strings.HasPrefix(line, "> "):
+			lines = append(lines, wrapCommands([]string{line}, width)...)
+		default:
+			indent := ""
+			for _, part := range wrap(line, width-stackedIndent) {
+				lines = append(lines, indent+part)
+				indent = strings.Repeat(" ", stackedIndent)
+			}
+		}
+	}
+	return lines
 }

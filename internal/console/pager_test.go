@@ -19,3 +19,9 @@ func FuzzWrapMarkdown(f *testing.F) {
 		require.Equal(t, wordsOf(page), wordsOf(strings.Join(wrapMarkdown(page, 20), "\n")), "no word is lost")
 	})
 }
+
+func TestTranscriptsAreWrapped(t *testing.T) {
+	const page = "```console\n$ metrix train photos --out runs/a\n  a   1.0\n  job photos: training on one pod\n```"
+	const want = "```console\n$ metrix train photos \\\n    --out runs/a\n  a   1.0\n  job photos:\n    training on one pod\n```"
+	require.Equal(t, want, strings.Join(wrapMarkdown(page, 24), "\n"))
+}
