@@ -62,11 +62,18 @@ func TestCommandsTakeTurnsAndDeleteOnlyAbandonedPacks(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.Mkdir(packFolder("live"), 0o700))
 	require.NoError(t, os.Mkdir(packFolder("killed"), 0o700))
+	elsewhere := packFolder("live") + "0"
+	forgotten := packFolder("killed") + "0"
+	require.NoError(t, os.Mkdir(elsewhere, 0o700))
+	require.NoError(t, os.Mkdir(forgotten, 0o700))
+	require.NoError(t, os.Chtimes(forgotten, time.Time{}, time.Now().AddDate(0, 0, -8)))
 
 	_, err = p.takeTurn(t.Context(), "live")
 	require.ErrorContains(t, err, "another command")
 	require.DirExists(t, packFolder("live"))
 	require.NoDirExists(t, packFolder("killed"))
+	require.DirExists(t, elsewhere)
+	require.NoDirExists(t, forgotten)
 	end()
 	require.NoDirExists(t, packFolder("live"))
 }

@@ -18,8 +18,11 @@ import (
 // command has too. Commands with one key take turns, by a file lock that ends with its process. Whoever has the turn knows that a pod or
 // a pack of that name was abandoned.
 
-// packPrefix begins the name of the folder of packs in the user's cache, before the key.
-const packPrefix = "pack-for-"
+// A folder of packs in the user's cache is named pack-for-KEY-on-HOST.
+const (
+	packPrefix = "pack-for-"
+	hostInfix  = "-on-"
+)
 
 func keyOf(facts ...any) string {
 	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%#v", facts)))
@@ -32,13 +35,32 @@ func (p *Pods) Identify(arguments ...any) {
 }
 
 // packFolder has the packs of the command that has the turn of a key.
-func packFolder(key string) string { return filepath.Join(bucket.Cache(), packPrefix+key) }
+func packFolder(key string) string { return filepath.Join(bucket.Cache(), packPrefix+key+hostSuffix()) }
+
+// hostSuffix ends the names of this machine's packs. Machines can share a home without seeing each other's locks.
+func hostSuffix() string {
+	host, _ := os.Hostname() // then the name is empty
+	return hostInfix + keyOf(host)
+}
+
+// mayBeUsedElsewhere reports whether a folder of packs is another machine's, and has changed within a week.
+func mayBeUsedElsewhere(folder os.DirEntry) bool {
+	if strings.HasSuffix(folder.Name(), hostSuffix()) {
+		return false
+	}
+	info, err := folder.Info()
+	return err != nil || time.Since(info.ModTime()) < 7*24*time.Hour
+}
+
+func lockKey(key string) (unlock func(), busy error) {
+	return disk.Claim(filepath.Join(bucket.Cache(), packPrefix+key))
+}
 
 // takeTurn waits for up to Timeout until no other command has the key. end deletes the packs, and lets the next command go on.
 func (p *Pods) takeTurn(ctx context.Context, key string) (end func(), err error) {
 	removeAbandonedPacks()
 	for began := time.Now(); p.Timeout == 0 || time.Since(began) < p.Timeout; {
-		unlock, busy := disk.Claim(packFolder(key))
+		unlock, busy := lockKey(key)
 		if busy == nil {
 			return func() {
 				_ = os.RemoveAll(packFolder(key)) // or else the next command does
@@ -58,12 +80,12 @@ func removeAbandonedPacks() {
 	cache := bucket.Cache()
 	entries, _ := os.ReadDir(cache) // then it has none
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), packPrefix) || !disk.Lockable(cache) {
+		if !strings.HasPrefix(e.Name(), packPrefix) || mayBeUsedElsewhere(e) || !disk.Lockable(cache) {
 			continue
 		}
-		folder := filepath.Join(cache, e.Name())
-		if unlock, busy := disk.Claim(folder); busy == nil {
-			_ = os.RemoveAll(folder) // or else the next command does
+		key, _, _ := strings.Cut(strings.TrimPrefix(e.Name(), packPrefix), hostInfix)
+		if unlock, busy := lockKey(key); busy == nil {
+			_ = os.RemoveAll(filepath.Join(cache, e.Name())) // or else the next command does
 			unlock()
 		}
 	}
