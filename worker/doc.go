@@ -33,7 +33,7 @@
 //   - No step calls the coordinator. The heartbeats have their own goroutine and their own connection.
 //   - While a member has the state, neither a step nor a new generation waits for an object store (output.go, catchup.go).
 //   - A step waits for a folder only if the recipe asks for a checkpoint while the last is being written, or if the state is too large
-//     to copy, as with Partial FC (output.go, flight.go). The end of a run waits until everything is stored.
+//     to copy (outbox.CopiesState, output.go, flight.go). The end of a run waits until everything is stored.
 //   - Rank 0 yields only to a worker that can write (yield.go).
 //   - The step log, the scores and the best model are part of the state (products.go).
 //   - A join takes effect at the next vote, and discards no step, evaluation or head search (boundary.go).

@@ -67,7 +67,7 @@ func (o *output) launch(writes outbox.Writes) error {
 	return s.steps.Averaged(s.step, func() error { return o.launchCheckpoint(f, writes, b) })
 }
 
-// launchCheckpoint adds a copy of the state to a batch. Sampled proxies can fill most of the memory, so training waits for the disk instead.
+// launchCheckpoint adds a copy of the state to a batch. If the state is too large to copy, training waits for the disk instead.
 func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batch) error {
 	s := o.state
 	now, err := s.steps.State()
@@ -78,7 +78,12 @@ func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batc
 	if err != nil {
 		return err
 	}
-	values, copies := valuesOf(c), len(now.ProxyState) == 0
+	var sampledBytes int64
+	for _, tensor := range sampledTensors(now) {
+		sampledBytes += 4 * int64(len(tensor))
+	}
+	values := valuesOf(c)
+	copies := outbox.CopiesState(sampledBytes)
 	if copies {
 		if values > len(o.copied) {
 			o.copied = bulk.Make[float32](values)

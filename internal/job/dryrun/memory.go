@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/training/loader"
@@ -51,9 +52,6 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	images, _ := mixes(r)
 	pixels, all := 4*int64(n.Input.Size()), int64(d.Data.indexed())
 	perWeight, copied := d.hostWeightBytes(r, gpus), 8+4*moments(r)+averageBytes(r) // the checkpoint and the best model
-	if d.sampled < int64(d.Proxies) {                                               // then they are written without a copy
-		copied = 0
-	}
 	loaded := pixels
 	if !r.KeepsFeatures() && r.Data.Transform().TakesBytes() {
 		loaded /= 4
@@ -66,9 +64,13 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	if d.sampled < int64(d.Proxies) {
 		stored = (4 + 4*moments(r)) * int64(d.Proxies)
 	}
+	snapshot := copied*(int64(n.NumParams())+d.sampled) + stored
+	if !outbox.CopiesState(stored) {
+		snapshot = 0
+	}
 	heap := []Bytes{
 		{"parameters, gradients and optimizer", perWeight * int64(n.NumParams())},
-		{"a checkpoint that is being written", copied*(int64(n.NumParams())+d.sampled) + 8*int64(d.Parameters-n.NumParams())},
+		{"a checkpoint that is being written", snapshot + 8*int64(d.Parameters-n.NumParams())},
 		{"proxies", (20+4*moments(r)+averageBytes(r))*d.sampled + stored},
 		{"images of three batches", 3 * batch},
 		{"mixed rows", held*mixedInMemory(r, n) + d.allNegativesBytes(r, n, gpus)},

@@ -67,6 +67,17 @@ func TestNoStepWaitsForTheOutputFolder(t *testing.T) {
 	}
 }
 
+func TestNoStepOfPartialFCWaitsForItsCheckpoint(t *testing.T) {
+	set := []string{"loss.form=arcface", "mix.level=none", "loss.sample_rate=0.6", "train.steps=12", "train.checkpoint_every_steps=6"}
+	s := setup{set: sharded(2, set...), minWorkers: 2, shard: time.Second}
+	simulate(t, images(t, 12, 2), s, func(c *cluster) {
+		c.begin(2)
+		c.share.stalled.extend(7 * time.Second)
+		c.await("the checkpoint", func() bool { return c.saved() == 6 })
+		require.Greater(c.t, c.reached(), 7)
+	})
+}
+
 func TestASlowFolderGetsEveryCheckpointOfTheRecipe(t *testing.T) {
 	set := []string{"train.steps=6", "train.checkpoint_every_steps=1", "train.keep=9"}
 	simulate(t, images(t, 4, 2), setup{set: set, minWorkers: 1, shareLatency: slowAccess}, func(c *cluster) {
