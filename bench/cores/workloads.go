@@ -51,12 +51,21 @@ func index() *dataset.Split {
 	return s
 }
 
-// secondCall measures work after it has made its programs and its memory.
-func secondCall(cores int, work func() error) (*virtual.Profile, error) {
+// fastestCall measures work three times after it has made its programs and its memory. Other processes can only slow a call down.
+func fastestCall(cores int, work func() error) (fastest *virtual.Profile, err error) {
 	if err := work(); err != nil {
 		return nil, err
 	}
-	return virtual.Measure(cores, work)
+	for range 3 {
+		profile, err := virtual.Measure(cores, work)
+		if err != nil {
+			return nil, err
+		}
+		if fastest == nil || profile.Elapsed < fastest.Elapsed {
+			fastest = profile
+		}
+	}
+	return fastest, nil
 }
 
 // trainingStep is a step of one worker, on images that are loaded.
@@ -103,7 +112,7 @@ func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*virtual.Pr
 	for _, item := range batch.Items {
 		batch.Labels = append(batch.Labels, int32(item.Class))
 	}
-	profile, err := secondCall(cores, func() error {
+	profile, err := fastestCall(cores, func() error {
 		_, err := trainer.Step(ctx, place, batch)
 		batch.Step++
 		return err
@@ -131,7 +140,7 @@ func embedding(_ context.Context, r *recipe.Recipe, cores int) (*virtual.Profile
 	defer replica.Close()
 	images := engine.Input{Floats: noise(evaluate.BlockRows*network.Input.Size(), 0)}
 	rows := make([]float32, evaluate.BlockRows*network.Dim)
-	profile, err := secondCall(cores, func() error {
+	profile, err := fastestCall(cores, func() error {
 		tape, err := replica.Forward(images, evaluate.BlockRows, engine.Forward{Mode: engine.Eval})
 		if err == nil {
 			copy(rows, tape.Embeddings())
