@@ -116,7 +116,7 @@ func requireNone(t testing.TB, errs []error) {
 }
 
 // requireSame is require.Equal, quick on long vectors that are the same.
-func requireSame(t testing.TB, want, got []float32, format string, args ...any) {
+func requireSame[T comparable](t testing.TB, want, got []T, format string, args ...any) {
 	t.Helper()
 	if !slices.Equal(want, got) {
 		require.Equal(t, want, got, append([]any{format}, args...)...)
@@ -124,6 +124,8 @@ func requireSame(t testing.TB, want, got []float32, format string, args ...any) 
 }
 
 // input is the vector of one rank: values whose sum depends on the order of summation.
+//
+//go:norace
 func input(rank, n int) []float32 {
 	r := random.Of(1, random.Test, uint64(rank), uint64(n))
 	x := make([]float32, n)

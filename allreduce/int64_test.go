@@ -12,6 +12,8 @@ import (
 )
 
 // integerInputs are vectors that use all 64 bits, so that carries between the words of a sum show.
+//
+//go:norace
 func integerInputs(world, n int) [][]int64 {
 	out := make([][]int64, world)
 	for rank := range out {
@@ -43,7 +45,7 @@ func checkReduceScatterInt64(t *testing.T, all []*Ring, parts []int) {
 	for rank, lo := 0, 0; rank < len(all); lo, rank = lo+parts[rank], rank+1 {
 		want := before[rank]
 		copy(want[lo:lo+parts[rank]], sum[lo:])
-		require.Equal(t, want, x[rank], "parts %v on rank %d", parts, rank)
+		requireSame(t, want, x[rank], "parts %v on rank %d", parts, rank)
 	}
 }
 

@@ -102,7 +102,7 @@ race() {
     local -x GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=$((16 << 20))"
     module=$(go list -m)
     computes="\\#^$module/(metrix|optim|engine/gorgonia)\$#"
-    flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},golang.org/x/image/draw,image/jpeg,math}="$unwatched")
+    flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},golang.org/x/image/draw,image/{jpeg,png,internal/imageutil},compress/flate,internal/filepathlite,math}="$unwatched")
     # These large packages take more time to optimise than tests spend in them.
     flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...="$unoptimised")
     flags+=(-gcflags={github.com/nats-io/nats-server,codeberg.org,gonum.org/v1/{plot,gonum/lapack},net/http,crypto/tls}/...="$unoptimised")

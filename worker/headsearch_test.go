@@ -129,7 +129,7 @@ func TestAJoinRepeatsNoFitOfTheSearch(t *testing.T) {
 
 // A worker dies at a frame of the features, of the search or of its evaluations, and the other one finishes.
 func TestTheSearchSurvivesAWorker(t *testing.T) {
-	testenv.LongConcurrent(t)
+	testenv.Long(t) // make chaos runs it with the race detector
 	t.Parallel()
 	require.False(t, survivesAWorker(t, searchingRecipe(t), 5).InnerBlocks)
 }

@@ -14,7 +14,7 @@ import (
 
 // A worker dies at a frame of training or of the test, for which the best model has taken the place of the last, and the other one finishes.
 func TestTheTestStageSurvivesAWorker(t *testing.T) {
-	testenv.LongConcurrent(t)
+	testenv.Long(t) // make chaos runs it with the race detector
 	t.Parallel()
 	r, dir := parse(t, "data.protocol=both", "train.steps=3", "train.eval_every_steps=1", "optimizer.lr=1e-3", "optimizer.average=0.5"), lit(t).Root
 	var want *Result

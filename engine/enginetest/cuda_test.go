@@ -36,6 +36,10 @@ func TestCUDA(t *testing.T) {
 	most.Compiles = emulated()
 	conform(t, e, most)
 	conformInShort(t, e)
+	if emulated() {
+		gradientsOfResNet(t, e)
+		return
+	}
 	stepsOfResNet(t, e)
 }
 

@@ -221,6 +221,7 @@ func onXLA(t *testing.T, p engine.Precision) engine.Engine {
 }
 
 func TestXLA(t *testing.T) {
+	onCPU := os.Getenv(xla.EnvPlugin) == ""
 	e, most := onXLA(t, engine.F32), single()
 	most.Compiles = true
 	conform(t, e, most)
@@ -231,8 +232,12 @@ func TestXLA(t *testing.T) {
 	conformWithTokens(t, e, most)
 	conformInShort(t, e)
 	testBatchInvariance(t, e, transformers(t)[:1])
-	stepsOfResNet(t, e)
 	stepsOfTransformer(t, e)
+	if onCPU {
+		gradientsOfResNet(t, e)
+		return
+	}
+	stepsOfResNet(t, e)
 }
 
 func TestXLAInBF16(t *testing.T) {

@@ -98,12 +98,19 @@ func stepsOfResNet(t *testing.T, e engine.Engine) {
 	steps(t, e, resnet50Steps, model.Spec{Arch: "resnet50", Side: 64, Dim: 512}, "", 3e-3, 5e-2)
 }
 
-// stepsOfTransformer does the same with a small vision transformer of timm. Softmax ignores what is added to all keys
+// gradientsOfResNet is the first of those steps, for the engines of GPUs where a CPU stands in and takes half a minute for each.
+// testUpdates holds their updates to the host's bits.
+func gradientsOfResNet(t *testing.T, e engine.Engine) {
+	steps(t, e, resnet50Steps, model.Spec{Arch: "resnet50", Side: 64, Dim: 512}, "", 3e-3, 0)
+}
+
+// stepsOfTransformer is stepsOfResNet with a small vision transformer of timm. Softmax ignores what is added to all keys
 // alike, so the true gradient with respect to the bias of the keys is 0, and Adam moves it as rounding decides.
 func stepsOfTransformer(t *testing.T, e engine.Engine) {
 	steps(t, e, vit4Steps, model.Spec{Arch: "vit4", Side: 24, Dim: 6, Width: 24}, "attn.qkv.bias", 1e-3, 1e-3)
 }
 
+// steps repeats recorded steps, or only the first if mostChanges is 0.
 func steps(t *testing.T, e engine.Engine, record []byte, spec model.Spec, without string, mostGradients, mostChanges float64) {
 	if testing.Short() {
 		return
@@ -128,6 +135,9 @@ func steps(t *testing.T, e engine.Engine, record []byte, spec model.Spec, withou
 		if step == 0 {
 			assert.InEpsilon(t, loss, got, 1e-4)
 			firstStep(t, tr, &want, mostGradients)
+		}
+		if mostChanges == 0 {
+			return
 		}
 	}
 	changes := tr.Params(t)

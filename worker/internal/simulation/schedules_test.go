@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -186,9 +187,12 @@ func randomSetup(r *random.Rand, set []string) setup {
 }
 
 func TestSchedules(t *testing.T) {
-	seeds := 100
-	if testing.Short() {
+	seeds := 50
+	switch {
+	case testing.Short():
 		seeds = 3
+	case os.Getenv("METRIX_CHAOS_SEEDS") != "":
+		seeds = 100 // percent of those
 	}
 	data, injected := images(t, 8, 4), 0
 	wanted := map[uint64][]string{} // outcomes, by the kind of recipe
