@@ -5,7 +5,8 @@
 //	go run -overlay bench/cores/overlay.json ./bench/cores -work step -cores 1,16,64 model.arch=resnet18
 //
 // The overlay replaces the loops of package parallel with those of package virtual. Arguments are overrides of the recipe finetune.
-// The speed-up is against the first number of cores, so work that smaller tasks add counts against it.
+// The speed-up is against the first number of cores, so work that smaller tasks add counts against it. A machine's speed
+// drifts, so each round times all numbers of cores in turn, and the round with the median speed-up is shown.
 package main
 
 import (
@@ -18,7 +19,6 @@ import (
 	"fmt"
 	"log"
 	"maps"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,52 +28,106 @@ import (
 )
 
 func main() {
-	work := flag.String("work", "step", "what is measured: step, embed or search")
+	name := flag.String("work", "step", "what is measured: step, embed or search")
 	cores := flag.String("cores", "1,16,64", "numbers of cores")
+	rounds := flag.Int("rounds", 5, "number of timed rounds")
 	loops := flag.Int("loops", 0, "number of loops to list, by the time that cores are idle in them")
 	flag.Parse()
 	log.SetFlags(0)
-	if err := compare(*work, strings.Split(*cores, ","), *loops, flag.Args()); err != nil {
+	if *rounds < 1 {
+		log.Fatal("-rounds must be at least 1")
+	}
+	machines, err := prepare(*name, strings.Split(*cores, ","), flag.Args())
+	if err != nil {
+		log.Fatal(err)
+	}
+	for range *rounds {
+		if err := timeRound(machines); err != nil {
+			log.Fatal(err)
+		}
+	}
+	if err := report(machines, *loops); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// compare prints a line for each number of cores. All must give the same result.
-func compare(work string, counts []string, loops int, set []string) error {
-	measure := map[string]workload{"step": trainingStep, "embed": embedding, "search": headSearch}[work]
-	if measure == nil {
-		return fmt.Errorf("-work is %q; it must be step, embed or search", work)
+// machine is a number of virtual cores, with its work and its timings.
+type machine struct {
+	*work
+	cores   int
+	timings []timing
+}
+
+type timing struct {
+	*virtual.Profile
+	speedUp float64
+}
+
+// prepare calls the work once on each machine, so that it makes its programs and its memory.
+func prepare(name string, counts, set []string) (machines []*machine, err error) {
+	open := map[string]workload{"step": trainingStep, "embed": embedding, "search": headSearch}[name]
+	if open == nil {
+		return nil, fmt.Errorf("-work is %q; it must be step, embed or search", name)
 	}
 	r, err := recipe.Load("recipes/finetune.yaml", slices.Concat(withoutDownload(), set)...)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var firstTime float64
-	var firstHash string
-	fmt.Println("cores  CPU, s  elapsed, s  speed-up  result")
 	for _, count := range counts {
 		cores, err := strconv.Atoi(count)
 		if err != nil || cores < 1 || cores > 1024 {
-			return fmt.Errorf("-cores has %q; it takes numbers from 1 to 1024", count)
+			return nil, fmt.Errorf("-cores has %q; it takes numbers from 1 to 1024", count)
 		}
-		profile, result, err := measure(context.Background(), r, cores)
+		w, err := open(context.Background(), r, cores)
+		if err != nil {
+			return nil, err
+		}
+		if err := w.call(); err != nil {
+			return nil, err
+		}
+		machines = append(machines, &machine{work: w, cores: cores})
+	}
+	return machines, nil
+}
+
+func timeRound(machines []*machine) error {
+	var first float64
+	for _, m := range machines {
+		profile, err := virtual.Measure(m.cores, m.call)
 		if err != nil {
 			return err
 		}
 		if len(profile.Loops) == 0 {
 			return errors.New("no loop was measured; build with -overlay bench/cores/overlay.json")
 		}
+		first = cmp.Or(first, profile.Elapsed)
+		m.timings = append(m.timings, timing{profile, first / profile.Elapsed})
+	}
+	return nil
+}
+
+// report prints a line for each machine. All must have the same result.
+func report(machines []*machine, loops int) error {
+	var firstHash string
+	fmt.Println("cores  CPU, s  elapsed, s  speed-up  least   most  result")
+	for _, m := range machines {
+		result, err := m.result()
+		if err != nil {
+			return err
+		}
 		hash := hashOf(result)
-		firstTime = cmp.Or(firstTime, profile.Elapsed)
 		firstHash = cmp.Or(firstHash, hash)
-		fmt.Printf("%5d %7.2f %11.3f %9.1f  %s\n", cores, profile.CPU, profile.Elapsed, firstTime/profile.Elapsed, hash)
-		if loops > 0 && cores > 1 {
-			printLoops(profile, cores, loops)
+		slices.SortFunc(m.timings, func(a, b timing) int { return cmp.Compare(a.speedUp, b.speedUp) })
+		last := len(m.timings) - 1
+		median := m.timings[last/2]
+		fmt.Printf("%5d %7.2f %11.3f %9.1f %6.1f %6.1f  %s\n",
+			m.cores, median.CPU, median.Elapsed, median.speedUp, m.timings[0].speedUp, m.timings[last].speedUp, hash)
+		if loops > 0 && m.cores > 1 {
+			printLoops(median.Profile, m.cores, loops)
 		}
 		if hash != firstHash {
 			return errors.New("the result depends on the number of cores")
 		}
-		debug.FreeOSMemory()
 	}
 	return nil
 }

@@ -4,11 +4,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/bench/cores/virtual"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/onednn"
@@ -22,8 +20,14 @@ import (
 	"github.com/metrixml/metrix/step"
 )
 
-// workload measures some work on virtual cores, and returns what that has computed.
-type workload func(ctx context.Context, r *recipe.Recipe, cores int) (*virtual.Profile, []float32, error)
+// workload prepares some work for a number of cores. Its memory is kept until the program ends.
+type workload func(ctx context.Context, r *recipe.Recipe, cores int) (*work, error)
+
+// work can be called repeatedly. result returns what the calls have computed.
+type work struct {
+	call   func() error
+	result func() ([]float32, error)
+}
 
 // withoutDownload gives the recipe finetune its usual shapes, with random weights.
 func withoutDownload() []string {
@@ -51,36 +55,19 @@ func index() *dataset.Split {
 	return s
 }
 
-// fastestCall measures work three times after it has made its programs and its memory. Other processes can only slow a call down.
-func fastestCall(cores int, work func() error) (fastest *virtual.Profile, err error) {
-	if err := work(); err != nil {
-		return nil, err
-	}
-	for range 3 {
-		profile, err := virtual.Measure(cores, work)
-		if err != nil {
-			return nil, err
-		}
-		if fastest == nil || profile.Elapsed < fastest.Elapsed {
-			fastest = profile
-		}
-	}
-	return fastest, nil
-}
-
 // trainingStep is a step of one worker, on images that are loaded.
-func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*virtual.Profile, []float32, error) {
+func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*work, error) {
 	cpu, err := onednn.Find(engine.F32)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	batches, err := r.NewSampler(index())
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	c, err := method.StepConfig(method.Config{Recipe: r, Engine: cpu, Threads: cores}, index(), batches)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	alone := allreduce.DefaultConfig()
 	alone.Run = "cores"
@@ -88,15 +75,14 @@ func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*virtual.Pr
 	alone.World = 1
 	ring, err := allreduce.New(alone, nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	trainer, err := step.New(c)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	defer trainer.Close()
 	if err := trainer.Initialize(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	place := step.NewPlace(ring, 0, []run.Shards{{Count: c.Shards}}, c.Rows/c.Shards)
 	size := c.Network.Input.Size()
@@ -112,51 +98,52 @@ func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*virtual.Pr
 	for _, item := range batch.Items {
 		batch.Labels = append(batch.Labels, int32(item.Class))
 	}
-	profile, err := fastestCall(cores, func() error {
+	call := func() error {
 		_, err := trainer.Step(ctx, place, batch)
 		batch.Step++
 		return err
-	})
-	state, failed := trainer.State()
-	return profile, state.Params, errors.Join(err, failed)
+	}
+	return &work{call, func() ([]float32, error) {
+		state, err := trainer.State()
+		return state.Params, err
+	}}, nil
 }
 
 // embedding is the forward pass of one block of images on all cores.
-func embedding(_ context.Context, r *recipe.Recipe, cores int) (*virtual.Profile, []float32, error) {
+func embedding(_ context.Context, r *recipe.Recipe, cores int) (*work, error) {
 	cpu, err := onednn.Find(engine.F32)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	network, err := r.NewNetwork()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	blocks := engine.NewBlocks(network, 0)
 	network.Init(blocks.Weights, blocks.Buffers, r.Seed)
 	replica, err := cpu.Open(engine.Config{Network: network, Blocks: blocks, Threads: cores})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	defer replica.Close()
 	images := engine.Input{Floats: noise(evaluate.BlockRows*network.Input.Size(), 0)}
 	rows := make([]float32, evaluate.BlockRows*network.Dim)
-	profile, err := fastestCall(cores, func() error {
+	call := func() error {
 		tape, err := replica.Forward(images, evaluate.BlockRows, engine.Forward{Mode: engine.Eval})
 		if err == nil {
 			copy(rows, tape.Embeddings())
 			tape.Release()
 		}
 		return err
-	})
-	return profile, rows, err
+	}
+	return &work{call, func() ([]float32, error) { return rows, nil }}, nil
 }
 
 // headSearch is the search among whitenings, on generated features of DINOv2's size. It has only four fits at a time.
-func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*virtual.Profile, []float32, error) {
+func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*work, error) {
 	const dim = 384
 	plan, err := split.New(&dataset.Set{Train: index(), Test: &dataset.Split{}, Halved: true}, recipe.Default())
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	search := &headsearch.Search{Plan: plan, Dim: dim, Inner: []int{dim, dim, dim}, OnlyInner: true, Refits: true}
 	for i, image := range plan.Pool.Images {
@@ -170,12 +157,9 @@ func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*virtual.Prof
 		return all, headsearch.EachFit(ctx, cores, n, func(ctx context.Context, i int) error { return fit(ctx, i, all[i*width:][:width]) })
 	}
 	var found *headsearch.Result
-	profile, err := virtual.Measure(cores, func() (err error) {
+	call := func() (err error) {
 		found, err = search.Run(headsearch.WithThreads(ctx, cores))
 		return err
-	})
-	if err != nil {
-		return nil, nil, err
 	}
-	return profile, found.Final, nil
+	return &work{call, func() ([]float32, error) { return found.Final, nil }}, nil
 }
