@@ -16,6 +16,9 @@ func (l *library) suitsMatmul(g geometry) bool {
 // A row has at least so many parts, if the channels allow it.
 func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, channels []span) {
 	channels = channelSpans(written, min(matmulChannels, written/parts))
+	if workers > pieces && rows*area*len(channels) < workers*matmulPixels { // Narrower tasks keep more pixels for each packed weight.
+		channels = channelSpans(written, min(matmulChannels/2, written/parts))
+	}
 	ranges := (rows*area + matmulPixels - 1) / matmulPixels
 	for ranges < rows && ranges*len(channels)%workers != 0 {
 		ranges++

@@ -13,3 +13,9 @@ func TestTheLastTasksOfAMatrixProductAreSmaller(t *testing.T) {
 	rows, _ = matmulDataRanges(4, 257, 384, 2, 1)
 	require.Equal(t, []span{{0, 2}, {2, 4}}, rows, "smaller tasks would not pay for packing the weights")
 }
+
+func TestManyWorkersDivideTheChannelsOfFewRows(t *testing.T) {
+	rows, channels := matmulDataRanges(32, 257, 384, 64, 1)
+	require.Len(t, rows, 32)
+	require.Equal(t, []span{{0, 192}, {192, 384}}, channels)
+}
