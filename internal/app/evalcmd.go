@@ -176,7 +176,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	queries, gallery := evaluate.Queries(choice.Split, rows)
 	o.mAP = o.mAP || choice.HasCameras()
 	report := evalReport{
-		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: rows.Len(), Classes: countClasses(rows), Note: choice.Note,
+		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: choice.Count(), Classes: countClasses(rows), Note: choice.Note,
 	}
 	threshold, source := o.thresholdOf(n)
 	searched := scored{queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}

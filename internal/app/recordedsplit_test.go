@@ -3,6 +3,7 @@ package app
 import (
 	"encoding/csv"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -44,6 +45,7 @@ func TestEvalAndFromKnowTheDataOfTheEarlierRun(t *testing.T) {
 		recorded[im.Split] = append(recorded[im.Split], filepath.Base(im.Path))
 	}
 	require.Len(t, recorded, 3)
+	require.Contains(t, says(t, "eval", run, w.data, "--split", "test"), fmt.Sprintf("%d images of 12 classes", len(stored.Images)), "each counts once")
 
 	last := filepath.Join(run, "checkpoints")
 	alone := filepath.Join(w.dir, "copy")

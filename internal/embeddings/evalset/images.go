@@ -136,6 +136,21 @@ func heldOut(plan *split.Plan) Images {
 	return test
 }
 
+// Count returns the number of images. A query that is also in the gallery counts once.
+func (c *Images) Count() int {
+	queries := map[dataset.Image]bool{}
+	for _, im := range c.Images[:c.QueryImages] {
+		queries[im] = true
+	}
+	count := c.QueryImages
+	for _, im := range c.Images[c.QueryImages:] {
+		if !queries[im] {
+			count++
+		}
+	}
+	return count
+}
+
 // DescribeGallery says in words what the queries are searched in.
 func (c *Images) DescribeGallery() string {
 	const remedy = "; --index searches an index instead"
