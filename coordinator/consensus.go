@@ -156,7 +156,13 @@ func (c *consensus) shutdown() error {
 	if c.raft == nil {
 		return nil
 	}
-	return c.raft.Shutdown().Error()
+	stopped := c.raft.Shutdown()
+	if c.transport == nil {
+		return stopped.Error()
+	}
+	// Raft waits for its calls to other nodes, whose disks may hang. Closing the transport fails those calls.
+	closing := c.transport.Close()
+	return errors.Join(closing, stopped.Error())
 }
 
 // close releases the transport and the store. It follows shutdown, once no goroutine uses them.

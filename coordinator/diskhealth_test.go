@@ -174,6 +174,23 @@ func TestFullDisksAreNamedWithoutALeader(t *testing.T) {
 	}
 }
 
+func TestANodeThatEndsDoesNotWaitForTheDisksOfOthers(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		leader := c.leader()
+		for id, h := range c.hosts {
+			if id != leader {
+				h.disk.Stall(time.Minute)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		require.Error(t, c.client().Create(ctx, demo()))
+		start := time.Now()
+		c.crash(leader)
+		require.Less(t, time.Since(start), 500*time.Millisecond)
+	})
+}
+
 // The second node of a group is needed for the majority as soon as it is added, and has no entry yet.
 func TestASlowNewcomerHasNotLostItsData(t *testing.T) {
 	for _, killed := range []bool{false, true} {
