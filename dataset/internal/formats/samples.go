@@ -2,9 +2,7 @@ package formats
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path"
 	"path/filepath"
@@ -35,9 +33,11 @@ func ReadSamples(r *Request, root string, images []string, field string) error {
 	headings := map[string]*Header{}
 	whole := r.sparseObjects(root, images)
 	looked := progress.Logged("samples read", len(images))
-	for _, image := range images {
+	files := r.openSampleFiles(root, images, field, ".json", r.captionExtension(field))
+	defer files.close()
+	for i := range images {
 		looked(1)
-		e, h, err := r.readSample(root, image, field, whole)
+		e, h, err := r.readSample(files, i, field, whole)
 		if err != nil {
 			return err
 		}
@@ -63,9 +63,11 @@ func (r *Request) sparseObjects(root string, images []string) map[string]bool {
 	if r.NestedKeysCount || !r.KeepsCells {
 		return nil
 	}
+	files := r.openSampleFiles(root, images[:min(len(images), most)], ".json")
+	defer files.close()
 	counts, read := fieldCounts{}, 0
-	for ; read < min(len(images), most) && (read < fewest || len(counts) > 0); read++ {
-		_, text, _ := r.readField(root, images[read], ".json") // Reading the sample meets the errors, too.
+	for ; read < len(files.images) && (read < fewest || len(counts) > 0); read++ {
+		_, text, _ := files.read(read, ".json") // Reading the sample meets the errors, too.
 		o, _ := parseObject([]byte(text), r.Rules)
 		counts.add(o)
 	}
@@ -89,9 +91,10 @@ func (r *Request) describeSample(h *Header, o *object, whole map[string]bool) {
 	}
 }
 
-func (r *Request) readSample(root, image, field string, whole map[string]bool) (Record, *Header, error) {
+func (r *Request) readSample(files *sampleFiles, i int, field string, whole map[string]bool) (Record, *Header, error) {
+	image := files.images[i]
 	e, h := Record{Image: image}, &Header{Sample: true}
-	file, label, err := r.readField(root, image, field)
+	file, label, err := files.read(i, field)
 	if err == nil && (len(label) > rows.MaxTableCell || !utf8.ValidString(label)) {
 		err = fmt.Errorf("a label must be UTF-8 text of at most %d bytes", rows.MaxTableCell)
 	}
@@ -103,22 +106,22 @@ func (r *Request) readSample(root, image, field string, whole map[string]bool) (
 		h.Field = field
 	}
 	o := &object{}
-	file, text, err := r.readField(root, image, ".json")
+	file, text, err := files.read(i, ".json")
 	if err == nil && file != "" {
 		e.Number = 1
 		o, err = parseObject([]byte(text), r.Rules)
 	}
 	if err != nil {
-		e.Fault = fmt.Errorf("%s: %w", rows.PathFrom(filepath.Clean(root), file), err)
+		e.Fault = fmt.Errorf("%s: %w", rows.PathFrom(filepath.Clean(files.root), file), err)
 	}
 	r.describeSample(h, o, whole)
 	for _, key := range h.Keys {
 		e.Cells = append(e.Cells, o.cells[key])
 	}
-	if !r.KeepsCells || field == ".txt" || slices.Contains(h.Keys, CaptionColumn) {
+	if slices.Contains(h.Keys, CaptionColumn) {
 		return e, h, nil
 	}
-	file, text, err = r.readField(root, image, ".txt")
+	file, text, err = files.read(i, r.captionExtension(field))
 	if err != nil {
 		r.Notes.Tally(1, "text file gives", "text files give", fmt.Sprintf(" no column, such as that of %s: %v", image, err))
 	} else if file != "" {
@@ -128,20 +131,12 @@ func (r *Request) readSample(root, image, field string, whole map[string]bool) (
 	return e, h, nil
 }
 
-// readField reads the file of a sample that has an extension. Its path is empty if there is none.
-func (r *Request) readField(root, image, extension string) (file, text string, err error) {
-	if extension == "" {
-		return "", "", nil
+// captionExtension is empty unless captions are wanted, and their files are not the label files.
+func (r *Request) captionExtension(field string) string {
+	if !r.KeepsCells || field == ".txt" {
+		return ""
 	}
-	key, _ := CutKey(image)
-	for _, stem := range slices.Compact([]string{strings.TrimSuffix(image, path.Ext(image)), key}) {
-		file = filepath.Join(root, stem+extension)
-		data, err := r.Tree.ReadFile(file, rows.MaxTableLine)
-		if !errors.Is(err, fs.ErrNotExist) {
-			return file, strings.TrimSpace(strings.TrimPrefix(string(data), "\ufeff")), err
-		}
-	}
-	return "", "", nil
+	return ".txt"
 }
 
 // Photographs returns some images below root without the masks and other fields of samples that have several.
@@ -151,22 +146,26 @@ func Photographs(r *Request, root string, images []string, field string) (kept [
 		key, _ := CutKey(image)
 		sharing[key]++
 	}
-	files := make([]string, len(images)) // files has the label file of each image that may share it.
+	sharers := slices.DeleteFunc(slices.Clone(images), func(image string) bool {
+		key, _ := CutKey(image)
+		return sharing[key] == 1
+	})
+	beside := r.openSampleFiles(root, sharers, field, ".json")
+	defer beside.close()
+	files := map[string]string{} // files has the label file of each image that may share it.
 	best := map[string]string{}
-	for i, image := range images {
-		if key, _ := CutKey(image); sharing[key] == 1 {
-			continue
-		}
-		label, _, _ := r.readField(root, image, field) // Reading the sample meets the errors, too.
-		object, _, _ := r.readField(root, image, ".json")
-		files[i] = cmp.Or(label, object)
-		if other := best[files[i]]; other == "" || fieldRank(image) < fieldRank(other) {
-			best[files[i]] = image
+	for i, image := range sharers {
+		label, _, _ := beside.read(i, field) // Reading the sample meets the errors, too.
+		object, _, _ := beside.read(i, ".json")
+		file := cmp.Or(label, object)
+		files[image] = file
+		if other := best[file]; other == "" || fieldRank(image) < fieldRank(other) {
+			best[file] = image
 		}
 	}
-	for i, image := range images {
-		switch first := best[files[i]]; {
-		case files[i] == "" || first == image:
+	for _, image := range images {
+		switch first := best[files[image]]; {
+		case files[image] == "" || first == image:
 		case fieldRank(image) > fieldRank(first):
 			r.Notes.Tally(1, "image is left out as a mask", "images are left out as a mask", " or another field of a sample, such as "+image)
 			continue

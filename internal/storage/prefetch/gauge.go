@@ -27,5 +27,5 @@ func (g *Gauge) Observe(began time.Time, bytes int) {
 	g.waited.Store(min(max(g.waited.Load()+int64(wait), 0), int64(8*mostWait)))
 }
 
-// Slow reports whether prefetching would save time.
-func (g *Gauge) Slow() bool { return g.waited.Load() > int64(2*mostWait) }
+// Slow reports whether prefetching would save time. A nil Gauge says no.
+func (g *Gauge) Slow() bool { return g != nil && g.waited.Load() > int64(2*mostWait) }

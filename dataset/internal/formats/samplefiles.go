@@ -1,0 +1,89 @@
+package formats
+
+import (
+	"errors"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/storage/prefetch"
+)
+
+// sampleFiles reads the files beside some images, in the order of the images. On slow storage, it prefetches them.
+type sampleFiles struct {
+	tree       listing.FS
+	root       string
+	images     []string
+	extensions []string // extensions are those of the files that will be read.
+	current    int
+
+	pool   *prefetch.Pool[string, []byte]
+	window *prefetch.Window
+}
+
+// openSampleFiles returns the files of some images below root, which the caller closes. An empty extension names no file.
+func (r *Request) openSampleFiles(root string, images []string, extensions ...string) *sampleFiles {
+	f := &sampleFiles{tree: r.Tree, root: root, images: images, extensions: extensions}
+	f.pool = prefetch.NewPool(f.tree.Gauge(), archive.Readers(), f.fetch)
+	f.window = prefetch.NewWindow(len(images), f.announce)
+	return f
+}
+
+func (f *sampleFiles) close() { f.window.Close() }
+
+// read returns the file of image i that has an extension. Its path is empty if there is none.
+func (f *sampleFiles) read(i int, extension string) (file, text string, err error) {
+	f.current = i
+	if f.tree.Gauge().Slow() {
+		f.window.Reach(i)
+	}
+	for _, file := range f.candidates(i, extension) {
+		data, err := f.take(file)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return file, strings.TrimSpace(strings.TrimPrefix(string(data), "\ufeff")), err
+		}
+	}
+	return "", "", nil
+}
+
+// candidates returns the paths that a file of image i can have: with the image's name, or else with its key.
+func (f *sampleFiles) candidates(i int, extension string) []string {
+	if extension == "" {
+		return nil
+	}
+	image := f.images[i]
+	key, _ := CutKey(image)
+	paths := slices.Compact([]string{strings.TrimSuffix(image, path.Ext(image)), key})
+	for k, stem := range paths {
+		paths[k] = filepath.Join(f.root, stem+extension)
+	}
+	return paths
+}
+
+func (f *sampleFiles) take(file string) ([]byte, error) {
+	if data, found := f.pool.Take(file); found {
+		return data, nil
+	}
+	return f.tree.ReadFile(file, rows.MaxTableLine)
+}
+
+func (f *sampleFiles) fetch(file string, fits func(int64) bool) ([]byte, error) {
+	data, _, err := f.tree.ReadIfFits(file, rows.MaxTableLine, fits)
+	return data, err
+}
+
+// announce prefetches the files of the images [lo, hi), except those that were reached while the storage seemed fast.
+func (f *sampleFiles) announce(lo, hi int) (release func()) {
+	var files []string
+	for i := max(lo, f.current+1); i < hi; i++ {
+		for _, extension := range f.extensions {
+			files = append(files, f.candidates(i, extension)...)
+		}
+	}
+	return f.pool.Announce(slices.DeleteFunc(files, f.tree.Folders().Lacks))
+}
