@@ -97,6 +97,7 @@ chaos: bin/libmetrix_onednn.so ## train random recipes, and runs that suffer FAU
 	@echo "chaos: to repeat these seeds, set METRIX_CHAOS_FIRST_SEED=$$METRIX_CHAOS_FIRST_SEED"
 	@scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || echo "chaos: without XLA's plugin, the random recipes are skipped"
 	@METRIX_CHAOS_SEEDS=$$(($(or $(SEEDS),3000) / 5)) $(GO) test -count=1 -timeout 0 -run TestRandomRecipes ./step
+	@METRIX_LAW_ROUNDS=86 $(GO) test -count=1 -timeout 0 -run TestTheLawsOfBatchGPUs ./recipe # three numbers of GPUs a round, so all 256
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -run 'Simulated|TestALongLog' ./internal/storage/parts ./internal/embeddings/indexer ./internal/results/rundir
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -v ./worker/internal/simulation
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
