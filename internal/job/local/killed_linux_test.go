@@ -149,7 +149,7 @@ func newestStep(s disktest.State, folder string) (newest int64) {
 }
 
 // unread matches the files that no resumed run reads: temporary ones, and those for TensorBoard.
-var unread = regexp.MustCompile(`(^|/)(\.(new|tmp|old)-|events\.|steps\.jsonl\.next-|cluster\.json)|/$`)
+var unread = regexp.MustCompile(`(^|/)(\.(new|tmp|old|can-be-written)-|events\.|steps\.jsonl\.next-|cluster\.json)|/$`)
 
 // distinguishing returns what tells a state from others. Only make chaos also resumes those that differ in unread files alone.
 func distinguishing(s disktest.State) disktest.State {

@@ -128,6 +128,9 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 			defer end()
 			result, err = t.Train(ctx, stop, o.Cluster, bar)
 		}
+		if err == nil && (r.Out != j.Out || result.Pending != "") { // The job has more to write.
+			err = o.awaitFolder(ctx, stop, j.Out, show)
+		}
 		if err != nil {
 			return nil, err
 		}

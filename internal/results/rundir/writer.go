@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -105,11 +106,7 @@ func (w *Writer) Check() error {
 func (w *Writer) Probe() error {
 	err := cmp.Or(w.reachDisk(), os.MkdirAll(w.out, 0o777))
 	if err == nil {
-		var f *os.File
-		if f, err = os.CreateTemp(w.out, ".can-be-written-"); err == nil {
-			_, err = f.Write(make([]byte, 4096))
-			err = errors.Join(err, f.Close(), os.Remove(f.Name()))
-		}
+		err = disk.Probe(w.out)
 	}
 	if err != nil {
 		return fmt.Errorf("the output folder %s cannot be written: free space there or choose another folder: %w", w.out, err)
