@@ -165,7 +165,7 @@ func (c *consensus) shutdown() error {
 	return errors.Join(closing, stopped.Error())
 }
 
-// close releases the transport and the store. It follows shutdown, once no goroutine uses them.
+// close releases the store, and the transport if raft never started. It follows shutdown, once no goroutine uses them.
 func (c *consensus) close() error {
 	var errs []error
 	if c.transport != nil {

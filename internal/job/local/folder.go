@@ -3,6 +3,7 @@ package local
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
+
+var errUnwritable = errors.New("the output folder cannot be written")
 
 // awaitFolder waits until the output folder can be written, for at most the timeout. Workers defer their writes, but between two
 // stages the leader writes by itself.
@@ -19,14 +22,14 @@ func (o Runner) awaitFolder(ctx context.Context, stop <-chan struct{}, out strin
 		return nil
 	}
 	limit := cmp.Or(o.Timeout, launch.Timeout)
-	show.Tell(event.Advice(fmt.Sprintf("the output folder cannot be written (%v). Free space there; the job waits for up to %v.", err, limit)))
+	show.Tell(event.Advice(fmt.Sprintf("%v (%v). Free space there; the job waits for up to %v.", errUnwritable, err, limit)))
 	expired := time.After(limit)
 	for err != nil {
 		select {
 		case <-time.After(time.Second):
 			err = disk.Probe(out)
 		case <-expired:
-			return fmt.Errorf("the output folder %s cannot be written: %w; free space there, and repeat the command with --resume", out, err)
+			return fmt.Errorf("%w: %w; free space there", errUnwritable, err)
 		case <-stop:
 			return launch.ErrStopped
 		case <-ctx.Done():

@@ -18,7 +18,7 @@ func TestTheLeaderWaitsForItsFolderUntilTheTimeoutOrASignal(t *testing.T) {
 	o := Runner{Settings: launch.Settings{Timeout: time.Minute}}
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		require.ErrorContains(t, o.awaitFolder(t.Context(), nil, out, silence{}), "--resume")
+		require.ErrorIs(t, o.awaitFolder(t.Context(), nil, out, silence{}), errUnwritable)
 		require.Equal(t, time.Minute, time.Since(began))
 
 		stop := make(chan struct{})

@@ -149,7 +149,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	case errors.Is(err, launch.ErrStopped):
 		show.Tell(event.About("next", "Stopped. To continue, "+repeat+"."))
 		err = cli.ErrInterrupted
-	case errors.Is(err, launch.ErrNoRestarts):
+	case errors.Is(err, launch.ErrNoRestarts), errors.Is(err, errUnwritable):
 		show.Tell(event.About("next", "To continue once the cause is fixed, "+repeat+"."))
 	}
 	return runs, err
