@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/worker"
 )
@@ -86,12 +86,7 @@ func (p *Process) unwritable() error {
 	if bucket.Is(p.Out) {
 		return nil
 	}
-	f, err := os.CreateTemp(p.Out, ".can-be-written-")
-	if err == nil {
-		_, err = f.WriteString("\n")
-		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
-	}
-	if err != nil {
+	if err := disk.Probe(p.Out); err != nil {
 		return fmt.Errorf("the output folder %s cannot be written: %w", p.Out, err)
 	}
 	return nil
