@@ -116,10 +116,11 @@ func (w *Writer) writeAdditions(p Progress, r *Receipt) (err error) {
 			return err
 		}
 	}
+	err = w.log.write(p) // before the events, which may take all the room that a disk has left
 	if err := w.events.Append(a.Events); err != nil {
 		r.Warning = errors.Join(r.Warning, fmt.Errorf("the TensorBoard events could not be written: %w", err))
 		a.Events = nil
 	}
 	w.backlog.remove(a)
-	return w.log.write(p)
+	return err
 }

@@ -44,7 +44,7 @@ type File struct {
 // New returns a file in a folder. Its name holds the time: TensorBoard reads those of a folder in that order.
 func New(dir string) *File { return &File{dir: dir} }
 
-// Append writes encoded events. What failed half-way is overwritten by the next call.
+// Append writes encoded events. A write that fails half-way is cut off again, so that it does not keep a disk full.
 func (f *File) Append(events []byte) error {
 	if len(events) == 0 {
 		return nil
@@ -58,6 +58,7 @@ func (f *File) Append(events []byte) error {
 	}
 	_, err = file.WriteAt(events, f.size)
 	if err := errors.Join(err, file.Close()); err != nil { // NFS reports a full disk only on closing
+		_ = os.Truncate(f.path, f.size) // otherwise the next call overwrites it
 		return err
 	}
 	f.size += int64(len(events))
