@@ -10,7 +10,6 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	phase "github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/progress/counters"
 	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/run"
 )
@@ -47,7 +46,7 @@ type reading struct {
 
 func (c *Config) openImages(ctx context.Context) (err error) {
 	ctx, cancel := untilStopped(ctx, c.Stop)
-	c.images = &imageFiles{ctx: ctx, cancel: cancel, show: counters.Watch(phase.Log(c.Logger))}
+	c.images = &imageFiles{ctx: ctx, cancel: cancel, show: phase.Log(c.Logger)}
 	if c.Plan != nil {
 		ctx = filehash.With(ctx, c.Plan.Hashes)
 	}

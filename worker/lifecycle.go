@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -87,7 +88,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	t.trainTime = t.phases.sum()
 	t.rate.add(time.Now(), g.rows())
 	t.instruments.Steps.Add(ctx, 1)
-	t.instruments.Progress.Add(ctx, 1)
+	phase.Advance()
 	t.instruments.Images.Add(ctx, int64(g.rows()))
 	t.instruments.loss.Record(ctx, t.lastLoss.Total)
 	t.report()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	phase "github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/progress/counters"
 )
 
 // A stage is what a run is doing, such as training or evaluating. A phase, in this file and in package progress, is a piece of work
@@ -13,7 +12,7 @@ import (
 
 // showPhases returns what tells the progress of long phases to the log, and to those who watch the run.
 func (t *trainer) showPhases() func(phase.Status) {
-	log := counters.Watch(phase.Log(t.log))
+	log := phase.Log(t.log)
 	return func(s phase.Status) {
 		log(s)
 		t.activity.phase = s

@@ -84,6 +84,11 @@ func working(pod, progress, steps string) series {
 	return series{ofWorker(pod, "up"): one, ofWorker(pod, "metrix_progress_total"): progress, ofWorker(pod, "metrix_steps_total"): steps}
 }
 
+// preparing is a pod with its own coordinator that has no worker yet.
+func preparing(pod, progress string) series {
+	return series{ofWorker(pod, "up"): one, ofWorker(pod, "metrix_progress_total"): progress, activeJob: one}
+}
+
 // situation has the alerts that fire at some time, as "NAME" or "NAME RUN", and says whether they still do at its end.
 type situation struct {
 	series series
@@ -134,7 +139,9 @@ func situationsOfRuns() map[string]situation {
 		"a refit without workers":       passing(plane.with(gone, ofRun(refit, "1x60 0x179")), stall),
 		"a run and its refit without":   passing(plane.with(gone, ofRun("a", "1x60 0x179"), ofRun(refit, "1x60 0x179")), stall),
 		"own coordinator":               healthy(working("a-0", rises, rises).with(series{activeJob: one})),
-		"own coordinator, reading data": healthy(series{ofWorker("a-0", "up"): zero, activeJob: one}),
+		"own coordinator, reading data": healthy(preparing("a-0", rises)),
+		"own coordinator, data hangs":   lasting(preparing("a-0", stops), stall),
+		"own coordinator, a new pod":    healthy(gone.with(preparing("a-1", "_x65 0+5x175"))),
 		"own coordinator, finished":     healthy(gone.with(series{activeJob: "1x60 0x179"})),
 		"own coordinator, deleted":      healthy(gone.with(series{activeJob: "1x60 stale"})),
 		"own coordinator, a hang":       lasting(working("a-0", stops, stops), stall),

@@ -87,6 +87,12 @@ func (m *monitored) pod(name string, role credentials.Role, args ...string) *exe
 	return m.start(name, nil, filepath.Join(m.bin, string(role)), args...)
 }
 
+// selfContained starts the program of a Job that brings its own coordinator.
+func (m *monitored) selfContained(name string, args ...string) *exec.Cmd {
+	train := []string{"train", "--in-pod", "--out=" + name, "--address=127.0.0.1"}
+	return m.start(name, []string{"METRIX_HTTP=" + m.pods[name]}, filepath.Join(m.bin, "metrix"), append(train, args...)...)
+}
+
 // query returns the labels of each series in the result.
 func (m *monitored) query(query string) ([]map[string]string, error) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), hangs)
@@ -143,7 +149,7 @@ train: {steps: 1000000, eval_every_epochs: 1}
 // checkMonitoring: the programs export the series on which the alerts and panels are tested, and those behave as they are written there.
 func checkMonitoring(t *testing.T, bin string) {
 	queries := panels(t)
-	m := newMonitored(t, bin, "coordinator-0", "coordinator-1", "coordinator-2", "done-0", "a-0", "a-1", "own-0")
+	m := newMonitored(t, bin, "coordinator-0", "coordinator-1", "coordinator-2", "done-0", "a-0", "a-1", "hung-0", "own-0")
 	m.write("recipe.yaml", tinyRecipe)
 	coordinators := m.startCoordinators()
 	m.await(`metrix_coordinator_failure_tolerance == 1`, `count(metrix_coordinator_expiries_total == 0) == 3`)
@@ -174,11 +180,18 @@ func checkMonitoring(t *testing.T, bin string) {
 	m.await(`absent(metrix_progress_total)`, `max(metrix_coordinator_members{run="a"}) == 0`, `metrix_coordinator_expiries_total > 0`,
 		`metrix_coordinator_plans_total{cause="expire"} > 0`, `ALERTS{alertname="MetrixRunStandsStill", run="a"}`)
 
-	t.Log("a run with its own coordinator extracts features, for longer than the test waits")
-	own := m.start("own-0", []string{"METRIX_HTTP=" + m.pods["own-0"]}, filepath.Join(bin, "metrix"), "train", "recipe.yaml", "--out=own",
+	t.Log("a pod with its own coordinator hangs before it has a worker")
+	require.NoError(t, syscall.Mkfifo(filepath.Join(m.dir, "never.yaml"), 0o600))
+	hung := m.selfContained("hung-0", "never.yaml")
+	m.await(`ALERTS{alertname="MetrixRunStandsStill", run="hung"}`, `absent(metrix_steps_total{run="hung"})`)
+	require.NoError(t, hung.Cancel())
+
+	t.Log("the worker of another takes over its port, and extracts features for longer than the test waits")
+	own := m.selfContained("own-0", "recipe.yaml",
 		"--set=model.pretrained=runs/done/best", "--set=model.features=cached", "--set=data.size=448", "--set=data.resize=448",
 		"--set=data.synth.classes=1024", "--set=engine.threads=1")
 	m.await(`changes(metrix_progress_total{run="own"}[1h]) > 1 and metrix_steps_total == 0`)
+	m.await(`absent(last_over_time(metrix_coordinator_leads{container="worker"}[1h]))`)
 	require.NoError(t, own.Cancel())
 
 	t.Log("the coordinators are lost, one after the other")

@@ -28,6 +28,13 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
+	if o.inPod {
+		end, err := o.ServeMetrics(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
 	say, aside := o.printers(cmd)
 	o.File = arg
 	o.Planned.Transport = cmp.Or(string(o.Transport), os.Getenv("METRIX_TRANSPORT")) // which the workers inherit

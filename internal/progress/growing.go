@@ -21,6 +21,7 @@ func LoggedGrowing(what string) *Growing {
 
 // Add counts some things as done, and some more as due. With neither, it is a sign of life.
 func (g *Growing) Add(done, due int) {
+	advanceBy(done)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.status.Done += done

@@ -101,12 +101,13 @@ func shower(ctx context.Context) func(Status) {
 
 func begin(show func(Status), s Status) (add func(n int)) {
 	if show == nil {
-		return func(int) {}
+		return advanceBy
 	}
 	var mu sync.Mutex
 	var shown time.Time
 	began := time.Now()
 	return func(n int) {
+		advanceBy(n)
 		mu.Lock()
 		defer mu.Unlock()
 		if s.Finished() {

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -33,6 +34,8 @@ type Settings struct {
 	CheckpointEvery time.Duration
 	Transport       cli.Transport // empty leaves it to the workers' environment
 	Cores           int           // for all workers of this process; 0 for all that it may use
+
+	Metrics *telemetry.Supervisor // which the workers pause; may be nil
 
 	Beside    bool // other runs have workers on this machine
 	FirstRank int  // then the local rank of the first worker, which decides on its port and, without Cards, on its GPU

@@ -25,9 +25,11 @@ func (w *workers) begin(ctx context.Context) error {
 	ctx, w.cancel = context.WithCancel(ctx)
 	checkpoints := make(chan os.Signal, 1)
 	signal.Notify(checkpoints, syscall.SIGUSR1)
+	resumeMetrics := w.run.Metrics.Pause()
 	end := func() {
 		signal.Stop(checkpoints)
 		w.killAll()
+		resumeMetrics()
 		w.cancel()
 		close(w.done)
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/claim"
@@ -154,6 +155,21 @@ const (
 	envDevice = "METRIX_DEVICE"
 	envWeight = "METRIX_WEIGHT"
 )
+
+// ServeMetrics serves the progress of this process while it has no workers, if these serve metrics. The process must be the only one at
+// that address, as in a pod. end must be called.
+func (s *Settings) ServeMetrics(ctx context.Context) (end func(), err error) {
+	address := os.Getenv(envHTTP)
+	if address == "" {
+		return func() {}, nil
+	}
+	host, _ := os.Hostname() // only a label
+	s.Metrics, err = telemetry.Supervise(ctx, address, host)
+	if err != nil {
+		return nil, err
+	}
+	return s.Metrics.Close, nil
+}
 
 // nextAddress is addr with a port n higher, for workers of one machine that get one address; "" where that
 // says nothing.

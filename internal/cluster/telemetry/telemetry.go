@@ -45,18 +45,12 @@ func Install(ctx context.Context, service, id string) (*Telemetry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("telemetry: %w", err)
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	exporter, err := otelprom.New(otelprom.WithRegisterer(registry))
+	meters, metrics, err := newMeters(res)
 	if err != nil {
-		return nil, fmt.Errorf("telemetry: metrics: %w", err)
+		return nil, err
 	}
-	meters := sdkmetric.NewMeterProvider(sdkmetric.WithReader(exporter), sdkmetric.WithResource(res))
 	otel.SetMeterProvider(meters)
-	t := &Telemetry{
-		metrics:  promhttp.HandlerFor(registry, promhttp.HandlerOpts{}),
-		shutdown: []func(context.Context) error{meters.Shutdown},
-	}
+	t := &Telemetry{metrics: metrics, shutdown: []func(context.Context) error{meters.Shutdown}}
 	off := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || strings.EqualFold(os.Getenv("OTEL_TRACES_EXPORTER"), "none")
 	if off || os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" {
 		return t, nil
@@ -73,6 +67,18 @@ func Install(ctx context.Context, service, id string) (*Telemetry, error) {
 	otel.SetTracerProvider(traces)
 	t.shutdown = append(t.shutdown, traces.Shutdown)
 	return t, nil
+}
+
+// newMeters returns a meter provider, and the handler that answers with its metrics and those of Go's runtime.
+func newMeters(res *resource.Resource) (*sdkmetric.MeterProvider, http.Handler, error) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	exporter, err := otelprom.New(otelprom.WithRegisterer(registry))
+	if err != nil {
+		return nil, nil, fmt.Errorf("telemetry: metrics: %w", err)
+	}
+	meters := sdkmetric.NewMeterProvider(sdkmetric.WithReader(exporter), sdkmetric.WithResource(res))
+	return meters, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), nil
 }
 
 // resourceOf describes the process. What the variables OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES say has precedence.

@@ -40,7 +40,7 @@ func (p *Process) resolve(ctx context.Context) error {
 	if job.HasEarlierRules(begun) { // today's rules may not even take the command
 		q.Begun = begun
 	}
-	q, err = job.Resolve(progress.With(ctx, p.showPhases()), q)
+	q, err = job.Resolve(progress.With(ctx, progress.Log(p.log)), q)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (p *Process) prepare(ctx context.Context, client *api.Client, out string) (
 	}
 	if err == nil {
 		q.Out = out
-		j, err = p.unfinished(progress.With(ctx, p.showPhases()), q)
+		j, err = p.unfinished(progress.With(ctx, progress.Log(p.log)), q)
 	}
 	if ctx.Err() != nil {
 		return nil, cli.ErrInterrupted

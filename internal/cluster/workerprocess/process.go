@@ -28,6 +28,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/progress/counters"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/recipe"
@@ -90,7 +91,7 @@ func (p *Process) Work(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, tel.Shutdown()) }()
-	if err := p.startCounting(); err != nil {
+	if _, err := counters.New(); err != nil { // a worker can read data for long before it joins its run
 		return err
 	}
 	var connections atomic.Pointer[[2]*nats.Conn]
@@ -100,7 +101,6 @@ func (p *Process) Work(ctx context.Context) (err error) {
 			return cli.Usage(err)
 		}
 		defer server.Close()
-		defer p.countDefaultPhases()()
 	}
 	return p.work(ctx, stop, &connections)
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
@@ -238,7 +239,11 @@ func (c *Client) receive(ctx context.Context, file string, a about, part *os.Fil
 	_, err = io.Copy(part, reader(func(b []byte) (int, error) {
 		n, err := answer.Body.Read(b)
 		silent.Reset(c.silence)
-		if begin += int64(n); c.progress != nil {
+		if n > 0 {
+			progress.Advance()
+		}
+		begin += int64(n)
+		if c.progress != nil {
 			c.progress.Arrived(file, begin, a.size)
 		}
 		return n, err

@@ -5,7 +5,6 @@ package counters
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
@@ -18,7 +17,7 @@ const Scope = "github.com/metrixml/metrix/worker"
 
 // Worker are the counters of a worker. All of one process add to the same series.
 type Worker struct {
-	Steps, Images, Generations, RingBytes, Progress metric.Int64Counter
+	Steps, Images, Generations, RingBytes metric.Int64Counter
 }
 
 // New returns the counters, whose series then exist.
@@ -30,36 +29,23 @@ func New() (Worker, error) {
 	w.Images, errs[1] = m.Int64Counter("metrix.images", metric.WithDescription("Images trained on by this worker."))
 	w.Generations, errs[2] = m.Int64Counter("metrix.generations", metric.WithDescription("Memberships this worker has trained in."))
 	w.RingBytes, errs[3] = m.Int64Counter("metrix.ring.sent", metric.WithUnit("By"), metric.WithDescription("Bytes sent to other workers."))
-	w.Progress, errs[4] = newProgress()
+	errs[4] = ObserveProgress(m)
 	if err := errors.Join(errs[:]...); err != nil {
 		return w, err
 	}
-	for _, counter := range []metric.Int64Counter{w.Steps, w.Images, w.Generations, w.RingBytes, w.Progress} {
+	for _, counter := range []metric.Int64Counter{w.Steps, w.Images, w.Generations, w.RingBytes} {
 		counter.Add(context.Background(), 0)
 	}
 	return w, nil
 }
 
-func newProgress() (metric.Int64Counter, error) {
-	return otel.Meter(Scope).Int64Counter("metrix.progress", metric.WithDescription("Rises with each step, and whenever other long work advances."))
-}
-
-// Watch returns show with a count of Progress for each status that has more done than the last one of its phase. A phase that hangs
-// can go on showing its status. The calls of show do not overlap.
-func Watch(show func(progress.Status)) func(progress.Status) {
-	advances, _ := newProgress() // New reports the error, and the counter works all the same
-	var mu sync.Mutex
-	done := map[string]int{} // by the unfinished phases
-	return func(s progress.Status) {
-		mu.Lock()
-		defer mu.Unlock()
-		if s.Done > done[s.What] {
-			advances.Add(context.Background(), 1)
-		}
-		done[s.What] = s.Done
-		if s.Finished() {
-			delete(done, s.What)
-		}
-		show(s)
+// ObserveProgress exports progress.Advances. A meter takes it only once, however often it is called.
+func ObserveProgress(m metric.Meter) error {
+	observe := func(_ context.Context, o metric.Int64Observer) error {
+		o.Observe(progress.Advances())
+		return nil
 	}
+	_, err := m.Int64ObservableCounter("metrix.progress", metric.WithDescription("Rises with each step, and whenever other long work advances."),
+		metric.WithInt64Callback(observe))
+	return err
 }

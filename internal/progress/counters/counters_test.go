@@ -31,19 +31,21 @@ func TestCountersBeginAtZeroAndCountOnlyWhatAdvances(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[string]int64{"metrix.steps": 0, "metrix.images": 0, "metrix.generations": 0, "metrix.ring.sent": 0, "metrix.progress": 0}, values())
 
-	var shown progress.Status
-	show := Watch(func(s progress.Status) { shown = s })
+	_, err = New() // as a worker does after its process
+	require.NoError(t, err)
+	add := progress.Begin(t.Context(), "images that nobody watches", 10)
+	scan := progress.LoggedGrowing("folders")
 	for i, test := range []struct {
-		what       string
-		done, want int
+		work func()
+		want int64
 	}{
-		{"hashed", 0, 0}, {"hashed", 3, 1}, {"hashed", 3, 1},
-		{"read", 1, 2}, {"hashed", 3, 2}, {"read", 1, 2}, // two phases hang side by side
-		{"hashed", 10, 3}, {"hashed", 1, 4}, // one ends, and comes again
+		{func() { add(0) }, 0},
+		{func() { add(3) }, 1},
+		{func() { scan.Add(0, 5) }, 1},
+		{func() { scan.Add(1, 0) }, 2},
+		{progress.Advance, 3},
 	} {
-		s := progress.Status{What: test.what, Done: test.done, Total: 10}
-		show(s)
-		require.Equal(t, s, shown)
-		require.EqualValues(t, test.want, values()["metrix.progress"], "status %d", i)
+		test.work()
+		require.Equal(t, test.want, values()["metrix.progress"], "work %d", i)
 	}
 }

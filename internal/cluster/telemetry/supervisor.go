@@ -1,0 +1,75 @@
+package telemetry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+
+	"github.com/metrixml/metrix/internal/progress/counters"
+)
+
+// Supervisor serves the progress of a process that starts workers, at its first worker's address, whenever that worker does not run.
+// So a pod has one port, and a series also while it reads its dataset.
+//
+// Its meter provider is not the process's. The metrics of a coordinator in this process would pass for those of the control plane.
+type Supervisor struct {
+	address string
+	meters  *sdkmetric.MeterProvider
+	routes  *http.ServeMux // without probes, which are about the worker
+
+	mu     sync.Mutex
+	pauses int
+	server *Server // nil during a pause, or if the address cannot be used
+}
+
+// Supervise begins to serve. Close must be called.
+func Supervise(ctx context.Context, address, id string) (*Supervisor, error) {
+	res, err := resourceOf(ctx, "train", id)
+	if err != nil {
+		return nil, fmt.Errorf("telemetry: %w", err)
+	}
+	meters, metrics, err := newMeters(res)
+	if err != nil {
+		return nil, err
+	}
+	if err := counters.ObserveProgress(meters.Meter(counters.Scope)); err != nil {
+		return nil, errors.Join(err, meters.Shutdown(ctx))
+	}
+	s := &Supervisor{address: address, meters: meters, routes: http.NewServeMux()}
+	s.routes.Handle("/metrics", metrics)
+	s.addPauses(0)
+	return s, nil
+}
+
+// Pause frees the address until resume is called. A nil Supervisor does nothing.
+func (s *Supervisor) Pause() (resume func()) {
+	if s == nil {
+		return func() {}
+	}
+	s.addPauses(1)
+	return func() { s.addPauses(-1) }
+}
+
+// addPauses changes the number of pauses, and serves if none is left.
+func (s *Supervisor) addPauses(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pauses += n
+	switch {
+	case s.pauses == 0:
+		s.server, _ = Listen(s.address, s.routes) // the worker reports an address that cannot be used
+	case s.server != nil:
+		_ = s.server.Close() // the address is free even if a scrape is slow
+		s.server = nil
+	}
+}
+
+// Close frees the address for good.
+func (s *Supervisor) Close() {
+	s.addPauses(1)
+	_ = s.meters.Shutdown(context.Background()) // nothing is pending, since metrics are only scraped
+}
