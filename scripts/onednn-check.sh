@@ -65,7 +65,7 @@ export METRIX_ONEDNN_SHIM=$shim
 if [ $# -gt 0 ]; then
     exec "${run[@]}" "$@"
 fi
-tests='OneDNN|Size|Parts|ChannelsLast|Fused|Probe|WriteBits'
+tests='OneDNN|Size|Parts|ChannelsLast|Fused|Probe|BitsRepeat'
 for package in onednn enginetest; do
     go test -c -o "$place/$package.test" "./engine/$package"
     (cd "engine/$package" && METRIX_ONEDNN_BITS=$place/bits.txt "${run[@]}" "$place/$package.test" -test.v -test.run "$tests") >"$place/$package.log" 2>&1 || {
@@ -79,7 +79,7 @@ grep -m1 'on oneDNN 3\.' "$place/log" || {
     exit 1
 }
 if [ -f bin/libmetrix_onednn.so ]; then
-    METRIX_ONEDNN_SHIM=$PWD/bin/libmetrix_onednn.so METRIX_ONEDNN_BITS=$place/installed.txt "$place/onednn.test" -test.run WriteBits
+    METRIX_ONEDNN_SHIM=$PWD/bin/libmetrix_onednn.so METRIX_ONEDNN_BITS=$place/installed.txt "$place/onednn.test" -test.run BitsRepeat
     diff "$place/installed.txt" "$place/bits.txt" >&2 || {
         echo "onednn-check: this oneDNN and the installed one give other bits, so engine/onednn/versions.go must not list both" >&2
         exit 1

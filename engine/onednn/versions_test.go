@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/enginetest"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )
@@ -35,13 +36,11 @@ func TestVersionsWithTheSameBitsContinueEachOthersRuns(t *testing.T) {
 	require.Equal(t, isaName(0x3e7), isaName(0xfef))
 }
 
-// TestWriteBits writes the hashes of embeddings and gradients to the file that METRIX_ONEDNN_BITS names. scripts/onednn-check.sh compares
-// the files of several versions of oneDNN.
-func TestWriteBits(t *testing.T) {
+// TestBitsRepeat hashes the embeddings and gradients of small networks twice. If METRIX_ONEDNN_BITS names a file, it adds large networks,
+// and writes all hashes there. scripts/onednn-check.sh compares the files of several versions of oneDNN.
+func TestBitsRepeat(t *testing.T) {
+	testenv.Long(t)
 	path := os.Getenv("METRIX_ONEDNN_BITS")
-	if path == "" {
-		t.Skip("it is for scripts/onednn-check.sh")
-	}
 	var lines []byte
 	for _, precision := range []engine.Precision{engine.F32, engine.BF16} {
 		e, err := Find(precision)
@@ -60,13 +59,20 @@ func TestWriteBits(t *testing.T) {
 			{Arch: "vit4", Side: 32, LoRA: 4},
 			{Arch: "vit_s14", Side: 224},
 		} {
+			if path == "" && spec.Side > 64 {
+				continue
+			}
 			spec.Dim = 100
 			m, err := model.Build(spec)
 			require.NoError(t, err)
-			lines = fmt.Appendf(lines, "%v %s %d %x\n", precision, spec.Arch, spec.Side, bitsOf(t, e, m))
+			bits := bitsOf(t, e, m)
+			require.Equal(t, bits, bitsOf(t, e, m), "%v %s %d", precision, spec.Arch, spec.Side)
+			lines = fmt.Appendf(lines, "%v %s %d %x\n", precision, spec.Arch, spec.Side, bits)
 		}
 	}
-	require.NoError(t, os.WriteFile(path, lines, 0o666))
+	if path != "" {
+		require.NoError(t, os.WriteFile(path, lines, 0o666))
+	}
 }
 
 // bitsOf hashes the gradients of a step, and the embeddings after it.

@@ -173,12 +173,11 @@ func (j *chaosJob) befall(started bool) {
 }
 
 // Whatever befalls the processes and the disk of a job, it delivers the models of an undisturbed run, and no task ends with an error.
-// make chaos runs this; package worker has the faults of networks and coordinators.
+// This is one job, and make chaos asks for more; package worker has the faults of networks and coordinators.
 func TestAnyFateIsTheSameJob(t *testing.T) {
+	testenv.Long(t)
 	faults, _ := strconv.Atoi(os.Getenv("METRIX_CHAOS_FAULTS"))
-	if faults == 0 {
-		t.Skip("takes minutes: make chaos")
-	}
+	faults = max(1, faults)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	seed, _ := strconv.Atoi(cmp.Or(os.Getenv("METRIX_CHAOS_SEED"), fmt.Sprint(testenv.FirstSeed(t))))
 	w, drawn := newWorkspace(t), map[string]int{}

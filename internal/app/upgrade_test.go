@@ -20,13 +20,18 @@ import (
 // Coordinators of an earlier version are replaced one by one, while workers of this one train; the run has the bits of an
 // undisturbed one. A killed coordinator shows under leaders of both versions. A worker of the earlier version is refused if it computes
 // or speaks differently, and otherwise trains along.
+//
+// make upgrade-check builds the earlier programs. Without them, this version replaces itself.
 func TestRollingUpgrade(t *testing.T) {
-	earlier := os.Getenv("METRIX_EARLIER")
-	if earlier == "" {
-		t.Skip("make upgrade-check builds the programs of an earlier version for this test")
+	earlier := func(name string, args ...string) *exec.Cmd {
+		if folder := os.Getenv("METRIX_EARLIER"); folder != "" {
+			return exec.Command(filepath.Join(folder, name), args...)
+		}
+		return program(t, name, args...)
 	}
 	w := newWorkspace(t)
-	c, out := startGroup(t, w, 3, func(args ...string) *exec.Cmd { return exec.Command(filepath.Join(earlier, "coordinator"), args...) }), filepath.Join(w.dir, "run")
+	c := startGroup(t, w, 3, func(args ...string) *exec.Cmd { return earlier("coordinator", args...) })
+	out := filepath.Join(w.dir, "run")
 	flags := []string{"--set", endless, "--min-workers", "2"}
 	a, b := c.worker("w0", out, flags...), c.worker("w1", out, flags...)
 	waitForStep(t, out, 5)
@@ -41,7 +46,7 @@ func TestRollingUpgrade(t *testing.T) {
 		c.killAndRestartLeader()
 		waitForStep(t, out, lastStep(t, out)+5)
 	}
-	if c.admits(filepath.Join(earlier, "worker"), out) {
+	if c.admits(earlier("worker"), out) {
 		t.Log("a worker of the earlier version has trained along")
 	}
 	c.requireUndisturbed(out, a, b)
@@ -75,10 +80,10 @@ func (c *byHand) killAndRestartLeader() {
 }
 
 // admits starts a third worker of a program, and reports whether it has trained some steps. Otherwise it must be refused for its version.
-func (c *byHand) admits(worker, out string) bool {
+func (c *byHand) admits(cmd *exec.Cmd, out string) bool {
 	c.t.Helper()
 	var log bytes.Buffer
-	cmd := exec.Command(worker, "--nats", c.url, "--run", "tiny", "--data", c.w.data, "--out", out, "--threads", "1")
+	cmd.Args = append(cmd.Args, "--nats", c.url, "--run", "tiny", "--data", c.w.data, "--out", out, "--threads", "1")
 	cmd.Stderr = &log
 	require.NoError(c.t, cmd.Start())
 	ended := make(chan struct{})

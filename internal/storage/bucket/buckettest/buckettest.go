@@ -37,19 +37,24 @@ func File(t *testing.T, dir string) string {
 	return "file://" + filepath.ToSlash(dir)
 }
 
-// Between stands between clients and the server of S3 from now on, and spoils some requests. Without a server, the test is skipped.
+// Between stands between clients and the server of S3 from now on, and spoils some requests. Without a server, it starts a Strict one.
 func Between(t *testing.T, spoil func(w http.ResponseWriter, r *http.Request, server http.Handler)) {
 	t.Helper()
+	server := serverOf(t)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { spoil(w, r, server) }))
+	t.Cleanup(proxy.Close)
+	t.Setenv("AWS_ENDPOINT_URL", proxy.URL)
+}
+
+func serverOf(t *testing.T) http.Handler {
+	t.Helper()
 	if os.Getenv(Variable) == "" {
-		t.Skip("needs a server of S3: make store-check")
+		return StrictStore(t)
 	}
 	server, err := url.Parse(os.Getenv("AWS_ENDPOINT_URL"))
 	require.NoError(t, err)
-	through := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+	return &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(server)
 		r.Out.Host = r.In.Host // which is signed
 	}}
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { spoil(w, r, through) }))
-	t.Cleanup(proxy.Close)
-	t.Setenv("AWS_ENDPOINT_URL", proxy.URL)
 }
