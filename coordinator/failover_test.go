@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
@@ -144,5 +145,46 @@ func TestNoMajority(t *testing.T) {
 		_, err := client.Status(ctx)
 		require.ErrorContains(t, err, "none leads")
 		require.ErrorContains(t, err, survivor)
+	})
+}
+
+func TestTheLeaderOfTwoNodesHandsOver(t *testing.T) {
+	simulate(t, 2, func(t *testing.T, c *cluster) {
+		old := c.leader()
+		c.nodes[old].consensus.transferLeadership()
+		require.NotEqual(t, old, c.leader())
+	})
+}
+
+// It has served nobody meanwhile, however short that time was.
+func TestANodeThatLeadsAgainRestartsTheLeases(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		node := c.nodes["n0"]
+		require.NoError(t, c.client().Create(c.ctx(), demo()))
+		require.NoError(t, c.client().Join(c.ctx(), "demo", api.Member{Worker: "silent"}))
+		elapse(node.cfg.Lease * 3 / 4)
+		node.consensus.serving.Store(false)
+		elapse(node.cfg.Lease * 3 / 4)
+		require.True(t, c.agreed(members("demo", 1)))
+		c.agree(members("demo", 0))
+	})
+}
+
+// The loop chooses at random between its end and a queued request, hence the rounds.
+func TestANodeThatEndsAnswersAllQueuedRequests(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		node := c.nodes["n0"]
+		require.NoError(t, node.Close())
+		for range 64 {
+			for range 3 {
+				node.service.work <- &nats.Msg{}
+				node.service.inbox <- &nats.Msg{}
+			}
+			node.service.serveWork()
+			node.service.serveInbox()
+			node.life.running.Wait()
+			require.Empty(t, node.service.work)
+			require.Empty(t, node.service.inbox)
+		}
 	})
 }

@@ -180,3 +180,24 @@ func TestABucketWithinAValueMustBeAWholeLeaf(t *testing.T) {
 	require.ErrorIs(t, check(headerSize, leafPage), errPage)
 	require.ErrorIs(t, check(2*headerSize, branchPage), errPage)
 }
+
+func TestALogWithAGapAfterItsSnapshotIsDamaged(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, logFile)
+	require.NoError(t, os.WriteFile(path, fixedLog(t), 0o600))
+	s := storeIn(t, dir)
+	require.NoError(t, s.logs.DeleteRange(5, 5))
+	require.NoError(t, s.Close())
+	require.NoError(t, inspect(path, 5))
+	require.ErrorIs(t, inspect(path, 4), errDamaged)
+}
+
+func TestALogThatIsCutOffAnywhereIsDamaged(t *testing.T) {
+	whole := fixedLog(t)
+	path := filepath.Join(t.TempDir(), logFile)
+	used := len(bytes.TrimRight(whole, "\x00"))
+	for size := 1; size < used; size += os.Getpagesize() / 2 {
+		require.NoError(t, os.WriteFile(path, whole[:size], 0o600))
+		require.ErrorIs(t, inspect(path, 0), errDamaged, "%d bytes", size)
+	}
+}

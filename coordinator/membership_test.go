@@ -131,3 +131,21 @@ func TestFounding(t *testing.T) {
 		c.grown(3)
 	})
 }
+
+func TestARemovedNodeNeedsANewInvitation(t *testing.T) {
+	simulate(t, 2, func(t *testing.T, c *cluster) {
+		client := c.client()
+		c.peers = maps.Clone(c.peers) // the others keep theirs
+		c.name("n2")
+		c.start("n2")
+		require.NoError(t, client.AddNode(c.ctx(), "n2", c.peers["n2"]))
+		c.grown(3)
+		c.crash("n2")
+		require.NoError(t, client.RemoveNode(c.ctx(), "n2"))
+		c.dirs["n2"] = t.TempDir()
+		log := c.loggedDuring(func() { c.start("n2") })
+		require.Contains(t, log, "is not among the leader's peers")
+		require.NoError(t, client.AddNode(c.ctx(), "n2", c.peers["n2"]))
+		c.grown(3)
+	})
+}

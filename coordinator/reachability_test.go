@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -51,5 +52,24 @@ func TestRivals(t *testing.T) {
 		} {
 			require.ErrorContains(t, n.membership.checkNameConflict([]api.Hello{other}), "give this one another --group", "%+v", other)
 		}
+	})
+}
+
+// A client of NATS refuses to send while it reconnects, once its buffer is full.
+func TestALeaderGoesOnProbingAfterNATSHasRefusedToSend(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		ended := c.connect()
+		ended.Close()
+		own := c.nodes["n0"].membership
+		m := &membership{cfg: own.cfg, log: own.log, life: own.life, consensus: own.consensus}
+		m.cfg.NATS = ended
+		var returned atomic.Bool
+		own.life.running.Go(func() {
+			m.probe()
+			returned.Store(true)
+		})
+		elapse(3 * probeInterval)
+		require.False(t, returned.Load())
+		require.Nil(t, m.heard.Load())
 	})
 }

@@ -248,3 +248,14 @@ func TestEmbeddingsAreMixedWithinShardsWhoeverOwnsThem(t *testing.T) {
 	require.Equal(t, loss, lossOfTwo)
 	require.Equal(t, gradient, gradientOfTwo)
 }
+
+func TestAllNegativesWithinShardsAreTheSameForAnyWorkers(t *testing.T) {
+	c := testConfig(t, metrix.LevelFeature, func(c *Config) {
+		c.Shards = 2 // of two classes each
+		c.Mix.Hardest = 0
+		c.Mix.WithinShards = true
+	})
+	want, _ := cluster{c.Engine, 0, []int{2}}.train(t, c)
+	got, _ := cluster{c.Engine, 0, []int{1, 1}}.train(t, c)
+	require.Equal(t, want, got)
+}

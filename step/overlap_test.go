@@ -1,10 +1,13 @@
 package step
 
 import (
+	"context"
+	"errors"
 	"math"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -149,4 +152,44 @@ func TestAllWorkersOnXLASeeBrokenEmbeddings(t *testing.T) {
 		})
 	}
 	require.NoError(t, workers.Wait())
+}
+
+func TestABucketWaitsForItsLastWeight(t *testing.T) {
+	trunk := engine.Part{Hi: 10}
+	for lo, want := range map[int]error{0: nil, 1: errBackwardFailed} {
+		r := &reduction{blocks: &engine.Blocks{Layout: engine.Layout{Trunk: trunk}}, trained: []engine.Part{trunk}}
+		o := &overlap{reduction: r, ready: make(chan engine.Part, 1), buckets: []engine.Part{trunk}, missing: []int{0}}
+		o.count(trunk, 1)
+		o.announce(lo, trunk.Hi)
+		close(o.ready)
+		require.Equal(t, want, o.await(t.Context(), 0), "announced from weight %d", lo)
+	}
+}
+
+// stuckReduce is a replica whose gradients cannot be read.
+type stuckReduce struct{ engine.Replica }
+
+var errStuck = errors.New("the device does not answer")
+
+func (stuckReduce) Reduce(engine.Part, func(engine.Summands) error) error { return errStuck }
+
+// waitingRing waits for buckets until its context ends.
+type waitingRing struct{ cause error }
+
+func (r *waitingRing) AllReduceBuckets(ctx context.Context, _ run.Step, _ string, _ <-chan allreduce.Bucket) error {
+	<-ctx.Done()
+	r.cause = context.Cause(ctx)
+	return r.cause
+}
+
+func TestAFailedDeviceEndsThePipelineOfBuckets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		r := &reduction{replica: stuckReduce{}, blocks: new(engine.Blocks)}
+		o := &overlap{reduction: r, buckets: []engine.Part{{Hi: 10}}, missing: []int{0}, begun: true, cancel: cancel}
+		ring := new(waitingRing)
+		require.ErrorIs(t, o.sumInPipeline(ctx, ring, func() {}), errStuck)
+		require.Equal(t, errStuck, ring.cause, "the ring is free when the call returns")
+	})
 }
