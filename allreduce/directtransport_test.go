@@ -2,6 +2,7 @@ package allreduce
 
 import (
 	"context"
+	"net"
 	"os"
 	"runtime"
 	"sync/atomic"
@@ -211,4 +212,43 @@ func memfds(t *testing.T) (n int) {
 		}
 	}
 	return n
+}
+
+func TestALaneLendsEachSlotOnceAndOnlyToFramesThatFit(t *testing.T) {
+	l := &lane{slots: 2, slotBytes: 128, memory: make([]byte, laneBytes(2, 128))}
+	claim := func(n int) []any {
+		slot, ok := l.claim(n)
+		return []any{slot, ok}
+	}
+	require.Equal(t, []any{0, false}, claim(129))
+	require.Equal(t, []any{0, true}, claim(128))
+	require.Equal(t, []any{1, true}, claim(1))
+	require.Equal(t, []any{0, false}, claim(1))
+	l.free(1)
+	require.Equal(t, []any{1, true}, claim(1))
+}
+
+// Workers of different releases share lanes, so the slots keep their places.
+func TestTheSlotsOfALaneBeginOnThePageAfterTheirFlags(t *testing.T) {
+	require.Equal(t, []int{4096, 4096, 8192}, []int{laneHead(1), laneHead(63), laneHead(64)})
+}
+
+func TestAFrameGoesBelowWholeIfItsLinkFailsToTakeIt(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.World = 2
+	below := openMemory(t, []Config{cfg, cfg})
+	d := Direct(below[0], cfg, nil).(*directTransport)
+	near, far := net.Pipe()
+	require.NoError(t, far.Close())
+	broken := &link{conns: []net.Conn{near}}
+	broken.up.Store(true)
+	d.peers[1].link.Store(broken)
+	d.peers[1].moved = true
+
+	require.NoError(t, d.sendParts(t.Context(), 1, []byte("head, "), []byte("body")))
+	require.NoError(t, below[0].Send(t.Context(), 1, []byte("the next frame")))
+	frame, err := below[1].Receive(t.Context(), 0)
+	require.NoError(t, err)
+	require.Equal(t, "head, body", string(frame))
+	require.NoError(t, d.Close())
 }

@@ -2,9 +2,12 @@ package metrix
 
 import (
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
 // The values are those of insightface: cos(t + m), and beyond a half turn cos(t) - m sin(pi - m).
@@ -31,5 +34,36 @@ func TestRoundingDoesNotDecideTheHardestNegative(t *testing.T) {
 		chosen := make([]int32, 1)
 		chooseRow(chosen, new(scratch), b, 0, 0, []float32{1, 0.6 + rounding, 0.6 + ulp - rounding})
 		require.Equal(t, []int32{2}, chosen, "off by %d units in the last place", off)
+	}
+}
+
+// insightface widens the angle only below pi - m.
+func TestArcFaceIsLinearFromItsThresholdOn(t *testing.T) {
+	const m = 0.5
+	threshold := -math.Cos(m)
+	y, dy := widened(m)(threshold)
+	require.InDeltaSlice(t, []float64{threshold - m*math.Sin(m), 1}, []float64{y, dy}, 1e-12)
+	y, _ = widened(m)(math.Nextafter(threshold, 0))
+	require.InDelta(t, -1, y, 1e-12)
+}
+
+// The size of the sample decides every lambda of a run.
+func TestStratifiedDrawsTakeTheLeastSampleThatFitsTheClasses(t *testing.T) {
+	for n, size := range map[int]int{1: 1024, 3: 1026, 32: 1024, 1023: 2046, 1025: 1025} {
+		r := random.Of(1, random.Test)
+		sample := make([]float32, size)
+		for i := range sample {
+			sample[i] = float32(r.Beta(2, 2))
+		}
+		slices.Sort(sample)
+		var want, got []float32
+		for i := r.IntN(size / n); i < size; i += size / n {
+			want = append(want, sample[i])
+		}
+		for _, d := range stratifiedDraws(random.Of(1, random.Test), LevelConfig{Alpha: 2}, 0, n) {
+			got = append(got, d.Lambda)
+		}
+		slices.Sort(got)
+		require.Equal(t, want, got, "%d classes", n)
 	}
 }

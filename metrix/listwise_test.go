@@ -13,6 +13,7 @@ import (
 type seen struct {
 	s, y []float64
 	rows [][]float64
+	self float64 // the anchor's similarity with itself
 }
 
 // plain is the loss of one anchor as its paper prints it, with the number of its terms and of those
@@ -129,6 +130,13 @@ func plainRecall(outer func(k float64) float64, near float64) plain {
 	}
 }
 
+// countingQuery ranks the anchor too, as a candidate that is no positive.
+func countingQuery(recall plain) plain {
+	return func(v seen) (value float64, terms, nonzero int) {
+		return recall(seen{s: append(v.s, v.self), y: append(v.y, 0)})
+	}
+}
+
 // plainPrecision is one minus the average precision with smooth ranks, the anchor among its positives.
 func plainPrecision(t float64) plain {
 	return func(v seen) (value float64, terms, nonzero int) {
@@ -153,7 +161,7 @@ func plainPrecision(t float64) plain {
 func plainLoss(l plain, rows [][]float64, labels []int32, reduction string) float64 {
 	var sum, terms, nonzero float64
 	for a := range rows {
-		var v seen
+		v := seen{self: inner(rows[a], rows[a])}
 		for i := range rows {
 			if i == a {
 				continue
@@ -204,6 +212,7 @@ func listwiseCases() map[string]listwiseCase {
 		"SupCon, all anchors": {"supcon", t(0.3), "paper", plainSupCon(0.3)},
 		"recall@k":            {"recall_at_k", nil, "paper", plainRecall(always(1), 0.01)},
 		"recall@k, gentle":    {"recall_at_k", map[string]float64{"rank_temperature": 0.7, "temperature": 0.2}, "paper", plainRecall(always(0.7), 0.2)},
+		"recall@k, query":     {"recall_at_k", map[string]float64{"count_query": 1, "temperature": 0.2}, "paper", countingQuery(plainRecall(always(1), 0.2))},
 		"recall@k, by k":      {"recall_at_k", map[string]float64{"by_k": 1, "temperature": 0.2}, "paper", plainRecall(same, 0.2)},
 	}
 }
@@ -285,7 +294,7 @@ func plainMixes(l plain, rows [][]float64, labels []int32, mix metrix.Mix, reduc
 func TestSimilarityMixupIsTheEnlargedBatch(t *testing.T) {
 	p := randomProblem(5, []int32{0, 1, 0, 2, 1, 0, 3}, 4, 5)
 	for _, mix := range []metrix.Mix{{Weight: 1, Pairs: metrix.SameClass, Lambda: 0.3}, {Weight: 1, Pairs: metrix.SameClass, PerPair: perPair}} {
-		total := func() float64 {
+		enlarged := func() ([][]float64, []int32) {
 			rows, labels := p.ends(metrix.Example)
 			n := len(rows)
 			for i := range n {
@@ -308,12 +317,19 @@ func TestSimilarityMixupIsTheEnlargedBatch(t *testing.T) {
 					rows, labels = append(rows, row), append(labels, labels[i])
 				}
 			}
-			return plainLoss(plainRecall(always(0.8), 0.1), rows, labels, "paper")
+			return rows, labels
 		}
-		f := form(t, "recall_at_k", map[string]float64{"rank_temperature": 0.8, "temperature": 0.1})
-		v, x, _ := evaluate(t, loss(t, f, 2), p, mix)
-		require.InDelta(t, total(), v.Total, 1e-5)
-		require.Less(t, distance(differences(p.x, total), x), 1e-4)
+		recall := plainRecall(always(0.8), 0.1)
+		for countQuery, formula := range []plain{recall, countingQuery(recall)} {
+			total := func() float64 {
+				rows, labels := enlarged()
+				return plainLoss(formula, rows, labels, "paper")
+			}
+			f := form(t, "recall_at_k", map[string]float64{"rank_temperature": 0.8, "temperature": 0.1, "count_query": float64(countQuery)})
+			v, x, _ := evaluate(t, loss(t, f, 2), p, mix)
+			require.InDelta(t, total(), v.Total, 1e-5)
+			require.Less(t, distance(differences(p.x, total), x), 1e-4)
+		}
 	}
 }
 

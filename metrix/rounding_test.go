@@ -71,3 +71,18 @@ func TestMixesOfNearlyOppositeRows(t *testing.T) {
 		}
 	}
 }
+
+// The mix of two opposite rows has no direction. Wherever they stand in the batch, the other mixes are as always.
+func TestAMixWithoutDirectionLeavesTheOthersAlone(t *testing.T) {
+	p := randomProblem(4, []int32{0, 0, 1, 1, 1}, 2, 8)
+	for k, v := range p.x[0] {
+		p.x[2][k] = -v
+	}
+	mixed := func() float64 {
+		v, _, _ := evaluate(t, loss(t, form(t, "multi_similarity", map[string]float64{"beta": 2, "gamma": 5}), 1), p, metrix.Mix{Weight: 1, Lambda: 0.5})
+		return v.Mixed
+	}
+	want := mixed()
+	p.x[2], p.x[4] = p.x[4], p.x[2]
+	require.InDelta(t, want, mixed(), 1e-6)
+}
