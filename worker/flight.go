@@ -142,7 +142,7 @@ func (o *output) fly(f *flight, writes outbox.Writes, b rundir.Batch, hashed []c
 // awaitStaged waits for this machine's disk unless that hangs, and shows the progress of a checkpoint.
 func (o *output) awaitStaged() {
 	f, limit := o.flight, o.state.cfg.patience
-	if f == nil || isClosed(f.staged) {
+	if f == nil || isClosed(f.staged) || f.hangs(limit.hangs) { // the end of a phase would count as progress
 		return
 	}
 	add := o.viewer.beginWriting("MiB of the checkpoint written", f.size)

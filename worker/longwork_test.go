@@ -49,3 +49,27 @@ func TestALongPhaseIsShownAndCountsForTheWatchdog(t *testing.T) {
 		require.Equal(t, []string{"1 of 4 MiB written, 6s left", ""}, doing)
 	})
 }
+
+// At the end of a run, rank 0 looks at such a checkpoint again and again. The alert for a stalled run must not take that for progress.
+func TestACheckpointThatHangsIsNoProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		viewer := new(countedWriting)
+		f := &flight{saves: true, size: 4, staged: make(chan struct{})}
+		f.moved.Store(new(time.Now()))
+		f.written.Store(1)
+		o := &output{state: &state{cfg: &Config{patience: patience{}.orDefault()}}, viewer: viewer, flight: f}
+		o.awaitStaged()
+		before := viewer.added
+		require.Positive(t, before)
+		o.awaitStaged()
+		require.Equal(t, before, viewer.added)
+	})
+}
+
+// countedWriting sums what the waits for the output folder count as done.
+type countedWriting struct {
+	outputViewer
+	added int
+}
+
+func (c *countedWriting) beginWriting(string, int) func(int) { return func(n int) { c.added += n } }
