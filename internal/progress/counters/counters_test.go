@@ -27,9 +27,10 @@ func TestCountersBeginAtZeroAndCountOnlyWhatAdvances(t *testing.T) {
 		}
 		return got
 	}
+	earlier := progress.Advances() // of this process, if the test is repeated
 	_, err := New()
 	require.NoError(t, err)
-	require.Equal(t, map[string]int64{"metrix.steps": 0, "metrix.images": 0, "metrix.generations": 0, "metrix.ring.sent": 0, "metrix.progress": 0}, values())
+	require.Equal(t, map[string]int64{"metrix.steps": 0, "metrix.images": 0, "metrix.generations": 0, "metrix.ring.sent": 0, "metrix.progress": earlier}, values())
 
 	_, err = New() // as a worker does after its process
 	require.NoError(t, err)
@@ -46,6 +47,6 @@ func TestCountersBeginAtZeroAndCountOnlyWhatAdvances(t *testing.T) {
 		{progress.Advance, 3},
 	} {
 		test.work()
-		require.Equal(t, test.want, values()["metrix.progress"], "work %d", i)
+		require.Equal(t, earlier+test.want, values()["metrix.progress"], "work %d", i)
 	}
 }
