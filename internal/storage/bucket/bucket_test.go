@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 )
@@ -133,4 +134,15 @@ func TestAStoreOfAnUnknownAuthority(t *testing.T) {
 	err := open(t, "s3://runs/run").Probe(t.Context(), "")
 	require.ErrorIs(t, err, bucket.ErrRefused)
 	require.ErrorContains(t, err, "set AWS_CA_BUNDLE")
+}
+
+func TestOnlyALargeDownloadCountsAsProgress(t *testing.T) {
+	f := open(t, buckettest.File(t, t.TempDir()))
+	for size, advances := range map[int]bool{1000: false, 40 << 20: true} {
+		path, _ := noise(t, size)
+		require.NoError(t, f.Put(t.Context(), "object", path, ""))
+		before := progress.Advances()
+		require.NoError(t, f.Get(t.Context(), "object", path))
+		require.Equal(t, advances, progress.Advances() > before, "%d bytes", size)
+	}
 }

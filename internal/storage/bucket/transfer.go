@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -74,7 +75,11 @@ func (f *Folder) download(ctx context.Context, name string, o Object, path strin
 		g.SetLimit(fetching)
 		for at := int64(0); at < o.Size; at += fetchedPart {
 			g.Go(func() error {
-				return f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(fetchedPart, o.Size-at))
+				err := f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(fetchedPart, o.Size-at))
+				if err == nil && at > 0 { // a run that only polls small objects has stalled
+					progress.Advance()
+				}
+				return err
 			})
 		}
 		return g.Wait()
