@@ -110,3 +110,9 @@ func TestSumRefusesRanksWithDifferentLengths(t *testing.T) {
 	}
 	ranks.Wait()
 }
+
+func TestSumTakesSummandsUpToItsLimit(t *testing.T) {
+	ring, summands := ringsInMemory(t, 1)[0], make([][]float32, mostSummands+1)
+	require.NoError(t, ring.Sum(t.Context(), 0, "empty", nil, summands[1:]))
+	require.ErrorContains(t, ring.Sum(t.Context(), 1, "empty", nil, summands), "the limit is 4194304")
+}

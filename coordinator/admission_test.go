@@ -218,3 +218,54 @@ func TestOnlyAWorkerThatDiesSoonAfterJoiningDelaysItsHost(t *testing.T) {
 		})
 	}
 }
+
+// onTrialAfter returns the node of a run with the workers a and b, of which the host of b was left out some time ago.
+func onTrialAfter(c *cluster, since time.Duration) *Node {
+	node := c.nodes["n0"]
+	require.NoError(c.t, c.client().Create(c.ctx(), demo()))
+	for _, name := range []string{"a", "b"} {
+		require.NoError(c.t, c.client().Join(c.ctx(), "demo", api.Member{Worker: name, Host: name}))
+	}
+	node.service.admission.backoffs.leaveOut(place{"demo", "b"}, "b", "", time.Now().Add(-since))
+	return node
+}
+
+func TestAHostThatIsLeftOutIsToldToWait(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		reply, final := onTrialAfter(c, 0).service.admission.reviewJoin(Command{Run: "demo", Member: &api.Member{Worker: "b2", Host: "b"}})
+		require.True(t, final)
+		require.True(t, reply.Wait, "or the client would look for another leader")
+	})
+}
+
+func TestAHostOnTrialIsLeftOutWithTheNextBrokenGeneration(t *testing.T) {
+	for counted, remaining := range map[bool]int{false: 1, true: 2} {
+		simulate(t, 1, func(t *testing.T, c *cluster) {
+			node := onTrialAfter(c, leftOutFor)
+			plan, _ := node.consensus.fsm.plan("demo")
+			if counted { // before the host was on trial
+				node.service.admission.paces.breaks("demo", plan.Generation, nil, time.Now())
+			}
+			require.NoError(t, c.client().Regroup(c.ctx(), "demo", "a", plan.Generation, "stalled"))
+			plan, _ = node.consensus.fsm.plan("demo")
+			require.Len(t, plan.Members, remaining, "counted %v", counted)
+			require.True(t, plan.Has("a"))
+		})
+	}
+}
+
+func TestTheOldestRunThatIsOverIsForgotten(t *testing.T) {
+	for _, order := range []string{"abc", "bac", "cba"} {
+		p := &player{t: t, state: &State{}}
+		p.do("create waiting aa shards=1")
+		for _, id := range order {
+			p.do(fmt.Sprintf("create %c aa shards=1", id))
+			p.state.find(run.ID(id)).Phase = api.Failed
+		}
+		for _, id := range order {
+			require.True(t, p.state.forgetOldest())
+			require.Nil(t, p.state.find(run.ID(id)), order)
+		}
+		require.False(t, p.state.forgetOldest())
+	}
+}

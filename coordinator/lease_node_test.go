@@ -75,3 +75,24 @@ func encode(t testing.TB, v any) []byte {
 	require.NoError(t, err)
 	return b
 }
+
+func TestABeatGetsAPlanOnlyIfThatIsNewsAndNotHeldBack(t *testing.T) {
+	p := &player{t: t, state: &State{}}
+	p.do("create demo aa shards=3")
+	p.do("join demo a host=1")
+	f := &fsm{state: *p.state}
+	now, _ := f.plan("demo")
+	for _, test := range []struct {
+		beat api.Beat
+		news bool
+	}{
+		{api.Beat{Run: "demo", Worker: "a", Revision: now.Revision}, false},
+		{api.Beat{Run: "demo", Worker: "a", Revision: now.Revision - 1}, true},
+		{api.Beat{Run: "demo", Worker: "z", Revision: now.Revision}, true},
+	} {
+		for _, held := range []bool{false, true} {
+			_, _, plan, _ := f.lookup(test.beat, held)
+			require.Equal(t, test.news && !held, plan != nil, "%+v, held %v", test.beat, held)
+		}
+	}
+}

@@ -58,3 +58,10 @@ func TestTheBeginningAndTheEndOfAFullDiskAreLoggedOnce(t *testing.T) {
 		require.Equal(t, 1, strings.Count(log, "the disk of this coordinator works again"), log)
 	})
 }
+
+func TestAHandoverThatFailsIsLogged(t *testing.T) {
+	simulate(t, 2, func(t *testing.T, c *cluster) {
+		c.crash("n1")
+		require.Contains(t, c.loggedDuring(c.nodes["n0"].consensus.transferLeadership), "leadership was not transferred")
+	})
+}

@@ -97,3 +97,16 @@ func TestRescue(t *testing.T) {
 		})
 	}
 }
+
+// It may have forgotten its vote, so it must not go on as if it were alone.
+func TestOneOfTwoNodesKeepsNoSnapshotBesideADamagedLog(t *testing.T) {
+	simulate(t, 2, func(t *testing.T, c *cluster) {
+		require.NoError(t, c.client().Create(c.ctx(), demo()))
+		c.agree(func(s *State) bool { return s.find("demo") != nil })
+		require.NoError(t, c.nodes["n1"].consensus.raft.Snapshot().Error())
+		require.NoError(t, os.Remove(closed(t, c, "n1")))
+		c.start("n1")
+		require.Contains(t, c.logged(), "the others of its group give it their state")
+		require.Zero(t, c.nodes["n1"].consensus.raft.LastIndex())
+	})
+}

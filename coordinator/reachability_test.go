@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -46,6 +47,7 @@ func TestRivals(t *testing.T) {
 		} {
 			require.NoError(t, n.membership.checkNameConflict([]api.Hello{other}), "%+v", other)
 		}
+		require.Equal(t, 2, strings.Count(c.logged(), "leads a group of the same name"), "of the two rivals that are behind")
 		for _, other := range []api.Hello{
 			{ID: "x", Leading: true, Nodes: []string{"x"}, Index: index + 1},
 			{ID: "n0", Leading: true, Nodes: []string{"n0"}, Instance: "twin", Index: index + 1},

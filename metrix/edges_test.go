@@ -67,3 +67,29 @@ func TestStratifiedDrawsTakeTheLeastSampleThatFitsTheClasses(t *testing.T) {
 		require.Equal(t, want, got, "%d classes", n)
 	}
 }
+
+func TestAnchorsWithNothingToCompareHaveNoTerms(t *testing.T) {
+	terms := hardestTriplet().terms
+	require.Equal(t, []int{0, 0, 1}, []int{terms(0, 3), terms(3, 0), terms(2, 3)})
+
+	f, err := NewForm("subcenter_arcface", map[string]float64{"centers": 2})
+	require.NoError(t, err)
+	for _, n := range []Neighbors{{S: []float64{0.1, 0.2}, Positives: 2}, {S: []float64{0.1, 0.2, 0.3, 0.4}}} {
+		value, nonzero := f.Listwise.Loss(n)
+		require.Zero(t, value)
+		require.Zero(t, nonzero)
+	}
+}
+
+// The batch has three classes of two rows. Each anchor has one positive and four negatives.
+func TestFactorsAreAnchorsPerTerm(t *testing.T) {
+	b := proxyBatch(6, 5, 4)
+	for reduction, want := range map[string][]float64{"paper": {1, 1, 1, 1}, "mean": {1, 0.25, 0.25, 0.25}} {
+		f, err := NewFormReduced("contrastive", nil, reduction)
+		require.NoError(t, err)
+		l, err := New(f, 1)
+		require.NoError(t, err)
+		got := l.Factors(b, Mix{Level: LevelEmbed, Weight: 0.4, Lambda: 0.3})
+		require.InDeltaSlice(t, want, got[:], 1e-12, reduction)
+	}
+}

@@ -161,3 +161,11 @@ func TestCheckMixOfEveryForm(t *testing.T) {
 	require.NoError(t, check("proxy_anchor"))
 	require.ErrorContains(t, check("proxy_nca"), "no memory to mix with")
 }
+
+func TestDrawMixTakesThePairsOfItsConfig(t *testing.T) {
+	for pairs, want := range map[string]metrix.PairType{"positive_negative": metrix.PositiveNegative, "anchor_negative": metrix.AnchorNegative, "same_class": metrix.SameClass} {
+		cfg := defaultMix()
+		cfg.Pairs = pairs
+		require.Equal(t, want, metrix.DrawMix(cfg, 7, 12).Pairs, pairs)
+	}
+}

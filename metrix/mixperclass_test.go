@@ -147,3 +147,8 @@ func TestMixesThatDivideAClassAreRefused(t *testing.T) {
 		require.ErrorContains(t, loss(t, form(t, "contrastive", nil), 1).Check(b, mix), words)
 	}
 }
+
+func TestOneClassDrawsAndNoClassDoesNot(t *testing.T) {
+	require.Len(t, metrix.DrawBatchMix(perClass, 3, 7, []int32{4, 4}).Draws, 2)
+	require.Equal(t, metrix.DrawMix(perClass, 3, 7), metrix.DrawBatchMix(perClass, 3, 7, []int32{-1, -1}))
+}

@@ -70,9 +70,9 @@ func TestFloat32SoftmaxAgreesWithTheGeneralEvaluation(t *testing.T) {
 		rows, b := size[0], proxyBatch(size[0], size[1], size[2])
 		for name, scale := range map[string]float64{"arcface": 64, "cosface": 2} {
 			general, fast := bothRoundings(t, name, scale)
-			want := evaluateRanges(t, general, b, Mix{}, 1, 0, rows)
+			want := evaluateRanges(t, general, b, Mix{}, 1, 0, 2, 2, rows)
 			got := evaluateRanges(t, fast, b, Mix{}, 1, 0, 2, 2, rows)
-			require.NotEqual(t, want, got)
+			require.NotEqual(t, want, got, "float32 rounds otherwise")
 			require.Equal(t, got, evaluateRanges(t, fast, b, Mix{}, 3, 0, 2, 2, rows), "threads change no bit")
 			largest = max(largest, math.Abs(got.value/want.value-1),
 				relativeError(want.grad.Embeddings, got.grad.Embeddings), relativeError(want.grad.Proxies, got.grad.Proxies))
@@ -122,6 +122,9 @@ func TestFloat32SoftmaxRefusesBadProxiesAndObeysItsContext(t *testing.T) {
 	cancel()
 	_, err = evaluate(Gradient{}, 0, 8)
 	require.ErrorIs(t, err, context.Canceled)
+	grad := Gradient{Embeddings: make([]float32, len(b.Embeddings))}
+	newSoftmax32(f, 1).evaluate(ctx, grad, b, 0, 8)
+	require.Equal(t, make([]float32, len(b.Embeddings)), grad.Embeddings, "the work itself has stopped")
 
 	b.Proxies[16] = float32(math.NaN())
 	_, err = l.Evaluate(Gradient{}, b, Mix{}, 0, 8)

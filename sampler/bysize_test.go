@@ -67,6 +67,7 @@ func TestAnEpochBySizeKeepsTheRowsOfItsBase(t *testing.T) {
 		return s.StepsPerEpoch() * s.Rows()
 	}
 	require.InEpsilon(t, rows(100, 0), rows(1000, 100), 0.06)
+	require.InEpsilon(t, rows(1, 0), rows(1000, 1), 0.06)
 	require.Less(t, float64(rows(1000, 0)), 0.8*float64(rows(100, 0)), "more groups are left over from larger batches")
 }
 

@@ -79,3 +79,9 @@ func TestARuleCanRefuseTheClasses(t *testing.T) {
 	require.ErrorContains(t, err, "no datasets")
 	require.ErrorContains(t, s.Use("other", nil), "not registered")
 }
+
+func TestARuleNeedsTheNameOfEveryClass(t *testing.T) {
+	s, _ := withRule(t, func([]Class) (Chooser, error) { return nil, errors.New("not used") })
+	names := Names()
+	require.ErrorContains(t, s.Use(names[len(names)-1], []string{"a", "b", "c"}), "needs the name of class 3, but there are 3 labels")
+}

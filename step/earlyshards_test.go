@@ -2,6 +2,7 @@ package step
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 )
@@ -98,4 +100,21 @@ func TestAllWorkersSeeThatAnEarlyShardHasDiverged(t *testing.T) {
 		})
 	}
 	workers.Wait()
+}
+
+func TestShardsFinishEarlyOnlyInPlaceOfTheGradientCache(t *testing.T) {
+	for i, test := range []struct {
+		cache          bool
+		headOnlyEpochs float64
+		devices, early int
+	}{{true, 0, 1, 3}, {true, 0, 3, 3}, {true, 0, 2, 2}, {false, 0, 1, 0}, {true, 1, 1, 0}} {
+		c := testConfig(t, metrix.LevelNone, withProxies("arcface", nil))
+		c.Schedule.HeadOnlyEpochs = test.headOnlyEpochs
+		want := stepped(t, open(t, c), 0, 1)
+		c.GradientCache = test.cache
+		c.Engine = multidevice.Of(slices.Repeat([]engine.Engine{c.Engine}, test.devices)...)
+		tr, place := open(t, c), places(t, testShards)[0]
+		require.Equal(t, test.early, tr.newStep(place, batch(place, 0)).early, "case %d", i)
+		require.Equal(t, want, stepped(t, tr, 0, 1), "case %d", i)
+	}
 }

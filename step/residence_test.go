@@ -7,8 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/run"
 )
 
 func TestTheEstimateOfMemoryCountsOnlyTheMixesOfTheLevel(t *testing.T) {
@@ -61,5 +63,49 @@ func TestImagesAreStoredOnlyIfTheyAreSentAndNotHeld(t *testing.T) {
 			stepped(t, tr, 0, 1)
 			require.Equal(t, cache && sent, tr.stores.own.Width() > 0, "gradient cache %v, sent %v", cache, sent)
 		}
+	}
+}
+
+// sized is an accelerator with a limit in bytes, that can reserve room for so many forward passes.
+type sized struct {
+	engine.Accelerator
+	network *model.Network
+	limit   int64
+	passes  int
+}
+
+func (s sized) Memory() (gpumemory.Run, int64)      { return gpumemory.Run{Network: s.network}, s.limit }
+func (s sized) Reserve(passes, _ int, _ int64) bool { return passes <= s.passes }
+
+func TestTheResidenceFollowsTheMemoryOfTheDevices(t *testing.T) {
+	const ample = 1 << 40
+	onDevice := residence{onDevice: true}
+	for name, test := range map[string]struct {
+		level          string
+		cache, loaded  bool
+		shards, passes int
+		limit          int64
+		want           residence
+	}{
+		"no cache":                      {metrix.LevelNone, false, true, 4, 0, ample, onDevice},
+		"room for all shards":           {metrix.LevelNone, true, true, 4, 4, ample, onDevice},
+		"room for three":                {metrix.LevelNone, true, true, 4, 3, ample, residence{cache: true, onDevice: true, further: 2}},
+		"room for two":                  {metrix.LevelNone, true, true, 4, 2, ample, residence{cache: true, onDevice: true, further: 1}},
+		"room for one, without a limit": {metrix.LevelNone, true, true, 4, 1, 0, residence{cache: true, onDevice: true}},
+		"room for none":                 {metrix.LevelNone, true, true, 4, 0, 0, residence{cache: true}},
+		"a batch that is not loaded":    {metrix.LevelNone, true, false, 2, 4, ample, residence{cache: true}},
+		"a single shard":                {metrix.LevelNone, true, true, 1, 0, ample, onDevice},
+		"room for shards and mixes":     {metrix.LevelInput, true, true, 2, 4, ample, onDevice},
+		"no room for the last mixes":    {metrix.LevelInput, true, true, 2, 3, ample, residence{cache: true, onDevice: true}},
+	} {
+		tr := open(t, testConfig(t, test.level, func(c *Config) { c.GradientCache = test.cache }))
+		tr.devices = []engine.Accelerator{sized{network: tr.cfg.Network, limit: test.limit, passes: test.passes}}
+		place := NewPlace(nil, 0, []run.Shards{{Count: test.shards}}, testShardRows)
+		b := batch(place, 0)
+		b.Loaded = test.loaded
+		require.Equal(t, test.want, tr.fit(place, b), name)
+
+		tr.devices[0] = sized{network: tr.cfg.Network, limit: 1}
+		require.ErrorContains(t, tr.fit(place, b).refusal, "would run out of memory", name)
 	}
 }
