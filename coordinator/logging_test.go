@@ -27,7 +27,7 @@ func TestEachChangeOfTheLeaderIsLoggedOnce(t *testing.T) {
 		require.NotContains(t, log, "sees no leader")
 
 		log = c.loggedDuring(func() { c.crash("n0") })
-		require.Equal(t, 1, strings.Count(log, "this coordinator sees no leader"), log)
+		require.Equal(t, 1, strings.Count(log, "n1: this coordinator sees no leader"), log)
 		require.NotContains(t, log, "leads the group")
 	})
 }
