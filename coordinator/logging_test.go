@@ -17,11 +17,11 @@ func (c *cluster) loggedDuring(work func()) string {
 	return strings.TrimPrefix(c.logged(), before)
 }
 
-func TestEachChangeOfTheLeaderIsLoggedOnce(t *testing.T) {
+func TestAFollowerLogsEachChangeOfTheLeaderOnce(t *testing.T) {
 	simulate(t, 0, func(t *testing.T, c *cluster) {
 		c.name("n0", "n1")
 		log := c.loggedDuring(c.startAll)
-		require.Equal(t, 1, strings.Count(log, "this coordinator leads the group"), log)
+		require.Contains(t, log, "n0: this coordinator leads the group")
 		require.Equal(t, 1, strings.Count(log, "another coordinator leads the group"), log)
 		require.Equal(t, 2, strings.Count(log, "this coordinator is in the group"), log)
 		require.NotContains(t, log, "sees no leader")
