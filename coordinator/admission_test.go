@@ -269,3 +269,12 @@ func TestTheOldestRunThatIsOverIsForgotten(t *testing.T) {
 		require.False(t, p.state.forgetOldest())
 	}
 }
+
+func TestAStrangersRequestToRegroupLeavesNobodyOut(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		node := onTrialAfter(c, leftOutFor)
+		plan, _ := node.consensus.fsm.plan("demo")
+		require.ErrorIs(t, c.client().Regroup(c.ctx(), "demo", "z", plan.Generation, "stalled"), api.ErrNotMember)
+		require.True(t, c.agreed(members("demo", 2)))
+	})
+}

@@ -65,3 +65,16 @@ func TestAHandoverThatFailsIsLogged(t *testing.T) {
 		require.Contains(t, c.loggedDuring(c.nodes["n0"].consensus.transferLeadership), "leadership was not transferred")
 	})
 }
+
+func TestOnlyRaftsRareErrorsReachTheLog(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		raft := c.nodes["n0"].consensus.raftConfig().Logger
+		require.NotNil(t, raft)
+		log := c.loggedDuring(func() {
+			raft.Warn("election timeout reached")
+			raft.Error("failed to heartbeat to")
+			raft.Error("failed to commit logs")
+		})
+		require.Regexp(t, `^\S+ \[ERROR\] n0: raft: failed to commit logs\n$`, log)
+	})
+}

@@ -149,3 +149,16 @@ func TestARemovedNodeNeedsANewInvitation(t *testing.T) {
 		c.grown(3)
 	})
 }
+
+func TestAFounderWithoutPeersEndsWhenItIsRemoved(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		client := c.client()
+		c.peers = maps.Clone(c.peers) // the founder keeps its own
+		c.name("n1")
+		c.start("n1")
+		require.NoError(t, client.AddNode(c.ctx(), "n1", c.peers["n1"]))
+		c.grown(2)
+		require.NoError(t, client.RemoveNode(c.ctx(), "n0"))
+		require.ErrorContains(t, c.failure(c.nodes["n0"]), "was removed from the group")
+	})
+}

@@ -95,7 +95,7 @@ func TestSymmetrize(t *testing.T) {
 
 func TestVectorKernelsHaveTheBitsOfThePortableOnes(t *testing.T) {
 	const width = 2*groupLanes + 2*lanes // for the kernels of both widths
-	for _, n := range []int{1, 4, 7, 8, 61, 512} {
+	for _, n := range []int{1, 4, 7, 8, 33, 61, 95, 127, 255, 511, 512} {
 		x := randomMatrix(1, 8, n)
 		both := func(fast, plain func(dst []float32)) {
 			got, want := randomMatrix(2, tileRows, max(n, width)), randomMatrix(2, tileRows, max(n, width))
@@ -106,6 +106,10 @@ func TestVectorKernelsHaveTheBitsOfThePortableOnes(t *testing.T) {
 		a, panels := [tileRows][]float32{x.row(0), x.row(5), x.row(2), x.row(3), x.row(4), x.row(1)}, randomMatrix(3, n, width).data
 		both(func(d []float32) { tile(d, width, &a, 1, panels, n) }, func(d []float32) { tilePlain(d, width, &a, 1, panels, n) })
 		both(func(d []float32) { fusedTile(d, width, &a, 1, panels, n) }, func(d []float32) { fusedTilePlain(d, width, &a, 1, panels, n) })
+		columns := randomMatrix(4, n+1, tileRows).data
+		apart := [tileRows][]float32{columns, columns[1:], columns[2:], columns[3:], columns[4:], columns[5:]}
+		both(func(d []float32) { tile(d, width, &apart, tileRows, panels, n) }, func(d []float32) { tilePlain(d, width, &apart, tileRows, panels, n) })
+		both(func(d []float32) { fusedTile(d, width, &apart, tileRows, panels, n) }, func(d []float32) { fusedTilePlain(d, width, &apart, tileRows, panels, n) })
 		both(func(d []float32) { addTo(d, a[0]) }, func(d []float32) { addToPlain(d, a[0]) })
 		both(func(d []float32) { scaleRow(d, a[0], 0.3) }, func(d []float32) { scalePlain(d, a[0], 0.3) })
 		both(func(d []float32) { tangent(d, a[0], a[1], 0.3, 1.7) }, func(d []float32) { tangentPlain(d, a[0], a[1], 0.3, 1.7) })

@@ -434,3 +434,17 @@ func TestAListwiseLossIsToldWhetherItSeesMixes(t *testing.T) {
 	evaluate(t, loss(t, f, 1), randomProblem(1, []int32{0, 0, 0, 1, 1, 1}, 2, 8), metrix.Mix{Level: metrix.LevelEmbed, Weight: 0.4, Lambda: 0.3})
 	require.Equal(t, map[int]bool{2: true, -1: true}, positives)
 }
+
+// An anchor counts once, in however many pieces its mixes are computed.
+func TestAListOfMixesCountsAsOneNonZeroTerm(t *testing.T) {
+	labels := make([]int32, 8)
+	for i := range labels {
+		labels[i] = int32(i % 2)
+	}
+	p, mix := randomProblem(15, labels, 2, 5), metrix.Mix{Weight: 1, Lambda: 0.3}
+	f := reduced(t, "supcon", map[string]float64{"temperature": 0.3}, "paper")
+	f.Reduction = metrix.MeanOverNonZero // as a registered loss may have it; SupCon itself counts by the labels
+	v, _, _ := evaluate(t, loss(t, f, 2), p, mix)
+	rows, _ := p.ends(metrix.Example)
+	require.InEpsilon(t, plainMixes(plainSupCon(0.3), rows, labels, mix, "nonzero"), v.Mixed, 1e-5)
+}

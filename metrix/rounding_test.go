@@ -1,6 +1,7 @@
 package metrix_test
 
 import (
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -85,4 +86,13 @@ func TestAMixWithoutDirectionLeavesTheOthersAlone(t *testing.T) {
 	want := mixed()
 	p.x[2], p.x[4] = p.x[4], p.x[2]
 	require.InDelta(t, want, mixed(), 1e-6)
+}
+
+// Two opposite rows are one class each, so each anchor has one mix, whose similarity is 0.
+func TestAMixWithoutDirectionIsOrthogonalToItsAnchor(t *testing.T) {
+	p := randomProblem(4, []int32{0, 1}, 2, 1)
+	p.x[0][0], p.x[1][0] = 1, -1
+	mix := metrix.Mix{Weight: 1, Lambda: 0.5, Pairs: metrix.AnchorNegative}
+	v, _, _ := evaluate(t, loss(t, form(t, "multi_similarity", map[string]float64{"beta": 2, "gamma": 2, "margin": 0}), 1), p, mix)
+	require.InDelta(t, math.Log(1.5), v.Mixed, 1e-6)
 }

@@ -193,3 +193,36 @@ func TestAFailedDeviceEndsThePipelineOfBuckets(t *testing.T) {
 		require.Equal(t, errStuck, ring.cause, "the ring is free when the call returns")
 	})
 }
+
+// receiving is a replica that notes from which weights on it was given sums.
+type receiving struct {
+	engine.Replica
+	from *[]int
+}
+
+func (receiving) NestsReduce() bool { return true }
+
+func (r receiving) Deliver(from int) error {
+	*r.from = append(*r.from, from)
+	return nil
+}
+
+func TestSumsAreDeliveredUnlessTheBackwardPassHasFailed(t *testing.T) {
+	closed := make(chan struct{})
+	close(closed)
+	nothing := func() error { return nil }
+	trunk := engine.Part{Hi: 2 * bucketFloats}
+	for failed, want := range map[error][]int{nil: {bucketFloats}, errStuck: nil} {
+		var from []int
+		r := &reduction{
+			replica: receiving{from: &from}, place: &Place{World: 2, SumsEarly: true}, training: new(engine.Training),
+			blocks: &engine.Blocks{Layout: engine.Layout{Trunk: trunk}, Sums: make([]float32, trunk.Hi)}, trained: []engine.Part{trunk},
+		}
+		o := &overlap{
+			reduction: r, buckets: []engine.Part{{Lo: bucketFloats, Hi: trunk.Hi}, {Hi: bucketFloats}}, summed: []chan struct{}{closed, closed},
+			ready: make(chan engine.Part), counted: make(chan struct{}), computed: closed, done: closed, cancel: func(error) {},
+		}
+		require.Equal(t, failed, o.finish(failed, meanwhile{count: nothing, prepare: nothing, computed: func() {}}))
+		require.Equal(t, want, from)
+	}
+}

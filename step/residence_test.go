@@ -21,6 +21,7 @@ func TestTheEstimateOfMemoryCountsOnlyTheMixesOfTheLevel(t *testing.T) {
 		run, _ := tr.memoryOf(place, batch(place, 0))
 		require.Equal(t, want, [2]int{run.MixedImages, run.MixedMaps}, level)
 		require.Equal(t, []int{testShardRows, 2, testShards, testShardRows}, []int{run.Rows, run.Shards, run.Classes, run.ClassRows}, level)
+		require.False(t, run.ThroughHost, "a single worker sends no gradients")
 	}
 }
 

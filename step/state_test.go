@@ -70,8 +70,10 @@ func TestInitializeForgetsEarlierSteps(t *testing.T) {
 	for name, c := range stateful(t) {
 		t.Run(name, func(t *testing.T) {
 			tr := open(t, c)
+			initial := stepped(t, tr, 0, 0)
 			want := stepped(t, tr, 0, 2)
 			require.NoError(t, tr.Initialize())
+			require.Equal(t, initial, stepped(t, tr, 0, 0))
 			require.Equal(t, want, stepped(t, tr, 0, 2))
 		})
 	}

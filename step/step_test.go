@@ -123,7 +123,7 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 		workers.Wait()
 		return state, outcomes
 	}
-	quick := regexp.MustCompile(`/(\w+_per_class|feature,_all_negatives|embed,_averages_of_all)$`)
+	quick := regexp.MustCompile(`/(\w+_per_class|input_of_tokens|feature,_all_negatives|embed,_averages_of_all)$`)
 	check := func(t *testing.T, c Config) {
 		if !quick.MatchString(t.Name()) {
 			testenv.Long(t)
