@@ -35,7 +35,7 @@ type Settings struct {
 	Transport       cli.Transport // empty leaves it to the workers' environment
 	Cores           int           // for all workers of this process; 0 for all that it may use
 
-	Metrics *telemetry.Supervisor // which the workers pause; may be nil
+	Metrics *telemetry.Supervisor // of this process, paused while it has workers; may be nil
 
 	Beside    bool // other runs have workers on this machine
 	FirstRank int  // then the local rank of the first worker, which decides on its port and, without Cards, on its GPU

@@ -20,11 +20,11 @@ func appendWithin(t *testing.T, f *File, size uint64, events []byte) error {
 func TestEventsThatDoNotFitTakeNoRoom(t *testing.T) {
 	f := New(t.TempDir())
 	require.NoError(t, f.Append(Begin(1)))
-	picture := Image(1, "picture", 3, 2, make([]byte, 2<<20))
+	image := Image(1, "image", 3, 2, make([]byte, 2<<20))
 
-	require.ErrorIs(t, appendWithin(t, f, 1<<20, picture), syscall.EFBIG)
+	require.ErrorIs(t, appendWithin(t, f, 1<<20, image), syscall.EFBIG)
 	require.Len(t, read(t, f.path), 2, "the file ends with its last whole event")
 
-	require.NoError(t, f.Append(picture))
+	require.NoError(t, f.Append(image))
 	require.Len(t, read(t, f.path), 3)
 }

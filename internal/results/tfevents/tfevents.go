@@ -58,7 +58,7 @@ func (f *File) Append(events []byte) error {
 	}
 	_, err = file.WriteAt(events, f.size)
 	if err := errors.Join(err, file.Close()); err != nil { // NFS reports a full disk only on closing
-		_ = os.Truncate(f.path, f.size) // otherwise the next call overwrites it
+		_ = os.Truncate(f.path, f.size) // if this fails too, the next call overwrites the rest
 		return err
 	}
 	f.size += int64(len(events))
