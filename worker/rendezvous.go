@@ -41,6 +41,7 @@ const (
 	skipsVotes
 	sumsEarly // see step.Place
 	agreesOnFabric
+	checksHardware // the level of release 0.7.0
 )
 
 // handover is what a state has beside its blocks. It is not part of what is compared: figures of its
@@ -204,7 +205,7 @@ func mostAdvanced(all []greeting) (rank int) {
 
 // introduce tells all ranks the step and the checksum of each other's state.
 func (s *state) introduce(ctx context.Context, g *generation, phase string) (all []greeting, err error) {
-	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: agreesOnFabric}
+	own := greeting{bits: bits{Step: s.step}, Evaluated: s.evaluated, Protocol: checksHardware}
 	if s.empty {
 		own.Step = noStep
 	}
