@@ -22,11 +22,11 @@ import (
 // frozen has a folder for each of frozenVersions. It has the SHA-256 of each recipe of that version in texts.txt, and the files of those
 // whose values the next version has changed.
 //
-//go:embed version9 version10
+//go:embed version9 version10 version11
 var frozen embed.FS
 
 // frozenVersions lists the newest first.
-func frozenVersions() []int { return []int{10, 9} }
+func frozenVersions() []int { return []int{11, 10, 9} }
 
 // edition is what a built-in recipe has stated up to a version.
 type edition struct {

@@ -73,7 +73,7 @@ func TestWordingChangesNothingThatARecipeTrains(t *testing.T) {
 	require.Equal(t, 512, want.rows())
 	copied := reworded(t, name, text)
 	require.Contains(t, copied, "1e-4")
-	for _, other := range []string{copied, strings.Replace(copied, "1e-4", "0.0001", 1), copied + "version: 11"} {
+	for _, other := range []string{copied, strings.Replace(copied, "1e-4", "0.0001", 1), copied + "version: 12"} {
 		require.Equal(t, want, loadText(t, other, "batch.gpus=8"))
 	}
 	own := loadText(t, strings.Replace(copied, "1e-4", "2e-4", 1), "batch.gpus=8")
@@ -120,21 +120,26 @@ func TestVersion9RecognisesOnlyTheSameBytes(t *testing.T) {
 	require.Equal(t, 64, r.rows())
 }
 
-// The release of version 10 has recorded these hashes: of each built-in recipe as it is, for 8 GPUs, and in versions 9 and 4.
+// The release of each version has recorded the hashes of all built-in recipes, under these settings.
 func TestEarlierVersionsKeepTheirBuiltInRecipes(t *testing.T) {
-	recorded, err := os.ReadFile("testdata/version10.txt")
-	require.NoError(t, err)
-	for line := range strings.Lines(string(recorded)) {
-		want := strings.Fields(line)
-		got := want[:1:1]
-		for _, set := range []string{"version=10", "version=10 batch.gpus=8", "version=9", "version=4"} {
-			hash := "refused"
-			if r, err := Load(want[0], strings.Fields(set)...); err == nil {
-				hash = r.Hash()[:12]
+	for version, columns := range map[string][]string{
+		"version10": {"version=10", "version=10 batch.gpus=8", "version=9", "version=4"},
+		"version11": {"version=11", "version=11 batch.gpus=8", "version=11 batch.gpus=64", "version=11 batch.classes=200"},
+	} {
+		recorded, err := os.ReadFile("testdata/" + version + ".txt")
+		require.NoError(t, err)
+		for line := range strings.Lines(string(recorded)) {
+			want := strings.Fields(line)
+			got := want[:1:1]
+			for _, set := range columns {
+				hash := "refused"
+				if r, err := Load(want[0], strings.Fields(set)...); err == nil {
+					hash = r.Hash()[:12]
+				}
+				got = append(got, hash)
 			}
-			got = append(got, hash)
+			require.Equal(t, want, got, "before a value changes, copy the file into recipe/%s", version)
 		}
-		require.Equal(t, want, got, "before a value changes, copy the file into recipe/version10")
 	}
 }
 

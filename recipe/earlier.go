@@ -15,7 +15,7 @@ import (
 // This file has all that the package knows about earlier versions of recipes. Their defaults looked at whether and where a key was
 // written. Each such decision is a pin, which takes the place of the key's rules.
 
-const latestVersion = 11
+const latestVersion = 12
 
 // earlierBehaviour lists the ways in which a resolved recipe is trained as an earlier version did it. Package compat has those that other
 // packages need.

@@ -59,7 +59,7 @@ func TestVersion9HasNoKeyOfTheLossesOfVersion10(t *testing.T) {
 		"memory.start=empty", "loss.weight=2", "loss.second.form=triplet", "loss.third.weight=2", "loss.form=sup_ap", "loss={form: recall_at_k, params: {count_query: 0}}",
 	} {
 		_, err := Parse("r.yaml", []byte("version: 9"), []string{set})
-		require.ErrorContains(t, err, "--set version=11", set)
+		require.ErrorContains(t, err, "--set version=12", set)
 		require.NotEqual(t, parse(t, "version: 10").Hash(), parse(t, "version: 10", set).Hash(), set)
 	}
 }

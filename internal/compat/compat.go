@@ -43,6 +43,8 @@ type Options struct {
 
 	TablesKeepShards bool // the paper's rows with live batch norm have the shards of their recipes in a sweep of a table
 	UnsampledLabels  bool // with unlabelled images, Partial FC takes the proxies of other classes
+
+	TablesIgnoreMemory bool // the paper's rows take one shard also in an enlarged batch, and with the gradient cache
 }
 
 // Of returns the options of a recipe.
@@ -65,6 +67,8 @@ func Of(r *recipe.Recipe) Options {
 		ChecksOnlyTheTest: r.Version < 8,
 		TablesKeepShards:  r.Version < 11,
 		UnsampledLabels:   r.Version < 11,
+
+		TablesIgnoreMemory: r.Version < 12,
 	}
 }
 

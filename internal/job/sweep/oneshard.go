@@ -16,7 +16,8 @@ import (
 )
 
 // The paper's authors trained on one GPU, so their batch norm saw the whole batch. Its recipes have several shards, to run on several
-// workers. A table gives each run one device, and so the rows with live batch norm take one shard there.
+// workers. A table gives each run one device, and so the rows with live batch norm take one shard there. That does not apply to a
+// larger batch than theirs, or with the gradient cache: one shard has all its activations in memory at once.
 
 // withOneShard lets a recipe of a table take one shard, if it is the paper's and the user has said nothing of the shards.
 func (o Grid) withOneShard(file string) Grid {
@@ -30,46 +31,92 @@ func (o Grid) withOneShard(file string) Grid {
 
 // resolve is job.Resolve for a run at a point of the grid, with the shards of its table.
 func (o Grid) resolve(ctx context.Context, q job.Request, point []report.Setting, stored *rundir.Mirror) (job.Request, error) {
-	one, err := o.takesOneShard(ctx, q, point, stored)
+	if !o.mayTakeOneShard {
+		return job.Resolve(ctx, q)
+	}
+	one, err := o.takesOneShard(ctx, q.File, q.Set, point, stored)
 	if err != nil {
 		return q, err
 	}
-	if !one {
-		return job.Resolve(ctx, q)
+	if one {
+		o.Say("Note: the paper's rows with live batch norm take one shard, as its authors did.")
 	}
-	o.Say("Note: the paper's rows with live batch norm take one shard, as its authors did.")
-	plain := q
-	q.Set = slices.Concat([]string{"batch.shards=1"}, q.Set)
-	q, err = job.Resolve(ctx, q)
-	if err != nil || q.Versions == nil {
-		return q, err
+	resolved, err := resolveShards(ctx, q, one)
+	if err != nil || resolved.Versions == nil {
+		return resolved, err
 	}
-	// A pod may find a run of an earlier version, which has the recipe's shards.
-	plain.Say, plain.Tell = nil, func(event.Event) {}
-	plain, err = job.Resolve(ctx, plain)
-	q.Versions = plain.Versions
-	return q, err
+	resolved.Versions, err = o.earlierVersions(ctx, q, point, stored)
+	return resolved, err
 }
 
-// takesOneShard decides that for a run. A sweep that has begun keeps its shards on any number of workers.
-func (o Grid) takesOneShard(ctx context.Context, q job.Request, point []report.Setting, stored *rundir.Mirror) (bool, error) {
-	if !o.mayTakeOneShard {
+// resolveShards is job.Resolve, with one shard or with those of the recipe.
+func resolveShards(ctx context.Context, q job.Request, one bool) (job.Request, error) {
+	if one {
+		q.Set = slices.Concat([]string{"batch.shards=1"}, q.Set)
+	}
+	return job.Resolve(ctx, q)
+}
+
+// earlierVersions returns job.Request.Versions, each with the shards that a table of its version gave it. A pod may find such a run.
+func (o Grid) earlierVersions(ctx context.Context, q job.Request, point []report.Setting, stored *rundir.Mirror) ([]*recipe.Recipe, error) {
+	q.Say = nil
+	q.Tell = func(event.Event) {}
+	var versions []*recipe.Recipe
+	for _, one := range []bool{true, false} {
+		resolved, _ := resolveShards(ctx, q, one) // a recipe that is invalid with these shards has no versions
+		for _, r := range resolved.Versions {
+			takes, err := o.takesOneShard(ctx, q.File, slices.Concat(r.Settings("version"), q.Set), point, stored)
+			if err != nil {
+				return nil, err
+			}
+			if takes == one {
+				versions = append(versions, r)
+			}
+		}
+	}
+	slices.SortFunc(versions, func(a, b *recipe.Recipe) int { return b.Version - a.Version })
+	return versions, ctx.Err()
+}
+
+// takesOneShard decides that for a run of one of the paper's recipes. A resume may change the workers and the gradient cache, so a sweep
+// that has begun keeps its shards whatever these are.
+func (o Grid) takesOneShard(ctx context.Context, file string, set []string, point []report.Setting, stored *rundir.Mirror) (bool, error) {
+	r, _ := recipe.Load(file, set...) // resolving the row reports the error
+	if !hasShardsOfTable(r, file) {
 		return false, nil
 	}
-	r, _ := recipe.Load(q.File, q.Set...) // resolving the row reports the error
-	if !hasShardsOfTable(r) {
-		return false, nil
-	}
-	begun, err := o.begunWithLiveNorm(ctx, q.File, point, stored)
+	begun, err := o.begunWithLiveNorm(ctx, file, point, stored)
 	if begun != nil {
 		return begun.Batch.Shards == 1, err
+	}
+	if o.asksForGradientCache(file) && !compat.Of(r).TablesIgnoreMemory {
+		return false, err
 	}
 	return !o.hasSeveralDevices(), err
 }
 
-// hasShardsOfTable reports whether a recipe of the paper is one whose shards a table decides. It may be nil.
-func hasShardsOfTable(r *recipe.Recipe) bool {
-	return r != nil && r.Model.Norm == "batch" && r.Model.BatchNorm == "live" && !compat.Of(r).TablesKeepShards
+// hasShardsOfTable reports whether a table decides the shards of a recipe, which may be nil. file is the paper's recipe that it comes from.
+func hasShardsOfTable(r *recipe.Recipe, file string) bool {
+	if r == nil || r.Model.Norm != "batch" || r.Model.BatchNorm != "live" || compat.Of(r).TablesKeepShards {
+		return false
+	}
+	return compat.Of(r).TablesIgnoreMemory || !isEnlarged(r, file)
+}
+
+// isEnlarged reports whether a recipe has more images in its batch than the file that it comes from.
+func isEnlarged(r *recipe.Recipe, file string) bool {
+	images := func(r *recipe.Recipe) int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
+	published, err := recipe.Load(file)
+	return err == nil && images(r) > images(published)
+}
+
+// asksForGradientCache reports whether any run of a recipe file does. Rows that differ only in that must train alike.
+func (o Grid) asksForGradientCache(file string) bool {
+	points, _ := gridPoints(o.Values) // Rows has reported the error
+	return slices.ContainsFunc(points, func(point []report.Setting) bool {
+		r, err := recipe.Load(file, slices.Concat(o.Set, settingsOf(point))...)
+		return err == nil && r.Batch.GradientCache == "on"
+	})
 }
 
 // hasSeveralDevices reports whether any run of the sweep has several workers or GPUs. Rows that differ only in these must train alike.
@@ -91,7 +138,7 @@ func (o Grid) hasSeveralDevices() bool {
 func (o Grid) begunWithLiveNorm(ctx context.Context, file string, point []report.Setting, stored *rundir.Mirror) (*recipe.Recipe, error) {
 	for _, row := range slices.Concat([]string{file}, paperRows(path.Dir(file))) {
 		name := strings.ReplaceAll(row, "/", "_")
-		known := slices.IndexFunc(o.Elsewhere, func(r *recipe.Recipe) bool { return r.Name == name && hasShardsOfTable(r) })
+		known := slices.IndexFunc(o.Elsewhere, func(r *recipe.Recipe) bool { return r.Name == name && hasShardsOfTable(r, row) })
 		if known >= 0 {
 			return o.Elsewhere[known], nil
 		}
@@ -101,7 +148,7 @@ func (o Grid) begunWithLiveNorm(ctx context.Context, file string, point []report
 				continue
 			}
 			r, err := rundir.FindRecipe(ctx, stored.Address(out))
-			if err != nil || hasShardsOfTable(r) {
+			if err != nil || hasShardsOfTable(r, row) {
 				return r, err
 			}
 		}

@@ -52,6 +52,11 @@ func TestWhatAUserSaysOfShardsAndDevicesStays(t *testing.T) {
 		"shards":            {func(o *Grid) { o.Set = append(o.Set, "batch.shards=2") }, 2},
 		"micro-batches":     {func(o *Grid) { o.Values = []string{"batch.micro=20,50"} }, 5},
 		"version 10":        {func(o *Grid) { o.Set = append(o.Set, "version=10") }, 4},
+		"a larger batch":    {func(o *Grid) { o.Set = append(o.Set, "batch.images=6") }, 4},
+		"a smaller batch":   {func(o *Grid) { o.Set = append(o.Set, "batch.images=4") }, 1},
+		"gradient cache":    {func(o *Grid) { o.Set = append(o.Set, "batch.gradient_cache=on") }, 4},
+		"a grid of caches":  {func(o *Grid) { o.Values = []string{"batch.gradient_cache=off,on"} }, 4},
+		"version 11":        {func(o *Grid) { o.Set = append(o.Set, "version=11", "batch.images=6", "batch.gradient_cache=on") }, 1},
 		"frozen batch norm": {func(o *Grid) { o.Values = []string{"model.batchnorm=frozen,live"} }, 4},
 	} {
 		o := grid(t)
@@ -75,10 +80,41 @@ func TestABegunTableKeepsItsShardsOnOtherWorkers(t *testing.T) {
 	}
 }
 
-func TestAJobOfAnEarlierVersionKeepsItsShards(t *testing.T) {
+func TestABegunTableKeepsItsShardsWithAndWithoutTheGradientCache(t *testing.T) {
+	for _, caches := range [][2]string{{"off", "on"}, {"on", "off"}} {
+		o := grid(t)
+		o.Set = append(o.Set, "batch.gradient_cache="+caches[0])
+		begun := runOfTable(t, o, "sop/contrastive_baseline")
+		require.NoError(t, rundir.Make(begun.Out))
+		require.NoError(t, rundir.WriteRecipe(begun.Out, begun.Recipe))
+		o.Set = append(o.Set, "batch.gradient_cache="+caches[1])
+		require.Equal(t, begun.Recipe.Batch.Shards, runOfTable(t, o, "sop/proxy_anchor_baseline").Recipe.Batch.Shards)
+	}
+}
+
+func TestAnEnlargedRowThatHasBegunDecidesNothingForOthers(t *testing.T) {
 	o := grid(t)
-	o.Purpose = job.Submit
-	r := runOfTable(t, o, "sop/contrastive_baseline")
-	require.Equal(t, 1, r.Recipe.Batch.Shards)
-	require.Equal(t, [2]int{10, 4}, [2]int{r.Versions[0].Version, r.Versions[0].Batch.Shards})
+	o.Values = []string{"batch.images=6,5"}
+	o.Elsewhere = []*recipe.Recipe{runOfTable(t, o, "sop/contrastive_baseline").Recipe}
+	o.Values = []string{"batch.images=5,6"}
+	require.Equal(t, 1, runOfTable(t, o, "sop/contrastive_baseline").Recipe.Batch.Shards)
+}
+
+func TestAJobOfAnEarlierVersionKeepsItsShards(t *testing.T) {
+	for set, want := range map[string]map[int]int{
+		"batch.images=5":          {12: 1, 11: 1, 10: 4},
+		"batch.images=6":          {12: 4, 11: 1, 10: 4},
+		"batch.gradient_cache=on": {12: 4, 11: 1, 10: 4},
+		"workers=2":               {12: 4, 11: 4, 10: 4},
+	} {
+		o := grid(t)
+		o.Purpose = job.Submit
+		o.Set = append(o.Set, set)
+		r := runOfTable(t, o, "sop/contrastive_baseline")
+		shards := map[int]int{r.Recipe.Version: r.Recipe.Batch.Shards}
+		for _, earlier := range r.Versions[:2] {
+			shards[earlier.Version] = earlier.Batch.Shards
+		}
+		require.Equal(t, want, shards, set)
+	}
 }
