@@ -144,6 +144,9 @@ func (s *resolution) applyPin(key string) bool {
 // hasOneAspectLimit reports whether upright images are squeezed from the same aspect ratio as others.
 func (r *Recipe) hasOneAspectLimit() bool { return r.Version < 6 }
 
+// ownsRestatedPartners reports whether a mix.partners that repeats the value of a built-in recipe counts as the user's own.
+func (r *Recipe) ownsRestatedPartners() bool { return r.Version < 12 }
+
 // pinsOfVersion5 keep the defaults that version 6 has changed. A pin of an earlier version comes before them.
 func (s *resolution) pinsOfVersion5() []pin {
 	return []pin{

@@ -42,7 +42,15 @@ func (s *resolution) scalesIntoLeak() bool {
 	if s.earlier().keepsWholeClasses || !s.wouldLeak() || !s.mixesAllWithinShards() {
 		return false
 	}
-	return s.isOfBuiltIn("mix.partners") || s.scalesOnGPUs() // the built-in recipes that state it are for many GPUs
+	return s.isForManyGPUs() || s.scalesOnGPUs()
+}
+
+// isForManyGPUs reports whether a recipe that mixes within shards has that from a built-in one. Restating the value changes nothing.
+func (s *resolution) isForManyGPUs() bool {
+	if s.ownsRestatedPartners() {
+		return s.isOfBuiltIn("mix.partners")
+	}
+	return s.builtIn.recipe.Mix.Partners == "shard"
 }
 
 func (s *resolution) freezesAgainstLeak(key string) bool {
@@ -51,7 +59,7 @@ func (s *resolution) freezesAgainstLeak(key string) bool {
 
 // whyFrozen is empty for the recipes for many GPUs, which say so themselves.
 func (s *resolution) whyFrozen() string {
-	if s.isOfBuiltIn("mix.partners") {
+	if s.isForManyGPUs() {
 		return ""
 	}
 	return allNeedWholeClasses
