@@ -17,6 +17,7 @@ func Resolve(path string, set []string, known facts.All[Recipe]) (r *Recipe, ori
 		return nil, nil, nil, err
 	}
 	in := input{path: path, files: files, set: set, facts: known}
+	in.tellChosen()
 	s, err := in.resolve()
 	if err != nil {
 		return nil, nil, nil, err

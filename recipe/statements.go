@@ -131,6 +131,23 @@ func (s *resolution) isOfBuiltIn(key string) bool {
 	return s.stated(key) && s.statements[key].layer <= s.builtIn.layer
 }
 
+// tellChosen calls facts.All.Chosen. A run's recipe.yaml states every key, which is no choice of the user.
+func (in input) tellChosen() {
+	if in.facts.Chosen == nil {
+		return
+	}
+	s, err := in.stack(in.files)
+	if err != nil { // resolve reports it
+		return
+	}
+	for key := range s.byKey {
+		ofRun := s.writtenOut && s.inBase(key) || s.statedBy(fromPin, key)
+		if s.stated(key) && !s.isOfBuiltIn(key) && !ofRun {
+			in.facts.Chosen(key, s.value(key))
+		}
+	}
+}
+
 // pin sets a key as if a layer had done so, and keeps the rules from changing it. Errors name where as its origin.
 func (s *resolution) pin(setting, where string) error {
 	l, err := override(setting)

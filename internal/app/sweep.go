@@ -132,7 +132,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if other != nil {
 		say.note("Note: %s", other.Note())
 	}
-	o.Told = o.Advice(watching(cmd), rows, jobs)
+	o.Told = append(report.Confounds(rows), o.Advice(watching(cmd), rows, jobs)...)
 	if o.dryRun {
 		estimate := o.Estimate(watching(cmd), rows, jobs)
 		estimate.Advice = append(estimate.Advice, o.Told...)

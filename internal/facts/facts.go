@@ -34,6 +34,9 @@ type All[R any] struct {
 	Turbo func() bool
 	// GPU reports whether the recipe runs on GPUs, and whether those have bf16.
 	GPU func(r *R) (gpus, bf16 bool)
+
+	// Chosen is no fact, and no rule sees it. It is told each key that the user's own files and overrides state, with that value.
+	Chosen func(key, value string)
 }
 
 // Model is the part of a trained.Network that the rules may know. That package imports recipe, and fills it in.

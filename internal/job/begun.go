@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/metrixml/metrix/internal/compat"
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -62,14 +63,35 @@ type Stated struct {
 
 // Stated returns that of the request. It is zero for a recipe in a pipe, which can be read only once.
 func (q Request) Stated(ctx context.Context) Stated {
+	p := q.withLayers(ctx)
+	if p == nil {
+		return Stated{}
+	}
+	return p.layers()
+}
+
+// Chosen returns the values that the user's own files and overrides state, by their keys. Those of built-in recipes are not among them.
+func (q Request) Chosen(ctx context.Context) map[string]string {
+	p := q.withLayers(ctx)
+	if p == nil {
+		return nil
+	}
+	chosen := map[string]string{}
+	note := func(key, value string) { chosen[key] = value }
+	_, _, _, _ = recipe.Resolve(p.File, p.Set, facts.All[recipe.Recipe]{Chosen: note}) // Prepare reports its errors
+	return chosen
+}
+
+// withLayers returns a silent preparation whose File is a recipe that can be read again, or nil.
+func (q Request) withLayers(ctx context.Context) *preparation {
 	q.Purpose = Submit // so the images are not opened
 	q.Say = nil
 	q.Tell = nil
 	p := newPreparation(q)
 	if isPipe(p.File) || p.takeImages(ctx) != nil { // Resolve reports the error
-		return Stated{}
+		return nil
 	}
-	return p.layers()
+	return p
 }
 
 func isPipe(path string) bool {

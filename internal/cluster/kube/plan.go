@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -263,6 +264,9 @@ func (o *Order) eachOfSweep(ctx context.Context, q job.Request, use visit) error
 	rows, err := grid.Rows(ctx, o.Paths, nil)
 	if err != nil {
 		return err
+	}
+	for _, text := range report.Confounds(rows) {
+		q.Say("Note: %s.", text)
 	}
 	for _, row := range rows {
 		for _, r := range row.Runs {

@@ -26,13 +26,15 @@ type Row struct {
 	OfTable    bool     `json:",omitempty"`
 	Fidelity   string   `json:",omitempty"`
 	Overridden []string `json:",omitempty"`
+
+	Chosen map[string]string `json:",omitempty"`
 }
 
 func rowOf(j *job.Job, row *report.Row, seed uint64) *Row {
 	sweep.MatchPublished(row, j)
 	r := &Row{
 		Name: row.Name, File: row.File, Point: row.Point, Published: row.Published, Seed: seed, Warnings: slices.Clone(row.Warnings),
-		OfTable: row.OfTable, Fidelity: row.Fidelity, Overridden: row.Overridden,
+		OfTable: row.OfTable, Fidelity: row.Fidelity, Overridden: row.Overridden, Chosen: row.Chosen,
 	}
 	if row.Baseline != nil {
 		r.Baseline = row.Baseline.Name
@@ -59,7 +61,7 @@ func Table(ctx context.Context, out string, runs []Planned, say func(format stri
 			row = &report.Row{
 				Name: p.Row.Name, File: p.Row.File, Point: p.Row.Point, Published: p.Row.Published,
 				Baseline: named[p.Row.Baseline], Steps: p.Outline.Steps, Warnings: slices.Clone(p.Row.Warnings),
-				OfTable: p.Row.OfTable, Fidelity: p.Row.Fidelity, Overridden: p.Row.Overridden,
+				OfTable: p.Row.OfTable, Fidelity: p.Row.Fidelity, Overridden: p.Row.Overridden, Chosen: p.Row.Chosen,
 			}
 			named[row.Name] = row
 			rows = append(rows, row)

@@ -79,6 +79,14 @@ func (b begunRows) ruling(row string) string {
 	return folders[0]
 }
 
+func (b begunRows) hasSeveralVersions() bool {
+	versions := map[int]bool{}
+	for _, r := range b.earlier {
+		versions[r.Version] = true
+	}
+	return len(versions)+min(1, len(b.current)) > 1
+}
+
 // group is the rows of one recipe file that have one version.
 type group struct {
 	path          string
@@ -87,6 +95,7 @@ type group struct {
 	earlier       earlierRuns
 	ruling        string // see begunRows.ruling
 	statesVersion bool   // the user has chosen the version
+	mixed         bool   // the sweep's rows have begun with several versions
 }
 
 // group divides the points of a recipe file by their versions.
@@ -98,11 +107,9 @@ func (b begunRows) group(ctx context.Context, o Grid, path string, points [][]re
 		return b.earlier[ruling].Version
 	}
 	for i, point := range points {
-		own := group{path: path, earlier: b.earlier}
+		own := group{path: path, earlier: b.earlier, mixed: b.hasSeveralVersions()}
 		if len(b.earlier) > 0 {
-			q := o.Request
-			q.File = path
-			q.Set = slices.Concat(o.Set, settingsOf(point))
+			q := o.requestAt(path, point)
 			own.ruling = b.ruling(rowOf(folderName(q.Stated(ctx).Name, settingsOf(point), 1)))
 			own.statesVersion = slices.Contains(overridden(q.Set), "version")
 		}
@@ -130,7 +137,10 @@ func (o Grid) withRulesOf(earlier earlierRuns, ruling string) Grid {
 }
 
 // versionNote names the run from which rows take their version.
-func versionNote(run string, version int) string {
+func versionNote(run string, version int, mixed bool) string {
+	if mixed {
+		return fmt.Sprintf("the run in %s began with recipe version %d, which its row keeps, although other rows have another. For one version, choose another folder with --out", run, version)
+	}
 	return fmt.Sprintf("the run in %s began with recipe version %d, so this sweep goes on with that version. For today's, choose another folder with --out", run, version)
 }
 

@@ -63,6 +63,7 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 				return nil, err
 			}
 			for i, row := range some {
+				row.Chosen = o.requestAt(path, row.Point).Chosen(ctx)
 				own[g.places[i]] = row
 			}
 		}
@@ -75,12 +76,20 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	return rows, nil
 }
 
+// requestAt is the request of a recipe file at a point of the grid, as the user has written it.
+func (o Grid) requestAt(path string, point []report.Setting) job.Request {
+	q := o.Request
+	q.File = path
+	q.Set = slices.Concat(o.Set, settingsOf(point))
+	return q
+}
+
 // rowsUnder returns the rows of a group, and says if a run sets their recipe version.
 func (o Grid) rowsUnder(ctx context.Context, g group, ofTable bool, stored *rundir.Mirror) ([]*report.Row, error) {
 	asked := o.Set
 	note := ""
 	if run := g.earlier[g.ruling]; run != nil && !g.statesVersion {
-		note = versionNote(stored.Address(g.ruling), run.Version)
+		note = versionNote(stored.Address(g.ruling), run.Version, g.mixed)
 		o.Say("Note: %s.", note)
 		asked = slices.Concat(run.Settings("version"), asked)
 	}
@@ -209,14 +218,11 @@ func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job
 func (o Grid) Folders(ctx context.Context, paths []string) (folders []string) {
 	points, _ := gridPoints(o.Values)
 	paths, _, _ = o.expand(paths)
-	q := o.Request
-	for _, q.File = range paths {
+	for _, path := range paths {
 		for _, point := range points {
-			set := settingsOf(point)
-			q.Set = slices.Concat(o.Set, set)
-			name := q.Stated(ctx).Name
+			name := o.requestAt(path, point).Stated(ctx).Name
 			for i := range o.Seeds {
-				folders = append(folders, folderName(name, set, uint64(i+1)))
+				folders = append(folders, folderName(name, settingsOf(point), uint64(i+1)))
 			}
 		}
 	}

@@ -128,7 +128,7 @@ func (t *Table) conclude(m *Memo) {
 	case claim != "":
 		t.Result = claim
 	case t.Comparison != nil:
-		t.Result = t.Comparison.Sentence()
+		t.Result = t.Comparison.Sentence() + verdictCaveat(all[1].row, all[0].row)
 	case len(all) > 1:
 		t.Result = fmt.Sprintf("%s and %s cannot be compared, since their queries or galleries differ. Score both on the same images with `metrix eval RUN IMAGES`.",
 			all[0].row.Name, all[1].row.Name)

@@ -89,8 +89,10 @@ func (r *tableRow) gainCells() []string {
 func (t *Table) claim() string {
 	verdicts := map[scoring.Verdict]int{}
 	var gains, published []float64
-	for _, r := range t.Rows {
+	var compared []*Row
+	for i, r := range t.Rows {
 		if r.Gain != nil && r.Comparison != nil {
+			compared = append(compared, t.from[i])
 			verdicts[r.Comparison.Verdict]++
 			gains = append(gains, r.Comparison.Points())
 		}
@@ -106,7 +108,7 @@ func (t *Table) claim() string {
 	if published != nil {
 		text += fmt.Sprintf(", and %s in the paper", points(figureOf(published).Mean))
 	}
-	return text + "."
+	return text + "." + claimCaveat(compared)
 }
 
 // PublishedCells has each score of the paper's rows beside the measured one, with a header wherever the values of K change; nil if there are none.

@@ -74,10 +74,11 @@ func (r *tableRow) paperCells() []string {
 // warnings are the notes of a table that need attention.
 func (t *Table) warnings() []string {
 	common := t.commonWarnings()
-	all := slices.Clone(common)
-	for _, row := range t.Rows {
+	all := slices.Concat(common, Confounds(t.from))
+	for i, row := range t.Rows {
+		said := slices.Concat(common, mismatchWarnings(t.from[i], t.from[0]))
 		for _, text := range row.Warnings {
-			if !slices.Contains(common, text) {
+			if !slices.Contains(said, text) {
 				all = append(all, "in "+row.Name+", "+text)
 			}
 		}

@@ -36,6 +36,9 @@ type Row struct {
 	Overridden []string             // the keys in which it differs from its recipe
 	OfTable    bool                 // the sweep has named a table, such as paper/sop, that has its recipe
 	Baseline   *Row                 // of the paper's rows with mixup: the row with the same loss and without mixup
+
+	Chosen map[string]string // the values that the user's own files and overrides state, by their keys
+	ofRuns bool              // the row is made of runs that the user has named, so Chosen is unknown
 }
 
 // The states of a run of a sweep.
@@ -102,7 +105,7 @@ func GroupSeeds(runs []Ran) (rows []*Row) {
 			row = open[key][at]
 			row.Name += ", " + r.Name
 		} else {
-			row = &Row{Name: r.Name, File: r.Recipe.Name, Steps: int64(r.result.Steps)}
+			row = &Row{Name: r.Name, File: r.Recipe.Name, Steps: int64(r.result.Steps), ofRuns: true}
 			rows = append(rows, row)
 			if r.result.Finished {
 				open[key] = append(open[key], row)

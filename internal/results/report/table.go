@@ -113,6 +113,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		if note := kindNote(row); mixed && note != "" {
 			out.Warnings = append(out.Warnings, note)
 		}
+		out.Warnings = append(out.Warnings, mismatchWarnings(row, rows[0])...)
 		t.Seeds = len(row.Runs)
 		t.Rows = append(t.Rows, out)
 	}

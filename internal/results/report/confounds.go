@@ -1,0 +1,211 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/metrixml/metrix/recipe"
+)
+
+// The rules of a recipe decide for each row alone, and a row that has begun keeps its version. So two rows can differ in more than the
+// user has varied, and their difference in score is then not that of the method. This file decides where that is so. Tables, verdicts and
+// plans only report it.
+
+// confound is a setting that changes scores, and that a rule may decide differently for two rows.
+type confound struct {
+	name  string
+	keys  []string                      // with which a user varies it
+	value func(r *recipe.Recipe) string // empty if the recipe has no such thing
+
+	// follows, if not nil, names further keys that vary it between two recipes.
+	follows func(a, b *recipe.Recipe) []string
+}
+
+func confounds() []confound {
+	return []confound{
+		{name: "batch norm", keys: []string{"model.batchnorm"}, value: batchNorm},
+		{name: "spread classes", keys: []string{"batch.spread"}, value: spreadClasses, follows: keysThatRuleOutSpreading},
+		{name: "shards", keys: []string{"batch.shards", "batch.micro"}, value: func(r *recipe.Recipe) string { return strconv.Itoa(r.Batch.Shards) }},
+		{name: "recipe version", keys: []string{"version"}, value: func(r *recipe.Recipe) string { return strconv.Itoa(r.Version) }},
+	}
+}
+
+func batchNorm(r *recipe.Recipe) string {
+	if r.Model.Norm != "batch" {
+		return ""
+	}
+	return r.Model.BatchNorm
+}
+
+func spreadClasses(r *recipe.Recipe) string {
+	if r.Batch.Shards == 1 || r.Batch.Images == 1 {
+		return "no"
+	}
+	return r.Batch.Spread
+}
+
+// keysThatRuleOutSpreading are those by which one of two recipes has nothing to spread, or no reason to.
+func keysThatRuleOutSpreading(a, b *recipe.Recipe) (keys []string) {
+	if batchNorm(a) != batchNorm(b) {
+		keys = append(keys, "model.batchnorm", "model.norm", "model.arch", "model.pretrained", "model.features")
+	}
+	if min(a.Batch.Shards, b.Batch.Shards) == 1 {
+		keys = append(keys, "batch.shards", "batch.micro")
+	}
+	if min(a.Batch.Images, b.Batch.Images) == 1 {
+		keys = append(keys, "batch.images")
+	}
+	return keys
+}
+
+// mismatch is the confounds in which a row differs from one that it is compared with.
+type mismatch struct {
+	base   *Row
+	names  []string
+	values []string // for each name, such as "frozen instead of live"
+}
+
+func mismatchOf(base, row *Row) mismatch {
+	m := mismatch{base: base}
+	a, b := base.Runs[0].Recipe, row.Runs[0].Recipe
+	if row.ofRuns && differOnlyInConfounds(a, b) { // these are what the user compares
+		return m
+	}
+	varied := func(key string) bool { return base.Chosen[key] != row.Chosen[key] }
+	for _, c := range confounds() {
+		keys := c.keys
+		if c.follows != nil {
+			keys = slices.Concat(keys, c.follows(a, b))
+		}
+		was, is := c.value(a), c.value(b)
+		if was != is && was != "" && is != "" && !slices.ContainsFunc(keys, varied) {
+			m.names = append(m.names, c.name)
+			m.values = append(m.values, is+" instead of "+was)
+		}
+	}
+	return m
+}
+
+func differOnlyInConfounds(a, b *recipe.Recipe) bool {
+	known := []string{"name", "seed"}
+	for _, c := range confounds() {
+		known = append(known, c.keys...)
+	}
+	return !slices.ContainsFunc(recipe.Differences(a, b), func(d []string) bool { return !slices.Contains(known, d[0]) })
+}
+
+// String follows "differs".
+func (m mismatch) String() string {
+	var clauses []string
+	for i, name := range m.names {
+		clauses = append(clauses, fmt.Sprintf("%s (%s)", name, m.values[i]))
+	}
+	return fmt.Sprintf("from %s in %s", m.base.Name, enumerate(clauses, "and"))
+}
+
+// mismatchesOf compares a row with those from which a table gives its difference: its baseline, and the first row.
+func mismatchesOf(row, first *Row) (all []mismatch) {
+	for _, base := range slices.Compact([]*Row{row.Baseline, first}) {
+		if base == nil || base == row {
+			continue
+		}
+		m := mismatchOf(base, row)
+		if m.names != nil {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// mismatchWarnings are the clauses of a row for the stored table.
+func mismatchWarnings(row, first *Row) (all []string) {
+	for _, m := range mismatchesOf(row, first) {
+		all = append(all, "it also differs "+m.String())
+	}
+	return all
+}
+
+// mostConfounds is how many warnings Confounds gives before it sums them up.
+const mostConfounds = 4
+
+// Confounds returns warnings about the rows of a table that differ in more than the user has varied. Rows that differ alike share one.
+func Confounds(rows []*Row) []string {
+	var texts []string
+	var all []mismatch
+	sharing := map[string][]string{} // the names of the rows with a text
+	unlike := 0
+	for _, row := range rows {
+		own := mismatchesOf(row, rows[0])
+		for _, m := range own {
+			if sharing[m.String()] == nil {
+				texts = append(texts, m.String())
+			}
+			sharing[m.String()] = append(sharing[m.String()], row.Name)
+		}
+		all = append(all, own...)
+		unlike += min(1, len(own))
+	}
+	if len(texts) > mostConfounds {
+		return []string{fmt.Sprintf("%d rows also differ from the first row or from their baseline in %s; the notes of the table give the values", unlike, namesIn(all))}
+	}
+	for i, text := range texts {
+		verb := "differ"
+		if len(sharing[text]) == 1 {
+			verb = "differs"
+		}
+		texts[i] = fmt.Sprintf("%s also %s %s", enumerate(sharing[text], "and"), verb, text)
+	}
+	return texts
+}
+
+// namesIn lists the confounds that any of some mismatches has.
+func namesIn(all []mismatch) string {
+	var names []string
+	conjunction := "and"
+	for _, c := range confounds() {
+		has := func(m mismatch) bool { return slices.Contains(m.names, c.name) }
+		if !slices.ContainsFunc(all, has) {
+			continue
+		}
+		names = append(names, c.name)
+		if slices.ContainsFunc(all, func(m mismatch) bool { return !has(m) }) {
+			conjunction = "or"
+		}
+	}
+	return enumerate(names, conjunction)
+}
+
+// verdictCaveat is the sentence that follows a verdict on two rows, after a space. It is empty if they are alike.
+func verdictCaveat(base, row *Row) string {
+	m := mismatchOf(base, row)
+	if m.names == nil {
+		return ""
+	}
+	return fmt.Sprintf(" Note that %s also differs %s.", row.Name, m)
+}
+
+// claimCaveat is verdictCaveat for the gains of some rows over their baselines.
+func claimCaveat(rows []*Row) string {
+	var all []mismatch
+	for _, row := range rows {
+		m := mismatchOf(row.Baseline, row)
+		if m.names != nil {
+			all = append(all, m)
+		}
+	}
+	if all == nil {
+		return ""
+	}
+	return fmt.Sprintf(" In %d of these rows, the baseline also differs in %s.", len(all), namesIn(all))
+}
+
+// enumerate writes a list such as "a, b and c".
+func enumerate(items []string, conjunction string) string {
+	last := len(items) - 1
+	if last < 1 {
+		return strings.Join(items, "")
+	}
+	return fmt.Sprintf("%s %s %s", strings.Join(items[:last], ", "), conjunction, items[last])
+}

@@ -1,0 +1,58 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/recipe"
+)
+
+// settledRow is a finished row whose recipe has some settings.
+func settledRow(t *testing.T, name string, recall float64, set ...string) *Row {
+	row := madeUp(name, recall)
+	var err error
+	row.Runs[0].Recipe, err = recipe.Parse(name, []byte("model: {norm: batch, batchnorm: frozen}\nbatch: {classes: 12, shards: 1}"), set)
+	require.NoError(t, err)
+	return row
+}
+
+func TestTheTableAndItsVerdictNameWhatElseDiffers(t *testing.T) {
+	rows := []*Row{settledRow(t, "a", 0.1), settledRow(t, "b", 0.5, "model.batchnorm=live"), settledRow(t, "c", 0.6, "model.batchnorm=live", "version=11")}
+	table := Tabulate(rows)
+	require.Contains(t, string(table.markdown()), "- b: it also differs from a in batch norm (live instead of frozen)\n")
+	require.True(t, strings.HasSuffix(table.Result, " Note that c also differs from b in recipe version (11 instead of 12)."), table.Result)
+	require.Equal(t, []string{
+		"b also differs from a in batch norm (live instead of frozen)",
+		"c also differs from a in batch norm (live instead of frozen) and recipe version (11 instead of 12)",
+	}, table.Ranking().Warnings)
+
+	rows[2].Chosen = map[string]string{"version": "11"}
+	require.NotContains(t, Tabulate(rows).Result, "also")
+}
+
+func TestAGainIsComparedWithItsOwnBaseline(t *testing.T) {
+	rows := []*Row{settledRow(t, "first", 0.1), settledRow(t, "baseline", 0.5, "model.batchnorm=live"), settledRow(t, "mixup", 0.6)}
+	rows[2].Baseline = rows[1]
+	table := Tabulate(rows)
+	require.Equal(t, []string{"it also differs from baseline in batch norm (frozen instead of live)"}, table.Rows[2].Warnings)
+	require.Contains(t, table.Result, "In 1 of these rows, the baseline also differs in batch norm.")
+}
+
+func TestManyMismatchesAreOneWarning(t *testing.T) {
+	rows := []*Row{settledRow(t, "first", 0.1), settledRow(t, "alike", 0.1), settledRow(t, "older", 0.1, "version=11")}
+	for _, shards := range []int{2, 3, 4, 6} {
+		rows = append(rows, settledRow(t, fmt.Sprint(shards), 0.1, fmt.Sprint("batch.shards=", shards)))
+	}
+	require.Equal(t, []string{"5 rows also differ from the first row or from their baseline in shards or recipe version; the notes of the table give the values"}, Confounds(rows))
+}
+
+func TestRunsThatDifferOnlyInAConfoundAreComparedForIt(t *testing.T) {
+	rows := []*Row{settledRow(t, "a", 0.1), settledRow(t, "b", 0.5, "batch.shards=2"), settledRow(t, "c", 0.5, "batch.shards=2", "optimizer.lr=0.5")}
+	for _, row := range rows {
+		row.ofRuns = true
+	}
+	require.Equal(t, []string{"c also differs from a in shards (2 instead of 1)"}, Confounds(rows))
+}
