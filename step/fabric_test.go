@@ -47,6 +47,8 @@ type cluster struct {
 	nodes  []*node
 	// otherLoans are buffers of earlier tests, whose devices were closed before their last view had ended.
 	otherLoans int
+	// asReleased leaves out the checks that workers of release 0.6.0 lack.
+	asReleased bool
 	// edit, if not nil, may change a batch of a rank. lose ends that rank's generation.
 	edit func(rank int, b *step.Batch, lose func())
 }
@@ -129,7 +131,12 @@ func (c *cluster) train(ctx context.Context, n *node, until run.Step) error {
 	ring := n.place.Ring.(*allreduce.Ring)
 	n.connected, n.declined = false, nil
 	if n.place.World > 1 {
+		checks := &fabric.Checks{LongSums: []int{1001}, HangLimit: time.Minute}
+		if c.asReleased {
+			checks = nil
+		}
 		f := fabric.New(ring, fabric.Config{
+			Checks: checks, Failed: func(string) {}, Hangs: func(error) {},
 			Rank: n.place.Rank, World: n.place.World, Measures: true,
 			Connected: func(all []gpulink.Trial) { n.connected = all[0].Bandwidth > 0 },
 			Declined:  func(reason string) { n.declined = append(n.declined, reason) },
@@ -190,7 +197,7 @@ func loseDuring(victim int, at run.Step) func(int, *step.Batch, func()) {
 // requireSameOverFabric trains a random recipe on up to four workers of one or two devices. One is lost in the second step, and one joins.
 func requireSameOverFabric(t *testing.T, r *recipe.Recipe, seed uint64, want trained, fused bool) {
 	draw := random.Of(seed, random.Test, 1)
-	c := &cluster{t: t, recipe: r}
+	c := &cluster{t: t, recipe: r, asReleased: seed%4 == 0}
 	for range r.Batch.Shards - draw.IntN(2) {
 		c.add(1 + draw.IntN(2))
 	}
@@ -282,10 +289,10 @@ func TestEveryFaultOfNCCLKeepsTheBits(t *testing.T) {
 	first := c.add(2)
 	c.add(1)
 	outcomes := map[string]int{}
-	// Three devices in two groups connect, check a sum, measure two, and make the four of a step.
+	// Three devices in two groups connect, check two sums, measure two, and make the four of a step.
 	for what, times := range map[string]int{
-		"GetUniqueId": 1, "CommInitRankScalable": 3, "connection": 3, "GroupStart": 16, "GroupEnd": 16, "AllReduce": 21, "launch": 21,
-		"transfer": 21, "CommGetAsyncError": 45, "sum": 3,
+		"GetUniqueId": 1, "CommInitRankScalable": 3, "connection": 3, "GroupStart": 18, "GroupEnd": 18, "AllReduce": 24, "launch": 24,
+		"transfer": 24, "CommGetAsyncError": 51, "sum": 6,
 	} {
 		for nth := times; nth > 0; nth -= 1 + times/8 {
 			happened := nccl.Fault(t, what, nth)
@@ -295,7 +302,7 @@ func TestEveryFaultOfNCCLKeepsTheBits(t *testing.T) {
 			c.requirePassing()
 			outcomes[fmt.Sprint("failed: ", err != nil, ", declined: ", len(first.declined) > 0)]++
 			if what == "sum" {
-				require.Contains(t, first.declined[0], "a sum of NCCL 2.29.7 differs from the ring's")
+				require.Regexp(t, "a sum of NCCL 2.29.7 (differs from the ring's|over .* MiB is wrong)", first.declined[0])
 			}
 			require.NoError(t, c.generation(next))
 		}
@@ -355,7 +362,7 @@ func TestAllWorkersOfAFabricDivergeTogether(t *testing.T) {
 	testenv.Long(t)
 	for _, level := range []string{"mix.level=embed", allNegatives} {
 		r := mustResolve(t, level, "train.steps=1")
-		c := &cluster{t: t, recipe: r}
+		c := &cluster{t: t, recipe: r, asReleased: level == allNegatives}
 		c.add(2)
 		c.add(1)
 		c.edit = func(rank int, b *step.Batch, _ func()) {

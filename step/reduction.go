@@ -85,6 +85,10 @@ func (r *reduction) reduce(ctx context.Context, part engine.Part, wire allreduce
 		return r.replica.Reduce(part, nil)
 	}
 	return r.replica.Reduce(part, func(own engine.Summands) error {
-		return r.place.sumGradients(ctx, r.at, own, part.Of(r.blocks.Sums), wire)
+		sum := func() error { return r.place.sumGradients(ctx, r.at, own, part.Of(r.blocks.Sums), wire) }
+		if r.fabric != nil {
+			return r.fabric.Lend(ctx, r.at, sum)
+		}
+		return sum()
 	})
 }

@@ -8,49 +8,97 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/fabric"
 	"github.com/metrixml/metrix/internal/fabric/gpulink"
 	"github.com/metrixml/metrix/internal/nccl"
+	"github.com/metrixml/metrix/run"
 )
-
-// mostFabricFailures is how many generations in a row NCCL may end before their first step. The next one takes the ring.
-const mostFabricFailures = 3
 
 // fabricHistory is what a worker remembers of NCCL between generations.
 type fabricHistory struct {
-	failures int
-	measured bool
-	said     map[string]bool
+	fabric.History
+	fruitless   int // generations in a row that NCCL has ended before their first step, with a worker of release 0.6.0
+	measured    bool
+	noGPUDirect bool
+	warnings    nccl.Warnings
+	said        map[string]bool
 }
+
+const seeNCCLGuide = " (see 'metrix help docs/guides/nccl.md')"
 
 // offerFabric gives the steps of a generation a fabric, if all ranks ask for NCCL. end takes the generation's error, and returns the one
 // to report.
 func (t *trainer) offerFabric(ctx context.Context, g *generation) (end func(error) error, err error) {
-	h, began := &t.fabric, t.step
+	h := &t.fabric
+	h.Meet(g.workers)
 	agreed, err := t.agreeOnFabric(ctx, g)
 	if !agreed {
 		return func(err error) error { return err }, err
 	}
-	cfg := fabric.Config{
-		Rank: g.Rank, World: g.World, Measures: !h.measured,
-		Connected: func(all []gpulink.Trial) { h.sayConnected(t.log, all, g.networked) },
-		Declined:  func(reason string) { h.sayDeclined(t.log, reason) },
-	}
-	if h.failures >= mostFabricFailures {
-		cfg.Obstacle = fmt.Sprintf("NCCL has failed in %d generations in a row", h.failures)
+	cfg, err := t.fabricConfig(ctx, g)
+	if err != nil {
+		return nil, err
 	}
 	ring := fabric.New(g.ring, cfg)
 	g.Place.Ring = ring
+	t.progress.fabric.Store(ring)
+	if cfg.Checks != nil {
+		g.fabric = ring
+	}
+	first, began := t.step, time.Now()
 	return func(err error) error {
-		if t.step > began {
-			h.failures = 0
-		} else if errors.Is(err, fabric.ErrBroken) && !errors.Is(err, context.Canceled) {
-			h.failures++
+		h.Ended(ring, t.step)
+		if t.step > first {
+			h.Trained(time.Since(began))
+			h.fruitless = 0
+		} else if cfg.Checks == nil && errors.Is(err, fabric.ErrBroken) && !errors.Is(err, context.Canceled) {
+			h.fruitless++
+		}
+		ringBroke := errors.As(err, new(*allreduce.Error)) && ctx.Err() == nil
+		if ringBroke || g.outdated || errors.Is(context.Cause(ctx), errLost) {
+			h.Excuse()
+		}
+		if errors.Is(err, fabric.ErrBroken) {
+			h.warnings.CopyTo(t.log) // before an abort that may never return
 		}
 		return cmp.Or(ring.Release(), err)
 	}, nil
+}
+
+// fabricConfig is for a generation whose ranks all ask for NCCL. It tells of a failure in the generation before.
+func (t *trainer) fabricConfig(ctx context.Context, g *generation) (fabric.Config, error) {
+	h, log := &t.fabric, t.log
+	h.warnings.CopyTo(log) // of the last abort, or of the sums within this worker
+	cfg := fabric.Config{
+		Rank: g.Rank, World: g.World, Measures: !h.measured,
+		Connected: func(all []gpulink.Trial) { h.sayConnected(log, all, g.networked) },
+		Declined:  func(reason string) { h.sayDeclined(log, reason) },
+		Failed:    func(reason string) { h.sayFailed(log, reason, g.number) },
+		Hangs: func(err error) {
+			log.Warn(fmt.Sprintf("NCCL hangs, and the workers take the ring from now on; %v", err), event.Incident.Attr(""))
+			h.warnings.CopyTo(log)
+		},
+	}
+	if g.protocol < checksHardware {
+		h.Excuse() // such a generation counts its failures in fruitless
+		cfg.Obstacle = h.Obstacle()
+		if h.fruitless >= fabric.MostFailures {
+			cfg.Obstacle = fmt.Sprintf("NCCL has failed in %d generations in a row", h.fruitless)
+		}
+		return cfg, nil
+	}
+	news, err := h.Pool(ctx, g.ring, g.Rank)
+	if news != "" {
+		log.Warn(news, event.Incident.Attr(""))
+	}
+	cfg.Obstacle = h.Obstacle()
+	cfg.Checks = fabric.UsualChecks()
+	cfg.Checks.HangLimit = cmp.Or(t.cfg.patience.sums, cfg.Checks.HangLimit)
+	return cfg, err
 }
 
 // agreeOnFabric reports whether a generation has several ranks, which all ask for NCCL.
@@ -81,12 +129,21 @@ func (t *trainer) agreeOnFabric(ctx context.Context, g *generation) (bool, error
 
 func (h *fabricHistory) sayDeclined(log *slog.Logger, reason string) {
 	if h.isNew(reason) {
-		log.Warn("gradients take the ring through the hosts, and not NCCL: "+reason+" (see 'metrix help docs/guides/nccl.md')", event.SlowTransport.Attr(""))
+		log.Warn("gradients take the ring through the hosts, and not NCCL: "+reason+seeNCCLGuide, event.SlowTransport.Attr(""))
+	}
+}
+
+// sayFailed tells of a failure in connecting, unless sayDeclined is about to.
+func (h *fabricHistory) sayFailed(log *slog.Logger, reason string, number run.Generation) {
+	h.warnings.CopyTo(log)
+	if h.said[reason] {
+		log.Warn(fmt.Sprintf("NCCL has failed again in generation %d, which takes the ring: %s", number, reason), event.Incident.Attr(""))
 	}
 }
 
 // sayConnected names the networks of all ranks. Sockets only matter if these are on several machines.
 func (h *fabricHistory) sayConnected(log *slog.Logger, all []gpulink.Trial, networked bool) {
+	h.noGPUDirect = slices.ContainsFunc(all, func(trial gpulink.Trial) bool { return trial.NoGPUDirect })
 	var networks []string
 	for _, trial := range all {
 		networks = append(networks, cmp.Or(trial.Network, "named in its log"))
@@ -102,7 +159,7 @@ func (h *fabricHistory) sayConnected(log *slog.Logger, all []gpulink.Trial, netw
 		log.Info(fmt.Sprintf("NCCL's bus bandwidth is %.3g GB/s", all[0].Bandwidth/1e9), event.Bandwidth.Attr(""))
 	}
 	const sockets = "NCCL has found no InfiniBand or RoCE, and takes sockets, which are usually slower than the default transport; " +
-		"give the workers the RDMA devices and libibverbs, or leave out --transport nccl (see 'metrix help docs/guides/nccl.md')"
+		"give the workers the RDMA devices and libibverbs, or leave out --transport nccl" + seeNCCLGuide
 	if networked && slices.Contains(networks, nccl.Sockets) && h.isNew(sockets) {
 		log.Warn(sockets, event.SlowTransport.Attr(""))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/fabric"
 	"github.com/metrixml/metrix/internal/method"
 	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/outbox"
@@ -38,6 +39,7 @@ type generation struct {
 
 	networked bool // the ranks are on several machines
 	traffic   traffic
+	fabric    *fabric.Ring // nil unless all ranks count NCCL's traffic
 }
 
 // newGeneration is the place of rank in a plan, whose shards have so many rows.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/fabric/gpulink"
 	"github.com/metrixml/metrix/internal/idletime"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
@@ -131,6 +132,30 @@ func TestWhatCountsAsWaitingForTheNetwork(t *testing.T) {
 	require.Equal(t, stepTraffic{seconds: 1, waited: 0.6, busy: 0.8, bytes: 30e6}, typical(slow, slow))
 	require.InDelta(t, 0.1, typical(slow, straggler).waited, 1e-6)
 	require.InDelta(t, 0.1, typical(stalled, stalled).waited, 1e-6)
+}
+
+// Sums beside which the GPUs compute are no waiting, and those of the embeddings are, in whichever phase the host waits for them.
+func TestWhatCountsAsWaitingForNCCL(t *testing.T) {
+	const ms = time.Millisecond
+	tr, _ := timed(100 * ms)
+	tr.addSums(gpulink.Tally{Queued: 4, Bytes: 50e6, Busy: 900 * ms, Blocked: 300 * ms}, 100*ms)
+	require.Equal(t, stepTraffic{seconds: 1, waited: 0.4, busy: 0.9, bytes: 50e6, nccl: true}, tr.recent[0])
+
+	tr.steps = firstComparison
+	tr.discountWork(func() idletime.Clock { return idletime.Clock{} })
+	require.InDelta(t, 0.4, tr.recent[0].waited, 1e-6, "although the worker was never idle")
+
+	overRing, _ := timed(600 * ms)
+	overRing.addSums(gpulink.Tally{}, 600*ms)
+	require.Equal(t, stepTraffic{seconds: 1, waited: 0.6, busy: 0.8, bytes: 30e6}, overRing.recent[0])
+
+	var log bytes.Buffer
+	var watch networkWatch
+	for range 2 {
+		watch.judge(slog.New(slog.NewTextHandler(&log, nil)), tr.recent[0], ncclRemedy(true))
+		watch.judge(slog.New(slog.NewTextHandler(&log, nil)), overRing.recent[0], "")
+	}
+	require.Regexp(t, "^.*40 % of a step: each sends 50 MB at 444 Mbit/s.*GPUDirect RDMA is off.*\n.*60 % .*\n$", log.String())
 }
 
 func TestASlowNetworkIsReportedOnce(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/internal/fabric/gpulink"
 	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/internal/idletime"
 	"github.com/metrixml/metrix/internal/mixpool"
@@ -36,6 +37,7 @@ type stepTraffic struct {
 	waited  float32 // seconds in which it only communicated
 	busy    float32 // seconds in which it communicated, also beside the backward pass
 	bytes   float32 // that it sent
+	nccl    bool    // NCCL has summed the step, so busy and bytes are its own; the same on all ranks
 }
 
 const trafficFloats = 4
@@ -47,6 +49,7 @@ type traffic struct {
 
 	all, waited time.Duration // up to the last step
 	ring        allreduce.Stats
+	sums        gpulink.Tally
 	clock       idletime.Clock // after the last step, if the next one is timed
 }
 
@@ -65,8 +68,25 @@ func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
 	return t.steps%comparisonEvery == firstComparison
 }
 
+// addSums takes NCCL's tally after the step that was just observed. waited is that step's time in the phases of communication, which
+// include the wait for the last sums. The others count as far as the GPUs could not compute beside them.
+func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
+	before := t.sums
+	t.sums = now
+	if now.Queued == before.Queued {
+		return
+	}
+	last := &t.recent[len(t.recent)-1]
+	busy := float32((now.Busy - before.Busy).Seconds())
+	last.waited = min(last.seconds, last.busy+busy, float32((waited + now.Blocked - before.Blocked).Seconds()))
+	last.busy = busy
+	last.bytes = float32(now.Bytes - before.Bytes)
+	last.nccl = true
+}
+
 // discountWork limits the last step's waiting to the time in which the worker was idle. One that is short of cores is slow to
-// communicate too, whatever its network. Only the steps of the next comparison are measured.
+// communicate too, whatever its network. That does not hold for NCCL, whose threads poll while it waits. Only the steps of the next
+// comparison are measured.
 func (t *traffic) discountWork(now func() idletime.Clock) {
 	toGo := (firstComparison - t.steps%comparisonEvery + comparisonEvery) % comparisonEvery
 	if toGo > timedSteps {
@@ -74,7 +94,7 @@ func (t *traffic) discountWork(now func() idletime.Clock) {
 	}
 	before := t.clock
 	t.clock = now()
-	if last := &t.recent[len(t.recent)-1]; toGo < timedSteps {
+	if last := &t.recent[len(t.recent)-1]; toGo < timedSteps && !last.nccl {
 		last.waited = min(last.waited, float32(t.clock.Since(before).Seconds()))
 	}
 }
@@ -99,7 +119,11 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	if !g.networked {
 		return nil
 	}
+	waited := g.traffic.waited
 	due := g.traffic.observe(t.phases, g.ring.Stats())
+	if g.fabric != nil {
+		g.traffic.addSums(g.fabric.Total(), g.traffic.waited-waited)
+	}
 	g.traffic.discountWork(idletime.Now)
 	if !due {
 		return nil
@@ -110,24 +134,45 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	}
 	if g.Rank == 0 {
 		s := typicalTraffic(byRank)
-		t.slowNetwork.judge(t.log, s, networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), gradscale.Supported(t.steps.Replica()), s))
+		remedy := networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), gradscale.Supported(t.steps.Replica()), s)
+		if s.nccl {
+			remedy = ncclRemedy(t.fabric.noGPUDirect)
+		}
+		t.slowNetwork.judge(t.log, s, remedy)
 		t.report()
 	}
 	return nil
 }
 
 // networkWatch has the warning for people, once there is one.
-type networkWatch struct{ warning string }
+type networkWatch struct {
+	warning        string
+	ofRing, ofNCCL bool // there has been one
+}
 
-// judge warns if a typical step waits too long.
+// judge warns if a typical step waits too long, once for each transport.
 func (w *networkWatch) judge(log *slog.Logger, s stepTraffic, remedy string) {
-	if w.warning != "" || s.waited <= slowShare*s.seconds {
+	warned := &w.ofRing
+	advice := "If the machines have a faster network, --address chooses it. " + remedy + " (see 'metrix help docs/guides/scaling.md')"
+	if s.nccl {
+		warned = &w.ofNCCL
+		advice = remedy + seeNCCLGuide
+	}
+	if *warned || s.waited <= slowShare*s.seconds {
 		return
 	}
-	w.warning = fmt.Sprintf("the workers wait for the network during %.0f %% of a step: each sends %.3g MB at %.0f Mbit/s. "+
-		"If the machines have a faster network, --address chooses it. %s (see 'metrix help docs/guides/scaling.md')",
-		100*s.waited/s.seconds, s.bytes/1e6, 8*s.bytes/s.busy/1e6, remedy)
+	*warned = true
+	w.warning = fmt.Sprintf("the workers wait for the network during %.0f %% of a step: each sends %.3g MB at %.0f Mbit/s. %s",
+		100*s.waited/s.seconds, s.bytes/1e6, 8*s.bytes/s.busy/1e6, advice)
 	log.Warn(w.warning)
+}
+
+func ncclRemedy(noGPUDirect bool) string {
+	const remedy = "Try the default transport, without --transport nccl"
+	if noGPUDirect {
+		return "That is with NCCL, whose log says that GPUDirect RDMA is off. " + remedy
+	}
+	return "That is with NCCL. " + remedy
 }
 
 // gatherTraffic returns the recent steps of all ranks.
@@ -142,7 +187,7 @@ func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepT
 	}
 	var steps []stepTraffic
 	for s := range slices.Chunk(all, trafficFloats) {
-		steps = append(steps, stepTraffic{s[0], s[1], s[2], s[3]})
+		steps = append(steps, stepTraffic{s[0], s[1], s[2], s[3], g.traffic.recent[len(steps)%timedSteps].nccl})
 	}
 	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
 }

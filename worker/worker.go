@@ -108,6 +108,7 @@ func (m *member) train(ctx context.Context) error {
 		if over || err != nil {
 			return err
 		}
+		m.trainer.fabric.Excuse() // the others may never see a plan without this worker
 	}
 }
 

@@ -4,16 +4,18 @@
 #   bench/nccl/run.sh host      a node's CPU time and traffic in a step of a ResNet-18 on two nodes, beside the ring's
 #   bench/nccl/run.sh kills     the pinned NCCL through 30 kills of workers (downloads 290 MB; x86-64 only)
 #
-# Sums on that driver are arbitrary, so the program is built without the check of the first one. It needs unshare and ip.
+# Sums on that driver are arbitrary, so the program is built without the comparisons of the first ones. It needs unshare and ip.
 set -eu
 cd "$(dirname "$0")/../.."
 [[ ${1:-} == host || ${1:-} == kills ]] || { echo "usage: bench/nccl/run.sh host|kills" >&2; exit 64; }
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-check='return !slices.Equal(got, want)'
-grep -qF "$check" internal/fabric/connect.go || { echo "bench: the check has moved from internal/fabric/connect.go" >&2; exit 1; }
-sed "s/$check/return len(got) != len(want)/" internal/fabric/connect.go >"$work/connect.go"
+short='return !slices.Equal(got, want)' long='trial.Right\[i\] != n'
+for check in "$short" "$long"; do
+    grep -q "$check" internal/fabric/connect.go || { echo "bench: a check has moved from internal/fabric/connect.go" >&2; exit 1; }
+done
+sed "s/$short/return len(got) != len(want)/; s/$long/len(trial.Right) <= i/" internal/fabric/connect.go >"$work/connect.go"
 printf '{"Replace": {"%s": "%s"}}' "$PWD/internal/fabric/connect.go" "$work/connect.go" >"$work/overlay.json"
 go build -overlay "$work/overlay.json" -ldflags=-s -o "$work/" ./cmd/metrix
 

@@ -114,7 +114,7 @@ func BenchmarkHost(b *testing.B) {
 			own, err := l.zeros(1024)
 			require.NoError(b, err)
 			before, _ := usage(b)
-			require.NoError(b, allReduceOver[int64](l, own, 1024))
+			require.NoError(b, allReduceOver[int64](l, own, 1024, overlapped))
 			after, _ := usage(b)
 			spent += after - before
 			require.NoError(b, l.awaitSums())

@@ -13,7 +13,7 @@ import (
 
 // With a link, NCCL sums over the devices of all workers. It works in place on buffers of the plugin, in a stream of its own (views.go),
 // so its sums overlap with the programs. No program depends on the number of workers, and none has a collective in such a step: two
-// communicators that run at once can deadlock. linkstep.go has the sums of a step.
+// communicators that run at once can deadlock. linkstep.go has the sums of a step, and linkcheck.go those of the check.
 
 // abortLimit is how long NCCL may take to end its kernels. After that, Failure ends the worker.
 const abortLimit = 30 * time.Second
@@ -25,6 +25,9 @@ type link struct {
 	streams []stream
 	library *nccl.Library
 	comm    *nccl.Communicator
+	ranks   int // the devices of all workers
+
+	follower *follower
 
 	leased []*lease  // since the last time that the streams were idle
 	inputs []arrival // the ends of the programs that compute these
@@ -38,7 +41,7 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 	if len(devices) > 1 && !a.joined {
 		return nil, errors.New("the GPUs of a worker cannot sum among themselves")
 	}
-	l := &link{client: a.client, largest: make([][]handle, len(devices))}
+	l := &link{client: a.client, ranks: len(devices), largest: make([][]handle, len(devices))}
 	options := nccl.Options{AbortLimit: abortLimit, Stuck: a.noteFailure}
 	for _, d := range devices {
 		one := d.(accelerator).replica
@@ -60,6 +63,7 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 		return nil, err
 	}
 	l.comm = l.library.Open(options)
+	l.follower = newFollower()
 	l.firstRuns.linked.Store(true)
 	return l, nil
 }
@@ -85,14 +89,23 @@ func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
 	if err := l.comm.Connect(m.ID, m.First, m.Devices); err != nil {
 		return trial, err
 	}
+	l.ranks = m.Devices
 	trial.Library, trial.Network = l.library.String(), nccl.Network()
 	trial.Sums, err = l.sumFromHost(m.Summands)
+	trial.Right = make([]int, len(m.LongSums))
+	for i := 0; i < len(m.LongSums) && err == nil; i++ {
+		trial.Right[i], err = l.checkLongSum(m, m.LongSums[i])
+	}
+	if err == nil {
+		err = l.awaitSums() // which frees their memory
+	}
 	if err == nil && m.Measures {
 		trial.Bandwidth, err = l.bandwidth(m.Devices)
 	}
 	if err != nil {
 		return trial, err
 	}
+	trial.NoGPUDirect = nccl.LacksGPUDirect() // NCCL connects its adapters when a sum first needs them
 	return trial, l.awaitSums()
 }
 
@@ -106,7 +119,7 @@ func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
 			return nil, err
 		}
 	}
-	if err := allReduceOver[int64](l, own, len(summands[0])); err != nil {
+	if err := allReduceOver[int64](l, own, len(summands[0]), blocking); err != nil {
 		return nil, err
 	}
 	for d, x := range own {
@@ -137,7 +150,7 @@ func (l *link) bandwidth(ranks int) (float64, error) {
 		own, err := l.zeros(n)
 		began := time.Now()
 		if err == nil {
-			err = allReduceOver[int64](l, own, n)
+			err = allReduceOver[int64](l, own, n, blocking)
 		}
 		if err == nil {
 			err = l.awaitSums()
@@ -168,10 +181,19 @@ func (l *link) zeros(n int) (all []handle, err error) {
 	return all, nil
 }
 
+// role says whether the devices have other work during a sum.
+type role bool
+
+const (
+	blocking   role = true
+	overlapped role = false
+)
+
 // allReduceOver queues the sum of vectors of n elements over all devices of all workers. It takes one from each own device, and leaves in
 // its place the sum, or nil after an error. Floats are added as the integers of their bits.
-func allReduceOver[E float32 | int64](l *link, own []handle, n int) error {
+func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) error {
 	l.endLeases()
+	summands := slices.Clone(own)
 	leased := make([]*lease, len(own))
 	for d, buffer := range own {
 		leased[d] = &lease{buffer: buffer}
@@ -179,26 +201,28 @@ func allReduceOver[E float32 | int64](l *link, own []handle, n int) error {
 	l.leased = append(l.leased, leased...)
 	clear(own)
 	name, kind := kindOf[E]()
-	integers := nccl.Int32
+	integers, bytes := nccl.Int32, 4*int64(n)
 	if name == "i64" {
-		integers = nccl.Int64
+		integers, bytes = nccl.Int64, 8*int64(n)
 	}
 	_, err := l.guarded(launch{summed: n}, func() (results [][]handle, err error) {
 		addresses, err := l.handOver(leased)
 		if err != nil {
 			return nil, err
 		}
-		if err := l.comm.AllReduce(addresses, n, integers); err != nil {
+		queued, err := l.follow(summands, bytes, r)
+		if err != nil {
 			return nil, err
 		}
-		for d, s := range l.streams {
-			own[d], err = s.view(leased[d], kind, n)
-			if err != nil {
-				return nil, err
-			}
+		err = l.comm.AllReduce(addresses, n, integers)
+		for d := 0; d < len(own) && err == nil; d++ {
+			own[d], err = l.streams[d].view(leased[d], kind, n)
 			results = append(results, own[d:d+1])
 		}
-		return results, nil
+		if err != nil {
+			return nil, cmp.Or(err, queued(nil))
+		}
+		return results, queued(own)
 	})
 	return err
 }
@@ -246,9 +270,11 @@ func (l *link) awaitSums() error {
 
 // Close implements gpulink.Link.
 func (l *link) Close() error {
+	close(l.follower.queue)
 	if err := l.comm.Close(); err != nil {
 		return err
 	}
+	<-l.follower.over
 	_ = cmp.Or(l.awaitInputs(), l.awaitCollective()) // of a step that was given up
 	l.free(slices.Concat(l.largest...)...)
 	l.endLeases(l.leased...)

@@ -83,7 +83,7 @@ func TestAFirstRunWaitsForTheSumsOfALink(t *testing.T) {
 		own, err := copyOf(w.link.client, make([]int64, n))
 		sums := []handle{own}
 		if err == nil {
-			err = allReduceOver[int64](w.link, sums, n)
+			err = allReduceOver[int64](w.link, sums, n, blocking)
 		}
 		return sums[0], err
 	}

@@ -32,7 +32,7 @@ func (l *link) Start(from int) (err error) {
 		if slices.ContainsFunc(all, func(x *sum) bool { return x.left > 0 }) {
 			return fmt.Errorf("the gradients %v are not complete", all[0].part)
 		}
-		if err := l.add(all); err != nil {
+		if err := l.add(all, overlapped); err != nil {
 			return err
 		}
 	}
@@ -40,7 +40,7 @@ func (l *link) Start(from int) (err error) {
 }
 
 // add makes what each device has of a sum that over all workers.
-func (l *link) add(all []*sum) error {
+func (l *link) add(all []*sum, r role) error {
 	for d, x := range all {
 		if err := l.devices[d].complement(x); err != nil {
 			return err
@@ -50,7 +50,7 @@ func (l *link) add(all []*sum) error {
 	for d, x := range all {
 		own[d] = x.whole
 	}
-	err := allReduceOver[int64](l, own, all[0].size())
+	err := allReduceOver[int64](l, own, all[0].size(), r)
 	for d, x := range all {
 		x.whole = own[d]
 	}
@@ -138,14 +138,14 @@ func (f *fusion) gatherOverLink(own []handle, size int) ([]handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	return all, allReduceOver[float32](f.link, all, n)
+	return all, allReduceOver[float32](f.link, all, n, blocking)
 }
 
 // totalOverLink is totalAmongDevices with those of all workers.
 func (f *fusion) totalOverLink(sums []*sum) (all []handle, err error) {
 	err = each(f.own, func(d int, c *comparison) error { return c.complement(sums[d]) })
 	if err == nil {
-		err = f.link.add(sums)
+		err = f.link.add(sums, blocking)
 	}
 	if err != nil {
 		return nil, err

@@ -49,6 +49,28 @@ func TestTheTransportNCCLKeepsTheHash(t *testing.T) {
 	require.Contains(t, said, "NCCL's bus bandwidth is")
 }
 
+// Each failure of a flapping NCCL reaches the terminal, and its warnings the log. The stand-in's log has the interface that it was given.
+func TestTheTerminalShowsEachFailureOfNCCL(t *testing.T) {
+	testenv.Long(t)
+	trains(t)
+	t.Setenv(xla.EnvPlugin, standin.NewNCCL(t, "../..").Plugin)
+	w := newWorkspace(t)
+	out := filepath.Join(w.dir, "run")
+	cmd := program(t, "metrix", "train", w.recipe, "--data", w.data, "--out", out, "--set=engine.name=xla", "--workers=2", "--transport=nccl", "--address=127.0.0.1")
+	cmd.Env = append(cmd.Env, "STANDIN_NCCL_FAULT=flap 12")
+	output, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	require.Equal(t, 3, strings.Count(string(output), "NCCL has failed in step"), "%s", output)
+	require.Contains(t, string(output), "and not NCCL: NCCL has failed 3 times")
+	var logs []byte
+	for _, name := range []string{"worker-0.log", "worker-1.log"} {
+		log, err := os.ReadFile(filepath.Join(rundir.Logs(out), name))
+		require.NoError(t, err)
+		logs = append(logs, log...)
+	}
+	require.Contains(t, string(logs), "NCCL WARN NET/IB: a transfer has failed; NCCL_SOCKET_IFNAME is =lo")
+}
+
 // A script in the place of metrix refuses the runs of all other checks. The workers repeat a step in which NCCL fails, and keep the hash.
 func TestDoctorTrainTriesNCCL(t *testing.T) {
 	testenv.Long(t)

@@ -38,6 +38,9 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	say, aside := o.printers(cmd)
 	o.File = arg
 	o.Planned.Transport = cmp.Or(string(o.Transport), os.Getenv("METRIX_TRANSPORT")) // which the workers inherit
+	if cli.Transport(o.Planned.Transport) == cli.TransportNCCL {
+		o.NCCLInterface = rendezvous.Interface(cmd.Context(), o.address)
+	}
 	if tasks.Elastic && !o.inPod && (o.Out == "" || bucket.Is(o.Out) || o.NATS != "") {
 		aside.Tell(event.Advice("this pod trains alone; the pods of a job meet only in a folder --out that they share, and without --nats."))
 		tasks.Elastic = false

@@ -1,23 +1,19 @@
 package fabric
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/fabric/gpulink"
-	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/run"
 )
 
-// The workers connect in stages: each opens its link, rank 0 names the fabric, all connect, and each checks a sum. After every stage,
+// The workers connect in stages: each opens its link, rank 0 names the fabric, all connect, and each checks some sums. After every stage,
 // they exchange their status over the ring. So all decide alike, and none waits for a worker that has given up.
 
 const (
@@ -25,8 +21,10 @@ const (
 	connectLimit = 2 * time.Minute
 	// statusEvery is the time between two exchanges meanwhile.
 	statusEvery = 250 * time.Millisecond
-	// checkedValues is the length of the sum that is checked.
+	// checkedValues is the length of the sum that is compared with the ring's.
 	checkedValues = 512
+	// odd is a number whose multiples have no pattern.
+	odd = 0x9e3779b97f4a7c15
 )
 
 // status is what a worker tells the others. Its texts end with zeros.
@@ -39,18 +37,24 @@ type status struct {
 	Problem           [400]byte
 }
 
-func setText(field []byte, text string) { copy(field, text) }
+// details follow the status among workers with Checks.
+type details struct {
+	marks
+	NoGPUDirect bool
+}
 
-func textOf(field []byte) string {
-	return strings.ToValidUTF8(string(bytes.TrimRight(field, "\x00")), "")
+// report is all that a worker tells the others.
+type report struct {
+	status
+	details
 }
 
 // meeting is a worker that connects.
 type meeting struct {
 	*Ring
 	at  run.Step
-	own status
-	all []status // as last exchanged
+	own report
+	all []report // as last exchanged
 }
 
 // declined is the error of an exchange in which a worker has a problem.
@@ -60,8 +64,9 @@ func (d declined) Error() string { return d.reason }
 
 // connect leaves a link if all workers have one that works. Its error is one of the ring, or of devices that hang.
 func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accelerator, obstacle string) error {
-	m := &meeting{Ring: r, at: at, own: status{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
+	m := &meeting{Ring: r, at: at, own: report{status: status{Devices: int32(len(devices)), Measures: r.cfg.Measures}}}
 	err := m.open(ctx, devices, cmp.Or(r.cfg.Obstacle, obstacle))
+	opened := err == nil
 	if err == nil {
 		err = m.name(ctx)
 	}
@@ -72,11 +77,15 @@ func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accele
 		r.cfg.Connected(m.trials())
 		return nil
 	}
+	var d declined
+	agreed := errors.As(err, &d)
+	if agreed && opened && r.cfg.Checks != nil {
+		r.cfg.Failed(d.reason)
+	}
 	if stuck := r.Release(); stuck != nil {
 		return stuck
 	}
-	var d declined
-	if errors.As(err, &d) {
+	if agreed {
 		r.cfg.Declined(d.reason)
 		return nil
 	}
@@ -99,7 +108,7 @@ func (m *meeting) name(ctx context.Context) (err error) {
 	return m.exchange(ctx, err)
 }
 
-// try connects the devices, and compares their first sum with the ring's.
+// try connects the devices, compares their first sum with the ring's, and the long ones with their closed form.
 func (m *meeting) try(ctx context.Context) error {
 	member := m.member()
 	trial, err := m.await(ctx, member)
@@ -113,7 +122,13 @@ func (m *meeting) try(ctx context.Context) error {
 	if slices.ContainsFunc(trial.Sums, func(got []int64) bool { return !slices.Equal(got, want) }) {
 		err = fmt.Errorf("a sum of %s differs from the ring's", trial.Library)
 	}
+	for i, n := range member.LongSums {
+		if err == nil && trial.Right[i] != n {
+			err = fmt.Errorf("a sum of %s over %.3g MiB is wrong", trial.Library, float64(8*n)/(1<<20))
+		}
+	}
 	m.own.Bandwidth = trial.Bandwidth
+	m.own.NoGPUDirect = trial.NoGPUDirect
 	setText(m.own.Library[:], trial.Library)
 	setText(m.own.Network[:], trial.Network)
 	return m.exchange(ctx, err)
@@ -130,14 +145,29 @@ func (m *meeting) member() gpulink.Member {
 		member.Measures = member.Measures && s.Measures
 	}
 	for d := range int(m.own.Devices) {
-		const odd = 0x9e3779b97f4a7c15 // whose multiples have no pattern
 		x := make([]int64, checkedValues)
 		for i := range x {
 			x[i] = int64(uint64((member.First+d)*checkedValues+i+1)*odd) / 4 / int64(member.Devices)
 		}
 		member.Summands = append(member.Summands, x)
 	}
+	if m.cfg.Checks != nil {
+		member.LongSums = m.cfg.Checks.LongSums
+		member.Factors = factors(member.Devices)
+	}
 	return member
+}
+
+// factors returns different positive numbers, whose sum is below 2^32. Unlike multiples of a number, they also show a sum that
+// has one device twice in the place of two others.
+func factors(devices int) []int64 {
+	n := uint64(devices)
+	all := make([]int64, devices)
+	for d := range n {
+		square := (d + 1) * (d + 1)
+		all[d] = int64((square*odd>>33)/n/n*n + d + 1)
+	}
+	return all
 }
 
 // await connects the link beside the exchanges, until all workers have, or one has failed.
@@ -151,6 +181,8 @@ func (m *meeting) await(ctx context.Context, member gpulink.Member) (gpulink.Tri
 	}()
 	limit := time.AfterFunc(connectLimit, func() { link.Abort(fmt.Errorf("the GPUs have not connected within %v", connectLimit)) })
 	defer limit.Stop()
+	ctx, end := context.WithCancel(ctx)
+	defer end()
 	for {
 		var problem error
 		select {
@@ -160,15 +192,37 @@ func (m *meeting) await(ctx context.Context, member gpulink.Member) (gpulink.Tri
 		case <-time.After(statusEvery):
 			m.own.Pending = true
 		}
-		if err := m.exchange(ctx, problem); err != nil {
+		m.asking.Store(&asking{ctx: ctx, link: link, done: !m.own.Pending})
+		m.own.marks = marksOf(link.Tally())
+		err := m.exchange(ctx, problem)
+		if err == nil && !slices.ContainsFunc(m.all, func(s report) bool { return s.Pending }) {
+			return trial, nil
+		}
+		if err == nil {
+			err = m.checkFirstSums()
+		}
+		if err != nil {
 			link.Abort(err)
+			end()
 			<-done
 			return gpulink.Trial{}, err
 		}
-		if !slices.ContainsFunc(m.all, func(s status) bool { return s.Pending }) {
-			return trial, nil
-		}
 	}
+}
+
+// checkFirstSums returns declined if one of them hangs.
+func (m *meeting) checkFirstSums() error {
+	if m.cfg.Checks == nil {
+		return nil
+	}
+	var reached []marks
+	for _, other := range m.all {
+		reached = append(reached, other.marks)
+	}
+	if m.checkForHang(reached, statusEvery) != nil {
+		return declined{hasHung}
+	}
+	return nil
 }
 
 // sumOverRing gives every rank the sum over the devices of all.
@@ -185,33 +239,36 @@ func (m *meeting) sumOverRing(ctx context.Context, summands [][]int64) ([]int64,
 }
 
 // exchange tells all workers each other's status, with a problem that may be nil. It returns declined if any has one.
-func (m *meeting) exchange(ctx context.Context, problem error) error {
+func (m *meeting) exchange(ctx context.Context, problem error) (err error) {
 	if problem != nil {
 		setText(m.own.Problem[:], problem.Error())
 	}
-	size := binary.Size(m.own) / 4
-	x := make([]float32, m.cfg.World*size)
-	if _, err := binary.Encode(dtype.Bytes(x[int(m.cfg.Rank)*size:]), binary.LittleEndian, m.own); err != nil {
-		return err
-	}
-	if err := m.AllGather(ctx, m.at, "fabric", x, slices.Repeat([]int{size}, m.cfg.World)); err != nil {
-		return err
-	}
-	m.all = make([]status, m.cfg.World)
-	if _, err := binary.Decode(dtype.Bytes(x), binary.LittleEndian, m.all); err != nil {
+	m.all, err = m.gatherReports(ctx)
+	if err != nil {
 		return err
 	}
 	return firstProblem(m.all)
 }
 
+func (m *meeting) gatherReports(ctx context.Context) (all []report, err error) {
+	if m.cfg.Checks != nil {
+		return gather(ctx, m.peers, m.at, "fabric", m.own)
+	}
+	statuses, err := gather(ctx, m.peers, m.at, "fabric", m.own.status)
+	for _, s := range statuses {
+		all = append(all, report{status: s})
+	}
+	return all, err
+}
+
 // firstProblem names its rank, unless all ranks have the same.
-func firstProblem(all []status) error {
-	rank := slices.IndexFunc(all, func(s status) bool { return s.Problem[0] != 0 })
+func firstProblem(all []report) error {
+	rank := slices.IndexFunc(all, func(s report) bool { return s.Problem[0] != 0 })
 	if rank < 0 {
 		return nil
 	}
 	reason := textOf(all[rank].Problem[:])
-	if slices.ContainsFunc(all, func(s status) bool { return s.Problem != all[rank].Problem }) {
+	if slices.ContainsFunc(all, func(s report) bool { return s.Problem != all[rank].Problem }) {
 		reason = fmt.Sprintf("on rank %d, %s", rank, reason)
 	}
 	return declined{reason}
@@ -219,7 +276,7 @@ func firstProblem(all []status) error {
 
 func (m *meeting) trials() (all []gpulink.Trial) {
 	for _, s := range m.all {
-		all = append(all, gpulink.Trial{Library: textOf(s.Library[:]), Network: textOf(s.Network[:]), Bandwidth: s.Bandwidth})
+		all = append(all, gpulink.Trial{Library: textOf(s.Library[:]), Network: textOf(s.Network[:]), Bandwidth: s.Bandwidth, NoGPUDirect: s.NoGPUDirect})
 	}
 	return all
 }

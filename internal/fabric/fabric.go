@@ -1,7 +1,7 @@
 // Package fabric lets the GPUs of all workers of a generation sum among themselves, without their hosts.
 //
 // A [gpulink.Link] is one worker's part, which an engine provides. [Ring] adds it to the ring of the hosts, over which the workers agree on it
-// (connect.go), and commit each step.
+// (connect.go), look for a sum that hangs (watch.go), and commit each step. A [History] decides when they give the fabric up.
 //
 // A worker that aborts its link can leave arbitrary numbers in the sums of others, which see no error. So no worker believes a step's
 // results, or that they are out of range, until all have said that their sums are complete. Only then do they update the weights.
@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/engine"
@@ -34,20 +35,40 @@ type Config struct {
 	// Connected hears the trial of each rank, without its sums. Declined hears why a step takes the ring, as a clause.
 	Connected func([]gpulink.Trial)
 	Declined  func(reason string)
+
+	// Checks are nil if a worker is of an earlier release. With them, Failed hears of a link that fails in connecting, before Declined
+	// does. Hangs hears of a sum that hangs, on any goroutine.
+	Checks *Checks
+	Failed func(reason string)
+	Hangs  func(error)
 }
 
 // Ring is the ring of a generation whose workers all ask for a fabric. They connect it in the first step that can use it.
 type Ring struct {
 	*allreduce.Ring
-	cfg Config
+	cfg   Config
+	peers peers
 
 	decided bool
 	link    gpulink.Link // nil unless all have one
 	unwatch func() bool  // ends the watch over the context of a step
+
+	rounds  *rounds // nil unless they are going on
+	asking  atomic.Pointer[asking]
+	stall   stall
+	hang    error // that the workers have found
+	failure error // that the link has had by itself
 }
 
+// external is a cause of an abort that is not the fabric's fault.
+type external struct{ error }
+
+func (e external) Unwrap() error { return e.error }
+
 // New adds a fabric to a ring. Release must be called before the ring is closed.
-func New(ring *allreduce.Ring, cfg Config) *Ring { return &Ring{Ring: ring, cfg: cfg} }
+func New(ring *allreduce.Ring, cfg Config) *Ring {
+	return &Ring{Ring: ring, cfg: cfg, peers: peers{ring, cfg.Rank, cfg.World}}
+}
 
 // Decline notes that a step takes the ring, for a reason that all workers have.
 func (r *Ring) Decline(reason string) { r.cfg.Declined(reason) }
@@ -65,13 +86,37 @@ func (r *Ring) Begin(ctx context.Context, at run.Step, devices []engine.Accelera
 		return false, nil
 	}
 	link := r.link
-	r.unwatch = context.AfterFunc(ctx, func() { link.Abort(context.Cause(ctx)) })
+	r.unwatch = context.AfterFunc(ctx, func() { link.Abort(external{context.Cause(ctx)}) })
 	link.Begin()
+	r.watch(ctx, at)
 	return true, nil
 }
 
 // Start is gpulink.Link.Start.
 func (r *Ring) Start(from int) error { return r.link.Start(from) }
+
+// Lend lets a step use the ring between Begin and Commit. All workers call it at the same point, and use must not wait for a device.
+func (r *Ring) Lend(ctx context.Context, at run.Step, use func() error) error {
+	if r.rounds == nil {
+		return use()
+	}
+	if _, err := r.join(false); err != nil {
+		return err
+	}
+	if err := use(); err != nil {
+		return err
+	}
+	r.watch(ctx, at)
+	return nil
+}
+
+// Total is that of the link, or zero without one.
+func (r *Ring) Total() gpulink.Tally {
+	if r.link == nil {
+		return gpulink.Tally{}
+	}
+	return r.link.Total()
+}
 
 // Commit waits for the sums of a step, and for the word of all workers that they have theirs. finite says whether this worker's loss
 // is. The error is exact.ErrRange on all workers if anything was out of range on one.
@@ -80,32 +125,45 @@ func (r *Ring) Commit(ctx context.Context, at run.Step, finite bool, computed fu
 	if err != nil && !errors.Is(err, exact.ErrRange) {
 		return err
 	}
+	diverged, err := r.anyDiverged(ctx, at, err != nil || !finite)
+	if diverged {
+		return exact.ErrRange
+	}
+	return err
+}
+
+// anyDiverged returns when all workers have their sums.
+func (r *Ring) anyDiverged(ctx context.Context, at run.Step, own bool) (bool, error) {
+	if r.rounds != nil {
+		return r.join(own)
+	}
 	diverged := make([]float32, r.cfg.World)
-	if err != nil || !finite {
+	if own {
 		diverged[r.cfg.Rank] = 1
 	}
 	if err := r.AllGather(ctx, at, "commit", diverged, slices.Repeat([]int{1}, r.cfg.World)); err != nil {
-		return err
+		return false, err
 	}
-	if slices.Contains(diverged, 1) {
-		return exact.ErrRange
-	}
-	return nil
+	return slices.Contains(diverged, 1), nil
 }
 
 // End takes the error of a step, and returns the one to report. A step that fails ends the link. If the link has failed first, the
 // step's own error may be a mere consequence.
 func (r *Ring) End(err error) error {
 	r.unwatch()
+	defer r.abandon()
 	if err == nil {
 		return nil
 	}
 	broken := r.link.Err()
 	r.link.Abort(err)
-	if broken != nil {
-		return fmt.Errorf("%w: %w", ErrBroken, broken)
+	if broken == nil {
+		return err
 	}
-	return err
+	if !errors.As(broken, new(external)) {
+		r.failure = broken
+	}
+	return fmt.Errorf("%w: %w", ErrBroken, broken)
 }
 
 // Release closes the link. An error says that the devices hang.

@@ -43,6 +43,21 @@ func All() (devices []Device) {
 	return devices
 }
 
+// NameOf returns the interface that has an address, or is empty.
+func NameOf(address netip.Addr) string {
+	interfaces, _ := net.Interfaces() // then none has it
+	for _, i := range interfaces {
+		addresses, _ := i.Addrs() // likewise
+		for _, a := range addresses {
+			prefix, err := netip.ParsePrefix(a.String())
+			if err == nil && prefix.Addr() == address {
+				return i.Name
+			}
+		}
+	}
+	return ""
+}
+
 // mostLayers bounds a stack of interfaces, such as a bridge on a VLAN on a bond.
 const mostLayers = 4
 

@@ -5,12 +5,13 @@ package throughput
 //	GPUs     forward |    | backward, leg by leg |    | update
 //	NCCL             |rows|    sums of the legs ......|
 //
-// Its kernels are assumed not to slow the backward pass.
+// Its kernels take some of the GPUs' multiprocessors and memory bandwidth, so the backward pass is slower beside them.
 
 // NCCL over InfiniBand or RoCE, as assumed from published figures.
 const (
 	fabricEfficiency = 0.8    // of a node's links, as bus bandwidth
 	fabricLatency    = 0.1e-3 // of a sum
+	fabricSlowdown   = 0.15   // the share of their speed that kernels lose beside a sum
 )
 
 // usesNCCL reports whether the GPUs sum among themselves.
@@ -26,11 +27,14 @@ func (s step) secondsWithNCCL() float64 {
 	e.computed = max(s.own()*forward*s.Compute+s.overFabric(4*rows+maps)+s.overFabric(8*rows), e.launched)
 	e.launched += (s.own() - 1) * Backward * s.Launch
 	e.computed = max(e.computed+(s.own()-1)*Backward*s.Compute, e.launched)
-	issued := e.launched
+	issued, summing := e.launched, 0.0 // the sums run without a pause from summing to e.summed
 	sum := func(values float64) {
 		if values > 0 {
 			issued = max(issued, e.launched) + s.LinkedSum*float64(s.GPUs)
-			e.summed = max(e.summed, e.computed, issued) + s.overFabric(8*values)
+			if begins := max(e.computed, issued); begins > e.summed {
+				summing, e.summed = begins, begins
+			}
+			e.summed += s.overFabric(8 * values)
 		}
 	}
 	for i, leg := range s.Legs {
@@ -39,11 +43,19 @@ func (s step) secondsWithNCCL() float64 {
 			sum(s.Proxies)
 			sum(s.Head)
 		}
-		e.computed = max(e.computed+leg.Compute*Backward*s.Compute, e.launched)
+		e.computed = max(besideSums(e.computed, leg.Compute*Backward*s.Compute, summing, e.summed), e.launched)
 		sum(leg.Gradients)
 	}
 	const commit = 2 * message
 	return max(e.computed, e.summed) + commit + s.LinkedUpdate + s.Serial + s.Proxies*s.SerialPerProxy
+}
+
+// besideSums returns when kernels end that begin at some time and would take so long, if sums run from one time to another.
+func besideSums(begin, work, from, to float64) float64 {
+	from = max(from, begin)
+	left := max(0, begin+work-from) // when the sums begin
+	overlap := min(max(0, to-from), left/(1-fabricSlowdown))
+	return begin + work + fabricSlowdown*overlap
 }
 
 // overFabric is the time of an all-reduce of so many bytes, in one ring of all GPUs.

@@ -76,3 +76,11 @@ func TestTheLoaderSharesTheCoresWithTheAllReduce(t *testing.T) {
 	c.Nodes = 1
 	require.InEpsilon(t, 100/c.Cores, k.Loaded(w, c, 100), 1e-9)
 }
+
+func TestKernelsAreSlowerOnlyBesideASum(t *testing.T) {
+	require.InDelta(t, 1+2/0.85, besideSums(1, 2, 0, 9), 1e-9, "throughout")
+	require.InDelta(t, 3.15, besideSums(1, 2, 0, 2), 1e-9, "for a second")
+	require.InDelta(t, 2+1/0.85, besideSums(1, 2, 2, 9), 1e-9, "for the second half")
+	require.InDelta(t, 3, besideSums(1, 2, 0, 1), 1e-9, "before")
+	require.InDelta(t, 3, besideSums(1, 2, 4, 9), 1e-9, "after")
+}

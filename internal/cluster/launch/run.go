@@ -33,6 +33,7 @@ type Settings struct {
 	Timeout         time.Duration
 	CheckpointEvery time.Duration
 	Transport       cli.Transport // empty leaves it to the workers' environment
+	NCCLInterface   string        // of a stated --address, if the workers use NCCL
 	Cores           int           // for all workers of this process; 0 for all that it may use
 
 	Metrics *telemetry.Supervisor // of this process, paused while it has workers; may be nil

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/nccl"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/usererror"
 )
@@ -98,6 +99,9 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 	if t.Transport != "" {
 		w.args = append(w.args, "--transport", string(t.Transport))
 	}
+	if only := nccl.OnlyInterface(t.NCCLInterface); only != "" {
+		w.env = append(w.env, nccl.EnvInterface+"="+only)
+	}
 	w.stop = sync.OnceFunc(func() { close(w.dismissed) })
 	return w
 }
@@ -139,6 +143,8 @@ func (w *workers) relay(e event.Event) {
 	case again || slices.Contains(w.run.Told, e.Text):
 	case e.Code == event.GPUProblem, e.Code == event.FasterNetwork, e.Code == event.SlowTransport:
 		w.note(event.Advice(e.Text))
+	case e.Code == event.Incident:
+		w.note(event.Mishap(e.Text))
 	case e.Topic != "":
 		w.note(e)
 	case w.quiet:

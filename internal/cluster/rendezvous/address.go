@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/metrixml/metrix/internal/netdevice"
 )
 
 // AddressUsage explains --address.
@@ -38,6 +40,21 @@ func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 		}
 	}
 	return netip.Addr{}, fmt.Errorf("--address %q is neither an interface nor an address of this node, which has %v", name, own)
+}
+
+// Interface is the network interface that a value of --address means. It is empty if the value is, or if Job.Address refuses it.
+func Interface(ctx context.Context, name string) string {
+	if name == "" {
+		return ""
+	}
+	address, err := Job{}.Address(ctx, name)
+	if err != nil {
+		return ""
+	}
+	if _, err := net.InterfaceByName(name); err == nil { // several may have its address
+		return name
+	}
+	return netdevice.NameOf(address)
 }
 
 func resolve(ctx context.Context, host string) []netip.Addr {

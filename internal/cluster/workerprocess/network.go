@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"os"
 	"sync"
 
 	"github.com/nats-io/nats.go"
@@ -26,14 +27,19 @@ func (p *Process) ownAddress(ctx context.Context) (netip.Addr, error) {
 	return own, cli.Usage(err)
 }
 
-// keepNCCLLog lets the worker name NCCL's network. It changes the environment, which belongs to another program if the worker is inside one.
-func (p *Process) keepNCCLLog() {
+// prepareNCCL gives NCCL the interface of --address, and lets the worker read its log. It changes the environment, which belongs to
+// another program if the worker is inside one.
+func (p *Process) prepareNCCL(ctx context.Context) error {
 	if p.Transport != cli.TransportNCCL || p.inside {
-		return
+		return nil
 	}
 	if err := nccl.KeepLog(); err != nil {
 		p.log.Warn("NCCL's network cannot be named without a temporary file for its log; set TMPDIR", "error", err)
 	}
+	if only := nccl.OnlyInterface(rendezvous.Interface(ctx, p.Address)); only != "" {
+		return os.Setenv(nccl.EnvInterface, only)
+	}
+	return nil
 }
 
 // connector returns how the worker reaches its peers in each generation. The first ring with peers names the network interface.

@@ -27,6 +27,7 @@ import (
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/nccl"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/progress/counters"
 	"github.com/metrixml/metrix/internal/results/claim"
@@ -133,7 +134,9 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 		return err
 	}
 	log := p.log
-	p.keepNCCLLog()
+	if err := p.prepareNCCL(ctx); err != nil {
+		return err
+	}
 	unwatch, err := certs.Watch(log.Warn)
 	if err != nil {
 		return err
@@ -242,6 +245,9 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	defer unwatch()
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
 	result, err := untilGPUFails(cfg.Engine, func() (*worker.Result, error) { return worker.Run(ctx, *cfg) })
+	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within a sum
+		new(nccl.Warnings).CopyTo(log)
+	}
 	misplaced := runspec.OtherHardware(err)
 	switch {
 	case err == nil:

@@ -1,7 +1,11 @@
 // Package gpulink is what an engine provides for a fabric. It is apart from the package fabric, so that engines do not link NATS.
 package gpulink
 
-import "github.com/metrixml/metrix/engine"
+import (
+	"time"
+
+	"github.com/metrixml/metrix/engine"
+)
 
 // Accelerator is an engine.Accelerator that can join a fabric.
 type Accelerator interface {
@@ -9,11 +13,11 @@ type Accelerator interface {
 	NewLink(devices []engine.Accelerator) (Link, error)
 }
 
-// Link joins the devices of a worker to those of the others. Any goroutine may call Abort and Err.
+// Link joins the devices of a worker to those of the others. Any goroutine may call Tally, Abort and Err.
 type Link interface {
 	// NewID names a fabric. One worker calls it.
 	NewID() (ID, error)
-	// Connect waits for the devices of all workers, and makes a first sum.
+	// Connect waits for the devices of all workers, and makes the first sums.
 	Connect(Member) (Trial, error)
 
 	// Begin follows engine.Replica.Begin, and makes that step use the link. The step must be fused.
@@ -23,7 +27,11 @@ type Link interface {
 	// Wait waits for the sums, after which the replica has them as that of a single worker would. It calls computed when the devices are
 	// through the backward pass. The error is exact.ErrRange if own summands were out of range.
 	Wait(computed func()) error
+	// Total is Tally after a step that has succeeded, with all of its sums.
+	Total() Tally
 
+	// Tally returns what the link has summed so far. It does not block, and may lag a moment behind the devices.
+	Tally() Tally
 	// Abort ends all sums, and with them every wait for one. It does not block.
 	Abort(cause error)
 	// Err returns why the link has failed, or nil.
@@ -42,6 +50,11 @@ type Member struct {
 	Devices  int       // of all workers
 	Summands [][]int64 // of the first sum, by own device
 	Measures bool      // the bandwidth is measured; all workers give the same
+
+	// LongSums are the lengths of further sums. Each device adds one pattern of 32-bit integers, times its factor. The result must be that
+	// pattern times the sum of the factors.
+	LongSums []int
+	Factors  []int64 // by device of all workers
 }
 
 // Trial is what Link.Connect has found.
@@ -50,4 +63,18 @@ type Trial struct {
 	Library   string    // with its version
 	Network   string    // as the library calls it; may be empty
 	Bandwidth float64   // bytes that a device sends in a second; 0 if it was not measured
+
+	Right       []int // for each long sum, the least number of elements that an own device has right
+	NoGPUDirect bool  // the library's log says that GPUDirect RDMA is off
+}
+
+// Tally counts the sums of a link, which are in the same order on all workers.
+type Tally struct {
+	Queued  int64 // that the host has begun
+	Offered int64 // of these, those whose summands all own devices have computed
+	Ended   int64 // on all own devices
+
+	Bytes   int64         // that the ended ones have sent to other workers, in one ring of all devices
+	Busy    time.Duration // that they took, each from its summands or the end of the sum before
+	Blocked time.Duration // the part of Busy for sums beside which the devices cannot compute
 }

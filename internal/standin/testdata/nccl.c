@@ -9,8 +9,13 @@
 //   connection, launch   which fails in the background
 //   transfer             a kernel never ends, and the communicator has an error
 //   sum                  a kernel is wrong in one bit
+//   hang                 a kernel never ends, and nothing has an error
 //   kill-connecting, kill-summing   the process is killed
-// CommAbort hangs until the next call of standinFault. STANDIN_NCCL_NETWORK is the network in the log.
+// CommAbort hangs until the next call of standinFault. These faults last as long:
+//   wrong-above          every sum of more than N KiB is wrong in one bit of its last element
+//   flap                 the Nth transfer of every communicator fails
+//   slow                 every kernel takes N ms longer
+// STANDIN_NCCL_NETWORK is the network in the log, and STANDIN_NCCL_GDR its word on GPUDirect RDMA: 0 or 1.
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -49,6 +54,14 @@ static bool fails(const char *name) {
     return due;
 }
 
+// lastingFault returns the N of a fault that is not counted down, or 0.
+static int lastingFault(const char *name) {
+    pthread_mutex_lock(&lock);
+    int n = strcmp(name, faultName) ? 0 : faultIn;
+    pthread_mutex_unlock(&lock);
+    return n;
+}
+
 // What the other ranks see of a rank. posted and consumed count chunks.
 struct shared {
     _Atomic long joined, calls, posted, consumed, garbles;
@@ -67,6 +80,7 @@ struct comm {
     bool grouped, connected, connects;
     int polls; // until the pending kernel is in its stream
     size_t largest;
+    int transfers;
     struct kernel *pending;
 };
 
@@ -211,13 +225,28 @@ static void sumChunk(struct kernel *k, char *at, size_t bytes) {
     for (int rank = 0; rank < c->ranks; rank++) reached(c, rank, &c->all[rank].consumed, number);
 }
 
+// logFailedTransfer writes a line as NCCL's WARN does.
+static void logFailedTransfer(void) {
+    const char *level = getenv("NCCL_DEBUG"), *path = getenv("NCCL_DEBUG_FILE");
+    FILE *log = level && *level && strcasecmp(level, "VERSION") && path ? fopen(path, "a") : 0;
+    if (!log) return;
+    fprintf(log, "\nnode:%d:%d [0] transport/net_ib.cc:1 NCCL WARN NET/IB: a transfer has failed; NCCL_SOCKET_IFNAME is %s\n", getpid(), gettid(),
+            getenv("NCCL_SOCKET_IFNAME") ?: "not set");
+    fclose(log);
+}
+
 static void runKernel(void *argument) {
     struct kernel *k = argument;
     struct comm *c = k->comm;
     char *at = k->loan->address;
     size_t bytes = k->count * k->width;
     if (fails("kill-summing")) raise(SIGKILL);
-    if (fails("transfer")) {
+    if (fails("hang")) {
+        while (!c->aborted) usleep(1000);
+    }
+    for (int left = lastingFault("slow"); left > 0 && !c->aborted; left--) usleep(1000);
+    if (fails("transfer") | (++c->transfers == lastingFault("flap"))) {
+        logFailedTransfer();
         while (!c->aborted) {
             c->state = REMOTE_ERROR;
             usleep(1000);
@@ -226,6 +255,7 @@ static void runKernel(void *argument) {
     for (size_t done = 0; done < bytes && !c->aborted; done += CHUNK) sumChunk(k, at + done, bytes - done < CHUNK ? bytes - done : CHUNK);
     if (c->aborted) memset(at, RUBBISH, bytes);
     if (fails("sum")) *at ^= 1;
+    if (lastingFault("wrong-above") && bytes > (size_t)lastingFault("wrong-above") << 10) at[bytes - k->width] ^= 1;
     k->loan->users--;
     free(k);
     c->kernels--;
@@ -236,6 +266,8 @@ static void logNetwork(void) {
     FILE *log = level && !strcasecmp(level, "INFO") && path ? fopen(path, "a") : 0;
     if (!log) return;
     fprintf(log, "node:%d:%d [0] NCCL INFO Using network %s\n", getpid(), gettid(), getenv("STANDIN_NCCL_NETWORK") ?: "IB");
+    const char *direct = getenv("STANDIN_NCCL_GDR");
+    if (direct) fprintf(log, "node:%d:%d [0] NCCL INFO Connected all rings, use ring PXN 0 GDR %s\n", getpid(), gettid(), direct);
     fclose(log);
 }
 

@@ -1,0 +1,110 @@
+package fabric
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/run"
+)
+
+// When a worker is lost, the links of the others fail as they do on a bad network. So a failure is judged only when the next generation
+// has met. Its workers pool their histories, from which all decide alike, and a newcomer learns what the others know.
+
+const (
+	// MostFailures is how many failures make the workers give the fabric up.
+	MostFailures = 3
+	// calm is the time of training without a failure after which the earlier ones are forgotten.
+	calm = 10 * time.Minute
+)
+
+// hasHung is the reason for the ring after a hang.
+const hasHung = "one of its sums has hung"
+
+// History is what a worker remembers of the fabric between generations. The zero value is that of a new worker.
+type History struct {
+	own     record
+	workers []string // of the last generation
+}
+
+// record is what a rank tells the others of its history.
+type record struct {
+	Failures int32
+	Calm     time.Duration // of training since the last of them
+	GivenUp  [200]byte     // why the workers keep to the ring
+
+	// These are of its last generation.
+	Step    run.Step
+	Failure [400]byte
+	Lost    bool // a worker has left it, or has ended it for a reason of its own
+}
+
+// Trained notes the time of a generation that has made steps.
+func (h *History) Trained(d time.Duration) { h.own.Calm += d }
+
+// Ended notes how a generation has ended at a step.
+func (h *History) Ended(r *Ring, at run.Step) {
+	h.own.Step = at
+	switch {
+	case r.hang != nil:
+		setText(h.own.GivenUp[:], hasHung)
+	case r.failure != nil:
+		setText(h.own.Failure[:], r.failure.Error())
+	}
+}
+
+// Excuse notes that this worker has ended its last generation for a reason of its own. That makes the links of the others fail.
+func (h *History) Excuse() { h.own.Lost = true }
+
+// Obstacle says why the workers have given the fabric up, or is empty.
+func (h *History) Obstacle() string { return textOf(h.own.GivenUp[:]) }
+
+// Pool merges the histories of the workers that have met. If the fabric has failed in the generation before, it returns a sentence about
+// that, which is the same on all.
+func (h *History) Pool(ctx context.Context, ring *allreduce.Ring, rank run.Rank) (news string, err error) {
+	all, err := gather(ctx, peers{ring, rank, len(h.workers)}, 0, "history of the fabric", h.own)
+	if err != nil {
+		return "", err
+	}
+	h.own, news = pool(all)
+	return news, nil
+}
+
+// Meet notes the workers of a new generation.
+func (h *History) Meet(workers []string) {
+	if slices.ContainsFunc(h.workers, func(w string) bool { return !slices.Contains(workers, w) }) {
+		h.own.Lost = true
+	}
+	h.workers = workers
+}
+
+// pool returns the record that all ranks then have.
+func pool(all []record) (merged record, news string) {
+	lost := false
+	for _, r := range all {
+		merged.Failures = max(merged.Failures, r.Failures)
+		merged.Calm = max(merged.Calm, r.Calm)
+		lost = lost || r.Lost
+		if merged.GivenUp[0] == 0 {
+			merged.GivenUp = r.GivenUp
+		}
+	}
+	if merged.Calm >= calm {
+		merged.Failures = 0
+	}
+	rank := slices.IndexFunc(all, func(r record) bool { return r.Failure[0] != 0 })
+	if rank < 0 || lost || merged.GivenUp[0] != 0 {
+		return merged, ""
+	}
+	merged.Failures++
+	merged.Calm = 0
+	next := "the workers repeat that step"
+	if merged.Failures >= MostFailures {
+		setText(merged.GivenUp[:], fmt.Sprintf("NCCL has failed %d times, with less than %.0f minutes of training in between", merged.Failures, calm.Minutes()))
+		next = "the workers take the ring from now on"
+	}
+	return merged, fmt.Sprintf("NCCL has failed in step %d (failure %d of at most %d), and %s; on rank %d, %s",
+		all[rank].Step+1, merged.Failures, MostFailures, next, rank, textOf(all[rank].Failure[:]))
+}
