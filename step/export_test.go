@@ -1,6 +1,9 @@
 package step
 
-import "github.com/metrixml/metrix/engine"
+import (
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/metrix"
+)
 
 // The helpers of the tests that begin from recipes, whose packages import this one.
 var (
@@ -15,4 +18,11 @@ func (t *Trainer) PathOf(place *Place, b *Batch) (level string, fused, onDevice 
 	s := t.newStep(place, b)
 	defer s.release()
 	return s.mix.Level, s.path.stages == engine.TrunkOnly, s.path.deviceMaps
+}
+
+// MixOf is what the step of a batch draws for mixup.
+func (t *Trainer) MixOf(place *Place, b *Batch) metrix.Mix {
+	s := t.newStep(place, b)
+	defer s.release()
+	return s.mix
 }
