@@ -113,6 +113,11 @@
 // for B examples of dimension d, K per class. At B = 1024, d = 512, K = 5 all 4.2 million mixed
 // pairs take 22 MB, 26 with a lambda per pair, and 4 more with one proxy per class.
 //
+// # Grouped negatives
+//
+// With [Form].GroupClasses, the classes of the batch are cut into groups, and l(a) is the mean of the losses that the anchor has with all
+// of its positives and the negatives of one group. The mixed loss has no groups.
+//
 // # Memory
 //
 // Rows of earlier steps (cross-batch memory) are candidates of every anchor, but no anchors and

@@ -25,6 +25,8 @@ type evaluation struct {
 	byClass classorder.Order // of the batch's rows, see Batch.ByClass
 	ordered []int32          // the labels that byClass is of; none without Batch.ByClass
 
+	groupColumns [][]span // of each group of negatives; none without Form.GroupClasses, or for a single group
+
 	g, dg, h, dh          matrix
 	first, second, lambda matrix
 	mixed                 int // columns of candidates that may be mixed
@@ -60,6 +62,7 @@ type scratch struct {
 	partners, mixable  []span // the columns that a class is mixed with, and the negatives among them
 	seenP              []span // of the view: P(a) and N(a)
 	seenN              []span
+	seenInGroup        []span // N(a) within a group of negatives
 	hardest            []hit
 	counts             [4]int // positive terms: clean +, clean -, mixed +, mixed -
 	list, slope        []float64
@@ -144,10 +147,13 @@ func (e *worker) evaluateGroup(g group) {
 			continue
 		}
 		v := e.look(g, i)
-		if e.form.Listwise != nil {
+		switch {
+		case e.form.Listwise != nil:
 			e.cleanTerms[i] = e.cleanList(v)
-		} else {
-			e.cleanTerms[i] = e.cleanTerm(v)
+		case len(e.groupColumns) > 0:
+			e.cleanTerms[i] = e.groupedTerm(v)
+		default:
+			e.cleanTerms[i] = e.cleanTerm(v, 1)
 		}
 		switch {
 		case e.mix.Weight == 0:
@@ -165,8 +171,8 @@ func (e *worker) evaluateGroup(g group) {
 //
 //	l(a) = tau( sig+( SUM_{p in P(a)} rho+(s(a,p)) ) + sig-( SUM_{n in N(a)} rho-(s(a,n)) ) ),
 //
-// and adds its gradient to the anchor's row. A positive has label 1, a negative 0.
-func (e *worker) cleanTerm(v view) float64 {
+// times scale, and adds its gradient to the anchor's row. A positive has label 1, a negative 0.
+func (e *worker) cleanTerm(v view, scale float64) float64 {
 	f := e.form
 	p := pack(e.s, v.h, v.positives)
 	n := pack(e.s[len(p):], v.h, v.negatives)
@@ -180,6 +186,7 @@ func (e *worker) cleanTerm(v view) float64 {
 	pos := e.positive.clean(&f.Positive, p, y, byLabel, kept[0])
 	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), kept[1])
 	value, cPos, cNeg := e.combine(e.cleanBy, pos, neg)
+	value *= scale
 	if !e.differentiate {
 		return value
 	}
@@ -191,8 +198,8 @@ func (e *worker) cleanTerm(v view) float64 {
 	if !kept[1].empty() {
 		e.negative.addSlope(c[len(c)-len(others):], yOthers, f.negativeWeight(), cNeg)
 	}
-	unpack(v.dh, c, v.positives)
-	unpack(v.dh, c[len(p):], v.negatives)
+	unpackScaled(v.dh, c, v.positives, scale)
+	unpackScaled(v.dh, c[len(p):], v.negatives, scale)
 	return value
 }
 

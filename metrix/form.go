@@ -86,6 +86,11 @@ type Form struct {
 	Reduction       Reduction
 	// Miner, if set, drops pairs from the clean part. The mixed part has Mix.Hardest.
 	Miner Miner
+	// GroupClasses, if above 0, sums the negatives of the clean part in groups of about so many classes, and averages the anchor's loss
+	// over the groups. Each group has all positives, mined against its own negatives. The number of groups is the batch's classes divided
+	// by GroupClasses, rounded, and at least 1; they take the classes in the order of their first rows. The mixed part has no groups.
+	// The form must be a mean over anchors of sums over examples, such as multi_similarity, and the batch must have no memory.
+	GroupClasses int
 	// Listwise, if set, takes the place of Tau, Positive and Negative.
 	Listwise *Listwise
 	// Virtual lets Mix.Pairs SameClass add rows to the batch; then nothing else is mixed.
@@ -123,6 +128,9 @@ func (f Form) UsesProxies() bool { return f.Anchors == Proxy || f.Candidates == 
 func (f Form) validate() error {
 	if f.Anchors == Proxy && f.Candidates == Proxy {
 		return fmt.Errorf("metrix: form %q compares proxies with proxies; one end of a pair must be an example", f.Name)
+	}
+	if err := f.validateGroups(); err != nil {
+		return err
 	}
 	if f.Listwise != nil {
 		return f.validateListwise()

@@ -132,7 +132,7 @@ func (l *Loss) checkRows(b Batch, mix Mix) error {
 	if err := checkUnit("embedding", b.Embeddings, b.Dim); err != nil {
 		return err
 	}
-	if err := cmp.Or(mix.check(&l.form, b), mix.checkClasses(b)); err != nil {
+	if err := cmp.Or(mix.check(&l.form, b), mix.checkClasses(b), b.checkGroups(&l.form)); err != nil {
 		return err
 	}
 	if mix.Weight > 0 && mix.Rows != nil {
@@ -155,6 +155,7 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	e.form, e.mix, e.lo, e.hi = &l.form, mix, lo, hi
 	e.differentiate = grad.Embeddings != nil || grad.Proxies != nil || grad.Mixed != nil
 	l.arrange(b)
+	e.groupNegatives(b.Labels)
 	e.network.arrange(l, grad, b)
 	l.compare()
 	l.reduce()

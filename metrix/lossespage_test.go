@@ -31,6 +31,14 @@ const (
 	averageMixes = "1 averages the mixed loss over the mixes; their sum grows with the number of classes |"
 )
 
+const groupedNegatives = `### Grouped negatives
+
+With ~loss.group_classes~, an anchor's loss is the mean of the formula above over groups of classes. Each group has its own negatives and all of the anchor's positives, and the miner works within a group.
+
+The number of groups is the batch's classes divided by that key, rounded, and at least one. The classes are taken in the order of their first rows in the global batch, so the groups do not depend on the workers.
+
+The key affects only the first loss of a sum, and not the mixed loss. It cannot be combined with a cross-batch memory. [Scaling](../guides/scaling.md#grouped-negatives) sets it for a large batch.`
+
 var abouts = map[string]about{
 	"contrastive": {
 		paper: "Hadsell, Chopra and LeCun, CVPR 2006, in the form of the Metrix paper", pml: "`ContrastiveLoss(distance=CosineSimilarity())`, with `reduction: nonzero`",
@@ -45,7 +53,7 @@ var abouts = map[string]about{
 		paper: "Wang et al., CVPR 2019", pml: "`MultiSimilarityLoss`",
 		formula: "log(1 + SUM_p e^{-beta (s_p - m)}) / beta + log(1 + SUM_n e^{gamma (s_n - m)}) / gamma",
 		note: "**pytorch-metric-learning's `beta` is `gamma` here.** The names follow the Metrix paper, whose values are Go's defaults. " +
-			"The miner does not affect the mixed loss.",
+			"The miner does not affect the mixed loss.\n\n" + strings.ReplaceAll(groupedNegatives, "~", "`"),
 		parameters: map[string]string{
 			"beta": "scale of the positives | `alpha`", "gamma": "scale of the negatives | `beta`", "margin": "offset m | `base`",
 			"miner":   "1 keeps only negatives with s > min s_p - epsilon, and positives with s < max s_n + epsilon | `MultiSimilarityMiner`",

@@ -23,6 +23,8 @@ func (c *Config) check() error {
 		return fmt.Errorf("step: the loss %s has proxies, and Config.Classes is %d; set it to the number of training classes", c.Loss.Name, c.Classes)
 	case c.Memory.Size < 0:
 		return fmt.Errorf("step: the memory has %d rows; 0 turns it off", c.Memory.Size)
+	case c.Memory.Size > 0 && c.Loss.GroupClasses > 0:
+		return fmt.Errorf("step: the loss %s groups the negatives of the batch, and cannot compare with a memory; set Loss.GroupClasses or Memory.Size to 0", c.Loss.Name)
 	case !slices.Contains([]string{"", "constant", "step", "multistep", "cosine"}, c.Schedule.Name):
 		return fmt.Errorf("step: the schedule %q is unknown; use constant, step, multistep or cosine", c.Schedule.Name)
 	}

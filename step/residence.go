@@ -53,7 +53,8 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 	run.Batch = gpumemory.Batch{
 		Rows: place.shardRows, Shards: (place.Own.Count + len(t.devices) - 1) / len(t.devices),
 		Classes: len(labelled) / classRows, ClassRows: classRows, Unlabelled: len(b.Labels) - len(labelled), Remembered: t.cfg.Memory.Size,
-		MixedImages: t.hardest(metrix.LevelInput), MixedMaps: t.hardest(metrix.LevelFeature),
+		GroupClasses: t.cfg.Loss.GroupClasses,
+		MixedImages:  t.hardest(metrix.LevelInput), MixedMaps: t.hardest(metrix.LevelFeature),
 		MixesAll: t.canFuseMixup(classRows, classorder.Of(b.Labels) != nil), WithinShards: t.cfg.Mix.WithinShards, Recompute: t.cfg.GradientCache,
 	}
 	return run, limit

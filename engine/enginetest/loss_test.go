@@ -171,6 +171,25 @@ func testSums(t *testing.T, e engine.Engine, m *model.Network) {
 	compareLoss(t, b, sum, batch, metrix.Mix{Weight: 1, Lambda: 0.3, Pairs: metrix.SameClass}, 0, shards, shards)
 }
 
+// testGroups holds grouped negatives to package metrix. The classes and the groups have unequal sizes, and one group has no negatives.
+func testGroups(t *testing.T, e engine.Engine, m *model.Network) {
+	const shards = 2
+	for _, c := range []struct {
+		size  int
+		miner float64
+		mix   string
+	}{{2, 1, "per class"}, {1, 0, "clean"}} {
+		f, err := metrix.NewForm("multi_similarity", map[string]float64{"beta": 2, "gamma": 10, "margin": 0.5, "miner": c.miner})
+		require.NoError(t, err)
+		f.GroupClasses = c.size
+		b, l := openLoss(t, e, m, f, shards, true)
+		batch := lossBatch(b.Proxies.Of(b.Weights), m.Dim)
+		compareLoss(t, b, l, batch, lossMixes(batch)[c.mix], 0, shards, shards)
+		batch.Labels = []int32{4, 4, 2, 3, 1, 0, 5, 0, 2, 3, 1, 5} // another shape needs another program
+		compareLoss(t, b, l, batch, metrix.Mix{}, 1, 1, shards)
+	}
+}
+
 // openLoss opens a replica with a loss, which may know its form.
 func openLoss(t *testing.T, e engine.Engine, m *model.Network, f metrix.Form, shards int, known bool) (*bench, engine.Supervised) {
 	l := lossOf(t, f, 1)

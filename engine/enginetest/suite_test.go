@@ -79,6 +79,7 @@ func keepContract(t *testing.T, e engine.Engine, tol tolerance) {
 	m, networks := pieces(t), tol.networks(t)
 	t.Run("loss", func(t *testing.T) { testLosses(t, e, m, !tol.Compiles) })
 	t.Run("equal and nearly opposite rows", func(t *testing.T) { testCloseRows(t, e, m) })
+	t.Run("grouped negatives", func(t *testing.T) { testGroups(t, e, m) })
 	t.Run("a sum of losses", func(t *testing.T) { testSums(t, e, m) })
 	t.Run("version", func(t *testing.T) { testVersion(t, e, networks[len(networks)-1]) })
 	t.Run("rows", func(t *testing.T) { testRows(t, e, networks) })

@@ -17,6 +17,7 @@ func (x *comparison) orderByClass() {
 		return
 	}
 	x.Batch.Labels = classorder.Apply(x.order, x.Batch.Labels)
+	x.slotOf = classorder.Apply(x.order, x.slotOf)
 	x.Mix.Draws = classorder.Apply(x.order, x.Mix.Draws)
 	x.numbers = appendDraws(x.numbers[:scalars], x.Mix.Draws)
 }

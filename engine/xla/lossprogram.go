@@ -203,8 +203,10 @@ func (s *share) evaluate(t terms, mixed bool) (value, ds tensor) {
 		s.counts = append(s.counts, s.tally(positive), s.tally(negative))
 		return s.number(tensor{kind: "f64"}, 0), s.number(t.s, 0)
 	}
-	each := func(i int) tensor { return s.spread(s.as("f64", s.numbered(i)), tensor{dims: []int{s.n}}) }
-	factors, d := [2]tensor{each(2), each(3)}, s.number(tensor{kind: "f64", dims: []int{s.n}}, s.of.loss.weight/float64(s.of.anchors))
+	rows := tensor{kind: "f64", dims: t.s.dims[:1]}
+	groups := t.s.dims[0] / s.n // an anchor has a row for each group of its negatives
+	each := func(i int) tensor { return s.spread(s.as("f64", s.numbered(i)), rows) }
+	factors, d := [2]tensor{each(2), each(3)}, s.number(rows, s.of.loss.weight/float64(s.of.anchors*groups))
 	if mixed {
 		factors, d = [2]tensor{each(4), each(5)}, s.do("multiply", d, each(1))
 	}
@@ -227,13 +229,18 @@ func (s *share) compareClean() {
 	labels := s.spread(s.columns.labels, s.h, 1)
 	positive := s.compare("EQ", s.spread(s.anchors.labels, s.h, 0), labels)
 	s.negative = s.do("and", s.do("not", positive), s.compare("NE", labels, s.fill(labels, fmt.Sprint(nobody))))
+	if s.of.grouped.groups > 0 {
+		s.clean, s.dh = s.compareGroups()
+		s.mixed = s.number(s.clean, 0)
+		return
+	}
 	itself := s.compare("EQ", s.spread(s.places, s.h, 0), s.numbering(s.h, 1))
 	if s.of.own() {
 		positive = s.do("and", positive, s.do("not", itself))
 	}
 	negative := s.negative
 	if s.of.loss.mine {
-		positive, negative = s.mine(positive, negative, s.of.loss.epsilon)
+		positive, negative = s.mine(s.h, positive, negative)
 	}
 	h := s.h
 	if s.of.loss.self {
@@ -260,13 +267,13 @@ func (s *share) compareClean() {
 
 // mine keeps negatives more similar than the least similar positive and positives less similar than the most similar
 // negative, each by more than -epsilon.
-func (s *share) mine(positive, negative tensor, epsilon float64) (p, n tensor) {
+func (s *share) mine(h, positive, negative tensor) (p, n tensor) {
 	greatest := func(of, x tensor) tensor {
 		most := s.largest(s.do("select", of, x, s.lowest(x)), 1)
-		return s.spread(s.do("add", most, s.number(most, epsilon)), x, 0)
+		return s.spread(s.do("add", most, s.number(most, s.of.loss.epsilon)), x, 0)
 	}
-	away := s.do("negate", s.h)
-	return s.do("and", positive, s.compare("LT", s.h, greatest(negative, s.h))), s.do("and", negative, s.compare("LT", away, greatest(positive, away)))
+	away := s.do("negate", h)
+	return s.do("and", positive, s.compare("LT", h, greatest(negative, h))), s.do("and", negative, s.compare("LT", away, greatest(positive, away)))
 }
 
 // comparePairs compares anchors with the mixes of embeddings:

@@ -24,6 +24,7 @@ type outline struct {
 	ownAnchors, anchors, rows, values, candidates int
 	memory, classRows, firsts, enlarged, term     int
 	counting, ordered, listsBlocks                bool
+	grouped                                       groupShape
 
 	mixes, perPair, mixesMemory, givenRows bool
 	pairs                                  metrix.PairType
@@ -37,7 +38,7 @@ func (s *share) outline(more any) outline {
 	o := outline{
 		ownAnchors: s.n, anchors: x.anchors, rows: x.Batch.Size(), values: len(x.Batch.Embeddings), candidates: x.candidates(),
 		memory: x.memory, classRows: x.classRows, firsts: x.firsts, enlarged: len(x.mixes), term: x.loss.term, counting: x.counting,
-		ordered: x.order != nil, listsBlocks: x.blockOf != nil,
+		ordered: x.order != nil, listsBlocks: x.blockOf != nil, grouped: x.grouped,
 		mixes: mix.Weight != 0, perPair: mix.PerPair != nil, mixesMemory: mix.Memory, givenRows: mix.Rows != nil,
 		pairs: mix.Pairs, hardest: mix.Hardest, blocks: mix.Blocks, draws: len(mix.Draws), more: more,
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -22,6 +23,8 @@ const (
 	splitBytes = 128 << 20
 	// pairBytes is what the loss holds for an anchor and a candidate: similarity, label, mask and gradient.
 	pairBytes = 4 * floatBytes
+	// groupBytes is what it holds for an anchor and a group of its negatives: the sums of both parts, with their derivatives.
+	groupBytes = 8 * exactBytes
 	// candidateBytes is what it holds for a number of an embedding or a proxy: normalised, and its gradient as a float and as an exact sum.
 	candidateBytes = 2*floatBytes + exactBytes
 	// EvaluatedRows is how many images a forward pass without a backward pass has, or a multiple.
@@ -49,6 +52,7 @@ type Batch struct {
 	Rows, Shards                   int // of a shard, and of this GPU
 	Classes, ClassRows, Unlabelled int // of the global batch
 	Remembered                     int // embeddings in the cross-batch memory
+	GroupClasses                   int // see metrix.Form
 
 	MixedImages, MixedMaps int  // for each image, with its hardest negatives
 	MixesAll               bool // the GPU mixes feature maps with all negatives
@@ -177,6 +181,7 @@ func (r Run) lossBytes() int64 {
 	dim := r.Network.Dim
 	candidates := int64(r.size() + r.Remembered + r.Proxies/dim)
 	bytes := candidates * int64(pairBytes*r.Rows+candidateBytes*dim)
+	bytes += r.groupedBytes()
 	if !r.MixesAll {
 		return bytes
 	}
@@ -186,6 +191,16 @@ func (r Run) lossBytes() int64 {
 	}
 	mixes, _ := mixpool.Workspace(r.Network, r.Rows, partners)
 	return bytes + mixes
+}
+
+// groupedBytes is what groups of negatives add to the loss of one shard. Each group is as long as the largest, and has the anchor's positives.
+func (b Batch) groupedBytes() int64 {
+	groups := classorder.GroupCount(b.Classes, b.GroupClasses)
+	if groups == 1 {
+		return 0
+	}
+	classes := groups * ((b.Classes+groups-1)/groups + 1)
+	return int64(b.Rows) * int64(pairBytes*(classes-b.Classes)*b.ClassRows+groupBytes*groups)
 }
 
 func when(present bool, bytes int64) int64 {

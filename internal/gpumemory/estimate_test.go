@@ -79,3 +79,13 @@ func TestFraction(t *testing.T) {
 		require.Equal(t, want == 0, err != nil, text)
 	}
 }
+
+func TestGroupedNegativesAreCounted(t *testing.T) {
+	r := vitL(t, 28)
+	r.Classes = 104
+	plain := r.BatchBytes()
+	r.GroupClasses = 80
+	require.Equal(t, plain, r.BatchBytes(), "one group")
+	r.GroupClasses = 20
+	require.Equal(t, int64(64*((1+5)*4*pairBytes+5*groupBytes)), r.BatchBytes()-plain, "five groups of 21 classes have one class of padding, and the positives five times")
+}

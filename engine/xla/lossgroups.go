@@ -1,0 +1,112 @@
+package xla
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/classorder"
+)
+
+// Grouped negatives (metrix.Form.GroupClasses). Each pair of an anchor and a group becomes a row of terms: the anchor's positives, and
+// then the columns of that group. The program therefore holds each negative once, and only the positives once for each group.
+
+// groupShape is the dimensions of a table with a slot for each row of the batch. It is zero if the negatives are one group.
+type groupShape struct {
+	groups  int
+	classes int // of the largest group
+	rows    int // of the largest class
+}
+
+func (g groupShape) slots() int { return g.groups * g.classes * g.rows }
+
+// groupNegatives sets x.grouped and x.slotOf from the labels.
+func (x *comparison) groupNegatives() {
+	labels := x.Batch.Labels
+	groupOf, groups := classorder.Groups(labels, x.loss.GroupClasses)
+	if groups == 1 {
+		return
+	}
+	type class struct{ inGroup, rows int }
+	classes, inGroups := map[int32]class{}, make([]int, groups)
+	shape := groupShape{groups: groups}
+	x.slotOf = make([]int32, len(labels))
+	for row, label := range labels {
+		c, seen := classes[label]
+		if !seen {
+			c.inGroup = inGroups[groupOf[row]]
+			inGroups[groupOf[row]]++
+		}
+		x.slotOf[row] = int32(c.rows)
+		c.rows++
+		classes[label] = c
+		shape.rows = max(shape.rows, c.rows)
+	}
+	shape.classes = slices.Max(inGroups)
+	for row, label := range labels {
+		x.slotOf[row] += int32((int(groupOf[row])*shape.classes + classes[label].inGroup) * shape.rows)
+	}
+	x.grouped = shape
+}
+
+// slotTables lists the slot of each row, and then the row in each slot, with -1 for none.
+func (x *comparison) slotTables() []int32 {
+	rowIn := slices.Repeat([]int32{-1}, x.grouped.slots())
+	for row, slot := range x.slotOf {
+		rowIn[slot] = int32(row)
+	}
+	return slices.Concat(x.slotOf, rowIn)
+}
+
+// slotTables gives them to the program. Where labels need no upload, the tables are the same in every step, and are constants too.
+func (s *share) slotTables() tensor {
+	if s.of.classRows == 0 {
+		return kept(s, s.of.ofTerm("slots"), (*comparison).slotTables)
+	}
+	tables := s.of.slotTables()
+	return s.fill(tensor{kind: "i32", dims: []int{len(tables)}}, "["+list(tables, func(i int32) string { return fmt.Sprint(i) })+"]")
+}
+
+// compareGroups returns the clean loss with grouped negatives, and its gradient with respect to s.h.
+func (s *share) compareGroups() (value, dh tensor) {
+	g, n, size := s.of.grouped, s.n, s.of.Batch.Size()
+	tables := s.slotTables()
+	slotOf, rowIn := s.narrow(tables, 0, 0, size), s.narrow(tables, 0, size, size+g.slots())
+	byClass := tensor{dims: []int{n, g.groups * g.classes, g.rows}}
+	ofSlots := func(x tensor) tensor { return s.spread(s.reshape(x, byClass.dims[1:]...), byClass, 1, 2) }
+
+	h := s.reshape(s.lookupColumns(s.h, rowIn), byClass.dims...)
+	rows := ofSlots(rowIn)
+	filled := s.compare("GE", rows, s.fill(rows, "0"))
+	same := s.compare("EQ", s.spread(s.anchors.labels, byClass, 0), ofSlots(s.lookup(s.columns.labels, rowIn)))
+	isPositive := s.do("and", s.do("and", filled, same), s.compare("NE", rows, s.spread(s.places, byClass, 0)))
+	isNegative := s.do("and", filled, s.do("not", same))
+
+	// Only one class has positives, so a sum over the classes selects them.
+	zero, own := s.number(h, 0), tensor{dims: []int{n * g.groups, g.rows}}
+	inEachGroup := func(x tensor) tensor {
+		positives := s.sum(s.do("select", isPositive, x, zero), 1)
+		return s.reshape(s.spread(positives, tensor{dims: []int{n, g.groups, g.rows}}, 0, 2), own.dims...)
+	}
+	byGroup := func(x tensor) tensor { return s.reshape(x, n*g.groups, g.classes*g.rows) }
+	present := inEachGroup(s.number(h, 1))
+	present = s.compare("GT", present, s.number(present, 0))
+	similar := s.join(1, inEachGroup(h), byGroup(h))
+	positive := s.join(1, present, s.fill(byGroup(isNegative), "false"))
+	negative := s.join(1, s.fill(present, "false"), byGroup(isNegative))
+	if s.of.loss.mine {
+		positive, negative = s.mine(similar, positive, negative)
+	}
+	t := terms{builder: s.builder, s: similar, label: s.as("f32", positive), member: s.as("f32", s.do("or", positive, negative))}
+	value, d := s.evaluate(t, false)
+
+	// The gradient returns to the order of the batch by the inverse gather, because a scatter has no fixed order.
+	dPositives := s.sum(s.reshape(s.leading(g.rows, d, 1), n, g.groups, g.rows), 1)
+	dNegatives := s.reshape(s.narrow(d, 1, g.rows, d.dims[1]), byClass.dims...)
+	d = s.do("select", isPositive, s.spread(dPositives, byClass, 0, 2), dNegatives)
+	return value, s.lookupColumns(s.reshape(d, n, g.slots()), slotOf)
+}
+
+// lookupColumns takes some columns of a matrix. A gather clamps its indices.
+func (s *share) lookupColumns(x, at tensor) tensor {
+	return s.transpose(s.lookup(s.transpose(x, 1, 0), at), 1, 0)
+}
