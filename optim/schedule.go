@@ -20,6 +20,8 @@ type Schedule struct {
 
 	WarmupSteps       int64   // the least length of the warm-up, >= 0
 	WarmupLimitEpochs float64 // if > 0, WarmupSteps is cut to so many epochs
+	// WarmupLimitShare, if > 0, cuts WarmupSteps to this share of the steps from the start of the last warm-up to the next drop.
+	WarmupLimitShare float64
 	// WarmupAgain repeats the warm-up after the head-only epochs, so that the trunk's first updates are small.
 	WarmupAgain bool
 
@@ -54,7 +56,54 @@ func (s Schedule) Warmup(stepsPerEpoch int) int64 {
 	if s.WarmupLimitEpochs > 0 {
 		floor = min(floor, stepsOf(s.WarmupLimitEpochs, stepsPerEpoch))
 	}
+	if s.WarmupLimitShare > 0 {
+		start := s.lastWarmupStart(stepsPerEpoch)
+		if drop, drops := s.nextDrop(start, stepsPerEpoch); drops {
+			floor = min(floor, int64(s.WarmupLimitShare*float64(drop-start)))
+		}
+	}
 	return max(floor, stepsOf(s.WarmupEpochs, stepsPerEpoch))
+}
+
+// lastWarmupStart is the number of updates before the warm-up begins for the last time.
+func (s Schedule) lastWarmupStart(stepsPerEpoch int) int64 {
+	if !s.WarmupAgain {
+		return 0
+	}
+	return stepsOf(s.HeadOnlyEpochs, stepsPerEpoch)
+}
+
+// nextDrop is the least number of updates above step after which step or multistep lowers the rate, however long the run is.
+func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, drops bool) {
+	if s.Factor >= 1 {
+		return 0, false
+	}
+	if s.Name == "step" {
+		every := int64(max(1, s.EveryEpochs)) * int64(max(1, stepsPerEpoch))
+		return (step/every + 1) * every, true
+	}
+	for _, decay := range s.Decays(stepsPerEpoch) {
+		if decay > step {
+			return decay, true
+		}
+	}
+	return 0, false
+}
+
+// DropInWarmup reports whether the rate drops before a warm-up of the run has reached it. That warm-up begins after start updates, and
+// the rate drops after drop updates.
+func (s Schedule) DropInWarmup(stepsPerEpoch int) (start, drop int64, found bool) {
+	warmup, last := s.Warmup(stepsPerEpoch), s.lastWarmupStart(stepsPerEpoch)
+	for _, start := range []int64{last, 0} {
+		end := min(start+warmup, s.Total(stepsPerEpoch))
+		if start < last {
+			end = min(end, last)
+		}
+		if drop, drops := s.nextDrop(start, stepsPerEpoch); drops && drop < end {
+			return start, drop, true
+		}
+	}
+	return 0, 0, false
 }
 
 // Total is the number of steps of the run.

@@ -83,7 +83,7 @@ func (r *Recipe) NewSchedule() optim.Schedule {
 		Name: s.Name, Base: r.peakLR(), WarmupEpochs: s.WarmupEpochs, EveryEpochs: s.EveryEpochs, Factor: s.Factor,
 		HeadOnlyEpochs: s.HeadOnlyEpochs, MinLR: s.MinLR, Epochs: r.Train.Epochs, Steps: r.Train.Steps,
 		WarmupSteps: s.WarmupSteps, WarmupLimitEpochs: s.WarmupLimitEpochs, WarmupAgain: !r.earlier().singleWarmup && !r.KeepsFeatures(),
-		Milestones: s.Milestones, MilestoneSteps: s.MilestoneSteps,
+		WarmupLimitShare: s.WarmupLimitShare, Milestones: s.Milestones, MilestoneSteps: s.MilestoneSteps,
 	}
 }
 

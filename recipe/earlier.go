@@ -34,14 +34,17 @@ type earlierBehaviour struct {
 	scalesCheckpoints bool // if they do, so does its train.checkpoint_every_steps
 	addsMilestones    bool // its milestones stay beside a user's in the other unit
 	keepsWholeClasses bool // there is no batch.spread
+	ungroupedScaling  bool // scaling does not set loss.group_classes
+	uncutWarmup       bool // the warm-up that scaling adds may outlast a drop of the rate
 }
 
 func (r *Recipe) earlier() earlierBehaviour {
 	if r.Version >= 4 {
 		return earlierBehaviour{keepsProxyHead: r.Version < 8, fusedMeanIsZero: r.Version < 9, formsAllTriplets: r.Version < 10, uncheckedScaling: r.Version < 9,
-			keepsStepCounts: r.Version < 10, scalesCheckpoints: r.Version < 11, addsMilestones: r.Version < 11, keepsWholeClasses: r.Version < 11}
+			keepsStepCounts: r.Version < 10, scalesCheckpoints: r.Version < 11, addsMilestones: r.Version < 11, keepsWholeClasses: r.Version < 11,
+			ungroupedScaling: r.Version < 12, uncutWarmup: r.Version < 12}
 	}
-	return earlierBehaviour{true, true, true, true, true, true, true, true, true, true, true, true, true, true}
+	return earlierBehaviour{true, true, true, true, true, true, true, true, true, true, true, true, true, true, true, true}
 }
 
 // pinWrittenOut gives a recipe that an earlier release has written out the keys that were added since, with the values of that time.

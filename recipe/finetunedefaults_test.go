@@ -69,6 +69,7 @@ func TestOtherShippedRecipesKeepTheirLossAndHead(t *testing.T) {
 		if now.mixesAllWithinShards() {
 			now.Model.BatchNorm = released.Model.BatchNorm // see TestFeatureMixupOfAllNegativesStaysOnTheGPUs
 		}
+		now.Loss.GroupClasses = 0 // see TestScalingGroupsTheNegativesByTheClassesOfTheBaseBatch
 		require.Equal(t, released.Loss, now.Loss, path)
 		require.Equal(t, released.Model, now.Model, path)
 	}

@@ -110,6 +110,7 @@ func lawRecipes(t *testing.T) []string {
 func otherValues() map[string][]string {
 	return map[string][]string{
 		"schedule.milestones": {"[]", "[1.5, 4]"}, "schedule.milestone_steps": {"[]", "[30]"}, "loss.second.params": {"{}"}, "loss.third.params": {"{}"},
+		"loss.third.form": {"none", "triplet"},
 
 		"batch.sampler": {`""`},
 		"version":       {"5"}, "name": {"other"}, "engine.used": {"xla"}, "data.path": {"elsewhere"}, "data.pattern": {`""`, `"(..)"`}, "data.label": {`""`, "kind", "colour"},

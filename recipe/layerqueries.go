@@ -1,5 +1,7 @@
 package recipe
 
+import "slices"
+
 // This file has all that rules may ask about the layers, beside the values of the first file. The answers are the same for an override
 // and for a file that extends the recipe.
 
@@ -85,6 +87,24 @@ func (s *resolution) withDefaults(b Batch, stated map[string]string) Batch {
 		b.Classes = pairClasses
 	}
 	return b
+}
+
+// hasStatedClasses reports whether some layer has set batch.classes to a value, even if a later one has replaced it.
+func (s *resolution) hasStatedClasses(classes int) bool {
+	return slices.Contains(s.statedClasses, classes)
+}
+
+// statedBatches are those of the built-in recipe and of the first file, if these state their classes, and each as it fits the data.
+func (s *resolution) statedBatches() (batches []Batch) {
+	add := func(b Batch, keys map[string]string) {
+		if keys["batch.classes"] != "" {
+			b = s.withDefaults(b, keys)
+			batches = append(batches, b, s.fitToData(b))
+		}
+	}
+	add(s.builtIn.recipe.Batch, s.builtIn.keys)
+	add(s.base.Batch, s.baseKeys)
+	return batches
 }
 
 // rowsOfLayer is the batch size for which the value of a key was chosen. What extends the first file is for the run's own batch.

@@ -18,6 +18,8 @@ type Loss struct {
 	ProxyStd   float64            // standard deviation of random initial proxies; 0 for sqrt(2 / number of proxies)
 	Weight     float64            // weight of this loss in its sum with loss.second and loss.third
 
+	GroupClasses int // multi-similarity sums an anchor's negatives in groups of about so many classes, and averages the groups' losses (docs/guides/scaling.md); 0 for one group. It affects only the first loss, without its mixed part
+
 	Second, Third Term
 }
 
@@ -89,6 +91,7 @@ func (l *Loss) fields() []field {
 		intField("shards", &l.Shards, 0, maxShards).addedWith("0"),
 		choice("proxy_init", &l.ProxyInit, "random", "class_means").addedWith("random"),
 		numberField("proxy_std", &l.ProxyStd, 0, 1000).addedIn(10, "0"),
+		intField("group_classes", &l.GroupClasses, 0, maxShards).addedIn(12, "0"),
 		positiveField("weight", &l.Weight, 1000).initially(1).addedIn(10, "1"),
 		field{key: "second", value: &l.Second}.addedIn(10, ""),
 		field{key: "third", value: &l.Third}.addedIn(10, ""),
@@ -104,7 +107,11 @@ func reductionField(name *string) field {
 }
 
 // NewForm is the loss as package metrix computes it. Of a sum, it is the first term.
-func (l *Loss) NewForm() (metrix.Form, error) { return l.first().NewForm() }
+func (l *Loss) NewForm() (metrix.Form, error) {
+	f, err := l.first().NewForm()
+	f.GroupClasses = l.groupClasses()
+	return f, err
+}
 
 func (m *Mix) fields() []field {
 	return append(append([]field{choice("level", &m.Level, "none", "input", "feature", "embed", "random")}, m.MixLevel.fields()...),

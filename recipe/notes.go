@@ -97,6 +97,10 @@ func (s *resolution) unscaled() map[string]string {
 	inFile(stays("optimizer.betas") && s.usesBetas() && (o.Betas[0] > betas[0] || o.Betas[1] > betas[1]), "optimizer.betas",
 		"Adam adapts too slowly for the fewer steps of this batch", fmt.Sprintf("optimizer.betas=[%s,%s]", number(betas[0]), number(betas[1])))
 	inFile(stays("schedule.warmup_steps") && s.Schedule.WarmupSteps == 0, "schedule.warmup_steps", "the warm-up shrinks as the batch grows", fmt.Sprint("schedule.warmup_steps=", warmupFloor))
+	if s.stated("schedule.warmup_steps") && !s.inBase("schedule.warmup_steps") && s.facts.Begun == nil && s.isReplaced("schedule.warmup_limit_share") {
+		notes["schedule.warmup_steps"] = fmt.Sprintf("schedule.warmup_steps is %d, like the warm-up that scaling adds, so it takes at most half of the steps before a drop of the rate; "+
+			"--set schedule.warmup_limit_share=0 lifts that limit", s.Schedule.WarmupSteps)
+	}
 	const noisy = "the noise of lambda does not fall with the batch size"
 	inFile(s.drawsPerStep(&s.Mix.MixLevel), "mix.per", noisy, "mix.per=class")
 	for level, own := range s.Mix.levels() {
@@ -127,6 +131,7 @@ func (s *resolution) disabledKeys() (found []disabled) {
 	add(s.usesBetas(), "optimizer.momentum", "optimizer.name", "optimizer.name is %s, whose momentum is the first of optimizer.betas", o.Name)
 	add(o.Name == "sgd", "optimizer.betas optimizer.eps", "optimizer.name", "optimizer.name is sgd")
 	add(!s.form().UsesProxies(), "optimizer.proxy_lr_scale loss.proxy_init loss.proxy_std", "loss.form", "the loss %s has no proxies", s.Loss.Form)
+	add(s.Loss.Form != groupedLoss, "loss.group_classes", "loss.form", "loss.form is %s, not %s", s.Loss.Form, groupedLoss)
 	add(s.Searches(), "loss.proxy_init", "model.search", "a head search draws the proxies of each candidate at random")
 	add(s.Loss.ProxyInit == "class_means" && s.Semi.Labelled == 1 && !s.Searches(), "loss.proxy_std", "loss.proxy_init", "loss.proxy_init is class_means, not random")
 	add(!s.Model.hasLinearHead(), "model.head_init", "model.head", "the head %s has no random weights", s.Model.Head)
@@ -136,7 +141,8 @@ func (s *resolution) disabledKeys() (found []disabled) {
 	add(plan.Name != "step" && plan.Name != "multistep", "schedule.factor", "schedule.name", "schedule.name is %s, not step", plan.Name)
 	add(plan.Name != "multistep", "schedule.milestones schedule.milestone_steps", "schedule.name", "schedule.name is %s, not multistep", plan.Name)
 	add(plan.Name != "cosine", "schedule.min_lr", "schedule.name", "schedule.name is %s, not cosine", plan.Name)
-	add(plan.WarmupSteps == 0, "schedule.warmup_limit_epochs", "schedule.warmup_steps", "schedule.warmup_steps is 0")
+	add(plan.WarmupSteps == 0, "schedule.warmup_limit_epochs schedule.warmup_limit_share", "schedule.warmup_steps", "schedule.warmup_steps is 0")
+	add(!plan.drops(), "schedule.warmup_limit_share", "schedule.name", "the learning rate does not drop in steps")
 	add(plan.HeadOnlyEpochs == 0, headOnlyStatistics, "schedule.head_only_epochs", "schedule.head_only_epochs is 0")
 	add(!s.live(), headOnlyStatistics, "model.batchnorm", "the backbone has no live batch norm")
 	add(t.Steps > 0, "train.epochs", "train.steps", "train.steps is %d; set that to 0 to count in epochs", t.Steps)

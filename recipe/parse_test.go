@@ -52,7 +52,7 @@ data:
   std: [0.2, 0.3, 0.4]
 model: {arch: resnet18, dim: 64, norm: batch, width: 64, batchnorm: frozen, cut: layer3, pretrained: w.safetensors, parent: 0abc}
 loss:
-  {form: proxy_anchor, params: {alpha: 30, delta: .2}, reduction: paper, sample_rate: .5, shards: 2, proxy_init: class_means, weight: 2,
+  {form: proxy_anchor, params: {alpha: 30, delta: .2}, reduction: paper, sample_rate: .5, shards: 2, proxy_init: class_means, weight: 2, group_classes: 4,
    second: {form: triplet, params: {hard: 1}, reduction: mean, weight: 0.5, memory: no}, third: {form: sup_ap, memory: wait}}
 mix:
   {level: random, weight: 0.5, alpha: 1.5, pairs: positive_negative, per: pair, hardest: 3, partners: shard, wire: bfloat16, images: fetch, memory: yes,
@@ -61,7 +61,7 @@ memory: {size: 1000, start_step: 50, start: empty}
 semi: {labelled: 0.3, least: 3, unlabelled: 0, weight: 0.5, neighbors: 8, damping: 0.7, form: angular, margin: 0.3, angle: 40, signed: yes, orthogonal: yes}
 batch: {classes: 20, images: 5, shards: 10, gradient_cache: on, micro: 10, epoch: images}
 optimizer: {name: sgd, lr: 6e-4, weight_decay: 0, momentum: 0.8, betas: [0.8, 0.99], eps: 1e-6, proxy_lr_scale: 10, clip_value: 0, clip_norm: 1}
-schedule: {name: cosine, warmup_epochs: 0.5, warmup_steps: 7, warmup_limit_epochs: 1.5, every_epochs: 20, factor: 0.5, head_only_epochs: 0, min_lr: 1e-6}
+schedule: {name: cosine, warmup_epochs: 0.5, warmup_steps: 7, warmup_limit_epochs: 1.5, warmup_limit_share: 0.25, every_epochs: 20, factor: 0.5, head_only_epochs: 0, min_lr: 1e-6}
 train: {epochs: 3, steps: 20, eval_every_epochs: 0, eval_every_steps: 5, checkpoint_every_steps: 7, keep: 2, wire: short}
 eval: {recall: [1, 2, 4, 8], geometry: yes}
 compare: without_mixing
@@ -77,7 +77,7 @@ engine: {name: onednn, precision: bf16, layout: channels_last, attention: cudnn,
 		},
 		Model: Model{"resnet18", 64, "batch", 64, "class", "no", "linear", "train", "none", 0, "antialiased", 0, 0, "", "frozen", "layer3", "w.safetensors", "0abc", 200000, "default"},
 		Loss: Loss{
-			"proxy_anchor", map[string]float64{"alpha": 30, "delta": 0.2}, "paper", 0.5, 2, "class_means", 0, 2,
+			"proxy_anchor", map[string]float64{"alpha": 30, "delta": 0.2}, "paper", 0.5, 2, "class_means", 0, 2, 4,
 			Term{"triplet", map[string]float64{"hard": 1}, "mean", 0.5, "no"}, Term{"sup_ap", map[string]float64{}, "default", 1, "wait"},
 		},
 		Mix: Mix{
@@ -89,7 +89,7 @@ engine: {name: onednn, precision: bf16, layout: channels_last, attention: cudnn,
 		Semi:      Semi{0.3, 3, 0, 0.5, 8, 0.7, "angular", 0.3, 40, "yes", "yes"},
 		Batch:     Batch{20, 5, 10, "on", 10, 0, "images", 0, "", "no", "no", "no"},
 		Optimizer: Optimizer{"sgd", 6e-4, 0, "auto", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 0.1, 1, 10, 0, 1, 0},
-		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6, 7, 1.5, [16]float64{}, [16]int64{}, "running"},
+		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6, 7, 1.5, 0.25, [16]float64{}, [16]int64{}, "running"},
 		Train:     Train{3, 20, 0, 5, 7, 0, 2, "short", "yes"},
 		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, 20000, 100000, "local_mean"},
 		Compare:   "without_mixing",

@@ -159,6 +159,8 @@ type resolution struct {
 	filesRows  int  // the batch size after the last file
 	resized    bool // the overrides have changed that
 
+	statedClasses []int // each value that a layer has given batch.classes
+
 	fixed        map[string]bool       // keys that no rule may change
 	pins         []pin                 // how the recipe's version, or a Completer, decides keys in place of the rules
 	notInherited func(key string) bool // reports whether an earlier version did not take a key from the initial model; may be nil

@@ -243,6 +243,11 @@ func rules() []rule {
 		{key: "schedule.warmup_steps", value: "100, but at most a fifth of `train.steps`", when: whenLarger, reach: ofBase, applies: R.wantsWarmupFloor, set: R.setWarmupFloor, change: scaled},
 		{key: "schedule.warmup_limit_epochs", value: "a fifth of `train.epochs`", when: whenLarger + ", `schedule.warmup_steps` is 100, and `train.steps` is 0", reach: ofBase,
 			applies: R.limitsWarmup, set: R.limitWarmup, change: scaled},
+		{key: "schedule.warmup_limit_share", value: "0.5 in place of 0", when: whenLarger + ", `schedule.warmup_steps` is that of the scaling, and the learning rate drops in steps", reach: ofBase,
+			applies: R.endsWarmupBeforeDrop, set: func(s R, _ string) { s.Schedule.WarmupLimitShare = warmupShare }, change: scaled},
+		{key: "loss.group_classes", value: "the classes of the base batch, in place of 0", reach: ofBase,
+			when:    whenLarger + ", the batch has at least twice as many classes, `loss.form` is `multi_similarity`, and there is no memory",
+			applies: R.wantsGroups, set: func(s R, _ string) { s.Loss.GroupClasses = s.baseClasses() }, change: scaled},
 
 		// The partners and the draws of mixup.
 		{key: "mix.partners", value: "`shard`", when: "the batch is sized or enlarged for GPUs, and its mixed feature maps fit there only within shards",

@@ -15,6 +15,7 @@ const (
 	leastBeta2         = 0.95
 	warmupFloor        = 100 // steps
 	runsPerWarmupFloor = 5   // the floor is at most a fifth of the run
+	warmupShare        = 0.5 // and at most this share of the steps before the next drop of the rate
 )
 
 // peakLR is optimizer.lr, scaled to the batch size.
@@ -133,13 +134,27 @@ func rounded(x float64) float64 {
 
 func (s *resolution) wantsWarmupFloor(key string) bool { return s.scaledUp() && s.grows(key) }
 
-func (s *resolution) setWarmupFloor(string) {
-	floor := int64(warmupFloor)
+// addedWarmup is the value of schedule.warmup_steps that scaling adds.
+func (s *resolution) addedWarmup() int64 {
 	if steps := s.length().Steps; steps > 0 {
-		floor = min(floor, steps/runsPerWarmupFloor)
+		return min(warmupFloor, steps/runsPerWarmupFloor)
 	}
-	s.Schedule.WarmupSteps = max(s.Schedule.WarmupSteps, floor)
+	return warmupFloor
 }
+
+func (s *resolution) setWarmupFloor(string) {
+	s.Schedule.WarmupSteps = max(s.Schedule.WarmupSteps, s.addedWarmup())
+}
+
+// endsWarmupBeforeDrop reports whether the warm-up is the one that scaling adds, and could outlast a drop of the rate. Only the run knows
+// the steps of an epoch, so the rule sets a share.
+func (s *resolution) endsWarmupBeforeDrop(key string) bool {
+	plan := s.Schedule
+	added := s.wantsWarmupFloor(key) && plan.WarmupSteps > 0 && plan.WarmupSteps == s.addedWarmup()
+	return !s.earlier().uncutWarmup && added && plan.drops() && plan.WarmupLimitShare == 0
+}
+
+func (s *Schedule) drops() bool { return (s.Name == "step" || s.Name == "multistep") && s.Factor < 1 }
 
 func (s *resolution) limitsWarmup(key string) bool {
 	return s.wantsWarmupFloor(key) && s.Schedule.WarmupSteps == warmupFloor && s.length().Steps == 0

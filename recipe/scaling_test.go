@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -154,5 +155,29 @@ func TestTheLargeRecipesDrawPerClassAndKeepPublishedTrunkRates(t *testing.T) {
 		require.Equal(t, 0.8, r.Optimizer.Betas[0], name)
 		require.GreaterOrEqual(t, r.NewSchedule().Warmup(14), int64(100), name)
 		require.LessOrEqual(t, r.NewSchedule().Base*r.Optimizer.TrunkLRScale, most*1.001, name)
+	}
+}
+
+func TestAnAddedWarmupEndsHalfwayToTheNextDrop(t *testing.T) {
+	const perEpoch = 13
+	for set, want := range map[string]int64{
+		"":                              32, // the backbone trains from epoch 5, and the rate drops in epoch 10
+		"schedule.head_only_epochs=10":  65,
+		"schedule.head_only_epochs=0":   65,
+		"schedule.every_epochs=40":      100,
+		"train.steps=400":               32,
+		"train.steps=100":               20,
+		"schedule.factor=1":             100,
+		"schedule.name=cosine":          100,
+		"schedule.warmup_steps=90":      90,
+		"schedule.warmup_epochs=4":      52,
+		"schedule.warmup_limit_share=0": 100,
+		"version=11":                    100,
+		"schedule.name=multistep schedule.milestone_steps=[30,65,86]": 10,
+	} {
+		r, err := Load("cub/contrastive_baseline", strings.Fields("batch.classes=100 "+set)...)
+		require.NoError(t, err)
+		require.Equal(t, want, r.NewSchedule().Warmup(perEpoch), set)
+		require.Equal(t, want, parse(t, string(r.Canonical())).NewSchedule().Warmup(perEpoch), set)
 	}
 }

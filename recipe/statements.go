@@ -51,6 +51,9 @@ func (s *resolution) apply(l layer, from layerKind) error {
 	for _, key := range s.touched {
 		s.statements[key] = statement{source: from, layer: s.layers, rows: s.rows(), classes: s.Batch.Classes}
 	}
+	if slices.Contains(s.touched, "batch.classes") {
+		s.statedClasses = append(s.statedClasses, s.Batch.Classes)
+	}
 	s.params = s.withLayer(s.params, "loss", s.Loss.first(), from)
 	for _, path := range termPaths() {
 		s.termParams[path] = s.withLayer(s.termParams[path], path, *s.Loss.termAt(path), from)

@@ -31,6 +31,7 @@ type Schedule struct {
 
 	WarmupSteps       int64   // least number of warm-up steps; the warm-up is the longer of this and schedule.warmup_epochs
 	WarmupLimitEpochs float64 // schedule.warmup_steps is cut to so many epochs; 0 for no limit
+	WarmupLimitShare  float64 // schedule.warmup_steps is cut to this share of the steps from the end of schedule.head_only_epochs to the next drop of the learning rate; 0 for no limit
 
 	Milestones     [16]float64 // for multistep: the epochs after which the learning rate is multiplied by schedule.factor; they may have fractions
 	MilestoneSteps [16]int64   // for multistep: the steps after which the learning rate is multiplied by schedule.factor
@@ -91,6 +92,7 @@ func (s *Schedule) fields() []field {
 		numberField("warmup_epochs", &s.WarmupEpochs, 0, maxEpochs),
 		intField("warmup_steps", &s.WarmupSteps, 0, maxCount).addedWith("0"),
 		numberField("warmup_limit_epochs", &s.WarmupLimitEpochs, 0, maxEpochs).addedWith("0"),
+		numberField("warmup_limit_share", &s.WarmupLimitShare, 0, 1).addedIn(12, "0"),
 		intField("every_epochs", &s.EveryEpochs, 1, maxEpochs).initially(10),
 		milestonesField("milestones", &s.Milestones, maxEpochs, "number").addedIn(10, "[]"),
 		milestonesField("milestone_steps", &s.MilestoneSteps, maxCount, "integer").addedIn(10, "[]"),

@@ -49,7 +49,7 @@ func (r *Recipe) problem() *problem {
 	}
 	for _, rule := range []func(*Recipe) *problem{
 		sizesFit, lossExists, termsArePossible, lossHasPairs, proxiesCanBeSampled, mixIsPossible, memoryIsPossible, networkExists, rateAndEngineArePossible, semiIsPossible, featuresCanBeKept,
-		allNegativesCanBeMixed, wireHasAScale, headIsOfVersion, scheduleIsPossible,
+		allNegativesCanBeMixed, wireHasAScale, headIsOfVersion, scheduleIsPossible, groupsArePossible,
 	} {
 		if p := rule(r); p != nil {
 			return p

@@ -57,7 +57,7 @@ func transformer(c *Config) {
 // drawPerClass gives each class its own lambda and pair type.
 func drawPerClass(c *Config) { c.Mix.Per = "class" }
 
-func open(t *testing.T, c Config) *Trainer {
+func open(t testing.TB, c Config) *Trainer {
 	t.Helper()
 	tr, err := New(c)
 	require.NoError(t, err)
@@ -94,19 +94,19 @@ func batchOf(place *Place, at run.Step, rows, images int) *Batch {
 }
 
 // places are those of workers that own so many shards each.
-func places(t *testing.T, counts ...int) []*Place {
+func places(t testing.TB, counts ...int) []*Place {
 	t.Helper()
 	return placesOver(t, func(inner allreduce.Transport) allreduce.Transport { return inner }, counts...)
 }
 
 // placesOver is places with a network between them.
-func placesOver(t *testing.T, network func(allreduce.Transport) allreduce.Transport, counts ...int) []*Place {
+func placesOver(t testing.TB, network func(allreduce.Transport) allreduce.Transport, counts ...int) []*Place {
 	t.Helper()
 	return placesWith(t, func(_ *allreduce.Config, inner allreduce.Transport) allreduce.Transport { return network(inner) }, counts...)
 }
 
 // placesWith is placesOver with a network that may change the configuration of each ring.
-func placesWith(t *testing.T, network func(*allreduce.Config, allreduce.Transport) allreduce.Transport, counts ...int) (out []*Place) {
+func placesWith(t testing.TB, network func(*allreduce.Config, allreduce.Transport) allreduce.Transport, counts ...int) (out []*Place) {
 	t.Helper()
 	var members []run.Shards
 	first := 0

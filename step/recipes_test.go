@@ -44,7 +44,7 @@ func resolve(set ...string) (*recipe.Recipe, error) {
 	return recipe.Parse("tiny.yaml", []byte(tinyRecipe), strings.Fields(strings.Join(set, " ")))
 }
 
-func expectedData(t *testing.T, r *recipe.Recipe) (dryrun.Data, *dataset.Split) {
+func expectedData(t testing.TB, r *recipe.Recipe) (dryrun.Data, *dataset.Split) {
 	data, train, err := dryrun.Expected(r)
 	require.NoError(t, err)
 	return data, train
@@ -71,7 +71,7 @@ func (w worker) batch(at run.Step) *step.Batch {
 }
 
 // workersOf opens workers that own so many shards each.
-func workersOf(t *testing.T, r *recipe.Recipe, e engine.Engine, shards ...int) (all []worker) {
+func workersOf(t testing.TB, r *recipe.Recipe, e engine.Engine, shards ...int) (all []worker) {
 	_, train := expectedData(t, r)
 	batches, err := r.NewSampler(train)
 	require.NoError(t, err)
@@ -138,7 +138,7 @@ func train(t *testing.T, r *recipe.Recipe, e engine.Engine, shards ...int) train
 }
 
 // dealtSeeds is how many seeds follow those of the losses in CI.
-const dealtSeeds = 2
+const dealtSeeds = 4
 
 // drawRecipe returns the valid overrides of a seed. The first seeds give each loss its fused step, with options that need few new programs.
 // The next ones share all options of sums, of the memory's start and of published recipes, so that CI has each.
@@ -186,10 +186,14 @@ func drawRecipe(seed uint64) (set []string, fused bool) {
 	if draw.IntN(3) == 0 { // for four workers
 		add("batch.classes=8 batch.shards=4")
 	}
+	if forms[seed%uint64(len(forms))] == "multi_similarity" && (fused || draw.IntN(3) > 0) {
+		add(fmt.Sprint("loss.group_classes=", 1+draw.IntN(4)))
+	}
 	return set, fused
 }
 
 // dealtOptions is one of dealtSeeds shares of lossOptions and publishedOptions, with a loss and a mixup that can take them.
+// The last two group the negatives of spread classes, in each kind of fused step.
 func dealtOptions(share int) []string {
 	return [dealtSeeds][]string{
 		{
@@ -202,6 +206,8 @@ func dealtOptions(share int) []string {
 			"loss.second.form=triplet loss.second.params.hard=1 loss.second.memory=wait memory.size=32 memory.start_step=1",
 			"schedule.name=multistep schedule.milestones=[0.5] schedule.milestone_steps=[1]",
 		},
+		{"loss.group_classes=3 loss.params.miner=1 batch.classes=8 batch.shards=4 batch.spread=yes", allNegatives},
+		{"loss.group_classes=2 mix.level=embed batch.spread=yes loss.shards=2"},
 	}[share]
 }
 

@@ -274,8 +274,8 @@ func TestAnyFateIsTheSameRun(t *testing.T) {
 		"data.augment={crop: fixed, padding: 2}", "schedule={name: multistep, milestones: [1.5], milestone_steps: [17]}",
 	}
 	kinds := [][]string{
-		{"mix.level=random", "batch.by_size=drop", "data.augment.crop=fixed"},
-		slices.Concat(allNegatives, published, []string{"batch.spread=yes"}), // fused, if XLA's plugin is there
+		{"mix.level=random", "loss.group_classes=2", "batch.by_size=drop", "data.augment.crop=fixed"},
+		slices.Concat(allNegatives, published, []string{"batch.spread=yes", "loss.group_classes=2"}), // fused, if XLA's plugin is there
 		{"loss.form=proxy_anchor", "mix.level=feature", "loss.proxy_std=0.125"},
 		{"mix.level=feature", "mix.hardest=0"},
 		{"memory.size=61", "mix.memory=yes", "batch.spread=yes"},

@@ -62,7 +62,7 @@ func (p *preparation) announce(context.Context) error {
 		p.each("schedule   ", p.Needs.Schedule())
 		p.advise("", p.Needs.AboutClassSizes(r, p.Images.Train)...)
 	}
-	p.tell(event.Warn(""), slices.Concat(p.Needs.FewSteps(r), p.Needs.UnreachedPhases(r), p.highTrunkRate())...)
+	p.tell(event.Warn(""), slices.Concat(p.Needs.FewSteps(r), p.Needs.UnreachedPhases(r), p.Needs.LongWarmup(r), p.highTrunkRate())...)
 	p.advise("Lower batch.images.", repeated)
 	p.advise("", r.Advice()...)
 	if p.Resume || r.Model.Pretrained == "" {

@@ -166,6 +166,7 @@ func (d *Plan) GPUBytes() int64 { return Total(d.gpu) }
 // onGPU describes the steps of the busiest GPU.
 func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
 	images, maps := mixes(r)
+	form, _ := r.Loss.NewForm() // Of has reported its error
 	return gpumemory.Run{
 		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampled),
 		FusedAttention: r.Engine.Attention == "cudnn" || gpumemory.ForcesFusedAttention(),
@@ -174,7 +175,8 @@ func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run
 		Batch: gpumemory.Batch{
 			Rows: d.Batch.Rows / d.Batch.Shards, Shards: (d.Batch.Own + gpus - 1) / gpus,
 			Classes: d.Batch.Classes, ClassRows: d.Batch.Images, Unlabelled: r.Semi.Unlabelled, Remembered: r.Memory.Size,
-			MixedImages: int(images), MixedMaps: int(maps), MixesAll: d.mixup(r).Fused, WithinShards: r.Mix.Partners == "shard",
+			GroupClasses: form.GroupClasses,
+			MixedImages:  int(images), MixedMaps: int(maps), MixesAll: d.mixup(r).Fused, WithinShards: r.Mix.Partners == "shard",
 			Recompute: r.Batch.GradientCache == "on",
 		},
 	}

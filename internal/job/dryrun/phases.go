@@ -47,3 +47,19 @@ func (d *Plan) UnreachedPhases(r *recipe.Recipe) []string {
 	return []string{fmt.Sprintf("the run ends at step %d, before %s; unless it is a trial, train longer or move that earlier",
 		d.Steps, strings.Join(missed, ", and before "))}
 }
+
+// LongWarmup warns of a warm-up that passes a drop of the learning rate, and advises one of half the steps before that drop.
+func (d *Plan) LongWarmup(r *recipe.Recipe) []string {
+	schedule := r.NewSchedule()
+	start, drop, found := schedule.DropInWarmup(d.PerEpoch)
+	if !found || r.Searches() {
+		return nil
+	}
+	advised := (drop - start) / 2
+	remedy := fmt.Sprint("--set schedule.warmup_steps=", advised)
+	if schedule.WarmupEpochs > 0 {
+		remedy += " --set schedule.warmup_epochs=0"
+	}
+	return []string{fmt.Sprintf("the warm-up of %d steps begins at step %d, and the learning rate drops at step %d, before it has reached its peak; in a new run, %s ends it in time",
+		schedule.Warmup(d.PerEpoch), start, drop, remedy)}
+}

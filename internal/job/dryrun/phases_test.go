@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -27,5 +28,33 @@ func TestAPhaseThatNeverBeginsIsNamed(t *testing.T) {
 		}
 		require.Contains(t, warnings(c.late), c.want)
 		require.Empty(t, warnings(c.late+" "+c.inTime), c.inTime)
+	}
+}
+
+func TestAWarmupThatPassesADropIsNamedWithItsRemedy(t *testing.T) {
+	d := &Plan{PerEpoch: 10}
+	for set, want := range map[string]string{
+		"schedule.warmup_steps=51":                             "of 51 steps begins at step 0, and the learning rate drops at step 50",
+		"schedule.warmup_epochs=6":                             "of 60 steps begins at step 0, and the learning rate drops at step 50",
+		"schedule.warmup_steps=21 schedule.head_only_epochs=3": "begins at step 30, and the learning rate drops at step 50",
+		"schedule.warmup_steps=30 schedule.head_only_epochs=6 schedule.name=multistep schedule.milestone_steps=[20]": "begins at step 0, and the learning rate drops at step 20",
+		"schedule.warmup_steps=50":                             "",
+		"schedule.warmup_steps=50 schedule.head_only_epochs=5": "",
+		"schedule.warmup_steps=51 schedule.factor=1":           "",
+		"schedule.warmup_steps=51 train.epochs=5":              "",
+	} {
+		warning := func(set string) string {
+			r, err := recipe.Parse("r.yaml", []byte("{schedule: {name: step, every_epochs: 5}, train: {epochs: 20}}"), strings.Fields(set))
+			require.NoError(t, err)
+			return strings.Join(d.LongWarmup(r), "\n")
+		}
+		got := warning(set)
+		if want == "" {
+			require.Empty(t, got, set)
+			continue
+		}
+		require.Contains(t, got, want)
+		remedy := regexp.MustCompile(`schedule\.\w+=\d+`).FindAllString(got, -1)
+		require.Empty(t, warning(set+" "+strings.Join(remedy, " ")), got)
 	}
 }

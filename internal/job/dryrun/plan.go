@@ -139,7 +139,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Stages = d.stages(r)
 	run, refit := d.work()
 	d.Search.CoreSeconds = d.searchSeconds(run.Pairs+refit.Pairs, network.Dim)
-	d.Advice = slices.Concat(d.Advice, d.FewSteps(r), d.UnreachedPhases(r), d.AboutClassSizes(r, train), d.costlyLoss(r, form, network.Dim))
+	d.Advice = slices.Concat(d.Advice, d.FewSteps(r), d.UnreachedPhases(r), d.LongWarmup(r), d.AboutClassSizes(r, train), d.costlyLoss(r, form, network.Dim))
 	return d, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -79,6 +80,10 @@ func followers(r *recipe.Recipe) (text string) {
 	}
 	if o.Average > 0 {
 		text += fmt.Sprintf("; EMA decay %v", o.Average)
+	}
+	form, _ := r.Loss.NewForm() // Of has reported its error
+	if groups := classorder.GroupCount(r.Batch.Classes, form.GroupClasses); groups > 1 {
+		text += fmt.Sprintf("; negatives in %d groups", groups)
 	}
 	if r.Mix.Level != "none" {
 		text += "; one lambda per " + r.Mix.Config().At(r.Mix.Level).Per

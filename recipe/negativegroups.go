@@ -1,0 +1,51 @@
+package recipe
+
+import "slices"
+
+// Multi-similarity follows an anchor's hardest negative, which gets harder as the batch grows. Groups of the base batch's classes keep
+// the loss as it was there (metrix.Form.GroupClasses).
+
+// groupedLoss is the only loss on which loss.group_classes has an effect.
+const groupedLoss = "multi_similarity"
+
+// groupClasses is loss.group_classes where it has an effect, and otherwise 0.
+func (l *Loss) groupClasses() int {
+	if l.Form != groupedLoss {
+		return 0
+	}
+	return l.GroupClasses
+}
+
+func groupsArePossible(r *Recipe) *problem {
+	if r.Loss.groupClasses() == 0 || r.Memory.Size == 0 {
+		return nil
+	}
+	return refuse("loss.group_classes memory.size",
+		"loss.group_classes is %d and memory.size is %d; the embeddings of the cross-batch memory belong to no group, so set one of the two to 0", r.Loss.GroupClasses, r.Memory.Size)
+}
+
+// wantsGroups reports whether scaling has at least doubled the classes of a batch whose negatives can be grouped, and are not yet.
+func (s *resolution) wantsGroups(key string) bool {
+	possible := !s.earlier().ungroupedScaling && s.Loss.Form == groupedLoss && s.Memory.Size == 0
+	if !possible || s.Loss.GroupClasses > 0 || !s.scaledUp() || !s.grows(key) {
+		return false
+	}
+	classes := s.baseClasses()
+	return classes >= 2 && s.Batch.Classes >= 2*classes
+}
+
+// baseClasses is the number of classes in the batch of optimizer.lr_batch_size images. A layer may have stated that batch with the run's
+// images of a class, and a built-in recipe or the first file also with others. If none has, the classes are as large as the run's.
+func (s *resolution) baseClasses() int {
+	images := s.Optimizer.LRBatchSize - s.base.Semi.Unlabelled
+	likeRun := images / s.Batch.Images
+	if s.hasStatedClasses(likeRun) {
+		return likeRun
+	}
+	stated := s.statedBatches()
+	at := slices.IndexFunc(stated, func(b Batch) bool { return b.Classes*b.Images == images })
+	if at < 0 {
+		return likeRun
+	}
+	return stated[at].Classes
+}
