@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -223,8 +224,8 @@ func (s *resolution) whyLessSearch() string {
 // Weights that are ten times as large therefore need ten times the rate to change as much. timm's ResNets of the recipe A1 have
 // such weights. Published rates for fine-tuning are for torchvision's.
 const (
-	usualWeightScale = 0.025
-	maxWeightFactor  = 10
+	usualWeightScale = facts.UsualWeightScale
+	maxWeightFactor  = facts.MaxWeightFactor
 )
 
 // defaultTrunkScale is the default learning rate of a pretrained trunk, as a multiple of that of the head.

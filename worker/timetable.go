@@ -42,14 +42,5 @@ func every(n, step run.Step) bool { return n > 0 && step%n == 0 }
 
 // over reports whether a state is the last: all steps are done, or the last evaluations were none the better.
 func (t *timetable) over(s *state) bool {
-	patience := t.train.Patience
-	if s.step == t.total || patience == 0 || !s.evaluated {
-		return s.step == t.total
-	}
-	for step := s.best.BestAt + 1; step <= s.step; step++ {
-		if t.regular(step) {
-			patience--
-		}
-	}
-	return patience <= 0
+	return s.step == t.total || s.evaluated && method.StopsEarly(t.train, s.best.BestAt, s.step, t.epoch, t.total)
 }

@@ -39,6 +39,12 @@ type All[R any] struct {
 	Chosen func(key, value string)
 }
 
+// The rules round All.WeightScale to a multiple of UsualWeightScale, from 1 to MaxWeightFactor.
+const (
+	UsualWeightScale = 0.025
+	MaxWeightFactor  = 10
+)
+
 // Model is the part of a trained.Network that the rules may know. That package imports recipe, and fills it in.
 type Model[R any] struct {
 	Name string // with its commit or step

@@ -33,6 +33,9 @@ func (p *preparation) findBegun(ctx context.Context) (err error) {
 	if matches && named && p.Begun != nil {
 		err = p.checkOwnRun(ctx)
 	}
+	if p.implicitResume && p.Begun != nil {
+		err = p.checkFrom(ctx)
+	}
 	if p.Begun != nil {
 		p.Begun = new(*p.Begun)
 		p.Begun.Workers = 1 // each command has its own
@@ -59,6 +62,7 @@ type Stated struct {
 
 	dataPath   string
 	hasDecoder bool
+	wire       string // train.wire
 }
 
 // Stated returns that of the request. It is zero for a recipe in a pipe, which can be read only once.
@@ -102,7 +106,7 @@ func isPipe(path string) bool {
 // layers is Stated once File is a recipe.
 func (p *preparation) layers() (s Stated) {
 	read := func(r *recipe.Recipe, given func(string) bool) (recipe.Completion, error) {
-		s = Stated{Name: r.Name, HasVersion: given("version"), Engine: r.Engine.Name, dataPath: r.Data.Path, hasDecoder: given("data.decoder")}
+		s = Stated{Name: r.Name, HasVersion: given("version"), Engine: r.Engine.Name, dataPath: r.Data.Path, hasDecoder: given("data.decoder"), wire: r.Train.Wire}
 		return recipe.Completion{}, nil
 	}
 	_, _ = recipe.LoadWith(read, p.File, p.Set...) // the resolver reports its errors

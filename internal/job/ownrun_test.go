@@ -114,12 +114,12 @@ func TestAnotherDatasetHasItsOwnRun(t *testing.T) {
 }
 
 // saveModel gives a run one checkpoint, whose weights all have one value.
-func saveModel(t *testing.T, run string, step int64, weight float32) {
-	r, err := recipe.Parse("own", []byte("{model: {arch: conv4, norm: group, width: 8, dim: 6}, data: {size: 16}}"), nil)
+func saveModel(t *testing.T, run string, step int64, weight float32, set ...string) {
+	r, err := recipe.Parse("own", []byte("{model: {arch: conv4, norm: group, width: 8, dim: 6}, data: {size: 16}}"), set)
 	require.NoError(t, err)
 	network, err := r.NewNetwork()
 	require.NoError(t, err)
-	tensors := weights.Tensors(network, slices.Repeat([]float32{weight}, network.NumParams()), nil)
+	tensors := weights.Tensors(network, slices.Repeat([]float32{weight}, network.NumParams()), make([]float32, network.NumBuffers()))
 	require.NoError(t, os.RemoveAll(run))
 	m := checkpoint.Manifest{Run: "own", RecipeHash: r.Hash(), Recipe: string(r.Canonical()), Step: step, Seed: 1}
 	_, err = checkpoint.Save(rundir.Checkpoints(run), m, map[string][]checkpoint.Tensor{rundir.ModelFile: tensors}, 1)

@@ -85,9 +85,12 @@ type preparation struct {
 	origins []recipe.Origin
 	initial *facts.Model[recipe.Recipe] // nil if the resolver has not asked for it
 
+	inventory *split.Inventory // see storedInventory
+
 	hasTurbo func() bool // whether this machine has libjpeg-turbo
 
-	namedByImages bool // the first override is the name that takeImages has made
+	namedByImages  bool // the first override is the name that takeImages has made
+	implicitResume bool // the request is that of a job, which resumes without --resume
 }
 
 func newPreparation(q Request) *preparation {
@@ -105,6 +108,7 @@ func (p *preparation) openOutput(ctx context.Context) (err error) {
 		p.Stored, err = rundir.OpenMirror(ctx, &p.Out)
 	}
 	if p.Repeated {
+		p.implicitResume = !p.Resume && !p.OnlyOwn
 		p.Resume = p.Out != "" && rundir.Holds(p.Out)
 	}
 	return usererror.Mark(err)
@@ -196,6 +200,10 @@ func (p *preparation) split(ctx context.Context) (err error) {
 		}
 	}
 	p.Images, p.Split, err = p.Datasets.Open(ctx, from, p.Recipe)
+	if err == nil && !p.Split.Stored {
+		parent, _ := p.parentRun(p.Recipe) // a run that lacks its identity can still be resumed
+		p.Split.Parent = identityOf(parent)
+	}
 	return p.blame(err)
 }
 

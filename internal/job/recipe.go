@@ -8,8 +8,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/facts"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/usererror"
@@ -125,6 +127,10 @@ func Agree(ctx context.Context, q Request, leaders *recipe.Recipe) (data string,
 	}
 	if q.Say != nil {
 		p.Say = q.Say
+	}
+	last, _ := checkpoint.After(rundir.Checkpoints(q.Out), -1)
+	if last != "" { // only the leader knows whether a step is left, see keepWire
+		p.Recipe.Train.Wire = leaders.Train.Wire
 	}
 	if changes := p.Recipe.Changes(leaders); len(changes) > 0 {
 		return "", usererror.Mark(fmt.Errorf("the recipe of this task differs from the leader's: %s; give all tasks the same recipe and settings",

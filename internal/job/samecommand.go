@@ -41,21 +41,21 @@ func (p *preparation) differenceFrom(ctx context.Context, out string, begun *rec
 	if isOther {
 		return "the dataset has none of its images", nil
 	}
-	return "", ctx.Err()
+	return t.differenceOfWire(ctx), ctx.Err()
 }
 
 // differenceOfKeys names the model or the keys that differ in every scenario.
 func (p *preparation) differenceOfKeys(ctx context.Context, dataChanged bool) (string, error) {
-	model := &initialModel{ctx: ctx, begun: p.Begun}
+	model := &initialModel{ctx: ctx, begun: p.Begun, parent: p.storedInventory(ctx).Parent()}
 	var differences []string // nil until the command is valid in a scenario
 	var invalid error
 	for s := range p.scenarios(ctx, model, dataChanged) {
-		found, err := p.hindrancesIn(s, model)
+		found, err := p.hindrancesIn(ctx, s, model)
 		var other otherModel
 		switch {
 		case errors.As(err, &other):
 			return other.Error(), nil
-		case errors.Is(err, bucket.ErrAway), errors.Is(err, bucket.ErrRefused), ctx.Err() != nil:
+		case errors.As(err, new(unreadableData)), errors.Is(err, bucket.ErrAway), errors.Is(err, bucket.ErrRefused), ctx.Err() != nil:
 			return "", cmp.Or(err, ctx.Err())
 		case err != nil:
 			invalid = cmp.Or(invalid, err)
@@ -89,7 +89,8 @@ func (p *preparation) trialOn(out string, begun *recipe.Recipe) *preparation {
 	t.Resume = true
 	t.Begun = begun
 	t.Set = slices.Clone(p.Set)
-	t.Say = nil
+	t.inventory = nil
+	t.Say = func(string, ...any) {}
 	t.Tell = nil
 	t.keepName()
 	if !p.layers().HasVersion {
@@ -105,7 +106,7 @@ func (p *preparation) compareData(ctx context.Context, depth split.Depth) (chang
 	if path == "" { // the images are generated, or not at hand
 		return false, false
 	}
-	inventory, _ := split.ReadInventory(ctx, p.Out) // whoever continues the run reports a damaged one
+	inventory := p.storedInventory(ctx)
 	if inventory == nil {
 		return false, false
 	}
@@ -114,6 +115,17 @@ func (p *preparation) compareData(ctx context.Context, depth split.Depth) (chang
 		return true, false
 	}
 	return !changes.None(), inventory.AllGone(changes)
+}
+
+// storedInventory returns that of the run, or of its twin if only that has begun. It is nil if there is none.
+func (p *preparation) storedInventory(ctx context.Context) *split.Inventory {
+	if p.inventory == nil {
+		p.inventory, _ = split.ReadInventory(ctx, p.Out) // whoever continues the run reports a damaged one
+	}
+	if p.inventory == nil {
+		p.inventory, _ = split.ReadInventory(ctx, rundir.Twin(p.Out))
+	}
+	return p.inventory
 }
 
 // scenarios begin with today's facts and the run's own split. The others depend on what that has shown of the model.
@@ -156,9 +168,9 @@ func otherModels(model *initialModel) (changes []func(*scenario)) {
 	if model.found == nil || model.exact {
 		return changes
 	}
-	const step, steps = 0.025, 10 // as the rule for the backbone's learning rate rounds the weights' scale
-	for i := 1; i <= steps; i++ {
-		changes = append(changes, func(s *scenario) { s.facts.WeightScale = func(*recipe.Recipe) float64 { return float64(i) * step } })
+	for factor := 1; factor <= facts.MaxWeightFactor; factor++ {
+		scale := float64(factor) * facts.UsualWeightScale
+		changes = append(changes, func(s *scenario) { s.facts.WeightScale = func(*recipe.Recipe) float64 { return scale } })
 	}
 	return changes
 }
@@ -177,6 +189,9 @@ func (p *preparation) otherRuns(ctx context.Context, dataChanged bool) (changes 
 			s.facts.Supers = counted.Supers
 		})
 	}
+	if dataChanged { // it may have been the parent's, whose labels the run has then inherited
+		changes = append(changes, func(s *scenario) { s.facts.Parent = p.parentOnAnyImages })
+	}
 	if p.Begun.Version == 1 { // its releases had different defaults
 		changes = append(changes, func(s *scenario) { s.facts.Begun = p.Begun })
 	}
@@ -184,16 +199,19 @@ func (p *preparation) otherRuns(ctx context.Context, dataChanged bool) (changes 
 }
 
 // hindrancesIn resolves the command as a new run in a scenario, and returns the differences with which the begun run cannot go on.
-func (p *preparation) hindrancesIn(s scenario, model *initialModel) ([]string, error) {
+func (p *preparation) hindrancesIn(ctx context.Context, s scenario, model *initialModel) ([]string, error) {
 	r, _, _, err := recipe.Resolve(p.File, slices.Concat(p.settings(), s.set), s.facts)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.checkReadable(ctx, r); err != nil {
 		return nil, err
 	}
 	if model.found != nil { // its place may differ
 		r.Model.Pretrained = p.Begun.Model.Pretrained
 		r.Model.Parent = p.Begun.Model.Parent
 	}
-	return r.Hindrances(p.Begun), nil
+	return append(p.labelDifferences(ctx, r), r.Hindrances(p.Begun)...), nil
 }
 
 // decides reports whether the scenario says something about a key. One with another length says nothing about the length.

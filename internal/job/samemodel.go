@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
@@ -20,8 +21,9 @@ import (
 // initialModel tells whether the model that a command names is the one from which a run began. It still is if it has moved, if its own
 // run has trained on, or if it is gone.
 type initialModel struct {
-	ctx   context.Context
-	begun *recipe.Recipe
+	ctx    context.Context
+	begun  *recipe.Recipe
+	parent *split.Parent // nil if the run has not recorded one
 
 	found   *facts.Model[recipe.Recipe] // nil until describe has recognised the model
 	exact   bool                        // found has the weights from which the run began
@@ -64,13 +66,17 @@ func (m *initialModel) describeAsTrainedFromScratch(name string) (*facts.Model[r
 func (m *initialModel) findInPlace(name string) error {
 	own := m.begun.Model.Pretrained
 	replaced := otherModel{fmt.Sprintf("it began from other weights than %s has now", usertext.Line(name))}
+	recognised, err := m.recognisesParent(name, replaced)
+	if err != nil {
+		return err
+	}
 	original, err := m.open(own)
 	switch {
 	case err != nil:
 		return err
 	case original != nil && (onHub(own) || m.hasWeights(original)):
 		return m.accept(original, true)
-	case original != nil && (!original.Checkpoint || rundir.RunOf(own) != ""): // such a name has no later steps
+	case original != nil && !recognised && (!original.Checkpoint || rundir.RunOf(own) != ""): // such a name has no later steps
 		return replaced
 	}
 	now, err := m.open(name)
@@ -80,10 +86,44 @@ func (m *initialModel) findInPlace(name string) error {
 	case now == nil:
 		m.missing = true
 		return m.accept(&facts.Model[recipe.Recipe]{Name: own, Recipe: m.begun, Checkpoint: true}, false)
-	case isEarlierStep(now.Name, own):
+	case !recognised && isEarlierStep(now.Name, own):
 		return replaced
 	}
 	return m.accept(now, false)
+}
+
+// recognisesParent reports whether the run of a name is the recorded parent, and returns replaced if it is another. It does neither if
+// there is no record, or no run.
+func (m *initialModel) recognisesParent(name string, replaced otherModel) (bool, error) {
+	if m.parent == nil {
+		return false, nil
+	}
+	now, err := parentAt(name)
+	if now == nil {
+		return false, err
+	}
+	if m.parent.MayBecome(now) {
+		return true, nil
+	}
+	model, err := m.open(name)
+	if err != nil || model != nil && m.hasWeights(model) { // a refit may be all that is left of its run
+		return false, err
+	}
+	return false, replaced
+}
+
+// parentAt identifies the run of a name. It returns nil if that is no run.
+func parentAt(name string) (*split.Parent, error) {
+	run, err := trained.FindParent(name)
+	return identityOf(run), err
+}
+
+// identityOf takes what trained.FindParent has returned.
+func identityOf(run *trained.Network) *split.Parent {
+	if run == nil {
+		return nil
+	}
+	return split.NewParent(run.Path, run.Manifest)
 }
 
 // findMoved looks for the run's initial weights under another name, which may be a run that has trained on.

@@ -170,6 +170,17 @@ func IsEvaluated(train recipe.Train, at, epoch, total run.Step) bool {
 	return at == total || every(run.Step(train.EvalEverySteps)) || every(run.Step(train.EvalEveryEpochs)*epoch)
 }
 
+// StopsEarly reports whether the evaluations since the best one, up to a step, have exhausted train.patience.
+func StopsEarly(train recipe.Train, best, at, epoch, total run.Step) bool {
+	worse := 0
+	for step := best + 1; step <= at && train.Patience > 0; step++ {
+		if IsEvaluated(train, step, epoch, total) {
+			worse++
+		}
+	}
+	return train.Patience > 0 && worse >= train.Patience
+}
+
 func evaluatedImages(cfg Config) string {
 	switch protocol := cfg.Recipe.Data.Protocol; {
 	case protocol == recipe.ProtocolAll, protocol == recipe.ProtocolTrain && cfg.Plan != nil && !cfg.Plan.Given:

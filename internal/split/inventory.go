@@ -23,6 +23,7 @@ type Inventory struct {
 	annotations string // digest of what the index says beyond that; empty if it is unknown
 	images      []item // in the order of the pool; empty if the run did not list them
 	validates   bool
+	parent      *Parent // of the run, and no part of its data
 }
 
 // identity is how the index of a dataset names an image.
@@ -144,6 +145,19 @@ func (o *Opener) Compare(ctx context.Context, earlier *Inventory, path string, r
 	now := takeInventory(set, r, sums)
 	now.add(unlabelled)
 	return earlier.Diff(now), nil
+}
+
+// ReadAlike reports whether two recipes find the same images, labels, splits and groups in the dataset at a path.
+func (o *Opener) ReadAlike(ctx context.Context, path string, a, b *recipe.Recipe) (bool, error) {
+	var indexes []string
+	for _, r := range []*recipe.Recipe{a, b} {
+		set, err := o.Whole(ctx, path, r)
+		if err != nil {
+			return false, err
+		}
+		indexes = append(indexes, digest(set, r)+annotations(set, r))
+	}
+	return indexes[0] == indexes[1], nil
 }
 
 // Distinguish returns, for each inventory, the place of the first one that has the same data. Nil inventories are only like each other.

@@ -54,6 +54,8 @@ type Plan struct {
 	// changes are of test images.
 	SinceParent  Changes
 	ChangedTests int
+	// Parent is the run from which this one starts, whether or not its split is inherited. It is nil if that is unknown.
+	Parent *Parent
 
 	set         *dataset.Set
 	recipe      *recipe.Recipe

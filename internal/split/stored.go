@@ -30,6 +30,8 @@ type storedSplit struct {
 	ByIndex bool `json:"by_index,omitempty"`
 	// Copy is the copyMark of the dataset that was split.
 	Copy uint64 `json:"copy,omitempty"`
+	// Parent is Plan.Parent.
+	Parent *Parent `json:"parent,omitempty"`
 	// Hashes is Plan.Hashes. It spares the workers a pass over the files.
 	Hashes *filehash.Table `json:"file_hashes,omitempty"`
 	// Images are in the order of the pool. If the splits are given and nothing was drawn, earlier releases listed none.
@@ -71,7 +73,7 @@ func Encode(plan *Plan) ([]byte, error) {
 	s := storedSplit{
 		Format: rundir.SplitFormat, Digest: digest(set, r), Annotations: annotations(set, r), DrawnBy: drawnBy(r), FirstHalf: len(set.Train.Images),
 		Grouped: plan.Grouped, Ungrouped: plan.Ungrouped, Settled: plan.Settled, Inherited: plan.Inherited, ByIndex: plan.Sums == nil,
-		Hashes: plan.Hashes, Unlabelled: plan.unlabelled, Copy: plan.copyMark,
+		Hashes: plan.Hashes, Unlabelled: plan.unlabelled, Copy: plan.copyMark, Parent: plan.Parent,
 	}
 	if !plan.Given || !s.ByIndex || len(plan.Pool.Images) <= mostListed {
 		s.Images = plan.list()
@@ -126,7 +128,7 @@ func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
 }
 
 func (s *storedSplit) inventory() *Inventory {
-	v := &Inventory{digest: s.Digest, annotations: s.Annotations, images: make([]item, len(s.Images))}
+	v := &Inventory{digest: s.Digest, annotations: s.Annotations, parent: s.Parent, images: make([]item, len(s.Images))}
 	validates := roleNames()[Validates]
 	for i, im := range s.Images {
 		v.images[i] = item{im.identity, im.Sum}
@@ -202,6 +204,7 @@ func (s *storedSplit) apply(set *dataset.Set, out string, r *recipe.Recipe) (*Pl
 func (s *storedSplit) restore(plan *Plan, out string) (*Plan, error) {
 	plan.Stored = true
 	plan.copyMark = s.Copy
+	plan.Parent = s.Parent
 	plan.unlabelled = s.Unlabelled
 	if len(s.Images) == 0 {
 		return plan, nil

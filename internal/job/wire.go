@@ -1,0 +1,80 @@
+package job
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/method"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+)
+
+// A resume may change train.wire, but that changes the result only of steps that are still to come. If none is, the run's result is that
+// of its own format.
+
+// trainsOn reports whether a resume with a plan and its keys of train would add a step to the finished run in an output folder.
+func trainsOn(out string, train recipe.Train, plan *dryrun.Plan) bool {
+	result, err := rundir.ReadResult(out)
+	if err != nil {
+		return true
+	}
+	total := run.Step(plan.Steps)
+	stopped := result.Best != nil && method.StopsEarly(train, result.Best.Step, result.Steps, run.Step(plan.PerEpoch), total)
+	return result.Steps < total && !stopped
+}
+
+// differenceOfWire is that of a command which would get the result of a finished run with another train.wire.
+func (p *preparation) differenceOfWire(ctx context.Context) string {
+	asked, used := p.layers().wire, p.Begun.Train.Wire
+	if asked == used || !rundir.Finished(p.Out) {
+		return ""
+	}
+	resumed := *p
+	if resumed.planResume(ctx) != nil || trainsOn(p.Out, resumed.Recipe.Train, resumed.Needs) { // the resume reports the error
+		return ""
+	}
+	return fmt.Sprintf("train.wire is %s instead of %s", asked, used)
+}
+
+// planResume sets Recipe and Needs as the resume of Begun would.
+func (p *preparation) planResume(ctx context.Context) (err error) {
+	p.Recipe, _, _, err = recipe.Resolve(p.File, p.settings(), p.facts(ctx))
+	if err != nil {
+		return err
+	}
+	if err := p.findData(ctx); err != nil {
+		return err
+	}
+	if err := p.split(ctx); err != nil {
+		return err
+	}
+	data, train, err := p.plannedData(p.Recipe)
+	if err != nil {
+		return err
+	}
+	p.Needs, err = dryrun.Of(p.Recipe, nil, data, train)
+	return err
+}
+
+// keepWire gives a job that trains no step the train.wire of its run, so that the stored recipe still says how that was trained.
+func (p *preparation) keepWire(ctx context.Context) error {
+	if p.Purpose != Train || p.Begun == nil || p.Recipe.Train.Wire == p.Begun.Train.Wire || !p.trainsNoStep(ctx) {
+		return nil
+	}
+	used := p.Begun.Train.Wire
+	p.tell(event.Note(""), fmt.Sprintf("train.wire stays %s, since the run has no step left. For %s, start a new run in another folder with --out.", used, p.Recipe.Train.Wire))
+	p.Recipe.Train.Wire = used
+	return nil
+}
+
+// trainsNoStep is also true of an unfinished run whose checkpoint has all steps, unless a refit follows.
+func (p *preparation) trainsNoStep(ctx context.Context) bool {
+	if p.Earlier.Result != nil {
+		return !trainsOn(p.Out, p.Recipe.Train, p.Needs)
+	}
+	last, _ := p.Stored.After(ctx, p.Out, p.Needs.Steps-1) // estimate has reported the error
+	return last != "" && !p.Outline().Refits
+}

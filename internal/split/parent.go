@@ -1,0 +1,51 @@
+package split
+
+import (
+	"path"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Parent identifies the run from which another has started, as it was then. It is stored with the split, which is inherited from there.
+// Unlike model.parent, the hash of one checkpoint, it still recognises that run after it has trained on.
+type Parent struct {
+	Recipe  string `json:"recipe"`  // canonical
+	Classes string `json:"classes"` // digest of those that it trains on
+	Weights string `json:"weights"` // SHA-256 of its model's file
+	Step    int64  `json:"step"`
+	Folder  string `json:"folder"` // that has its checkpoint, such as best
+}
+
+// NewParent identifies a run by its checkpoint from before any refit, which is in a folder.
+func NewParent(folder string, m checkpoint.Manifest) *Parent {
+	return &Parent{
+		Recipe: m.Recipe, Classes: m.Extra[checkpoint.TrainedOn], Weights: m.Files[rundir.ModelFile+".safetensors"].SHA256,
+		Step: m.Step, Folder: path.Base(path.Dir(folder)),
+	}
+}
+
+// MayBecome reports whether resuming the run can have made it another one, or has left it as it was.
+func (p *Parent) MayBecome(now *Parent) bool {
+	if now.Weights == p.Weights {
+		return true
+	}
+	if now.Folder == p.Folder && now.Step <= p.Step || now.Classes != p.Classes && p.Classes != "" {
+		return false
+	}
+	was, err := recipe.Parse("the parent's recipe", []byte(p.Recipe), nil)
+	if err != nil { // only the program that has trained it can read it
+		return true
+	}
+	is, err := recipe.Parse("the model's recipe", []byte(now.Recipe), nil)
+	return err != nil || len(is.Hindrances(was)) == 0
+}
+
+// Parent returns that of the run, or nil if it has none or has not recorded it.
+func (v *Inventory) Parent() *Parent {
+	if v == nil {
+		return nil
+	}
+	return v.parent
+}
