@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,4 +60,31 @@ func TestARunGoesOnAfterItsModelAndImagesHaveMoved(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "photos", r.Name)
 	require.Contains(t, r.Model.Pretrained, "job.2")
+}
+
+// The identity of the parent passes through the workers.
+func TestAParentIsRecognisedByItsRunAndNotByItsPlace(t *testing.T) {
+	w := newWorkspace(t)
+	trains(t)
+	t.Chdir(w.dir)
+	base := []string{"train", w.recipe, "--data", w.data, "--workers=1", "--set=schedule.name=constant"}
+	train := func(flags string) []string { return append(slices.Clone(base), strings.Fields(flags)...) }
+	says(t, train("--out=parent --set=train.steps=1 --set=data.protocol=all")...)
+	child := train("--out=child --from=parent --set=train.steps=1 --resume=auto")
+	says(t, child...)
+	says(t, "export", "parent", "--out=exported.safetensors")
+
+	asJob := func(from string) task {
+		return w.startTask(t, []string{"SLURM_JOB_ID=1"}, "child", "--workers=1", "--set=train.steps=1", "--from", from)
+	}
+	says(t, train("--out=other --set=train.steps=2 --set=data.protocol=all --set=seed=2")...)
+	require.Contains(t, asJob("other").ends(cli.ExitUsage), "--from other is another model")
+	require.NotContains(t, asJob("exported.safetensors").ends(0), "another model")
+
+	says(t, train("--out=parent --set=train.steps=3 --resume")...)
+	require.Contains(t, says(t, child...), "Nothing was trained")
+	require.NoError(t, os.RemoveAll("parent"))
+	require.NoError(t, os.Rename("other", "parent"))
+	_, _, _, err := execute(NewMetrix(), child...)
+	require.ErrorContains(t, err, "other weights than parent has now")
 }

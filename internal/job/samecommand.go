@@ -47,15 +47,23 @@ func (p *preparation) differenceFrom(ctx context.Context, out string, begun *rec
 // differenceOfKeys names the model or the keys that differ in every scenario.
 func (p *preparation) differenceOfKeys(ctx context.Context, dataChanged bool) (string, error) {
 	model := &initialModel{ctx: ctx, begun: p.Begun, parent: p.storedInventory(ctx).Parent()}
+	hindrances := func(s scenario) ([]string, error) { return p.hindrancesIn(ctx, s, model) }
+	unknown := func(key string) bool { return isUnknown(key, model.missing, dataChanged) }
+	return differenceInAll(ctx, p.scenarios(ctx, model, dataChanged), hindrances, unknown)
+}
+
+// differenceInAll names the hindrances that no scenario removes, except those of unknown keys. A scenario in which the command is invalid
+// is left out. A failure that may pass, as that of a bucket, ends the comparison.
+func differenceInAll(ctx context.Context, scenarios iter.Seq[scenario], hindrances func(scenario) ([]string, error), unknown func(key string) bool) (string, error) {
 	var differences []string // nil until the command is valid in a scenario
 	var invalid error
-	for s := range p.scenarios(ctx, model, dataChanged) {
-		found, err := p.hindrancesIn(ctx, s, model)
+	for s := range scenarios {
+		found, err := hindrances(s)
 		var other otherModel
 		switch {
 		case errors.As(err, &other):
 			return other.Error(), nil
-		case errors.As(err, new(unreadableData)), errors.Is(err, bucket.ErrAway), errors.Is(err, bucket.ErrRefused), ctx.Err() != nil:
+		case errors.Is(err, bucket.ErrAway), errors.Is(err, bucket.ErrRefused), ctx.Err() != nil:
 			return "", cmp.Or(err, ctx.Err())
 		case err != nil:
 			invalid = cmp.Or(invalid, err)
@@ -66,7 +74,7 @@ func (p *preparation) differenceOfKeys(ctx context.Context, dataChanged bool) (s
 		differences = slices.DeleteFunc(differences, func(difference string) bool {
 			key := keyOf(difference)
 			agrees := !slices.ContainsFunc(found, func(d string) bool { return keyOf(d) == key })
-			return agrees && s.decides(key) || isUnknown(key, model.missing, dataChanged)
+			return agrees && s.decides(key) || unknown(key)
 		})
 		if len(differences) == 0 {
 			return "", nil

@@ -3,6 +3,7 @@ package job
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"image"
 	"image/png"
@@ -18,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -148,13 +150,29 @@ func TestAnInvalidCommandIsAnErrorAndNoDifference(t *testing.T) {
 	require.ErrorContains(t, err, "batch.")
 }
 
-func TestAnInterruptionDecidesNothing(t *testing.T) {
-	q := unnamed(t)
-	j := begin(t, q)
+func TestOnlyAnInvalidScenarioIsLeftOut(t *testing.T) {
+	afterFailure := func(ctx context.Context, failure error) (string, error) {
+		hindrances := func(s scenario) ([]string, error) {
+			if s.facts.From == "" {
+				return nil, failure
+			}
+			return []string{"seed is 2 instead of 1"}, nil
+		}
+		scenarios := []scenario{{}, {facts: facts.All[recipe.Recipe]{From: "valid"}}}
+		return differenceInAll(ctx, slices.Values(scenarios), hindrances, func(string) bool { return false })
+	}
+	invalid := errors.New("bf16 needs a GPU")
+	difference, err := afterFailure(t.Context(), invalid)
+	require.NoError(t, err)
+	require.Equal(t, "seed is 2 instead of 1", difference)
+	for _, failure := range []error{bucket.ErrAway, bucket.ErrRefused} {
+		_, err = afterFailure(t.Context(), failure)
+		require.ErrorIs(t, err, failure)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := compared(ctx, q, j, "seed=2")
-	require.ErrorIs(t, err, context.Canceled)
+	_, err = afterFailure(ctx, invalid)
+	require.Error(t, err, "an interruption")
 }
 
 func TestARunKeepsTheNameOfItsImages(t *testing.T) {

@@ -63,13 +63,6 @@ func (p *preparation) checkReadable(ctx context.Context, r *recipe.Recipe) error
 	}
 	anew := *r
 	anew.Version = recipe.Default().Version
-	if _, err := p.Datasets.Whole(ctx, path, &anew); err != nil {
-		return unreadableData{err}
-	}
-	return nil
+	_, err := p.Datasets.Whole(ctx, path, &anew)
+	return err
 }
-
-// unreadableData is the error of checkReadable.
-type unreadableData struct{ error }
-
-func (e unreadableData) Unwrap() error { return e.error }

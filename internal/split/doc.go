@@ -8,6 +8,7 @@
 // A Plan is a split. Opener.Open decides the plan of a run, in one of three ways:
 //
 //   - It is stored, if the run has begun (stored.go). The file split.json lists every image with its label, role and contents.
+//     It also identifies the run from which this one has started (parent.go).
 //   - It is inherited, if the run starts from another one (inherit.go). A checkpoint carries the split of its run in a Record.
 //   - Otherwise it is drawn (plan.go, fold.go). Given splits are kept. Without them, a fifth of the classes, of the images or of both
 //     is held out for the test, and the rest is cross-validated. Related images are one group, which stays on one side (groups.go).
