@@ -30,6 +30,7 @@ type Planned struct {
 	Workers               int
 	AnyPrecision          bool   // Recipe leaves engine.precision to the GPU
 	AnyDecoder            bool   `json:",omitempty"` // Recipe leaves data.decoder to the first pod
+	RawPack               bool   `json:",omitempty"` // its images are decoded already
 	VersionNotes          string // follow Recipe in the pods
 	Unreadable            string // why the data could not be read, so that the recipe is not fitted to it
 	Needs                 dryrun.Pod
@@ -109,6 +110,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	}
 	loading := j.Loading()
 	loading.Packed = packed
+	p.RawPack = packed
 	if err == nil {
 		p.Needs, err = dryrun.ForPod(r, data, train, loading, o.GPUs)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -162,6 +163,9 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		if s.SelfContained && r.Unchecked { // metrix train may continue it
 			s.Runs[i].Finished = false
 		}
+	}
+	if note := decoderNote(s.Runs, dataset.HasTurbo()); note != "" {
+		s.Say("Note: %s", note)
 	}
 	runs := s.Runs
 	if s.SelfContained { // metrix train trains the twin, too
