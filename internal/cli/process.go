@@ -16,6 +16,9 @@ const SupervisedEnv = "METRIX_SUPERVISED"
 // Supervised reports whether metrix train has started this process.
 func Supervised() bool { return os.Getenv(SupervisedEnv) != "" }
 
+// InPod is the value of SupervisedEnv if the parent is the process of a pod with its own coordinator.
+const InPod = "pod"
+
 // Leashed returns a channel that closes when the parent process is gone. In a process that was not
 // started by another it never closes.
 func Leashed() <-chan struct{} {

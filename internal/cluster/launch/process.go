@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"time"
 
@@ -40,7 +41,7 @@ func startProcess(name, out string, env, args []string, relay func(event.Event),
 	}
 	p := &process{name: name, log: file.Name(), tail: &tailWriter{to: file, relay: relay}}
 	p.cmd = exec.Command(exe, args...)
-	p.cmd.Env = append(append(os.Environ(), env...), cli.SupervisedEnv+"=1")
+	p.cmd.Env = slices.Concat(os.Environ(), []string{cli.SupervisedEnv + "=1"}, env) // the last value of a variable counts
 	p.cmd.Stdout, p.cmd.Stderr = p.tail, p.tail
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // the terminal's Ctrl-C is the parent's to hand on
 	if p.leash, err = p.cmd.StdinPipe(); err == nil {

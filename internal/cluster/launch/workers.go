@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
@@ -121,6 +122,9 @@ func (w *workers) start(slot int) error {
 	}
 	if addr := nextAddress(os.Getenv(envHTTP), slot); addr != "" {
 		env = append(env, envHTTP+"="+addr)
+	}
+	if w.run.Metrics != nil {
+		env = append(env, cli.SupervisedEnv+"="+cli.InPod)
 	}
 	p, err := startProcess(name, w.run.Out, env, append(w.args, "--name", w.instance(name)), w.relay, w.exits, w.done)
 	if err != nil {

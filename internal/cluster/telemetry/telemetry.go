@@ -136,7 +136,7 @@ func (t *Telemetry) Serve(addr string, ready func() error, page http.Handler) (*
 	}
 	s, err := Listen(addr, mux)
 	if err != nil {
-		return nil, fmt.Errorf("%w; choose another address with --http", err)
+		return nil, fmt.Errorf("%w; choose another address with --http or METRIX_HTTP", err)
 	}
 	return s, nil
 }

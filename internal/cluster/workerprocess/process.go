@@ -96,11 +96,11 @@ func (p *Process) Work(ctx context.Context) (err error) {
 		return err
 	}
 	var connections atomic.Pointer[[2]*nats.Conn]
-	if p.HTTP != "" {
-		server, err := tel.Serve(p.HTTP, func() error { return connected(connections.Load()) }, nil)
-		if err != nil {
-			return cli.Usage(err)
-		}
+	server, err := p.serve(tel, func() error { return connected(connections.Load()) }, optionalAddress())
+	if err != nil {
+		return cli.Usage(err)
+	}
+	if server != nil {
 		defer server.Close()
 	}
 	return p.work(ctx, stop, &connections)
