@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -28,6 +29,7 @@ func confounds() []confound {
 		{name: "batch norm", keys: []string{"model.batchnorm"}, value: batchNorm},
 		{name: "spread classes", keys: []string{"batch.spread"}, value: spreadClasses, follows: keysThatRuleOutSpreading},
 		{name: "shards", keys: []string{"batch.shards", "batch.micro"}, value: func(r *recipe.Recipe) string { return strconv.Itoa(r.Batch.Shards) }},
+		{name: "groups of negatives", keys: []string{"loss.group_classes"}, value: groupsOfNegatives},
 		{name: "recipe version", keys: []string{"version"}, value: func(r *recipe.Recipe) string { return strconv.Itoa(r.Version) }},
 	}
 }
@@ -44,6 +46,11 @@ func spreadClasses(r *recipe.Recipe) string {
 		return "no"
 	}
 	return r.Batch.Spread
+}
+
+func groupsOfNegatives(r *recipe.Recipe) string {
+	form, _ := r.Loss.NewForm() // a loss that only another program knows has no groups
+	return strconv.Itoa(classorder.GroupCount(r.Batch.Classes, form.GroupClasses))
 }
 
 // keysThatRuleOutSpreading are those by which one of two recipes has nothing to spread, or no reason to.
