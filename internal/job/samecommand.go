@@ -97,7 +97,6 @@ func (p *preparation) trialOn(out string, begun *recipe.Recipe) *preparation {
 	t.Resume = true
 	t.Begun = begun
 	t.Set = slices.Clone(p.Set)
-	t.inventory = nil
 	t.Say = func(string, ...any) {}
 	t.Tell = nil
 	t.keepName()

@@ -201,6 +201,20 @@ func TestEachKindOfMachineMayHaveBegunARun(t *testing.T) {
 			require.Empty(t, differenceOf(t, on(q, now), j), "from %v to %v", first, now)
 		}
 	}
+
+	// Only the precision depends on bf16 so far, so no recipe shows that a GPU without it is tried.
+	p := newPreparation(q)
+	p.Begun = recipe.Default()
+	var tried []machine
+	for _, change := range p.otherMachines() {
+		var s scenario
+		change(&s)
+		if s.facts.GPU != nil {
+			gpus, bf16 := s.facts.GPU(nil)
+			tried = append(tried, machine{gpus, bf16})
+		}
+	}
+	require.Equal(t, machines, tried)
 }
 
 func TestWhatGPUsWouldChooseIsAChoiceInARunOnCPUs(t *testing.T) {
@@ -208,7 +222,27 @@ func TestWhatGPUsWouldChooseIsAChoiceInARunOnCPUs(t *testing.T) {
 	q.Set = []string{"name=r"}
 	q.Target = func(*recipe.Recipe) (bool, bool) { return false, false }
 	j := begin(t, q, "engine.precision=bf16")
-	require.Equal(t, "engine.precision is f32 instead of bf16", differenceOf(t, q, j))
+	for _, j.Recipe.Engine.Used = range []string{"gorgonia", "onednn"} {
+		require.Equal(t, "engine.precision is f32 instead of bf16", differenceOf(t, q, j))
+	}
+}
+
+func TestARunOnCPUsIsFoundOnAMachineWithGPUs(t *testing.T) {
+	q := unnamed(t)
+	q.Set = []string{"name=r"}
+	q.Target = func(*recipe.Recipe) (bool, bool) { return false, false }
+	j := begin(t, q)
+	q.Target = func(*recipe.Recipe) (bool, bool) { return true, true }
+	require.Empty(t, differenceOf(t, q, j))
+}
+
+func TestTheVersionOfAFileIsNotReplacedByTheRuns(t *testing.T) {
+	q := unnamed(t)
+	j := begin(t, q, "version=11")
+	text, err := os.ReadFile("r.yaml")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile("r.yaml", append(text, "\nversion: 10"...), 0o644))
+	require.Equal(t, "version is 10 instead of 11", differenceOf(t, q, j))
 }
 
 // pretrainedRun has the settings of a model whose backbone came from elsewhere, and has batch norm.
@@ -238,6 +272,28 @@ func TestTheKeysOfADeletedModelAndOfItsDataAreUnknown(t *testing.T) {
 	j := begin(t, q)
 	require.Equal(t, "halves", j.Recipe.Data.Protocol)
 	require.NoError(t, os.RemoveAll("model"))
+	require.Empty(t, differenceOf(t, q, j))
+}
+
+func TestWhatADeletedPublishedModelDecidedDoesNotCount(t *testing.T) {
+	q := unnamed(t)
+	q.File = "features"
+	q.From = "./model"
+	require.NoError(t, os.Mkdir("model", 0o755))
+	require.NoError(t, os.WriteFile("model/model.safetensors", []byte("weights"), 0o644))
+	require.NoError(t, os.WriteFile("model/config.json", []byte(`{"architecture": "resnet18"}`), 0o644))
+	j := begin(t, q)
+	require.NoError(t, os.RemoveAll("model"))
+	require.Empty(t, differenceOf(t, q, j))
+	require.Empty(t, differenceOf(t, q, j, "model.pool=max"), "no new run could begin, and the resume names the key")
+}
+
+func TestARunWithoutTheHashOfItsModelFollowsThatToALaterStep(t *testing.T) {
+	q := fromModel(t)
+	saveModel(t, "model", 4, 1)
+	j := begin(t, q)
+	j.Recipe.Model.Parent = ""
+	saveModel(t, "model", 8, 2)
 	require.Empty(t, differenceOf(t, q, j))
 }
 
@@ -280,21 +336,18 @@ func TestARunWhoseSplitNoLongerFitsIsStillFound(t *testing.T) {
 func TestSuperClassesAreCountedAnewIfTheSplitNoLongerFits(t *testing.T) {
 	q := unnamed(t)
 	q.Data = "table.csv"
-	q.Set = append(q.Set, "batch.super_classes=1", "batch.classes=2", "batch.images=2", "batch.gpus=8", "engine.name=xla")
-	table := func(skipped string) {
-		rows := "path,label,super,split\n"
-		for n, class := range "bcdefghijk" {
-			for i := range 8 {
-				if path := fmt.Sprintf("photos/%c/x%dx.jpg", class, i); path != skipped {
-					rows += fmt.Sprintf("%s,%c,%d,%s\n", path, class, n/4, []string{"train", "test"}[n/8])
-				}
-			}
+	q.Set = append(q.Set, "batch.super_classes=2", "batch.gpus=8", "data.validation=0")
+	require.NoError(t, os.WriteFile("r.yaml", []byte("model: {arch: conv4, norm: group}\nmix: {level: none}\nbatch: {classes: 2, images: 2}"), 0o644))
+	rows := "path,label,super,split\n"
+	for n, class := range "bcdefghijk" {
+		for i := range 8 {
+			rows += fmt.Sprintf("photos/%c/x%dx.jpg,%[1]c,%[3]d,%s\n", class, i, n/7, []string{"train", "test"}[n/8])
 		}
-		require.NoError(t, os.WriteFile("table.csv", []byte(rows), 0o644))
 	}
-	table("")
+	require.NoError(t, os.WriteFile("table.csv", []byte(rows), 0o644))
 	j := begin(t, q)
-	table("photos/b/x0x.jpg")
+	require.NoError(t, os.Rename("photos/b/x0x.jpg", "photos/b/renamed.jpg"))
+	require.NoError(t, os.WriteFile("table.csv", []byte(strings.Replace(rows, "x0x", "renamed", 1)), 0o644))
 	require.Empty(t, differenceOf(t, q, j))
 }
 
