@@ -55,6 +55,7 @@ for _ in $(seq $runs); do
         await trains_after $(($(wc -l <run/steps.jsonl) + 2))
     done
     ! grep -h 'and not NCCL' train.log || fail "the workers have taken the ring"
+    ! grep -hE 'NCCL (has failed|hangs)' train.log || fail "the workers have blamed NCCL for a kill"
     started=$(cat run/logs/*.log | grep -c 'worker ready')
     [ "$started" -eq $((3 + kills)) ] || fail "$started workers have started for $kills kills"
     kill $train

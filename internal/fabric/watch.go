@@ -28,8 +28,8 @@ func UsualChecks() *Checks {
 	return &Checks{LongSums: []int{1<<17 + 3, 1<<22 + 5}, HangLimit: 75 * time.Second}
 }
 
-// askEvery is the time between two rounds of a step.
-func (c *Checks) askEvery() time.Duration { return min(time.Second, c.HangLimit/4) }
+// askEvery is the time between two rounds of a step. It is well below the silence after which a worker takes frames for lost.
+func (c *Checks) askEvery() time.Duration { return min(time.Second/2, c.HangLimit/4) }
 
 // marks say how far the sums of a rank are. They are those of gpulink.Tally.
 type marks struct{ Offered, Ended int64 }
