@@ -338,7 +338,7 @@ func TestSuperClassesAreCountedAnewIfTheSplitNoLongerFits(t *testing.T) {
 	q.Data = "table.csv"
 	q.Set = append(q.Set, "batch.super_classes=2", "batch.gpus=8", "data.validation=0")
 	require.NoError(t, os.WriteFile("r.yaml", []byte("model: {arch: conv4, norm: group}\nmix: {level: none}\nbatch: {classes: 2, images: 2}"), 0o644))
-	rows := "path,label,super,split\n"
+	rows := "path,label,super_class,split\n"
 	for n, class := range "bcdefghijk" {
 		for i := range 8 {
 			rows += fmt.Sprintf("photos/%c/x%dx.jpg,%[1]c,%[3]d,%s\n", class, i, n/7, []string{"train", "test"}[n/8])
