@@ -4,7 +4,7 @@ import "github.com/metrixml/metrix/internal/fabric/gpulink"
 
 // The long sums of a link's check are made and compared on the devices, so that they cost no copies.
 
-// checkLongSum returns the least number of elements that an own device has right after a sum of n.
+// checkLongSum returns how many elements of a sum of n are right. That is n only if every own device counts so many.
 func (l *link) checkLongSum(m gpulink.Member, n int) (right int, err error) {
 	own := make([]handle, len(l.devices))
 	defer func() { l.free(own...) }()
@@ -29,7 +29,9 @@ func (l *link) checkLongSum(m gpulink.Member, n int) (right int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		right = min(right, count)
+		if count != n { // a faulty device may also give more
+			right = count
+		}
 	}
 	return right, nil
 }

@@ -64,7 +64,7 @@ type Trial struct {
 	Network   string    // as the library calls it; may be empty
 	Bandwidth float64   // bytes that a device sends in a second; 0 if it was not measured
 
-	Right       []int // for each long sum, the least number of elements that an own device has right
+	Right       []int // for each long sum, its length if all own devices have all elements right, and otherwise the count of one that has not
 	NoGPUDirect bool  // the library's log says that GPUDirect RDMA is off
 }
 
