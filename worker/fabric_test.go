@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -166,8 +167,11 @@ func TestWorkersAgreeOnNCCL(t *testing.T) {
 	})
 	t.Run("slow sums get a warning", func(t *testing.T) {
 		nccl.Fault(t, "slow", 50)
+		t.Setenv("NCCL_DEBUG", "INFO")
+		t.Setenv("NCCL_DEBUG_FILE", filepath.Join(t.TempDir(), "log"))
+		t.Setenv("STANDIN_NCCL_GDR", "0")
 		log := train(t, func(first, second *Config) { first.Host, second.Host = "a", "b" })
-		require.Regexp(t, `wait for the network during \d+ % of a step: each sends .* That is with NCCL. Try the default transport`, log)
+		require.Regexp(t, `wait for the network during \d+ % of a step: each sends .* NCCL, whose log says that GPUDirect RDMA is off. Try the default transport`, log)
 	})
 }
 

@@ -156,6 +156,7 @@ func TestWhatCountsAsWaitingForNCCL(t *testing.T) {
 		watch.judge(slog.New(slog.NewTextHandler(&log, nil)), overRing.recent[0], "")
 	}
 	require.Regexp(t, "^.*40 % of a step: each sends 50 MB at 444 Mbit/s.*GPUDirect RDMA is off.*\n.*60 % .*\n$", log.String())
+	require.NotContains(t, ncclRemedy(false), "RDMA")
 }
 
 func TestASlowNetworkIsReportedOnce(t *testing.T) {
