@@ -38,6 +38,8 @@ func (t *Trainer) reside(place *Place, b *Batch) residence {
 // gauged is an accelerator that describes its training for an estimate of its memory, and knows its limit, which is 0 if it has none.
 type gauged interface {
 	Memory() (run gpumemory.Run, limit int64)
+	// EmptyLimit is the limit if other processes hold none of the device's memory.
+	EmptyLimit() int64
 }
 
 // memoryOf describes the steps of a place as its busiest device sees them.
@@ -71,6 +73,10 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 		slog.Warn("the run leaves little device memory for NCCL; if that runs out, start one worker for each GPU with --workers", event.GPUProblem.Attr(""))
 		fits = true
 	}
+	var refusal error
+	if !fits {
+		refusal = t.refuse(run)
+	}
 	reserve := func(shards int) bool {
 		return !slices.ContainsFunc(t.devices, func(d engine.Accelerator) bool {
 			return !d.Reserve(shards*(1+run.MixedImages), run.Rows, run.BatchBytes())
@@ -85,8 +91,8 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 		return r
 	}
 	switch {
-	case !fits:
-		return residence{refusal: tooLarge(placed, limit)}
+	case refusal != nil:
+		return residence{refusal: refusal}
 	case !placed.Recompute:
 		return residence{onDevice: true}
 	case !t.cfg.GradientCache:
@@ -100,6 +106,18 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 	}
 	slog.Info("the activations of all own shards fit into device memory; the gradient cache is skipped", "shards", place.Own.Count)
 	return residence{onDevice: true}
+}
+
+// refuse returns the refusal of a run that would not fit empty devices either. Any other run is tried: if other processes leave it too
+// little, only this worker fails.
+func (t *Trainer) refuse(run gpumemory.Run) error {
+	limit := t.devices[0].(gauged).EmptyLimit()
+	run.NCCL = false
+	placed, fits := run.Within(limit)
+	if fits || placed.FitsButForNCCL(limit) {
+		return nil
+	}
+	return tooLarge(placed, limit)
 }
 
 // tooLarge refuses shards that do not fit, and names the largest that would.

@@ -72,10 +72,12 @@ type sized struct {
 	engine.Accelerator
 	network *model.Network
 	limit   int64
+	held    int64 // by other processes
 	passes  int
 }
 
 func (s sized) Memory() (gpumemory.Run, int64)      { return gpumemory.Run{Network: s.network}, s.limit }
+func (s sized) EmptyLimit() int64                   { return s.limit + s.held }
 func (s sized) Reserve(passes, _ int, _ int64) bool { return passes <= s.passes }
 
 func TestTheResidenceFollowsTheMemoryOfTheDevices(t *testing.T) {
@@ -108,5 +110,8 @@ func TestTheResidenceFollowsTheMemoryOfTheDevices(t *testing.T) {
 
 		tr.devices[0] = sized{network: tr.cfg.Network, limit: 1}
 		require.ErrorContains(t, tr.fit(place, b).refusal, "would run out of memory", name)
+
+		tr.devices[0] = sized{network: tr.cfg.Network, limit: 1, held: ample}
+		require.NoError(t, tr.fit(place, b).refusal, "%s: what other processes hold refuses no run", name)
 	}
 }

@@ -1,6 +1,7 @@
 package xla
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -41,6 +42,9 @@ type compiled struct {
 	packs     sync.Mutex // see uploadPacked
 	cards     []*client  // all, if they are GPUs
 	exchanged exchanged
+	peers     peers
+	handlers  handlers
+	budget    gpumemory.Budget
 
 	fusedAttention bool // see FuseAttention
 }
@@ -116,7 +120,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 		if err != nil {
 			return nil, err
 		}
-		*(*float32)(handle(&options[1].value)) = float32(share)
+		*(*float32)(handle(&options[1].value)) = float32(cmp.Or(from.budget.Share, share))
 		options[2].count = uintptr(len(devices))
 		args.options, args.count = &options[0], uintptr(len(options))
 	} else if len(ordinals) > usualDevices {
@@ -127,7 +131,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	if err := call(p, clientCreate, &args); err != nil {
 		return nil, fmt.Errorf("xla: the plugin %s finds no device that it can use: %w", p.path, err)
 	}
-	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[program]*executable{}}, devices: len(ordinals)}
+	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[program]*executable{}, budget: from.budget}, devices: len(ordinals)}
 	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
 	for i := range clients {
 		c := first
@@ -296,20 +300,6 @@ func (c *client) wait(buffer handle) error {
 		return err
 	}
 	return c.owner(buffer).await(q.first)
-}
-
-// receive starts to copy a buffer of another device to this one.
-func (c *client) receive(buffer handle) (handle, error) {
-	if err := c.watch([]handle{buffer}); err != nil {
-		return nil, err
-	}
-	args := struct {
-		header
-		buffer, device, copied handle
-		_                      room
-	}{buffer: buffer, device: c.device}
-	err := call(c.plugin, bufferToDevice, &args)
-	return args.copied, c.blame(err)
 }
 
 // free gives buffers back; those in use by a program live until it has ended.

@@ -35,7 +35,7 @@ func (c *client) blame(err error) error {
 	if err == nil || errors.As(err, new(cardError)) {
 		return err
 	}
-	err = advise(err, c.memoryFigure)
+	err = advise(err, c.memoryFigure, c.budget.Held)
 	if c.card == "" {
 		return err
 	}

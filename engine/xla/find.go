@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/internal/installed"
 	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/storage/owner"
@@ -29,6 +30,15 @@ var ErrNoPlugin = errors.New(`xla: no PJRT plugin is installed: for NVIDIA GPUs,
 type Plugin struct {
 	Path string
 	root string // folder of Python packages that it lies in; empty if unknown
+
+	budget gpumemory.Budget
+}
+
+// WithBudget returns the plugin for a worker that has planned the memory of its GPUs.
+func (p *Plugin) WithBudget(b gpumemory.Budget) *Plugin {
+	planned := *p
+	planned.budget = b
+	return &planned
 }
 
 // Look finds the plugin that METRIX_XLA_PLUGIN names; or else the first in the folder xla beside the
@@ -78,7 +88,7 @@ var withoutPlugin sync.Map
 func in(root string) *Plugin {
 	for _, pattern := range []string{"jax_plugins/*/*plugin*.so", "*/pjrt_c_api_*_plugin.so"} {
 		if found, _ := filepath.Glob(filepath.Join(root, pattern)); len(found) > 0 {
-			return &Plugin{slices.Max(found), root} // the newest
+			return &Plugin{Path: slices.Max(found), root: root} // the newest
 		}
 	}
 	return nil
@@ -202,7 +212,7 @@ func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*de
 	if err := p.checkUnmixed(); err != nil {
 		return nil, err
 	}
-	if err := p.allowVirtualGPUs(); err != nil {
+	if err := p.chooseAllocator(); err != nil {
 		return nil, err
 	}
 	clients, err := openClients(p, ordinals)

@@ -77,15 +77,20 @@ func TestActivationsThatDoNotFitAreRecomputedOrRefused(t *testing.T) {
 
 func TestOutOfMemoryIsTriedAgainOnlyBelowTheLimit(t *testing.T) {
 	figure := func(i int) int64 { return map[int]int64{poolBytes: 15 << 30, limitBytes: 16 << 30}[i] }
-	err := advise(&Error{"Out of memory while trying to allocate 1.25GiB."}, figure)
+	err := advise(&Error{"Out of memory while trying to allocate 1.25GiB."}, figure, 0)
 	require.True(t, usererror.Is(err))
 	require.ErrorContains(t, err, "batch.micro")
 	require.ErrorAs(t, err, new(*Error))
 
-	err = advise(&Error{"Failed to allocate request for 306.25MiB"}, figure)
+	err = advise(&Error{"Failed to allocate request for 306.25MiB"}, figure, 0)
 	require.False(t, usererror.Is(err), "the other workers continue")
 	require.ErrorContains(t, err, "stop other processes")
-	require.EqualError(t, advise(&Error{"CUDA_ERROR_ILLEGAL_ADDRESS"}, figure), "CUDA_ERROR_ILLEGAL_ADDRESS")
+
+	err = advise(&Error{"Out of memory while trying to allocate 1.25GiB."}, figure, 6<<30)
+	require.False(t, usererror.Is(err), "an empty GPU would have had the room")
+	require.ErrorContains(t, err, "other processes hold 6.0 GiB")
+	require.True(t, usererror.Is(advise(&Error{"Out of memory while trying to allocate 8GiB."}, figure, 6<<30)))
+	require.EqualError(t, advise(&Error{"CUDA_ERROR_ILLEGAL_ADDRESS"}, figure, 0), "CUDA_ERROR_ILLEGAL_ADDRESS")
 }
 
 func FuzzRequestedBytes(f *testing.F) {

@@ -8,19 +8,22 @@ import (
 	"github.com/metrixml/metrix/internal/gpumemory"
 )
 
-// Memory describes the training for an estimate of its memory, without the batch. It also returns the limit of the device's allocator,
-// which is 0 if it does not say.
+// Memory describes the training for an estimate of its memory, without the batch. It also returns the limit to plan with, which is
+// 0 if the device has none.
 func (a accelerator) Memory() (run gpumemory.Run, limit int64) {
 	b, t := a.blocks, a.training
 	run = gpumemory.Run{
 		Network: a.network, BF16: a.precision == engine.BF16, FusedAttention: a.fusesAttention(), Proxies: b.Proxies.Len(),
-		EMA: len(b.Averages) > 0, ClipNorm: t.ClipNorm > 0, GPUs: a.devices, ThroughHost: t.Short, ByteWire: t.Scaled,
+		EMA: len(b.Averages) > 0, ClipNorm: t.ClipNorm > 0, GPUs: a.devices, ThroughHost: t.Short, ByteWire: t.Scaled, NCCL: a.budget.NCCL,
 	}
 	if len(a.trained) > 0 {
 		run.Moments = len(host.Moments(cmp.Or(a.leader, b))) / len(b.Weights)
 	}
-	return run, a.memoryFigure(limitBytes)
+	return run, cmp.Or(a.budget.Limit, a.memoryFigure(limitBytes))
 }
+
+// EmptyLimit is that limit if no other process uses the device.
+func (a accelerator) EmptyLimit() int64 { return cmp.Or(a.budget.Empty, a.memoryFigure(limitBytes)) }
 
 // spareShare of the usable memory is what Reserve leaves free. It only makes a run faster, which is worth no risk.
 const spareShare = 0.15
@@ -31,7 +34,7 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	run, limit := a.Memory()
 	run.Rows, run.Shards = rows, passes
 	bytes += run.Bytes() - run.BatchBytes()
-	if float64(bytes) > (1-spareShare)*float64(run.Usable(limit)) {
+	if gpumemory.ForcesRecomputing() || float64(bytes) > (1-spareShare)*float64(run.Usable(limit)) {
 		return false
 	}
 	const piece = 1 << 28 // bytes
@@ -50,6 +53,7 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 // hasRoom reports whether the device can spare so many bytes beside those in use.
 func (c *client) hasRoom(bytes int64) bool {
 	limit := c.memoryFigure(limitBytes)
+	limit = min(limit, cmp.Or(c.budget.Limit, limit))
 	return limit == 0 || float64(c.memoryFigure(usedBytes)+bytes) <= (1-spareShare)*float64(limit)
 }
 

@@ -24,11 +24,12 @@ func requestedBytes(message string) (bytes float64, failed bool) {
 	return math.Ldexp(number, 10*strings.Index(" KMGT", m[2])), true
 }
 
-// advise adds the cause and the remedy to the error of a failed allocation. figure is client.memoryFigure.
+// advise adds the cause and the remedy to the error of a failed allocation. figure is client.memoryFigure, and other processes
+// have lowered the allocator's limit by so many bytes.
 //
-// A run that exceeds the allocator's limit would do so on any such card, so that is the user's to correct, and is not tried again.
-// Below the limit, the driver has refused memory that the card should have. That is a failure of this worker alone.
-func advise(err error, figure func(int) int64) error {
+// A run that exceeds the limit of an empty card would do so on any such card, so that is the user's to correct, and is not tried again.
+// Below that limit, the card lacks memory that it should have. That is a failure of this worker alone.
+func advise(err error, figure func(int) int64, lowered int64) error {
 	var cause *Error
 	if !errors.As(err, &cause) {
 		return err
@@ -41,6 +42,10 @@ func advise(err error, figure func(int) int64) error {
 	if float64(held)+bytes < float64(figure(limitBytes)) {
 		return fmt.Errorf("the driver is out of memory, although this process holds only %.1f GiB; stop other processes that nvidia-smi shows on this GPU (%w)",
 			float64(held)/(1<<30), err)
+	}
+	if float64(held)+bytes < float64(figure(limitBytes)+lowered) {
+		return fmt.Errorf("the GPU is out of memory, because other processes hold %.1f GiB of it; stop other processes that nvidia-smi shows on this GPU, or use another (%w)",
+			float64(lowered)/(1<<30), err)
 	}
 	return usererror.Mark(fmt.Errorf("the GPU is out of memory; train with a smaller batch.micro (%w)", err))
 }

@@ -57,6 +57,8 @@ func (c *client) compile(p program) (handle, error) {
 	if err != nil {
 		return nil, err
 	}
+	restoreHandlers := c.handlers.keep()
+	defer restoreHandlers()
 	if original != nil {
 		loaded, err := c.duplicate(original)
 		if err == nil { // a plugin that cannot serialize compiles again
@@ -222,7 +224,7 @@ func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([
 	}
 	results, err := c.launch(loaded, n, nil, arguments)
 	if err != nil {
-		return nil, cmp.Or(c.Failure(), advise(err, c.memoryFigure))
+		return nil, cmp.Or(c.Failure(), advise(err, c.memoryFigure, c.budget.Held))
 	}
 	return results, c.watch(results...)
 }

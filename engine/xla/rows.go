@@ -101,7 +101,7 @@ func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.Device
 		return orNil(x, err)
 	}
 	defer x.Release()
-	moved, err := a.receive(x.values)
+	moved, err := a.receive(x.on, x.values, x.n*x.shape.Size())
 	return orNil(&rows{on: a.client, n: x.n, shape: x.shape, values: moved}, err)
 }
 

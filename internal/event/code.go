@@ -23,14 +23,15 @@ const (
 
 // The codes of what a worker tells its supervisor.
 const (
-	Device        Code = "device"         // where it computes
-	GPUProblem    Code = "gpu_problem"    // why it uses no GPU, or should not
-	Network       Code = "network"        // the interface that its gradients take
-	FasterNetwork Code = "faster_network" // another interface is faster
-	SlowTransport Code = "slow_transport" // why gradients do not go from GPU to GPU, as was asked
-	Bandwidth     Code = "bandwidth"      // that NCCL has reached
-	Unsaved       Code = "unsaved"        // Subject is the step at which it stops without a checkpoint
-	OtherHardware Code = "other_hardware" // it was refused, because its CPU or GPU rounds differently
+	Device        Code = "device"          // where it computes
+	GPUProblem    Code = "gpu_problem"     // why it uses no GPU, or should not
+	WrongPeerCopy Code = "wrong_peer_copy" // copies between its GPUs go through the host
+	Network       Code = "network"         // the interface that its gradients take
+	FasterNetwork Code = "faster_network"  // another interface is faster
+	SlowTransport Code = "slow_transport"  // why gradients do not go from GPU to GPU, as was asked
+	Bandwidth     Code = "bandwidth"       // that NCCL has reached
+	Unsaved       Code = "unsaved"         // Subject is the step at which it stops without a checkpoint
+	OtherHardware Code = "other_hardware"  // it was refused, because its CPU or GPU rounds differently
 )
 
 // The codes of what a pod tells metrix job.

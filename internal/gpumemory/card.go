@@ -22,6 +22,15 @@ func Fraction() (float64, error) {
 	return share, nil
 }
 
+// statesFraction reports whether the user has set that part.
+func statesFraction() bool { return os.Getenv(envFraction) != "" }
+
+// EnvRecompute names the variable that keeps xla from skipping a recipe's gradient cache, although the GPUs have the room.
+const EnvRecompute = "METRIX_XLA_RECOMPUTE"
+
+// ForcesRecomputing reports whether it is set.
+func ForcesRecomputing() bool { return os.Getenv(EnvRecompute) == "1" }
+
 // ForcesFusedAttention reports whether the environment selects cuDNN's attention, whatever engine.attention says.
 func ForcesFusedAttention() bool { return os.Getenv("METRIX_XLA_ATTENTION") == "cudnn" }
 

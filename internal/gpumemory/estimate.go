@@ -43,6 +43,7 @@ type Run struct {
 	GPUs        int  // of the worker
 	ThroughHost bool // gradients are summed on the host: there are other workers, or the wire is not exact
 	ByteWire    bool
+	NCCL        bool // needs its room even beside a single GPU
 
 	Batch
 }

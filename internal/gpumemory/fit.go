@@ -6,13 +6,13 @@ const (
 	driverShare = 0.05
 	// fragmentationShare of the allocator's limit is left for gaps between buffers.
 	fragmentationShare = 0.1
-	// ncclBytes are left for NCCL's buffers if a worker has several GPUs.
+	// ncclBytes are left for NCCL's buffers if a worker has several GPUs, or sums with other workers.
 	ncclBytes = 1 << 30
 )
 
 // Usable is the bytes that the run may need if XLA's allocator has a limit.
 func (r Run) Usable(limit int64) int64 {
-	return max(0, limit-int64(fragmentationShare*float64(limit))-when(r.GPUs > 1, ncclBytes))
+	return max(0, limit-int64(fragmentationShare*float64(limit))-when(r.GPUs > 1 || r.NCCL, ncclBytes))
 }
 
 // Within returns the fastest variant of the run that fits an allocator's limit, or else the smallest. All give the same result.

@@ -64,7 +64,12 @@ type Machine struct {
 }
 
 // New builds the stand-ins with the C compiler.
-func New(t testing.TB) *Machine {
+func New(t testing.TB) *Machine { return newMachine(t, "driver.c") }
+
+// NewFaulty is New with a driver whose GPUs have UUIDs, and the faults that testdata/faults.c lists.
+func NewFaulty(t testing.TB) *Machine { return newMachine(t, "faults.c") }
+
+func newMachine(t testing.TB, driver string) *Machine {
 	from, dir := Packages(t), t.TempDir()
 	system, packages := filepath.Join(dir, "system"), filepath.Join(dir, "packages")
 	m := &Machine{trace: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
@@ -74,7 +79,7 @@ func New(t testing.TB) *Machine {
 	plugins, _ := filepath.Glob(filepath.Join(from, "jax_plugins/*/*plugin*.so"))
 	require.NotEmpty(t, plugins, "%s has no plugin", from)
 	names := functionsOf(t, plugins[0])
-	build(t, filepath.Join(system, "libcuda.so.1"), "driver.c", names)
+	build(t, filepath.Join(system, "libcuda.so.1"), driver, names)
 	build(t, filepath.Join(system, "libcudnn.so.9"), "cudnn.c", names, fmt.Sprint("-DMINOR=", SystemCuDNN))
 	build(t, m.PipCuDNN, "cudnn.c", names, fmt.Sprint("-DMINOR=", PipCuDNN))
 	for _, name := range []string{"cudart.so.12", "cublas.so.12", "cublasLt.so.12", "nccl.so.2", "nvidia-ml.so.1"} {
@@ -117,6 +122,9 @@ func build(t testing.TB, library, source string, names []string, flags ...string
 	}
 	others := filepath.Join(t.TempDir(), "others.c")
 	require.NoError(t, os.WriteFile(others, []byte(rest.String()), 0o644))
+	included := t.TempDir()
+	require.NoError(t, os.CopyFS(included, sources))
+	flags = append(flags, "-I"+filepath.Join(included, "testdata"))
 	require.NoError(t, os.MkdirAll(filepath.Dir(library), 0o755))
 	cc := exec.Command("cc", append(flags, "-shared", "-fPIC", "-pthread", "-Wl,-Bsymbolic,-soname,"+filepath.Base(library), "-o", library, others, "-xc", "-", "-ldl")...)
 	cc.Stdin = bytes.NewReader(text)

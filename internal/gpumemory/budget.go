@@ -1,0 +1,70 @@
+package gpumemory
+
+// Occupancy is the memory of a GPU, in bytes.
+type Occupancy struct{ Free, Total int64 }
+
+// Demand is what a worker knows of its run when it opens its GPUs.
+type Demand struct {
+	// Alone returns the run of a worker with so many GPUs that has all shards, as it does when the others have failed.
+	Alone func(gpus int) Run
+	// UsesFabric reports whether a worker with one GPU would sum with NCCL under a limit. It is nil without --transport nccl.
+	UsesFabric func(limit int64) bool
+}
+
+// Budget divides the memory of a worker's GPUs. Its zero value leaves all decisions to the allocator's limit.
+//
+// Only the speed depends on the free memory: it decides whether activations are recomputed. Refusals depend on the total alone, so
+// a worker on another GPU does not get another answer.
+type Budget struct {
+	Share float64 // of each GPU's total memory: the limit of XLA's pool
+	Empty int64   // the limit that the run would plan with on empty GPUs
+	Limit int64   // the one that it plans with, which includes NCCL's room
+	NCCL  bool    // that room is outside the pool
+	Held  int64   // bytes by which other processes have lowered the pool; 0 if they hold no more than a context takes
+}
+
+// mostContextBytes bounds what the CUDA context of this process takes.
+const mostContextBytes = 1 << 30
+
+// NewBudget plans for some GPUs. The result is the zero value if one of them has not answered.
+func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
+	share, err := Fraction()
+	if err != nil {
+		return Budget{}, err
+	}
+	total := gpus[0].Total
+	free := 1.0 // share of the fullest GPU
+	for _, gpu := range gpus {
+		if gpu.Total <= 0 {
+			return Budget{}, nil
+		}
+		total = min(total, gpu.Total)
+		free = min(free, float64(gpu.Free)/float64(gpu.Total))
+	}
+	bytes := func(share float64) int64 { return int64(share * float64(total)) }
+	alone := d.Alone(len(gpus))
+	room := min(driverShare, 1-share)
+	planned := min(share, free-room)
+	smallest, fits := alone.Within(bytes(planned))
+	if !fits && !smallest.FitsButForNCCL(bytes(planned)) { // the run may still train, if the driver gets only its share of what is free
+		planned = min(share, free*(1-room))
+	}
+	b := Budget{Share: share, Empty: int64(share * float64(gpus[0].Total)), Limit: max(1, bytes(planned))}
+	if statesFraction() {
+		return b, nil
+	}
+	b.Share = max(planned, leastShare)
+	if bytes(1-free) > min(mostContextBytes, bytes(driverShare)) {
+		b.Held = bytes(share - planned)
+	}
+	alone.NCCL = true
+	_, fits = alone.Within(b.Limit)
+	b.NCCL = fits && (len(gpus) > 1 || d.UsesFabric != nil && d.UsesFabric(b.Limit))
+	if b.NCCL {
+		b.Share -= ncclBytes / float64(total)
+	}
+	return b, nil
+}
+
+// leastShare keeps the pool of a full GPU above 0, which XLA would take for no limit.
+const leastShare = 1e-4

@@ -1,0 +1,47 @@
+package dryrun
+
+import (
+	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// GPUDemand describes a run on so many classes for a worker that divides the memory of its GPUs. nccl says that it has --transport nccl.
+// Unlike a Plan, it reads no data.
+func GPUDemand(r *recipe.Recipe, classes int, nccl bool) (*gpumemory.Demand, error) {
+	n, err := r.NewNetwork()
+	if err != nil {
+		return nil, err
+	}
+	if r.KeepsFeatures() { // the backbone only evaluates, and the head is small beside it
+		return &gpumemory.Demand{Alone: func(gpus int) gpumemory.Run {
+			return gpumemory.Run{Network: n, BF16: r.Engine.Precision == "bf16", GPUs: gpus, Batch: gpumemory.Batch{Rows: 1, Shards: 1}}
+		}}, nil
+	}
+	form, err := r.Loss.NewForm()
+	if err != nil {
+		return nil, err
+	}
+	b := r.Batch
+	d := Plan{
+		Batch:   Batch{Classes: b.Classes, Images: b.Images, Rows: b.Classes*b.Images + r.Semi.Unlabelled, Shards: b.Shards},
+		sampled: int64(form.NumProxies(r.SampledClasses(classes)) * n.Dim),
+	}
+	d.Data.Train.Classes = classes
+	withShards := func(own, gpus int) gpumemory.Run {
+		plan := d
+		plan.Batch.Own = own
+		return plan.onGPU(r, n, gpus)
+	}
+	demand := &gpumemory.Demand{Alone: func(gpus int) gpumemory.Run { return withShards(b.Shards, gpus) }}
+	if !nccl || b.Shards == 1 {
+		return demand, nil
+	}
+	own := (b.Shards + r.Workers - 1) / r.Workers
+	if r.Workers == 1 { // the recipe does not count the workers of a job, so there may be one for each shard
+		own = 1
+	}
+	demand.UsesFabric = func(limit int64) bool {
+		return d.whyTheRing(r, n, withShards(own, 1), gpumemory.Card{Limit: limit}) == ""
+	}
+	return demand, nil
+}
