@@ -162,13 +162,33 @@ func (t *trainer) startMethod(ctx context.Context, g *generation) (method.Steppe
 	return t.method.Start(ctx, t.group(g))
 }
 
+// countGPUs returns the number of devices of all ranks. Workers of earlier releases do not tell theirs, and count like this one.
+func (t *trainer) countGPUs(ctx context.Context, g *generation) (gpus int, err error) {
+	if !t.training.Batches.Accelerated {
+		return 0, nil
+	}
+	own := engine.Devices(t.steps.Replica())
+	if g.World == 1 || g.protocol < checksHardware {
+		return g.World * own, nil
+	}
+	all, err := g.gatherSums(ctx, "GPUs", uint64(own))
+	for _, n := range all {
+		gpus += int(n)
+	}
+	return gpus, err
+}
+
 // train runs the steps that are left, with evaluations and checkpoints between them.
 func (t *trainer) train(ctx context.Context, g *generation) error {
 	t.generations++
+	gpus, err := t.countGPUs(ctx, g)
+	if err != nil {
+		return err
+	}
 	if g.World != t.world && t.training.Batches.Accelerated {
 		shards := *t.cfg.Recipe
 		shards.Engine.Precision = "bf16" // only the command knows whether the GPUs have it, and advises on it
-		for _, advice := range shards.GPUAdvice(g.World * engine.Devices(t.steps.Replica())) {
+		for _, advice := range shards.GPUAdvice(gpus) {
 			t.log.Warn(advice)
 		}
 	}

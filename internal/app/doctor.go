@@ -1,6 +1,7 @@
 package app
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -20,6 +21,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/crash"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/gpudriver"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/selfcheck"
 	"github.com/metrixml/metrix/internal/storage/scratch"
@@ -29,7 +31,7 @@ import (
 func newDoctor() *cobra.Command {
 	e := recipe.Engine{Name: "auto", Precision: "f32"}
 	var device int
-	var asJSON, trial, train, verbose bool
+	var asJSON, trial, driver, train, verbose bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Show this machine's hardware and libraries, and which engine a recipe would use",
@@ -39,9 +41,10 @@ settings would use here, and why it would not use a faster one.
 
 With --train it tests training on that engine instead, in the precision that training defaults to, without a dataset
 or a network connection. It compares losses and gradients of a CNN and a transformer with the CPU's, repeats a run, kills
-and resumes one, compares one GPU with all, checks train.wire byte, and times and repeats a ResNet-50.
-On an NVIDIA GPU it also checks the gradient, the hash and the speed of fused attention.
-With two, it tries --transport nccl and prints its bandwidth; a failure of that is only a warning.
+and resumes one, recomputes activations, compares one GPU with all, checks copies between GPUs and train.wire byte, and
+times and repeats a ResNet-50. On an NVIDIA GPU it also checks the gradient, the hash and the speed of fused attention.
+With two, it tries --transport nccl and prints its bandwidth. A failure of these two is only a warning.
+On NVIDIA GPUs, it then repeats the first failed check without CUDA graphs, and without virtual memory management.
 It writes ` + doctorFile + `, which has no user or host names (docs/guides/gpu.md).
 
 Exit codes: 0 if an engine can be used; 1 if the engine or precision that was asked for cannot be used here, or a check
@@ -52,13 +55,20 @@ of --train fails; 64 for wrong usage.`,
 			if err := checkEngineFlags(e); err != nil {
 				return cli.Usage(err)
 			}
+			if driver {
+				return printJSON(cmd.OutOrStdout(), gpudriver.Ask())
+			}
 			if trial {
 				return engines.TryXLA(e.Precision, device)
 			}
 			if train {
 				return cli.Interruptible(func(cmd *cobra.Command, _ []string) error { return checkTraining(cmd, e, asJSON) })(cmd, nil)
 			}
-			r, err := engines.Examine(e, device, tryXLA)
+			trialLog := io.Discard
+			if asJSON { // for a program, such as doctor --train
+				trialLog = cmd.ErrOrStderr()
+			}
+			r, err := engines.Examine(e, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
 			r.Program.Revision = cli.Revision()
 			say := newPrinter(cmd, false).briefly(verbose || asJSON)
 			if say.brief {
@@ -78,9 +88,11 @@ of --train fails; 64 for wrong usage.`,
 	f.IntVar(&device, "device", engines.RankDevice, engines.DeviceUsage)
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
 	f.BoolVar(&trial, "trial", false, "only run the convolution")
+	f.BoolVar(&driver, "driver", false, "only print what NVIDIA's driver says")
 	f.BoolVar(&train, "train", false, "test training on this machine, and write "+doctorFile)
 	verboseFlag(f, &verbose)
 	f.Lookup("trial").Hidden = true
+	f.Lookup("driver").Hidden = true
 	return cmd
 }
 
@@ -111,12 +123,12 @@ func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error)
 	return err
 }
 
-// tryXLA is the trial of doctor, which says what to install if it fails on a GPU.
-func tryXLA(precision string, device int) error {
+// tryXLA is the trial of doctor, which says what to install if it fails on a GPU. log gets what its process prints.
+func tryXLA(precision string, device int, log io.Writer) error {
 	if !engines.Accelerated() {
 		return engines.TryXLA(precision, device)
 	}
-	err := tryGPU(context.Background(), precision, device)
+	err := logTrial(context.Background(), precision, device, log)
 	if err == nil || errors.Is(err, errHangs) {
 		return err
 	}
@@ -127,6 +139,11 @@ var errHangs = errors.New("the GPU or its driver may hang, see nvidia-smi")
 
 // tryGPU runs a convolution in a child process, because libraries that do not fit together crash it.
 func tryGPU(ctx context.Context, precision string, device int) error {
+	return logTrial(ctx, precision, device, io.Discard)
+}
+
+// logTrial is tryGPU with a log for what the child prints.
+func logTrial(ctx context.Context, precision string, device int, log io.Writer) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return engines.TryXLA(precision, device)
@@ -136,7 +153,7 @@ func tryGPU(ctx context.Context, precision string, device int) error {
 	defer cancel()
 	var cause crash.Cause
 	child := exec.CommandContext(ctx, exe, "doctor", "--trial", "--precision", precision, "--device", strconv.Itoa(device))
-	child.Stderr = &cause
+	child.Stderr = io.MultiWriter(&cause, &trialLines{to: log})
 	switch err := child.Run(); {
 	case err == nil:
 		return nil
@@ -145,6 +162,24 @@ func tryGPU(ctx context.Context, precision string, device int) error {
 	default:
 		return errors.New(strings.TrimPrefix(strings.TrimSuffix(cmp.Or(cause.String(), err.Error()), "."), "metrix: "))
 	}
+}
+
+// trialLines marks each line of the trial, so that its crash is not taken for one of this process.
+type trialLines struct {
+	to     io.Writer
+	within bool // a line
+}
+
+// Write implements io.Writer. The trial goes on if its lines cannot be written.
+func (t *trialLines) Write(b []byte) (int, error) {
+	for part := range bytes.Lines(b) {
+		if !t.within {
+			fmt.Fprint(t.to, "trial: ")
+		}
+		fmt.Fprintf(t.to, "%s", part)
+		t.within = part[len(part)-1] != '\n'
+	}
+	return len(b), nil
 }
 
 // checkEngineFlags refuses what no recipe could ask for.

@@ -34,8 +34,7 @@ type trainOptions struct {
 	verbose bool
 	inPod   bool
 
-	allWorkers int            // of the tasks that this one leads
-	share      rendezvous.Job // of which this is a task
+	share rendezvous.Job // of which this is a task
 }
 
 func newTrain() *cobra.Command {
@@ -132,10 +131,9 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 	}
 	if j.WorkerPerGPU {
 		o.SplitsGPUs = true
-		o.allWorkers *= o.Joining.GPUs
 		o.devices = 1
 	}
-	machine := job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil, Workers: o.allWorkers, Shared: o.FirstGPUs != nil}
+	machine := job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil, Shared: o.FirstGPUs != nil}
 	measuring, end := say.stage(preparing, estimating)
 	advice, expected := j.Advice(measuring, machine), j.Duration(measuring, machine)
 	nodes := j.PlannedNodes(measuring)
@@ -166,6 +164,15 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 	}
 	for _, e := range say.notes.Warnings() {
 		o.Board.Warn(usertext.Capital(e.Sentence()))
+	}
+	if machine.Tasks {
+		o.Assembled = func(gpus int) {
+			for _, note := range j.AdviceForTasks(gpus) {
+				e := event.Advice(note)
+				say.Tell(e)
+				o.Board.Warn(usertext.Capital(e.Sentence()))
+			}
+		}
 	}
 	runs, err := o.Execute(ctx, stop, j, say)
 	if len(runs) > 0 {

@@ -15,9 +15,7 @@ import (
 // themselves, and only one sum for each task goes through the host. Flags and the workers' variables that say otherwise keep their meaning.
 // The leader takes it back if the run would not fit; see job.Job.WorkerPerGPU.
 func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
-	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
-	stated := o.Workers > 0 || o.devices != 0 || slices.ContainsFunc([]string{"METRIX_DEVICE", "METRIX_DEVICES", "METRIX_WEIGHT"}, isSet)
-	if stated || o.inPod || tasks.Size < 2 && !tasks.Elastic {
+	if o.statesGPUs() || tasks.Size < 2 && !tasks.Elastic {
 		return
 	}
 	gpus := tasks.Devices(engines.Visible())
@@ -29,6 +27,13 @@ func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
 			o.Joining.Tasks = 0
 		}
 	}
+}
+
+// statesGPUs reports whether flags, the workers' variables or a Job's pod say how many GPUs a worker takes, and how many workers there are.
+func (o *trainOptions) statesGPUs() bool {
+	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
+	flagged := o.Workers > 0 || o.devices != 0 && !o.JoinsGPUs
+	return flagged || o.inPod || slices.ContainsFunc([]string{"METRIX_DEVICE", "METRIX_DEVICES", "METRIX_WEIGHT"}, isSet)
 }
 
 // engineOfRun is engine.name of the run that is resumed, or else of the command. It is empty if the recipe can be read only once.

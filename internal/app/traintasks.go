@@ -82,6 +82,10 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
 	o.InJob = tasks.Launcher != "" || tasks.Requeues
 	o.share = tasks
+	if tasks.GPUs == 0 { // otherwise a task cannot take the others
+		o.NodeGPUs = tasks.NodeGPUs
+	}
+	o.Separate = tasks.Beside != ""
 	o.Planned.TaskCores = tasks.CPUs
 	o.takeGPUs(max(1, o.Workers))
 	o.Cores = tasks.Cores(runtime.GOMAXPROCS(0))
@@ -151,19 +155,18 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 		return cli.Usage(errors.New("the tasks of a job start their own NATS server: leave out --nats, or use metrix worker with yours"))
 	}
 	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Tell}
+	task.Flexible = !o.statesGPUs() && tasks.GPUs == 0
 	task.AwaitsPods = mustBeNew && cmd.Flags().Changed("timeout")
 	o.Workers = 0 // they are not the recipe's
 	// With --resume=false, a new leader still continues the job's own run. That begins only after all tasks have arrived.
 	var ownRun atomic.Bool
 	ownRun.Store(!rundir.Holds(o.Out))
-	allWorkers := tasks.Size * task.Workers
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
 		own := *o
 		own.Cluster = c
 		if !o.Repeated && ownRun.Load() {
 			own.Resume = rundir.Holds(o.Out)
 		}
-		own.allWorkers = allWorkers
 		return own.train(ctx, stop, cmd.OutOrStdout(), say)
 	}
 	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) {

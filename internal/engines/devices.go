@@ -1,6 +1,7 @@
 package engines
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -53,37 +55,36 @@ func SumsAmongGPUs(name string) bool {
 	return (name == "xla" || name == "auto") && len(devices) > 1 && !slices.ContainsFunc(devices, differs) && Accelerated()
 }
 
-// OpenDevices opens the engine of a worker that owns several devices; device is the first. The log gets its Placement.
-func OpenDevices(r *recipe.Recipe, name string, device int, count Count, log *slog.Logger) (engine.Engine, error) {
+// OpenDevices opens the engine of a worker that owns several devices; device is the first. The worker must log the Placement.
+func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand *gpumemory.Demand, log *slog.Logger) (engine.Engine, Placement, error) {
 	visible := Visible()
 	if count == allDevices {
 		count = Count(visible)
 	}
 	if count <= 1 {
-		eng, at, err := Open(r, name, device, log)
-		if err == nil {
-			at.Log(log)
-		}
-		return eng, err
+		return open(r, name, device, demand, log)
 	}
 	p, e, err := pluginFor(r, name, count)
 	if err != nil {
-		return nil, err
+		return nil, Placement{}, err
 	}
 	numbers, err := devicesFrom(device, int(count), visible)
 	if err != nil {
-		return nil, err
+		return nil, Placement{}, err
 	}
 	if shards := r.Batch.Shards; shards < len(numbers) { // idle devices would send the collectives of the others through the host
 		log.Warn(fmt.Sprintf("using %d of the %d GPUs of --devices, because batch.shards is %[1]d", shards, count))
 		numbers = numbers[:shards]
 	}
+	p, err = budgeted(p, demand, numbers...)
+	if err != nil {
+		return nil, Placement{}, Blame(err)
+	}
 	eng, err := p.OpenSeveral(engine.Precision(e.Precision), numbers...)
 	if err != nil {
-		return nil, Blame(err)
+		return nil, Placement{}, Blame(err)
 	}
-	placed("xla", e.Precision, numbers...).Log(log)
-	return configured(eng, e), nil
+	return configured(eng, e), placed("xla", e.Precision, numbers...), nil
 }
 
 // pluginFor returns the plugin that computes on several devices, and refuses a number that it cannot have.
@@ -100,7 +101,11 @@ func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.
 		return nil, e, Blame(err)
 	}
 	if visible := Visible(); p.Accelerates() && int(count) > visible {
-		return nil, e, usererror.Mark(fmt.Errorf("--devices is %v, but there are %d GPUs", count, visible))
+		hint := ""
+		if len(listedInstances()) > visible {
+			hint = "; CUDA does not show a process all MIG instances, so start a worker for each with --workers"
+		}
+		return nil, e, usererror.Mark(fmt.Errorf("--devices is %v, but there are %d GPUs%s", count, visible, hint))
 	}
 	return p, e, nil
 }
@@ -121,8 +126,21 @@ func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Pla
 	return openEachGPU(e, int(count))
 }
 
+// envGPUList names the variable with which a supervisor gives a worker GPUs that need not follow each other.
+const envGPUList = "METRIX_GPU_LIST"
+
+// ListGPUs returns the entry of a worker's environment that gives it some GPUs.
+func ListGPUs(numbers []int) string {
+	list, _ := json.Marshal(numbers) // numbers cannot fail
+	return envGPUList + "=" + string(list)
+}
+
 // devicesFrom are the numbers of a worker's devices. Without --device, each process of a host takes the next ones.
 func devicesFrom(device, count, visible int) (numbers []int, err error) {
+	var listed []int
+	if json.Unmarshal([]byte(os.Getenv(envGPUList)), &listed) == nil && len(listed) == count {
+		return listed, nil
+	}
 	if rank := os.Getenv(LocalRank); device == RankDevice && rank != "" {
 		process, err := DeviceOfRank(rank, 1<<20)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -33,12 +34,15 @@ type Skipped struct {
 
 // Find returns the engine of a recipe; for auto the fastest that can be used, and the faster ones
 // that cannot. device counts the visible GPUs from 0, or is RankDevice.
-func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) {
+func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) { return find(e, device, nil) }
+
+// find is Find for a worker with a demand, which is nil for other programs.
+func find(e recipe.Engine, device int, demand *gpumemory.Demand) (engine.Engine, []Skipped, error) {
 	if e.Name != "auto" {
 		if !slices.Contains(Names[:], e.Name) {
 			return nil, nil, fmt.Errorf("engine %q is not part of this program; use %s", e.Name, Usage)
 		}
-		eng, err := OpenNamed(e.Name, e.Precision, device)
+		eng, err := openNamed(e.Name, e.Precision, device, demand)
 		return configured(eng, e), nil, err
 	}
 	var faster []Skipped
@@ -47,7 +51,7 @@ func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) {
 			faster = append(faster, Skipped{name, xla.ErrNoPlugin})
 			continue
 		}
-		eng, err := OpenNamed(name, e.Precision, device)
+		eng, err := openNamed(name, e.Precision, device, demand)
 		if err == nil {
 			return configured(eng, e), faster, nil
 		}
@@ -63,11 +67,11 @@ func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) {
 	return nil, faster, fmt.Errorf("no engine computes in %s here: %w", e.Precision, errors.Join(errs...))
 }
 
-// OpenNamed returns the engine of a name, or why it cannot be used.
-func OpenNamed(name, precision string, device int) (engine.Engine, error) {
+// openNamed returns the engine of a name, or why it cannot be used.
+func openNamed(name, precision string, device int, demand *gpumemory.Demand) (engine.Engine, error) {
 	switch {
 	case name == "xla":
-		return openXLA(precision, device)
+		return openXLA(precision, device, demand)
 	case name == "cuda":
 		return openCUDA(precision, device)
 	case precision == "tf32", precision == "bf16" && name == "gorgonia":
@@ -93,12 +97,16 @@ func Accelerated() bool {
 	return err == nil && p.Accelerates()
 }
 
-func openXLA(precision string, device int) (engine.Engine, error) {
+func openXLA(precision string, device int, demand *gpumemory.Demand) (engine.Engine, error) {
 	p, err := xla.Look()
 	if err != nil {
 		return nil, err
 	}
 	device, err = deviceOf(device)
+	if err != nil {
+		return nil, err
+	}
+	p, err = budgeted(p, demand, device)
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +153,11 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 // Open opens the engine of a recipe, or the one of a name if it is not empty, for programs that compute. They must show the Placement.
 // The log learns why auto goes on without oneDNN.
 func Open(r *recipe.Recipe, name string, device int, log *slog.Logger) (engine.Engine, Placement, error) {
+	return open(r, name, device, nil, log)
+}
+
+// open is Open for a worker with a demand, which is nil for other programs.
+func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, log *slog.Logger) (engine.Engine, Placement, error) {
 	e, err := Of(r, name)
 	if err != nil {
 		return nil, Placement{}, err
@@ -152,7 +165,7 @@ func Open(r *recipe.Recipe, name string, device int, log *slog.Logger) (engine.E
 	if device, err = deviceFor(e.Name, device); err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	eng, faster, err := Find(e, device)
+	eng, faster, err := find(e, device, demand)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}

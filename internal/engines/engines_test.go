@@ -20,7 +20,7 @@ func TestAutoTakesTheFirstEngineThatCanBeUsed(t *testing.T) {
 	for i, s := range faster {
 		require.Equal(t, Names[i], s.Name)
 		require.Error(t, s.Reason)
-		_, err := OpenNamed(s.Name, "f32", RankDevice)
+		_, err := openNamed(s.Name, "f32", RankDevice, nil)
 		require.Error(t, err, "auto Skipped an engine that can be used")
 	}
 	_, _, err = Find(recipe.Engine{Name: "cudnn", Precision: "f32"}, RankDevice)

@@ -83,7 +83,7 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	}
 	for _, name := range Names {
 		s := State{Name: name}
-		eng, err := OpenNamed(name, e.Precision, device)
+		eng, err := openNamed(name, e.Precision, device, nil)
 		if err == nil {
 			s.Description = eng.Description()
 			err = Close(eng)

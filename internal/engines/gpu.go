@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/gpudriver"
 	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -39,6 +42,30 @@ func Cards() (cards []gpumemory.Card, err error) {
 	slices.SortStableFunc(cards, func(a, b gpumemory.Card) int { return cmp.Compare(a.Limit, b.Limit) })
 	return cards, err
 }
+
+// budgeted gives NVIDIA's plugin a budget for the memory that some GPUs have free now. Without a demand, it may take its usual share.
+func budgeted(p *xla.Plugin, demand *gpumemory.Demand, gpus ...int) (*xla.Plugin, error) {
+	if demand == nil || !isForNVIDIA(p) {
+		return p, nil
+	}
+	sharesHost := gpudriver.SharesHostMemory()
+	var memory []gpumemory.Occupancy
+	for _, gpu := range gpus {
+		m := gpudriver.Memory(gpu)
+		if sharesHost {
+			m.Free = m.Total
+		}
+		memory = append(memory, m)
+	}
+	b, err := gpumemory.NewBudget(memory, *demand)
+	if b.Limit > 0 {
+		slog.Info("GPU memory is planned", "limit_bytes", b.Limit, "held_by_others_bytes", b.Held, "pool_share", float32(b.Share), "room_for_nccl", b.NCCL)
+	}
+	return p.WithBudget(b), err
+}
+
+// isForNVIDIA reports whether a plugin computes with NVIDIA's driver.
+func isForNVIDIA(p *xla.Plugin) bool { return strings.Contains(filepath.Base(p.Path), "cuda") }
 
 // HasBF16 reports whether the GPUs here have tensor cores for bf16, which NVIDIA's lack before compute capability 8.
 func HasBF16() bool { return !olderThan(8) }

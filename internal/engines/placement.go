@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -94,12 +93,12 @@ func UnusedGPUs(r *recipe.Recipe) string {
 // whyUnused explains why the engine that was asked for, which Of has made the chosen one, computes on the CPU. skipped is what Find
 // has passed over, if it was called.
 func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) string {
-	if list, set := os.LookupEnv("CUDA_VISIBLE_DEVICES"); set && (list == "" || list == "-1") {
+	if list, set := os.LookupEnv(EnvVisible); set && (list == "" || list == "-1") {
 		return "" // the user has hidden them
 	}
 	m, present := probe.Driver()
 	plugin, missing := xla.Look()
-	forNVIDIA := missing == nil && strings.Contains(filepath.Base(plugin.Path), "cuda")
+	forNVIDIA := missing == nil && isForNVIDIA(plugin)
 	although := fmt.Sprintf("%s, although this machine has %d", NoGPU, len(m.Devices))
 	switch {
 	case len(m.Devices) == 0 && asked == "auto" && (present || forNVIDIA):

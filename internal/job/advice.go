@@ -31,15 +31,14 @@ var earlierXLA = regexp.MustCompile(`^$|\[revision 2\]$`)
 type Machine struct {
 	Devices engines.Count // of each worker
 	Cores   int           // 0 for all
-	Tasks   bool          // other machines take part
-	Workers int           // of all tasks, if there are any
+	Tasks   bool          // other machines take part, whose GPUs are not known yet; see AdviceForTasks
 	Shared  bool          // its other GPUs are those of other tasks
 }
 
 // Advice names what keeps the GPUs of a job waiting, or that it exceeds the memory of a machine without any.
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
-	gpus, bf16 := j.Target(r)
+	gpus, _ := j.Target(r)
 	if xla := gpus || r.Engine.Name == "xla"; xla && j.Resume {
 		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && earlierXLA.MatchString(m.Extra[checkpoint.Engine]) {
 			all = []string{checkpoint.OtherEngine}
@@ -64,14 +63,10 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if !gpus {
 		return all
 	}
-	advised := *r
-	if !bf16 { // so there is nothing to say about the precision
-		advised.Engine.Precision = "bf16"
-	}
 	each, visible := on.Devices.GPUs(), engines.Visible()
-	all = append(all, j.GPUAdvice(&advised, func(workers int) int {
-		return cmp.Or(on.Workers, j.Planned.Tasks*j.Planned.Workers, workers) * each
-	})...)
+	if !on.Tasks {
+		all = append(all, j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * each })...)
+	}
 	busy := here * each
 	if on.Tasks {
 		busy = visible
@@ -80,6 +75,24 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	}
 	busy = min(busy, cmp.Or(visible, busy), r.Batch.Shards)
 	return append(all, dryrun.LoaderAdvice(cmp.Or(on.Cores, runtime.GOMAXPROCS(0)), j.TimedLoading(ctx).Demand(r, here, busy))...)
+}
+
+// AdviceForTasks is the rest of the Advice for a job of several tasks, once it is known that they take so many GPUs.
+func (j *Job) AdviceForTasks(gpus int) []string {
+	return j.adviceOnGPUs(func(int) int { return gpus })
+}
+
+// adviceOnGPUs is GPUAdvice for the GPUs of the job's target.
+func (j *Job) adviceOnGPUs(count func(workers int) int) []string {
+	advised := *j.Recipe
+	gpus, bf16 := j.Target(j.Recipe)
+	if !gpus {
+		return nil
+	}
+	if !bf16 { // so there is nothing to say about the precision
+		advised.Engine.Precision = "bf16"
+	}
+	return j.GPUAdvice(&advised, count)
 }
 
 // SweepAdvice is Advice for so many runs like this one at the same time. It leaves out the data loader, and what would change the recipe.

@@ -56,6 +56,7 @@ func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, stage Stage, n
 		case <-time.After(pollInterval):
 		}
 	}
+	l.divide(ctx, r)
 	return workersOf(l.tasks(ctx, nil)), nil
 }
 

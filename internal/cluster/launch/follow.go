@@ -121,26 +121,6 @@ func workersOf(tasks []claim.Holder) (n int) {
 	return n
 }
 
-// inventory says how many workers and GPUs a job has, with a warning if they do not match. The tasks of earlier releases do not say how many
-// GPUs their workers take, so gpusPerWorker counts for them.
-func inventory(tasks []claim.Holder, gpusPerWorker int) event.Event {
-	workers, gpus, used := workersOf(tasks), 0, 0
-	for _, task := range tasks {
-		gpus += task.GPUs
-		used += task.Workers * cmp.Or(task.Devices, gpusPerWorker, 1)
-	}
-	text := fmt.Sprintf("the job has %d task(s) on %s, with %d worker(s) and %d GPU(s)", len(tasks), hosts(tasks), workers, gpus)
-	switch {
-	case gpus == 0 || used == gpus:
-		return event.About("job", text)
-	case used < gpus:
-		text += fmt.Sprintf(". Warning: %d GPU(s) stay idle; --workers sets the number of workers of each task", gpus-used)
-	case used > gpus:
-		text += ". Warning: workers share GPUs and may run out of memory; start fewer tasks, or lower --workers"
-	}
-	return event.Event{Kind: event.Warning, Text: text}
-}
-
 // lostSteps says how many completed steps no checkpoint holds; "" for none. unsaved is a step that the step log may lack.
 func (t *Run) lostSteps(ctx context.Context, unsaved int64) string {
 	if h, err := rundir.ReadHistory(t.Out); err == nil && len(h.Points) > 0 {

@@ -131,10 +131,12 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 			return err
 		}
 	}
+	t.settle(ctx, a, r)
 	if a.WorkerPerGPU && t.JoinsGPUs {
 		t.splitGPUs()
 	}
-	own := share{count: t.Workers, first: t.Job.LocalRank * t.Workers, shared: t.Job.LocalSize > 1, id: t.claim.Name(), name: fmt.Sprintf("task-%d-", t.Job.Rank)}
+	own := t.share()
+	own.id = t.claim.Name()
 	own.quiet = t.leading == nil
 	if t.Job.Rank < 0 {
 		host, _ := os.Hostname()
@@ -152,6 +154,11 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 	}
 	t.workers, t.ending = w, w.done
 	return nil
+}
+
+// share is the workers of this task.
+func (t *Task) share() share {
+	return share{count: t.Workers, first: t.Job.LocalRank * t.Workers, shared: t.Job.LocalSize > 1, name: fmt.Sprintf("task-%d-", t.Job.Rank)}
 }
 
 // dismiss asks the workers to stop.

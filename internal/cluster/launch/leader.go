@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/metrixml/metrix/internal/cluster/gpushare"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -29,6 +30,9 @@ type leadership struct {
 	assembled bool            // all have
 	inherited run.ID          // for which this task had workers when its term began
 	claims    *claim.Observer
+
+	onCPU    bool             // the job's recipe takes no GPUs
+	division map[string][]int // of the GPUs among the tasks that had arrived
 }
 
 func (l *leadership) working() bool { return l != nil && l.done != nil }
@@ -64,6 +68,12 @@ func (l *leadership) tasks(ctx context.Context, t *Run) (tasks []claim.Holder) {
 	all, _ := l.claims.All(ctx) // they are read again soon
 	for _, s := range all {
 		if s.Owner == l.task.Job.ID && (s.Alive || l.assembled && !s.Outdated()) { // others may be left by an earlier job with the same id
+			if takes, divided := l.division[s.Name]; divided {
+				gpushare.Settle(&s.Holder, takes)
+			}
+			if l.onCPU {
+				s.Cards = nil
+			}
 			if t != nil && t.SplitsGPUs {
 				splitGPUs(&s.Holder)
 			}
@@ -91,6 +101,7 @@ func (l *leadership) assign(ctx context.Context, t *Run, _ Screen) (<-chan struc
 		return nil, err
 	}
 	l.record.Training, l.record.Assignment = true, &rendezvous.Assignment{Run: t.ID, Out: out, Recipe: string(l.recipe), WorkerPerGPU: t.SplitsGPUs}
+	l.record.Assignment.GPUs = l.division
 	defer l.cluster.announce()
 	return nil, persist(ctx, func() error { return l.task.folder.Publish(l.term, l.record) })
 }

@@ -18,7 +18,7 @@ type oneTask struct {
 
 func (j *oneTask) tasks(_ context.Context, t *Run) []claim.Holder {
 	host, _ := os.Hostname() // only people read it
-	me := claim.Holder{Host: host, Workers: t.Recipe.Workers, GPUs: t.GPUs}
+	me := claim.Holder{Host: host, Workers: t.Recipe.Workers, GPUs: t.GPUs, Cards: t.cards}
 	if j.workers != nil {
 		j.workers.describe(&me)
 	}
@@ -26,12 +26,17 @@ func (j *oneTask) tasks(_ context.Context, t *Run) []claim.Holder {
 }
 
 func (j *oneTask) assign(ctx context.Context, t *Run, show Screen) (ended <-chan struct{}, err error) {
-	w := newWorkers(t, j.cluster, share{count: t.Recipe.Workers, first: t.FirstRank, shared: t.Beside}, show.Note)
+	w := newWorkers(t, j.cluster, t.localShare(), show.Note)
 	if err := w.begin(ctx); err != nil {
 		return nil, err
 	}
 	j.workers = w
 	return w.done, nil
+}
+
+// localShare is all workers of a run on this machine.
+func (t *Run) localShare() share {
+	return share{count: t.Recipe.Workers, first: t.FirstRank, shared: t.Beside}
 }
 
 // complete is false: the run is complete when the workers have ended.

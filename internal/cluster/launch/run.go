@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -50,6 +51,10 @@ type Settings struct {
 	InJob         bool // a launcher or scheduler has started this process
 	GPUs          int  // that this task adds to those of its job
 	GPUsPerWorker int  // which is also its weight, so that shards go to the workers in proportion to their GPUs
+	NodeGPUs      int  // that the launcher gives all tasks of this node; 0 if it does not say
+	Separate      bool // the launcher's other tasks train other runs, so this one keeps to its share whatever GPUs it sees
+
+	placement
 }
 
 func (s Settings) cores() int {
@@ -109,10 +114,14 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	if c.job.complete(t) { // under an earlier leader
 		return rundir.ReadResult(t.Out)
 	}
+	if _, alone := c.job.(*oneTask); alone && t.Recipe.Workers > 1 && engines.TakesGPUs(t.Recipe) {
+		t.place(ctx, t.localShare())
+	}
 	tasks := c.job.tasks(ctx, t)
-	if show = (&shared{Screen: show}); t.InJob && !c.counted {
+	show = &shared{Screen: show}
+	if !c.counted {
 		c.counted = true
-		show.Note(inventory(tasks, t.GPUsPerWorker))
+		t.announce(c.certain(tasks), show)
 	}
 	spec.MinWorkers = max(1, min(workersOf(tasks), t.Recipe.Batch.Shards))
 	if err := t.create(ctx, c, spec); err != nil {

@@ -31,6 +31,8 @@ type Task struct {
 	Address string // as for Job.Address
 	Workers int    // of this task
 
+	// Flexible says that neither the user nor the launcher has chosen the number of this task's GPUs.
+	Flexible bool
 	// AwaitsPods makes the job wait for pending pods as long as Timeout says, because they would refuse a run that has begun.
 	AwaitsPods bool
 
@@ -48,6 +50,9 @@ type Task struct {
 	claim  *claim.Claim
 	claims *claim.Observer
 	began  time.Time
+
+	planned claim.Holder // its claim when it came
+	settled bool         // it has taken its GPUs
 
 	follower
 	voter   rendezvous.Voter
@@ -76,8 +81,13 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	}
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	me := claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs, Devices: t.GPUsPerWorker}
-	if t.claim, err = rundir.Claim(waiting, claim.OnDisk(t.Out), t.Out, me, nil); waiting.Err() != nil && err != nil {
+	t.place(waiting, t.share())
+	if t.cards != nil {
+		t.cards.Rank = t.Job.Rank
+		t.cards.Flexible = t.Flexible
+	}
+	t.planned = claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs, Devices: t.GPUsPerWorker, Cards: t.cards}
+	if t.claim, err = rundir.Claim(waiting, claim.OnDisk(t.Out), t.Out, t.planned, nil); waiting.Err() != nil && err != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
 		return err

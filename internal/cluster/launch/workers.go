@@ -120,6 +120,7 @@ func (w *workers) start(slot int) error {
 	if first := w.run.FirstGPUs; len(first) > 0 && os.Getenv(envDevice) == "" {
 		env = append(env, envDevice+"="+strconv.Itoa(first[(slot-w.first)%len(first)]))
 	}
+	env = append(env, w.run.placement.env(slot-w.first, w.count)...) // the last value of a variable counts
 	if addr := nextAddress(os.Getenv(envHTTP), slot); addr != "" {
 		env = append(env, envHTTP+"="+addr)
 	}
@@ -145,7 +146,7 @@ func (w *workers) relay(e event.Event) {
 	_, again := w.relayed.LoadOrStore(e.Text, true)
 	switch {
 	case again || slices.Contains(w.run.Told, e.Text):
-	case e.Code == event.GPUProblem, e.Code == event.FasterNetwork, e.Code == event.SlowTransport:
+	case e.Code == event.GPUProblem, e.Code == event.WrongPeerCopy, e.Code == event.FasterNetwork, e.Code == event.SlowTransport:
 		w.note(event.Advice(e.Text))
 	case e.Code == event.Incident:
 		w.note(event.Mishap(e.Text))
@@ -159,11 +160,12 @@ func (w *workers) relay(e event.Event) {
 	}
 }
 
-// These variables give workers their --http, --device and --weight. The user may have set them for that.
+// These variables give workers their --http, --device, --devices and --weight. The user may have set them for that.
 const (
-	envHTTP   = "METRIX_HTTP"
-	envDevice = "METRIX_DEVICE"
-	envWeight = "METRIX_WEIGHT"
+	envHTTP    = "METRIX_HTTP"
+	envDevice  = "METRIX_DEVICE"
+	envDevices = "METRIX_DEVICES"
+	envWeight  = "METRIX_WEIGHT"
 )
 
 // ServeMetrics serves the progress of this process while it has no workers, if these serve metrics. The process must be the only one at

@@ -57,6 +57,8 @@ type Assignment struct {
 	Recipe string `json:"recipe"` // of the job, in full
 
 	WorkerPerGPU bool `json:"worker_per_gpu,omitempty"` // also in tasks that would give their GPUs to one
+
+	GPUs map[string][]int `json:"gpus,omitempty"` // of the tasks, by the names of their claims; see gpushare.Divide
 }
 
 // Outcome ends a job for all of its tasks.

@@ -10,8 +10,10 @@ import (
 	"runtime"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/internal/training/featurecache"
@@ -29,10 +31,17 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	if err := engines.UseISA(r.Engine.ISA); err != nil {
 		return nil, err
 	}
-	eng, err := engines.OpenDevices(r, p.Engine, p.Device, p.Devices, p.log)
+	demand, err := dryrun.GPUDemand(r, len(set.Train.Classes), p.Transport == cli.TransportNCCL)
 	if err != nil {
 		return nil, err
 	}
+	eng, at, err := engines.OpenDevices(r, p.Engine, p.Device, p.Devices, demand, p.log)
+	if err != nil {
+		return nil, err
+	}
+	at.Log(p.log)
+	p.engine = eng
+	p.gpus = at.GPUs
 	if slow := engines.SlowPrecision(r); slow != "" && eng.Name() == "onednn" {
 		p.log.Warn(slow)
 	}
@@ -44,6 +53,13 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 		Coordinator: client, Out: p.Out, Scratch: p.Scratch, Features: featurecache.Folder(), CheckpointEvery: p.CheckpointEvery,
 		ImageTimeout: cmp.Or(p.Timeout, math.MaxInt64),
 	}, nil
+}
+
+// closeEngine gives back the GPU memory of a stage that has ended well. The next stage would find it taken.
+func (p *Process) closeEngine() {
+	if err := engines.Close(p.engine); err != nil {
+		p.log.Warn("the engine cannot be closed", "reason", err)
+	}
 }
 
 // keepRemotely gives the worker a folder of its own if the output folder is in an object store, until release is called.

@@ -178,8 +178,11 @@ func (p *Process) execute(ctx, waiting context.Context, client *api.Client, take
 	} else if own == nil {
 		return errors.Join(takePart(p, nil), p.deliverThreshold(ctx))
 	}
+	stage := *p
 	_, err = job.Execute(ctx, own, func(ctx context.Context, r job.Run) (_ *scoring.Result, err error) {
-		stage, j := *p, own
+		stage.closeEngine()
+		stage = *p
+		j := own
 		if r.ID != own.ID {
 			stage.Run, stage.Recipe, stage.Out, stage.MinWorkers, stage.File, stage.Set = string(r.ID), r.Recipe, r.Out, 1, "", nil
 			p.log.Info("refitting on all images", "run", r.ID, "steps", r.Steps)
@@ -198,6 +201,9 @@ func (p *Process) execute(ctx, waiting context.Context, client *api.Client, take
 	})
 	if err != nil {
 		return err
+	}
+	if p.inside { // the program goes on
+		stage.closeEngine()
 	}
 	return p.deliverThreshold(ctx)
 }

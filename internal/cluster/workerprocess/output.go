@@ -42,6 +42,7 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	}
 	// Runs of other clusters may have the same names, but were created at other times. So was this one, if its coordinators have lost it once.
 	me := claim.Holder{Owner: fmt.Sprint(p.Group, " ", p.Run, " ", s.Created.UnixNano()), Command: "a worker of run " + p.Run, Group: p.Group, Worker: p.Name}
+	me.Cards = cardsOf(p.gpus)
 	c, err := rundir.Claim(waiting, folder, p.Out, me, func(other claim.Holder) bool {
 		if other.Group != p.Group || other.Worker == "" { // the group of a metrix train is its own
 			return other.Group == p.Group
@@ -52,6 +53,7 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	if err != nil {
 		return ctx, nil, err
 	}
+	p.warnOfSharedGPUs(waiting, folder, me, s.Members)
 	if store == nil {
 		_ = rundir.Cluster{NATS: p.NATS, Group: p.Group, TLS: rundir.Absolute(p.TLS)}.Publish(p.Out) // metrix status says so if it is missing
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
@@ -61,9 +62,11 @@ type Process struct {
 	Weight             float64
 
 	log      *slog.Logger
-	inside   bool       // another program, whose signals and runtime settings stay its own
-	late     bool       // the run had finished before this worker came
-	own      netip.Addr // of Address; zero without one
+	inside   bool          // another program, whose signals and runtime settings stay its own
+	late     bool          // the run had finished before this worker came
+	own      netip.Addr    // of Address; zero without one
+	engine   engine.Engine // nil until it is opened
+	gpus     []int         // that its engine has opened
 	datasets *split.Opener
 	images   string // the dataset, if File stands for one or Data names it
 }

@@ -32,6 +32,7 @@ type Runner struct {
 	Board     *watch.Board
 	Notes     *event.Notes           // are kept in the output folder; may be nil
 	Named     func(out string) error // is told the output folder that an unnamed run has taken; may be nil
+	Assembled func(gpus int)         // is told how many GPUs the tasks of Cluster take; may be nil
 }
 
 // Screen shows how a job goes.
@@ -86,6 +87,9 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	workers, err := o.Cluster.Assemble(waiting, j.Recipe, stageOf(&j), func(text string) { show.Tell(event.About("job", text)) })
 	if err != nil {
 		return nil, err
+	}
+	if o.Assembled != nil {
+		o.Assembled(o.Cluster.GPUs(ctx))
 	}
 	if shards := j.Recipe.Batch.Shards; workers > shards {
 		show.Tell(event.Advice(fmt.Sprintf("the batch has %d shards, so %d of the %d workers are spares. Raise batch.shards to use them.", shards, workers-shards, workers)))

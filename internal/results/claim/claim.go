@@ -35,6 +35,7 @@ type Holder struct {
 	Workers int    `json:"workers,omitempty"` // that it supervises, if it is a task
 	GPUs    int    `json:"gpus,omitempty"`    // that the task adds to those of its job
 	Devices int    `json:"devices,omitempty"` // that each of the task's workers takes
+	Cards   *Cards `json:"cards,omitempty"`   // which GPUs these are; nil if that is not known
 	Fault   string `json:"fault,omitempty"`   // why a task has no workers left
 	// Progress counts how often the workers of a task have reported progress in a long phase, such as listing the dataset.
 	Progress int64 `json:"progress,omitempty"`

@@ -1,0 +1,136 @@
+// Package gpushare divides GPUs among the tasks of one run, and finds those that workers share. It knows GPUs by their UUIDs, since a launcher
+// may number them differently in each task. All functions depend only on the claims that they are given.
+package gpushare
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/claim"
+)
+
+// Known reports whether all tasks have told their GPUs. Those without UUIDs and those of earlier releases do not.
+func Known(tasks []claim.Holder) bool {
+	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t claim.Holder) bool { return !valid(t.Cards) })
+}
+
+// valid reports whether cards, which were read from a file, can be used.
+func valid(c *claim.Cards) bool {
+	return c != nil && len(c.Takes) > 0 && within(c.Takes, c)
+}
+
+func within(takes []int, c *claim.Cards) bool {
+	return !slices.ContainsFunc(takes, func(at int) bool { return at < 0 || at >= len(c.UUIDs) })
+}
+
+// Divide returns the GPUs that each task takes, by the name of its claim. They are empty for a task that goes on as it would alone. The result
+// is nil unless the tasks are Known.
+//
+// Each worker gets the GPUs with the fewest workers so far, and among these the ones that it would take anyway. Tasks that see few GPUs
+// choose first. Only if the job is complete may the number of a task's GPUs change, since others could still need them.
+func Divide(tasks []claim.Holder, complete bool) map[string][]int {
+	if !Known(tasks) {
+		return nil
+	}
+	tasks = slices.Clone(tasks)
+	slices.SortFunc(tasks, func(a, b claim.Holder) int {
+		return cmp.Or(cmp.Compare(len(a.Cards.UUIDs), len(b.Cards.UUIDs)), cmp.Compare(a.Cards.Rank, b.Cards.Rank), cmp.Compare(a.Name, b.Name))
+	})
+	load := map[string]int{}
+	for _, t := range tasks {
+		if t.Cards.Settled {
+			for _, at := range t.Cards.Takes {
+				load[t.Cards.UUIDs[at]]++
+			}
+		}
+	}
+	division := map[string][]int{}
+	for _, t := range tasks {
+		division[t.Name] = nil
+		if t.Cards.Settled {
+			continue
+		}
+		rivals := slices.DeleteFunc(slices.Clone(tasks), func(other claim.Holder) bool { return common(t.Cards, other.Cards) == 0 })
+		count := len(t.Cards.Takes)
+		if complete {
+			count = part(t, rivals)
+		}
+		if len(rivals) > 1 || count != len(t.Cards.Takes) {
+			division[t.Name] = choose(t, count, load)
+		}
+	}
+	return division
+}
+
+// common counts the GPUs that both see.
+func common(a, b *claim.Cards) (n int) {
+	for _, uuid := range a.UUIDs {
+		if slices.Contains(b.UUIDs, uuid) {
+			n++
+		}
+	}
+	return n
+}
+
+// part is the number of GPUs for a task. Its rivals, which include itself, see some of its GPUs.
+func part(t claim.Holder, rivals []claim.Holder) int {
+	own, seen := len(t.Cards.Takes), len(t.Cards.UUIDs)
+	equal := max(1, seen/len(rivals))
+	already := true
+	for _, r := range rivals {
+		c := r.Cards
+		if !c.Flexible || c.Settled || len(c.UUIDs) != seen || common(t.Cards, c) != seen {
+			return own
+		}
+		already = already && len(c.Takes) == equal
+	}
+	place := slices.IndexFunc(rivals, func(r claim.Holder) bool { return r.Name == t.Name })
+	if !already && place < seen-equal*len(rivals) {
+		return equal + 1
+	}
+	return equal
+}
+
+// choose returns so many GPUs for a task, and adds them to the load.
+func choose(t claim.Holder, count int, load map[string]int) (takes []int) {
+	c := t.Cards
+	preferred := slices.Clone(c.Takes)
+	for at := range c.UUIDs {
+		if count > 1 || !slices.Contains(c.Busy, at) {
+			preferred = append(preferred, at)
+		}
+	}
+	each := max(1, t.Devices)
+	if c.Joined {
+		each = count
+	}
+	for i := range count {
+		ofWorker := takes[i-i%min(each, len(c.UUIDs)):]
+		left := slices.DeleteFunc(slices.Clone(preferred), func(at int) bool { return slices.Contains(ofWorker, at) })
+		at := slices.MinFunc(left, func(a, b int) int { return cmp.Compare(load[c.UUIDs[a]], load[c.UUIDs[b]]) })
+		takes = append(takes, at)
+		load[c.UUIDs[at]]++
+	}
+	return takes
+}
+
+// Settle makes the claim of a task say that it takes what Divide has returned for it. A second call changes nothing.
+func Settle(t *claim.Holder, takes []int) {
+	if !valid(t.Cards) || t.Cards.Settled {
+		return
+	}
+	c := *t.Cards
+	t.Cards = &c
+	c.Settled = true
+	if len(takes) == 0 || !within(takes, &c) {
+		return
+	}
+	switch {
+	case len(takes) == len(c.Takes):
+	case c.Joined:
+		t.Devices = len(takes)
+	default:
+		t.Workers = len(takes)
+	}
+	c.Takes = takes
+}

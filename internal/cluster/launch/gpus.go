@@ -1,0 +1,182 @@
+package launch
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"strconv"
+
+	"github.com/metrixml/metrix/internal/cluster/gpushare"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// A task first plans its GPUs as if it were alone, and writes them into its claim. When the tasks have arrived, the leader divides the
+// GPUs that several of them see, and publishes that with the assignment. A task that comes later takes what the others have left.
+
+// placement is the GPUs of the workers of one process.
+type placement struct {
+	gpus  []engines.GPU // that they can take; nil without UUIDs
+	cards *claim.Cards  // nil without UUIDs, too
+	dealt bool          // the workers are told their GPUs, and do not find them by their local ranks
+}
+
+// place plans the GPUs for a share of the workers.
+func (s *Settings) place(ctx context.Context, own share) {
+	if s.Separate || !engines.CanUseGPUs() {
+		return
+	}
+	var devices engines.Count
+	_ = devices.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report a wrong one
+	each, stated := devices.GPUs(), os.Getenv(envDevice) != ""
+	p := placement{}
+	if each == 1 && !stated && !s.Beside && len(s.Cards) <= 1 {
+		p.gpus = engines.Instances(ctx)
+		p.dealt = p.gpus != nil
+	}
+	if p.gpus == nil {
+		p.gpus = engines.Identify()
+	}
+	if p.gpus == nil {
+		return
+	}
+	p.cards = &claim.Cards{OnNode: s.NodeGPUs, Joined: s.JoinsGPUs, Settled: stated || s.Devices == "" && each > 1}
+	for _, gpu := range p.gpus {
+		p.cards.UUIDs = append(p.cards.UUIDs, gpu.UUID)
+	}
+	for i := range own.count {
+		first := own.first + i
+		if !p.dealt {
+			first = s.firstGPU(own, i, each)
+		}
+		for next := range each {
+			p.cards.Takes = append(p.cards.Takes, (first+next)%len(p.gpus))
+		}
+	}
+	seeksFree := own.count == 1 && each == 1 && !own.shared && !stated && !p.dealt && len(s.FirstGPUs) == 0
+	if seeksFree && len(p.gpus) > 1 {
+		p.passOverBusy()
+	}
+	s.placement = p
+}
+
+// firstGPU is the one at which worker i of a share begins if it is not dealt any, as workers.start arranges it.
+func (s *Settings) firstGPU(own share, i, each int) int {
+	stated, err := strconv.Atoi(os.Getenv(envDevice))
+	switch {
+	case err == nil && stated >= 0:
+		return stated
+	case len(s.FirstGPUs) > 0 && err != nil:
+		return s.FirstGPUs[i%len(s.FirstGPUs)]
+	case len(s.Cards) > 0:
+		return s.Cards[i%len(s.Cards)] * each
+	}
+	return (own.first + i) * each
+}
+
+// passOverBusy plans for a worker that takes the first free GPU.
+func (p placement) passOverBusy() {
+	var free []int
+	for gpu := range p.gpus {
+		if engines.Busy(gpu) {
+			p.cards.Busy = append(p.cards.Busy, gpu)
+		} else {
+			free = append(free, gpu)
+		}
+	}
+	if len(free) == 0 {
+		p.cards.Busy = nil
+		return
+	}
+	p.cards.Takes = free[:1]
+}
+
+// env returns the variables that give worker i of so many its GPUs. It is nil if they are not dealt.
+func (p placement) env(i, workers int) []string {
+	if !p.dealt {
+		return nil
+	}
+	each := len(p.cards.Takes) / workers
+	takes := p.cards.Takes[i*each : (i+1)*each]
+	if instance := p.gpus[takes[0]].Instance; instance != "" {
+		return []string{engines.EnvVisible + "=" + instance, envDevice + "=0"}
+	}
+	return []string{envDevice + "=" + strconv.Itoa(takes[0]), engines.ListGPUs(takes)}
+}
+
+// divide divides the GPUs among the tasks that have arrived. Other claims may be those of a job that has died.
+func (l *leadership) divide(ctx context.Context, r *recipe.Recipe) {
+	l.onCPU = !engines.TakesGPUs(r)
+	tasks := l.tasks(ctx, nil)
+	if gpushare.Known(tasks) {
+		tasks = l.ofArrived(tasks)
+		l.division = gpushare.Divide(tasks, len(tasks) >= l.task.Job.Size)
+	}
+}
+
+// ofArrived returns the claims of the tasks that have arrived.
+func (l *leadership) ofArrived(tasks []claim.Holder) []claim.Holder {
+	return slices.DeleteFunc(slices.Clone(tasks), func(task claim.Holder) bool { return !l.arrived[task.Name] })
+}
+
+// GPUs is the number of those that the workers of a job take, after Assemble. Tasks that may still come count like the leader.
+func (c *Cluster) GPUs(ctx context.Context) int {
+	l := c.job.(*leadership)
+	tasks, own := l.ofArrived(l.tasks(ctx, nil)), l.task.planned
+	gpus := max(0, l.task.Job.Size-len(tasks)) * own.Workers * max(1, own.Devices)
+	for _, task := range tasks {
+		gpus += task.Workers * cmp.Or(task.Devices, own.Devices, 1)
+	}
+	return gpus
+}
+
+// settle takes the GPUs for the first assignment of this task. They stay for later ones.
+func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Recipe) {
+	if t.cards == nil || t.settled || !engines.TakesGPUs(r) {
+		return
+	}
+	t.settled = true
+	me := claim.Holder{Name: t.claim.Name(), Workers: t.Workers, Devices: t.GPUsPerWorker, Cards: t.cards}
+	me.Host, _ = os.Hostname() // only people read it
+	takes, expected := a.GPUs[me.Name]
+	var others []claim.Holder
+	if !expected {
+		others = t.otherTasks(ctx)
+		takes = gpushare.Divide(append(others, me), false)[me.Name]
+	}
+	gpushare.Settle(&me, takes)
+	if shared := gpushare.Shared([]claim.Holder{me}, others...); shared != "" && len(others) > 0 {
+		t.Note(event.Event{Kind: event.Warning, Prefix: t.name() + ": Warning: ", Text: shared + "; " + fewerTasks})
+	}
+	if me.Devices != t.GPUsPerWorker {
+		t.Devices = strconv.Itoa(me.Devices)
+	}
+	t.Workers = me.Workers
+	t.GPUsPerWorker = me.Devices
+	t.cards = me.Cards
+	t.dealt = t.dealt || len(takes) > 0
+	t.claim.Update(func(h *claim.Holder) {
+		h.Workers = me.Workers
+		h.Devices = me.Devices
+		h.Cards = me.Cards
+	})
+}
+
+// otherTasks returns those of this job that are certainly alive. There are none if a task has not told its GPUs.
+func (t *Task) otherTasks(ctx context.Context) (others []claim.Holder) {
+	all, _ := t.claims.All(ctx) // without them, the task goes on as it would alone
+	all = slices.DeleteFunc(all, func(s claim.Seen) bool { return s.Owner != t.Job.ID || s.Name == t.claim.Name() || s.Outdated() })
+	for _, s := range all {
+		if s.Cards == nil {
+			return nil
+		}
+		if s.Alive {
+			others = append(others, s.Holder)
+		}
+	}
+	return others
+}

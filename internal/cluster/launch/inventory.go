@@ -1,0 +1,57 @@
+package launch
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/cluster/gpushare"
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/results/claim"
+)
+
+// fewerTasks is the remedy if the workers of a job share GPUs.
+const fewerTasks = "start fewer tasks, or lower --workers"
+
+// certain leaves out the claims with GPUs that may be those of a job that has died. Their GPUs would seem to be shared.
+func (c *Cluster) certain(tasks []claim.Holder) []claim.Holder {
+	if l, several := c.job.(*leadership); several && gpushare.Known(tasks) {
+		return l.ofArrived(tasks)
+	}
+	return tasks
+}
+
+// announce tells the user what a job has, or outside of a job, which GPUs have several workers.
+func (t *Run) announce(tasks []claim.Holder, show Screen) {
+	if t.InJob {
+		show.Note(inventory(tasks, t.GPUsPerWorker))
+	} else if shared := gpushare.Shared(tasks); shared != "" {
+		show.Note(event.Advice(shared + "; lower --workers or --devices"))
+	}
+}
+
+// inventory says how many workers and GPUs a job has, with a warning if they do not match. Without UUIDs, it can only compare counts. The
+// tasks of earlier releases do not say how many GPUs their workers take, so gpusPerWorker counts for them.
+func inventory(tasks []claim.Holder, gpusPerWorker int) event.Event {
+	workers, gpus, used := workersOf(tasks), 0, 0
+	for _, task := range tasks {
+		gpus += task.GPUs
+		used += task.Workers * cmp.Or(task.Devices, gpusPerWorker, 1)
+	}
+	shared := ""
+	if gpushare.Known(tasks) {
+		gpus, used = gpushare.Count(tasks)
+		shared = gpushare.Shared(tasks)
+	} else if gpus > 0 && used > gpus {
+		shared = "workers share GPUs and may run out of memory"
+	}
+	text := fmt.Sprintf("the job has %d task(s) on %s, with %d worker(s) and %d GPU(s)", len(tasks), hosts(tasks), workers, gpus)
+	switch {
+	case shared != "":
+		text += ". Warning: " + shared + "; " + fewerTasks
+	case used < gpus:
+		text += fmt.Sprintf(". Warning: %d GPU(s) stay idle; --workers sets the number of workers of each task", gpus-used)
+	default:
+		return event.About("job", text)
+	}
+	return event.Event{Kind: event.Warning, Text: text}
+}

@@ -1,0 +1,45 @@
+package workerprocess
+
+import (
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cluster/gpushare"
+	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/results/claim"
+)
+
+// cardsOf describes the GPUs that this worker has opened for its claim. It is nil without UUIDs.
+func cardsOf(gpus []int) *claim.Cards {
+	if len(gpus) == 0 {
+		return nil
+	}
+	cards := &claim.Cards{Takes: gpus, Settled: true}
+	for _, gpu := range engines.Identify() {
+		cards.UUIDs = append(cards.UUIDs, gpu.UUID)
+	}
+	if cards.UUIDs == nil {
+		return nil
+	}
+	return cards
+}
+
+// warnOfSharedGPUs compares the claim of this worker with the others. Those that are neither alive nor members may be its predecessors.
+func (p *Process) warnOfSharedGPUs(ctx context.Context, folder *claim.Folder, me claim.Holder, members []api.MemberStatus) {
+	if me.Cards == nil {
+		return
+	}
+	all, _ := claim.NewObserver(folder).All(ctx) // there is only a warning to lose
+	var others []claim.Holder
+	for _, s := range all {
+		member := slices.ContainsFunc(members, func(m api.MemberStatus) bool { return m.Worker == s.Worker })
+		if s.Worker != me.Worker && (s.Alive || member) {
+			others = append(others, s.Holder)
+		}
+	}
+	me.Host = p.Host
+	if shared := gpushare.Shared([]claim.Holder{me}, others...); shared != "" {
+		p.log.Warn(shared + "; give each worker its own with --device")
+	}
+}
