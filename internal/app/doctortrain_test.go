@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,7 +39,7 @@ func TestDoctorTrainPassesInATaskOfSlurm(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 	r, verdicts := doctorReport(t, cmd.Dir)
 	require.True(t, r.Passed && json.Valid(out))
-	require.Len(t, verdicts, 11)
+	require.Len(t, verdicts, 13)
 	require.Positive(t, r.Speed.ImagesPerSecond)
 	require.Greater(t, r.Speed.HostBytes, int64(4*4*24e6), "the worker's weights, gradients and moments")
 	left, _ := os.ReadDir(temporary)
@@ -82,4 +83,23 @@ func TestNVIDIADoctorTrainDoesNotFallBackToTheCPU(t *testing.T) {
 	r, verdicts := doctorReport(t, cmd.Dir)
 	require.Len(t, r.GPUs, 8)
 	require.Regexp(t, "^failed: training would not use a GPU.* no plugin", verdicts["engine"])
+}
+
+// The user has turned on the allocator that WSL refuses.
+func TestNVIDIADoctorTrainNamesTheErrorAndTheRemedy(t *testing.T) {
+	cmd := program(t, "metrix", "doctor", "--train")
+	cmd.Dir = t.TempDir()
+	cmd.Env = slices.Concat(cmd.Env, standin.NewFaulty(t).Env, []string{"CUDA_VISIBLE_DEVICES=0,1", "STANDIN_TAKEN=0,1024", "WSL_INTEROP=1"})
+	cmd.Env = append(cmd.Env, standin.WithoutGraphs+" --xla_gpu_experimental_vmm_disabled=false")
+	said, err := cmd.CombinedOutput()
+	require.Error(t, err, "%s", said)
+	require.Regexp(t, `engine passes with XLA_FLAGS='.* --xla_gpu_experimental_vmm_disabled=true'`, string(said))
+	r, _ := doctorReport(t, cmd.Dir)
+	require.False(t, r.Passed)
+	require.Equal(t, "575.57.08", r.Driver)
+	require.Equal(t, "CUDA_ERROR_UNKNOWN", r.DriverError)
+	require.Equal(t, []int64{80 << 30, 79 << 30}, r.FreeGPUBytes)
+	require.NotEmpty(t, r.Kernel)
+	require.Equal(t, "XLA", r.Checks[0].Logs[0].Name)
+	require.Len(t, r.Remedies, 1, "CUDA graphs were off already")
 }

@@ -4,33 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/fabric"
-	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// nccl trains with --transport nccl on two workers.
+// nccl trains with --transport nccl on two workers. With four GPUs, each takes two, so that it has XLA's communicator beside its own.
 func (c *checker) nccl(ctx context.Context) (string, error) {
 	if c.Engine.Name != "xla" || engines.Accelerated() && engines.Visible() < 2 {
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped
 	}
-	same, err := c.reproduce(ctx, "nccl", "a run on 2 workers with --transport nccl", runSteps, "--workers=2", "--transport=nccl")
+	what, flags := "a run on 2 workers with --transport nccl", []string{"--workers=2", "--transport=nccl"}
+	if engines.Accelerated() && engines.Visible() >= 4 {
+		what = "a run on 2 workers of 2 GPUs with --transport nccl"
+		flags = append(flags, "--devices=2")
+	}
+	same, err := c.reproduce(ctx, "nccl", what, runSteps, flags...)
 	if err != nil {
 		return "", fmt.Errorf("%w; leave out --transport nccl", err)
 	}
-	var logs []byte
-	for _, name := range []string{"worker-0.log", "worker-1.log"} {
-		log, err := os.ReadFile(filepath.Join(rundir.Logs(filepath.Join(c.dir, "nccl")), name))
-		if err != nil {
-			return "", err
-		}
-		logs = append(logs, log...)
+	logs, err := c.readLogs("nccl")
+	if err != nil {
+		return "", err
 	}
 	declined, bandwidth := logged(logs, event.SlowTransport), logged(logs, event.Bandwidth)
 	switch {

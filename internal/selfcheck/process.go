@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,9 +22,13 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 	var out bytes.Buffer
 	var cause crash.Cause
 	cmd := exec.CommandContext(ctx, c.Program, args...)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &cause, time.Second
+	c.evidence = new(evidence)
+	log := c.evidence.writer("metrix " + args[0])
+	defer log.flush()
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, io.MultiWriter(&cause, log), time.Second
+	cmd.Env = append(os.Environ(), c.env...)
 	if c.cache != "" {
-		cmd.Env = append(os.Environ(), "XDG_CACHE_HOME="+c.cache)
+		cmd.Env = append(cmd.Env, "XDG_CACHE_HOME="+c.cache)
 	}
 	cmd.Cancel = func() error { killChildren(cmd.Process.Pid); return cmd.Process.Kill() } // a worker that hangs would keep its GPU
 	if err := cmd.Start(); err != nil {

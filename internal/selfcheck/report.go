@@ -3,6 +3,7 @@ package selfcheck
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/user"
 	"regexp"
@@ -12,19 +13,24 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Report is made to be published: it has no user name, host name, address or folder.
+// Report is made to be published: it has no user name, host name, address, folder or UUID.
 type Report struct {
-	Passed    bool            `json:"passed"` // all checks have ended, and none has failed
-	Version   string          `json:"version"`
-	Machine   engines.Machine `json:"machine"`
-	GPUs      []string        `json:"gpus,omitempty"`
-	CUDA      string          `json:"cuda,omitempty"` // the newest that the driver supports
-	CuDNN     string          `json:"cudnn,omitempty"`
-	CuBLAS    string          `json:"cublas,omitempty"`
-	Engine    string          `json:"engine,omitempty"` // with the versions of its libraries
-	Precision string          `json:"precision,omitempty"`
-	Checks    []Check         `json:"checks"`
-	Speed     *Speed          `json:"resnet50,omitempty"`
+	Passed       bool            `json:"passed"` // all checks have ended, and none has failed
+	Version      string          `json:"version"`
+	Machine      engines.Machine `json:"machine"`
+	Kernel       string          `json:"kernel,omitempty"`
+	GPUs         []string        `json:"gpus,omitempty"`
+	FreeGPUBytes []int64         `json:"free_gpu_memory_bytes,omitempty"` // before the checks
+	Driver       string          `json:"driver,omitempty"`                // its version
+	DriverError  string          `json:"driver_error,omitempty"`          // the first, at its start or in a check that has failed
+	CUDA         string          `json:"cuda,omitempty"`                  // the newest that the driver supports
+	CuDNN        string          `json:"cudnn,omitempty"`
+	CuBLAS       string          `json:"cublas,omitempty"`
+	Engine       string          `json:"engine,omitempty"` // with the versions of its libraries
+	Precision    string          `json:"precision,omitempty"`
+	Checks       []Check         `json:"checks"`
+	Remedies     []Remedy        `json:"remedies,omitempty"` // for the first check that has failed
+	Speed        *Speed          `json:"resnet50,omitempty"`
 }
 
 // Check is the result of one check.
@@ -33,11 +39,16 @@ type Check struct {
 	Verdict string  `json:"verdict"` // passed, failed, warning or skipped
 	Detail  string  `json:"detail"`
 	Seconds float64 `json:"seconds"`
+
+	// These are of the last command of a check that has failed.
+	DriverError string `json:"driver_error,omitempty"`
+	Logs        []Log  `json:"logs,omitempty"`
 }
 
 func (r *Report) describe(found *engines.Report) {
 	m := found.CUDA
 	r.Machine, r.CUDA, r.CuDNN, r.CuBLAS = found.Machine, m.CUDA, m.CuDNN.Version, m.CuBLAS.Version
+	r.GPUs = nil
 	for _, d := range m.Devices {
 		r.GPUs = append(r.GPUs, fmt.Sprintf("%s, %d MiB, compute capability %s", d.Name, d.MemoryBytes>>20, d.Capability))
 	}
@@ -59,7 +70,7 @@ func (r *Report) write(file string) error {
 	return nil
 }
 
-// localNames are those of the host and the user.
+// localNames are those of the host and the user, and the host's addresses.
 func localNames() []string {
 	host, _ := os.Hostname() // empty if it is unknown
 	short, _, _ := strings.Cut(host, ".")
@@ -67,16 +78,24 @@ func localNames() []string {
 	if u, err := user.Current(); err == nil {
 		names = append(names, u.Username)
 	}
+	own, _ := net.InterfaceAddrs() // addresses with a port are removed anyway
+	for _, address := range own {
+		if network, ok := address.(*net.IPNet); ok && !network.IP.IsLoopback() {
+			names = append(names, network.IP.String())
+		}
+	}
 	return names
 }
 
 var (
 	folders   = regexp.MustCompile(`\B/[^\s"',;]*/`)
 	addresses = regexp.MustCompile(`(\d+(\.\d+){3}|\[[\da-f:]+\])[:<]\d+`) // with a port, unlike versions
+	uuids     = regexp.MustCompile(`(?i)(?:(?:MIG|GPU)-)*[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|\b(?-i:MIG|GPU)-[\da-f][\w/-]*|\b[\da-f]{32}\b`)
 )
 
-// anonymous removes names, the folders of paths, and network addresses from a message.
+// anonymous removes names, the folders of paths, network addresses and UUIDs from a message.
 func anonymous(text string, names []string) string {
+	text = uuids.ReplaceAllString(text, "UUID")
 	text = folders.ReplaceAllString(addresses.ReplaceAllString(text, "ADDRESS"), ".../")
 	for _, name := range names {
 		if name != "" {

@@ -52,7 +52,9 @@ func (c *checker) train(ctx context.Context, name string, steps int64, kill func
 		}
 	}
 	args := []string{"train", file, "--data", images, "--out", out, "--tasks=1", "--workers=1", "--max-restarts=0", fmt.Sprint("--set=train.steps=", steps)}
-	if _, err := c.metrix(ctx, kill, append(args, flags...)...); err != nil {
+	_, err := c.metrix(ctx, kill, append(args, flags...)...)
+	c.evidence.addWorkers(out)
+	if err != nil {
 		return "", err
 	}
 	result, err := rundir.ReadResult(out)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/gpudriver"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -38,11 +39,40 @@ type checker struct {
 	hashes    map[int64]string // of undisturbed runs, by their steps
 	speedHash string           // of the run that speed has timed
 	cache     string           // XDG_CACHE_HOME of the commands; empty for the user's
+	env       []string         // further variables of the commands
+	evidence  *evidence        // of the last command
 	peakBytes int64            // resident, of the largest process of the last command
 }
 
 // errSkipped is returned by a check that has nothing to compare here.
 var errSkipped = errors.New("skipped")
+
+// check is one that Run runs.
+type check struct {
+	name     string
+	run      func(*checker, context.Context) (detail string, err error)
+	after    func(*checker, context.Context) (detail string, err error) // an earlier check whose run it needs; may be nil
+	optional bool                                                       // training does not need it, so a failure is a warning
+}
+
+// checks returns all in their order. The others need the first.
+func checks() []check {
+	return []check{
+		{name: "engine", run: (*checker).engine},
+		{name: "gradients", run: (*checker).gradients},
+		{name: "transformer", run: (*checker).transformer},
+		{name: "repeat", run: (*checker).repeat},
+		{name: "resume", run: (*checker).resume},
+		{name: "recompute", run: (*checker).recompute},
+		{name: "devices", run: (*checker).devices},
+		{name: "copies", run: (*checker).copies},
+		{name: "byte", run: (*checker).byteWire},
+		{name: "speed", run: (*checker).speed},
+		{name: "resnet50", run: (*checker).resnet50, after: (*checker).speed},
+		{name: "attention", run: (*checker).attention, optional: true},
+		{name: "nccl", run: (*checker).nccl, optional: true},
+	}
+}
 
 // Run runs all checks. It returns an error if one has failed, and a report unless it could not begin.
 func Run(ctx context.Context, o Options) (*Report, error) {
@@ -51,40 +81,103 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	defer temp.Remove() //nolint:errcheck // it is in nobody's way
-	c := &checker{Options: o, dir: temp.Path, hashes: map[int64]string{}, report: Report{Version: o.Version}}
+	c := &checker{Options: o, dir: temp.Path, hashes: map[int64]string{}}
+	c.report = Report{Version: o.Version, Kernel: anonymous(gpudriver.Kernel(), localNames())}
+	if err := c.report.write(o.File); err != nil {
+		return nil, err
+	}
+	c.askDriver(ctx)
+	return &c.report, c.runAll(ctx, checks())
+}
+
+// runAll runs some checks, and then repeats the first that has failed with the remedies.
+func (c *checker) runAll(ctx context.Context, all []check) error {
 	var failed []string
-	for i, check := range []struct {
-		name string
-		run  func(context.Context) (detail string, err error)
-	}{
-		{"engine", c.engine}, {"gradients", c.gradients}, {"transformer", c.transformer}, {"repeat", c.repeat}, {"resume", c.resume},
-		{"devices", c.devices}, {"byte", c.byteWire}, {"speed", c.speed}, {"resnet50", c.resnet50}, {"attention", c.attention},
-		{"nccl", c.nccl},
-	} {
-		if err := c.report.write(o.File); err != nil {
-			return nil, err
+	var first check
+	for i, one := range all {
+		if err := c.report.write(c.File); err != nil {
+			return err
 		}
-		result := judge(ctx, check.name, check.run)
+		result := c.run(ctx, one)
 		if ctx.Err() != nil {
-			return &c.report, ctx.Err()
+			return ctx.Err()
 		}
-		if check.name == "nccl" && result.Verdict == "failed" { // training does not need it
-			result.Verdict = "warning"
+		fmt.Fprintf(c.Out, "%-12s %-8s %s\n", result.Name, result.Verdict, result.Detail)
+		c.report.Checks = append(c.report.Checks, c.publishable(result))
+		c.report.DriverError = cmp.Or(c.report.DriverError, result.DriverError)
+		if result.Verdict != "failed" {
+			continue
 		}
-		fmt.Fprintf(o.Out, "%-12s %-8s %s\n", result.Name, result.Verdict, result.Detail)
-		result.Detail = anonymous(result.Detail, localNames())
-		c.report.Checks = append(c.report.Checks, result)
-		if result.Verdict == "failed" {
-			if failed = append(failed, check.name); i == 0 { // the others need an engine
-				break
-			}
+		if failed == nil {
+			first = one
+		}
+		failed = append(failed, one.name)
+		if i == 0 {
+			break
 		}
 	}
 	c.report.Passed = len(failed) == 0
-	if err := c.report.write(o.File); err != nil || c.report.Passed {
-		return &c.report, err
+	if err := c.report.write(c.File); err != nil || c.report.Passed {
+		return err
 	}
-	return &c.report, fmt.Errorf("these checks failed: %s; if you report this, attach %s", strings.Join(failed, ", "), o.File)
+	text := "these checks failed: " + strings.Join(failed, ", ")
+	if c.canRemedy() {
+		setting, err := c.tryRemedies(ctx, first)
+		if err != nil {
+			return err
+		}
+		if setting != "" {
+			text += fmt.Sprintf("; %s passes with %s: repeat all checks with that setting, and give it to all workers of a new run", first.name, setting)
+		}
+	}
+	return fmt.Errorf("%s; if you report this, attach %s", text, c.File)
+}
+
+// run runs a check. If that fails, it adds the driver's error in the logs of its last command.
+func (c *checker) run(ctx context.Context, one check) Check {
+	c.evidence = new(evidence)
+	result := judge(ctx, one.name, func(ctx context.Context) (string, error) { return one.run(c, ctx) })
+	if result.Verdict != "failed" {
+		return result
+	}
+	if one.optional {
+		result.Verdict = "warning"
+	}
+	result.DriverError = c.evidence.driverError
+	if !strings.Contains(result.Detail, result.DriverError) {
+		result.Detail += "; the driver has reported " + result.DriverError
+	}
+	return result
+}
+
+// publishable anonymises the result of the last check, and adds the logs to a failure.
+func (c *checker) publishable(result Check) Check {
+	names := localNames()
+	result.Detail = anonymous(result.Detail, names)
+	if result.Verdict == "failed" || result.Verdict == "warning" {
+		result.Logs = c.evidence.logs(names)
+	}
+	return result
+}
+
+// driverPatience bounds the wait for the driver's description.
+const driverPatience = time.Minute
+
+// askDriver adds that to the report, which then has it even if the engine crashes.
+func (c *checker) askDriver(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, driverPatience)
+	defer cancel()
+	out, err := c.metrix(ctx, nil, "doctor", "--driver")
+	var survey gpudriver.Survey
+	if err != nil || json.Unmarshal(out, &survey) != nil {
+		return // the check of the engine meets the same fault
+	}
+	c.report.Driver = survey.Version
+	c.report.DriverError = survey.Error
+	c.report.FreeGPUBytes = survey.FreeBytes
+	for _, gpu := range survey.GPUs {
+		c.report.GPUs = append(c.report.GPUs, gpu.Name)
+	}
 }
 
 // judge runs a check, and ends it if it takes too long.
@@ -103,7 +196,7 @@ func judge(ctx context.Context, name string, run func(context.Context) (string, 
 	default:
 		detail = err.Error()
 	}
-	return Check{name, verdict, detail, time.Since(began).Round(time.Second).Seconds()}
+	return Check{Name: name, Verdict: verdict, Detail: detail, Seconds: time.Since(began).Round(time.Second).Seconds()}
 }
 
 // engine finds the one that training would use. A GPU that it passes over is a failure, since the other checks would not test it.
