@@ -18,6 +18,9 @@ func (s *resolution) notes() map[string]string {
 	if both := s.bothMilestones(); both != "" {
 		notes["schedule.milestones"] = both
 	}
+	if kept := s.keptProxyDeviation(); kept != "" {
+		notes["loss.proxy_std"] = kept
+	}
 	for key, reason := range s.withoutEffect() {
 		notes[key] = fmt.Sprintf("%s has no effect, since %s", usualPath(s.Recipe, key), reason)
 	}
@@ -29,6 +32,17 @@ func (s *resolution) notes() map[string]string {
 		notes["data.size"] = guess
 	}
 	return notes
+}
+
+// keptProxyDeviation is the note for NormSoftmax with another embedding than its recipe's. Its source draws proxies uniformly within
+// 1/sqrt(dimensions), so that their length is the same in every model.
+func (s *resolution) keptProxyDeviation() string {
+	const dimensions = 2048 // of sop/normsoftmax
+	if s.builtIn.recipe.Name != "sop_normsoftmax" || !s.isOfBuiltIn("loss.proxy_std") || s.Model.Dim == dimensions || s.Model.Dim == 0 {
+		return ""
+	}
+	return fmt.Sprintf("loss.proxy_std stays %s, which NormSoftmax's source has for %d dimensions; for %d, it has --set loss.proxy_std=%.4g",
+		s.value("loss.proxy_std"), dimensions, s.Model.Dim, 1/math.Sqrt(3*float64(s.Model.Dim)))
 }
 
 // unscaled names the values that keep a recipe from following its batch size, each with its remedy.

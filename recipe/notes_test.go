@@ -137,3 +137,15 @@ func TestAFileIsToldWhatVersion4GaveIt(t *testing.T) {
 		require.Empty(t, notes(path), path)
 	}
 }
+
+func TestNormSoftmaxSaysThatItsProxiesDoNotFollowTheDimensions(t *testing.T) {
+	noted := func(set ...string) string {
+		var found []string
+		_, err := LoadWith(collectNotes(&found), "sop/normsoftmax", set...)
+		require.NoError(t, err)
+		return strings.Join(found, "\n")
+	}
+	require.NotContains(t, noted(), "proxy_std")
+	require.Contains(t, noted("model.arch=resnet18"), "for 512, it has --set loss.proxy_std=0.02552")
+	require.NotContains(t, noted("model.arch=resnet18", "loss.proxy_std=0.02552"), "proxy_std")
+}

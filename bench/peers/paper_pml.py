@@ -2,7 +2,7 @@
 
     python bench/peers/paper_pml.py TABLE OUT [--loss multi_similarity|proxy_anchor] [--pixels 48] [--seed 1]
 
-The settings are those of recipes/sop/LOSS_baseline.yaml, with microsoft/resnet-18 as the trunk. It runs on one thread, saves a
+The settings are those of recipes/sop/LOSS_baseline.yaml in one shard, with microsoft/resnet-18 as the trunk. It runs on one thread, saves a
 checkpoint in OUT after each epoch, and continues from it. It prints the scores of the last step.
 """
 
@@ -19,7 +19,7 @@ from torchvision.io import decode_image
 from torchvision.transforms import v2
 from transformers import ResNetModel
 
-CLASSES, IMAGES, SHARDS, EPOCHS, DIMENSIONS = 20, 5, 4, 60, 512
+CLASSES, IMAGES, EPOCHS, DIMENSIONS = 20, 5, 60, 512
 RATE, WEIGHT_DECAY, CLIP, DECAY_EPOCHS, DECAY, HEAD_ONLY_EPOCHS = 6e-4, 1e-4, 10, 20, 0.25, 1
 LOSSES = ("multi_similarity", "proxy_anchor")
 MULTI_SIMILARITY = {"alpha": 17.97, "beta": 75.66, "base": 0.77}
@@ -121,7 +121,7 @@ def adam(model: Network, loss: torch.nn.Module) -> torch.optim.Optimizer:
 
 
 def begin_epoch(model: Network, optimizer: torch.optim.Optimizer, epoch: int) -> None:
-    model.train(epoch >= HEAD_ONLY_EPOCHS)
+    model.train()  # batch norm is live in the head-only epochs too
     model.trunk.requires_grad_(epoch >= HEAD_ONLY_EPOCHS)
     for group in optimizer.param_groups:
         group["lr"] = group.get("scale", 1) * RATE * DECAY ** (epoch // DECAY_EPOCHS)
@@ -142,8 +142,7 @@ def train_epoch(model: Network, loss: torch.nn.Module, optimizer: torch.optim.Op
     for chosen in batches(train, sum(map(len, train)) // (CLASSES * IMAGES)):
         images = torch.stack([augment(image) for c in chosen for image in draw(train[c])])
         labels = torch.tensor(chosen).repeat_interleave(IMAGES)
-        embeddings = torch.cat([model(shard) for shard in images.chunk(SHARDS)])  # batch norm sees one shard
-        value = loss(embeddings, labels)
+        value = loss(model(images), labels)
         update(optimizer, value)
         values.append(value.item())
     return sum(values) / len(values)

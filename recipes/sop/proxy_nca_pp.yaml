@@ -11,6 +11,7 @@
 #   recipe trains for all 80 epochs, and its milestone in their middle is an untested guess.
 # - It draws classes anew for each batch, and metrix goes through them in turns.
 # - A class of two images gives it two, and metrix repeats one.
+# - Its two GPUs hold whole classes, and metrix spreads each class over both shards.
 # - It resets Adam after the five epochs for the head and the proxies.
 # - It does not clip the gradients of the proxies.
 # - It computes in float16, and metrix on GPUs in bfloat16.
