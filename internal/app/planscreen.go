@@ -34,7 +34,7 @@ func (p *printer) estimate(e *sweep.Estimate) {
 	p.warnings(e.Advice)
 	fmt.Fprintln(p.out)
 	p.console.Columns(console.Plain, "estimate", e.Cells())
-	p.field("result", "This was a dry run, and nothing was trained. The hours are for one GPU per worker; the memory is the host's.")
+	p.field("result", "This was a dry run, and nothing was trained. The hours are for one GPU per worker unless stated; the memory is the host's.")
 }
 
 // warnings shows those that it has not shown yet.

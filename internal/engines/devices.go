@@ -50,9 +50,16 @@ func (n Count) String() string {
 // SumsAmongGPUs reports whether one worker with the engine of a name can compute on several of the GPUs here as well as one worker on each:
 // the engine is xla, and the GPUs are of one kind. Only NVIDIA's tell theirs.
 func SumsAmongGPUs(name string) bool {
-	devices := probe.Devices()
-	differs := func(d probe.Device) bool { return d.Name != devices[0].Name || d.MemoryBytes != devices[0].MemoryBytes }
-	return (name == "xla" || name == "auto") && len(devices) > 1 && !slices.ContainsFunc(devices, differs) && Accelerated()
+	kinds := Kinds()
+	return (name == "xla" || name == "auto") && len(kinds) > 1 && len(slices.Compact(kinds)) == 1 && Accelerated()
+}
+
+// Kinds has a text for each visible GPU of NVIDIA, which is equal for those of one model and memory.
+func Kinds() (kinds []string) {
+	for _, d := range probe.Devices() {
+		kinds = append(kinds, fmt.Sprint(d.Name, " ", d.MemoryBytes))
+	}
+	return kinds
 }
 
 // OpenDevices opens the engine of a worker that owns several devices; device is the first. The worker must log the Placement.

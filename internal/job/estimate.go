@@ -40,6 +40,27 @@ func (j *Job) Length() float64 {
 	return j.Needs.Unmeasured(r, network, j.untimedLoading())
 }
 
+// LengthsOnGPUs returns a function like Length, for a worker with some GPUs. That gives 0 if it cannot use so many, and is not safe for
+// concurrent use. It is nil if Estimate is.
+func (j *Job) LengthsOnGPUs() func(gpus int) float64 {
+	r := j.Recipe
+	if gpus, _ := j.Target(r); !gpus {
+		r = cmp.Or(j.Likely, r)
+	}
+	if j.Needs == nil || r.KeepsFeatures() {
+		return nil
+	}
+	known := map[int]float64{}
+	return func(gpus int) float64 {
+		_, estimated := known[gpus]
+		if !estimated && gpus <= r.Batch.Shards {
+			e := j.Estimate(dryrun.Layout{Nodes: 1, Workers: 1, GPUs: gpus}, j.untimedLoading())
+			known[gpus] = cmp.Or(e.Duration(), new(dryrun.Duration)).Seconds
+		}
+		return known[gpus]
+	}
+}
+
 // layout is that of the job's tasks, whose workers have so many GPUs each unless its plan says otherwise.
 func (j *Job) layout(gpus int) dryrun.Layout {
 	p := j.Planned

@@ -23,11 +23,22 @@ type placement struct {
 	gpus  []engines.GPU // that they can take; nil without UUIDs
 	cards *claim.Cards  // nil without UUIDs, too
 	dealt bool          // the workers are told their GPUs, and do not find them by their local ranks
+
+	joined []int // see Settings.JoiningGPUs
+}
+
+// JoiningGPUs returns the settings of a run whose only worker computes on some GPUs at once. They need not follow each other.
+func (s Settings) JoiningGPUs(cards []int) Settings {
+	s.Cards = cards
+	s.Devices = strconv.Itoa(len(cards))
+	s.GPUsPerWorker = len(cards)
+	s.joined = cards
+	return s
 }
 
 // place plans the GPUs for a share of the workers.
 func (s *Settings) place(ctx context.Context, own share) {
-	if s.Separate || !engines.CanUseGPUs() {
+	if s.Separate || s.joined != nil || !engines.CanUseGPUs() {
 		return
 	}
 	var devices engines.Count
@@ -97,6 +108,9 @@ func (p placement) passOverBusy() {
 
 // env returns the variables that give worker i of so many its GPUs. It is nil if they are not dealt.
 func (p placement) env(i, workers int) []string {
+	if p.joined != nil {
+		return []string{envDevice + "=" + strconv.Itoa(p.joined[0]), engines.ListGPUs(p.joined)}
+	}
 	if !p.dealt {
 		return nil
 	}

@@ -28,6 +28,7 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 	}
 	row.Steps = j.Needs.Steps
 	row.Length = j.Length()
+	row.LengthOn = j.LengthsOnGPUs()
 	MatchPublished(row, j)
 	if j.Split == nil { // a dry run, whose dataset is not at hand
 		return j, nil

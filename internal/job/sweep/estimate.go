@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/report"
@@ -17,6 +18,7 @@ import (
 type Needs struct {
 	Name   string  `json:"name,omitempty"`
 	Runs   int     `json:"runs"` // that are left
+	GPUs   int     `json:"gpus"` // of a run, or of the whole sweep
 	H100   float64 `json:"h100_hours"`
 	T4     float64 `json:"t4_hours"`
 	Busy   int     `json:"gpu_busy_percent"` // of the H100s
@@ -41,10 +43,12 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	slots := max(1, min(o.Parallel*max(1, o.Tasks.Size), o.Left(rows)))
 	sharing := max(1, min(o.Parallel, o.Left(rows))) // the cores of a task
 	e := &Estimate{Data: jobs[0].Needs.Data, GPUFit: gpuFit(rows, jobs), Total: Needs{Name: fmt.Sprintf("all, %d at a time", slots)}}
+	models, wide := o.plannedWidths(rows, slots, e.GPUFit != nil)
 	given := false
 	for i, j := range jobs {
-		one := Needs{Name: rows[i].Name, Memory: j.Needs.MemoryBytes * int64(j.Recipe.Workers), Disk: j.Needs.Disk}
-		at := dryrun.Layout{Nodes: 1, Workers: j.Recipe.Workers, GPUs: 1, Cores: float64(o.Tasks.CPUs) / float64(sharing)}
+		width := wide.of(rows[i])
+		one := Needs{Name: rows[i].Name, GPUs: width * j.Recipe.Workers, Memory: j.Needs.MemoryBytes * int64(j.Recipe.Workers), Disk: j.Needs.Disk}
+		at := dryrun.Layout{Nodes: 1, Workers: j.Recipe.Workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(sharing)}
 		if run := j.Estimate(at, j.TimedLoading(ctx)); run != nil {
 			one.H100, one.T4, one.Busy, one.Cores = run.H100, run.T4, run.Busy, run.AdvisedCores
 			given = given || run.GivenCores > 0
@@ -53,25 +57,22 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 		e.Advice = slices.Compact(slices.Sorted(slices.Values(append(e.Advice, j.Needs.Advice...))))
 	}
 	of := func(row *report.Row) *Needs { return &e.Rows[slices.Index(rows, row)] }
-	h100 := func(row *report.Row) float64 { return of(row).H100 }
-	runs := o.left(rows)
-	if e.GPUFit == nil { // the plan is for CPUs, on which other rows may be the longest
-		runs = o.leftBy(rows, h100)
-	}
-	gpus := float64(slots * mostWorkers(runs))
+	runs := o.leftOnGPUs(rows, e.GPUFit != nil)
+	e.Total.GPUs = slots * mostWorkers(runs)
+	gpus := float64(e.Total.GPUs)
 	var taken, busy float64 // GPU hours
 	for _, r := range runs {
 		one := of(r.row)
 		one.Runs++
-		hours := one.H100 * float64(r.Recipe.Workers)
+		hours := one.H100 * float64(one.GPUs)
 		taken += hours
 		busy += hours * float64(one.Busy)
 		e.Total.Memory, e.Total.Disk = max(e.Total.Memory, int64(slots)*one.Memory), e.Total.Disk+one.Disk
 	}
-	dealt := deal(runs, slots, h100)
+	dealt := deal(runs, models, wide, func(row *report.Row) float64 { return of(row).H100 })
 	e.Total.Runs = len(runs)
 	e.Total.H100 = dealt.end()
-	e.Total.T4 = deal(runs, slots, func(row *report.Row) float64 { return of(row).T4 }).end()
+	e.Total.T4 = deal(runs, models, wide, func(row *report.Row) float64 { return of(row).T4 }).end()
 	if e.Total.H100 == 0 {
 		return e
 	}
@@ -81,10 +82,41 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	e.Total.Busy = int(math.Round(busy / gpus / e.Total.H100))
 	e.Idle = max(0, gpus*e.Total.H100-taken)
 	e.Summary = e.summary(gpus, given)
+	if text := wide.sentence(rows); text != "" {
+		e.Summary = append(e.Summary, text)
+	}
 	if e.GPUFit == nil {
 		e.GPUFit = []string{"this plan is for CPUs; add --set engine.name=xla to see which cards it fits"}
 	}
 	return e
+}
+
+// leftOnGPUs is left, also for a plan that is not for GPUs. On CPUs, other rows may be the longest.
+func (o Grid) leftOnGPUs(rows []*report.Row, forGPUs bool) []pending {
+	if forGPUs {
+		return o.left(rows)
+	}
+	return o.leftBy(rows, func(row *report.Row) float64 {
+		if row.LengthOn == nil {
+			return 0
+		}
+		return row.LengthOn(1)
+	})
+}
+
+// plannedWidths returns the models of so many slots, and what each row gets of them. They are this machine's if it has that many GPUs.
+func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]string, widths) {
+	runs := o.leftOnGPUs(rows, forGPUs)
+	models := alike(slots)
+	machine := gpusFor(runs)
+	if len(slices.Compact(slices.Clone(machine.kinds))) > 1 { // only then does it matter which are free
+		o.Say = func(string, ...any) {}
+		own := machine.modelsOf(o.slots(launch.Settings{}, runs, machine))
+		if len(own) == slots {
+			models = own
+		}
+	}
+	return models, o.widen(runs, models)
 }
 
 // summary says for which cores the hours are, and how long so many GPUs are idle.
@@ -136,7 +168,7 @@ func (e *Estimate) String() string {
 	}
 	b.WriteString("\n")
 	_ = report.Print(&b, e.Cells()) // to memory
-	return b.String() + "\nHours are estimated for one GPU per worker, with the evaluations (see 'metrix help docs/guides/scaling.md'). Memory is that of the host.\n"
+	return b.String() + "\nHours are estimated for one GPU per worker unless stated, with the evaluations (see 'metrix help docs/guides/scaling.md'). Memory is that of the host.\n"
 }
 
 // Cells is the table of the estimate, its header first.

@@ -73,6 +73,7 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 		return nil, err
 	}
 	addBaselines(rows)
+	warnOfSampler(rows)
 	return rows, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -50,6 +51,7 @@ func TestRowsOfThePaperHaveTheAuthorsPixelsAndTheirOwnBaseline(t *testing.T) {
 	for _, row := range rows {
 		r := row.Runs[0].Recipe
 		require.Equal(t, []string{"turbo", "exact"}, []string{r.Data.Decoder, r.Data.Filter}, row.Name)
+		require.Contains(t, strings.Join(row.Warnings, "\n"), "--set batch.independent=yes", row.Name)
 		if r.Mix.Level == "none" {
 			require.Nil(t, row.Baseline, row.Name)
 			continue
@@ -154,4 +156,12 @@ func TestOnlyItsOwnRunsSetTheVersionOfASweep(t *testing.T) {
 	require.Equal(t, []int{9, 9}, versions(o, false, "third.yaml", "old.yaml"))
 	require.Contains(t, said, filepath.Join(o.Out, "old-s1")+" began with recipe version 9")
 	require.Equal(t, []int{9, today}, versions(o, false, "old.yaml", "new.yaml"), "a row that has begun keeps its version")
+}
+
+func TestRowsThatDrawAsTheAuthorsDidGetNoWarningOfTheSampler(t *testing.T) {
+	for table, set := range map[string]string{"paper/sop": "batch.independent=yes", "paper/cub": "seed=1"} {
+		rows, err := grid(t, set).Rows(t.Context(), []string{table}, nil)
+		require.NoError(t, err)
+		require.Empty(t, rows[0].Warnings, table)
+	}
 }

@@ -48,17 +48,39 @@ type span struct {
 // timetable is the runs of a sweep, by their beginning.
 type timetable []span
 
-// deal gives each run the slot that is free first.
-func deal(runs []pending, slots int, length measure) (t timetable) {
-	free := make([]float64, slots)
+// deal starts each run as soon as it has its slots, as a schedule does. models has that of each slot's GPU.
+func deal(runs []pending, models []string, w widths, length measure) (t timetable) {
+	busyUntil := make([]float64, len(models))
+	now := 0.0
 	for _, r := range runs {
-		begin := slices.Min(free)
-		end := begin + length(r.row)
-		free[slices.Index(free, begin)] = end
-		t = append(t, span{r.row, begin, end})
+		var taken []int
+		for _, time := range slices.Sorted(slices.Values(busyUntil)) {
+			now = max(now, time)
+			taken = pick(freeAt(busyUntil, now), models, w.of(r.row))
+			if taken != nil {
+				break
+			}
+		}
+		end := now + length(r.row)
+		for _, slot := range taken {
+			busyUntil[slot] = end
+		}
+		t = append(t, span{r.row, now, end})
 	}
 	return t
 }
+
+func freeAt(busyUntil []float64, now float64) (slots []int) {
+	for slot, end := range busyUntil {
+		if end <= now {
+			slots = append(slots, slot)
+		}
+	}
+	return slots
+}
+
+// alike returns the models of so many equal slots.
+func alike(slots int) []string { return make([]string, slots) }
 
 func (t timetable) end() (end float64) {
 	for _, s := range t {

@@ -96,6 +96,19 @@ func addBaselines(rows []*report.Row) {
 	}
 }
 
+// warnOfSampler warns in the paper's tables whose authors drew their batches with replacement, unless the rows do so too.
+func warnOfSampler(rows []*report.Row) {
+	const warning = "metrix's sampler made the baseline 2 points stronger than the authors' in a small run, which is as much as Metrix gains; " +
+		"--set batch.independent=yes, with another --out, draws as they do"
+	for _, row := range rows {
+		drewAnew := strings.HasPrefix(row.File, "sop/") || strings.HasPrefix(row.File, "inshop/")
+		if row.Baseline != nil && drewAnew && row.Runs[0].Recipe.Batch.Independent != "yes" {
+			row.Warn(warning)
+			row.Baseline.Warn(warning)
+		}
+	}
+}
+
 // Verify decodes every image of a job, so that a damaged download is found before days of training.
 func Verify(ctx context.Context, j *job.Job) error {
 	whole, _ := j.Split.Source()

@@ -1,13 +1,12 @@
 package sweep
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
@@ -24,33 +23,53 @@ type schedule struct {
 	queue    *queue
 	patience *patience
 	gpus     gpus
+	widths   widths
 	train    func(*turn, launch.Settings) (*scoring.Result, error)
 
-	working atomic.Int64 // slots that are not retired
+	slots    []launch.Settings
+	crashes  []int        // of the last runs of each slot, in a row
+	working  atomic.Int64 // slots that are not retired
+	narrowed atomic.Bool  // a run has failed on several slots, so each takes one from now on
 }
 
-// all trains until no run or no slot is left. A run may return to the queue after the other slots have ended, so they begin again.
+// ending is what a run leaves of its slots.
+type ending struct {
+	free []int // none if they are retired, or after an error
+	err  error
+}
+
+// dispatch is the slots of a schedule, as the goroutine that starts the runs sees them.
+type dispatch struct {
+	free    []int
+	running int
+	endings chan ending
+	err     error // the first
+}
+
+// await waits until a run has ended.
+func (d *dispatch) await() {
+	e := <-d.endings
+	d.running--
+	d.free = append(d.free, e.free...)
+	d.err = cmp.Or(d.err, e.err)
+}
+
+// all trains until no run or no slot is left.
 func (s *schedule) all(ctx, waiting context.Context, slots []launch.Settings) error {
+	s.slots = slots
+	s.crashes = make([]int, len(slots))
 	s.working.Store(int64(len(slots)))
-	for len(slots) > 0 {
-		var group errgroup.Group
-		retired := make([]bool, len(slots))
-		for i, share := range slots {
-			group.Go(func() (err error) {
-				retired[i], err = s.one(ctx, waiting, share)
-				return err
-			})
-		}
-		if err := group.Wait(); err != nil || !slices.Contains(retired, true) {
-			return err
-		}
-		var left []launch.Settings
-		for i, share := range slots {
-			if !retired[i] {
-				left = append(left, share)
-			}
-		}
-		slots = left
+	d := &dispatch{endings: make(chan ending)}
+	for slot := range slots {
+		d.free = append(d.free, slot)
+	}
+	for s.startNext(ctx, waiting, d) {
+	}
+	for d.running > 0 {
+		d.await()
+	}
+	if d.err != nil || s.working.Load() > 0 {
+		return d.err
 	}
 	left := s.queue.awaitOthers(waiting)
 	switch {
@@ -62,58 +81,117 @@ func (s *schedule) all(ctx, waiting context.Context, slots []launch.Settings) er
 	return fmt.Errorf("no GPU of the sweep works any more, and %d run(s) are left; see nvidia-smi and metrix doctor, and repeat the command to resume", left)
 }
 
-// one trains one run after another in a slot.
-func (s *schedule) one(ctx, waiting context.Context, share launch.Settings) (retired bool, _ error) {
-	crashes := 0 // of the last runs in a row
-	for {
-		var r *turn
+// startNext starts a run, or waits for one to end, which may return to the queue. It reports false when there is no more to start.
+func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
+	var r *turn
+	if len(d.free) > 0 {
 		err := s.patience.do(waiting, nil, func() (err error) {
 			r, err = s.queue.next(waiting)
 			return err
 		})
 		if err != nil && waiting.Err() != nil {
-			return false, cli.ErrInterrupted
+			err = cli.ErrInterrupted
 		}
-		if r == nil {
-			return false, err
+		if err != nil {
+			d.err = cmp.Or(d.err, err)
+			return false
 		}
-		result, err := s.train(r, share)
-		var taken *claim.Taken
-		if errors.As(err, &taken) {
-			s.Say("Run %d is left to %s, which trains it.", r.number, taken.By)
-			s.queue.leaveToOther(r)
-			continue
+	}
+	if r == nil && d.running == 0 {
+		return false
+	}
+	if r == nil {
+		d.await()
+		return true
+	}
+	taken := s.take(d, r)
+	d.running++
+	go func() { d.endings <- s.one(ctx, waiting, r, taken) }()
+	return true
+}
+
+// take waits for the slots of a run, of which one is free already. It takes fewer if the others are gone.
+func (s *schedule) take(d *dispatch, r *turn) []int {
+	models := s.gpus.modelsOf(s.slots)
+	for width := s.widths.of(r.row); ; {
+		if s.narrowed.Load() {
+			width = 1
 		}
-		if errors.Is(err, errOutage) {
-			s.queue.giveBack(r)
-			return false, err
-		}
-		if err == nil || errors.Is(err, launch.ErrFailed) || usererror.Is(err) {
-			crashes = 0
-		} else {
-			crashes++
-		}
-		failure, fault := "", ""
-		if err != nil && !errors.Is(err, cli.ErrInterrupted) && waiting.Err() == nil {
-			failure, fault = usererror.Sentence(err), s.faultOfGPUs(waiting, r, share.Cards, crashes)
-		}
+		taken := pick(d.free, models, width)
 		switch {
-		case err == nil:
-		case errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil:
-			r.release()
-			return false, cli.ErrInterrupted
-		case fault != "":
-			s.working.Add(-1)
-			s.Say("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
-			s.Say("Note: the sweep goes on without %s: %s", engines.GPUsText(share.Cards), fault)
-			s.queue.giveBack(r)
-			return true, nil
+		case taken != nil:
+			d.free = slices.DeleteFunc(d.free, func(slot int) bool { return slices.Contains(taken, slot) })
+			return taken
+		case d.running > 0:
+			d.await()
 		default:
-			s.Say("Run %d failed: %s", r.number, failure)
+			width--
 		}
-		if err := s.queue.end(ctx, r, result, failure); err != nil {
-			s.Say("Note: the table could not be stored, which the sweep tries again: %s", usererror.Sentence(err))
+	}
+}
+
+// one trains a run in some slots.
+func (s *schedule) one(ctx, waiting context.Context, r *turn, slots []int) ending {
+	share := s.slots[slots[0]]
+	if len(slots) > 1 {
+		var cards []int
+		for _, slot := range slots {
+			cards = append(cards, s.slots[slot].Cards...)
 		}
+		share = share.JoiningGPUs(cards)
+	}
+	result, err := s.train(r, share)
+	var taken *claim.Taken
+	switch {
+	case errors.As(err, &taken):
+		s.Say("Run %d is left to %s, which trains it.", r.number, taken.By)
+		s.queue.leaveToOther(r)
+		return ending{free: slots}
+	case errors.Is(err, errOutage):
+		s.queue.giveBack(r)
+		return ending{err: err}
+	}
+	failure, fault := "", ""
+	if err != nil && !errors.Is(err, cli.ErrInterrupted) && waiting.Err() == nil {
+		failure = usererror.Sentence(err)
+	}
+	if len(slots) == 1 {
+		s.countCrash(slots[0], err)
+	}
+	if failure != "" && len(slots) == 1 {
+		fault = s.faultOfGPUs(waiting, r, share.Cards, s.crashes[slots[0]])
+	}
+	switch {
+	case err == nil:
+	case errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil:
+		r.release()
+		return ending{err: cli.ErrInterrupted}
+	case len(slots) > 1: // only a failure on one GPU says whether the run or the GPU is to blame
+		s.narrowed.Store(true)
+		s.Say("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, engines.GPUsText(share.Cards), failure)
+		s.queue.giveBack(r)
+		return ending{free: slots}
+	case fault != "":
+		s.working.Add(-1)
+		s.Say("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
+		s.Say("Note: the sweep goes on without %s: %s", engines.GPUsText(share.Cards), fault)
+		s.queue.giveBack(r)
+		return ending{}
+	default:
+		s.Say("Run %d failed: %s", r.number, failure)
+	}
+	if err := s.queue.end(ctx, r, result, failure); err != nil {
+		s.Say("Note: the table could not be stored, which the sweep tries again: %s", usererror.Sentence(err))
+	}
+	return ending{free: slots}
+}
+
+// countCrash notes how the run of a slot has ended.
+func (s *schedule) countCrash(slot int, err error) {
+	if err == nil || errors.Is(err, launch.ErrFailed) || usererror.Is(err) {
+		s.crashes[slot] = 0
+	} else {
+		s.crashes[slot]++
 	}
 }
 

@@ -12,18 +12,32 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // gpus is what a sweep knows of this machine's GPUs, which it numbers among the visible ones.
 type gpus struct {
 	count int                // 0 if none of the runs trains on one
 	busy  func(gpu int) bool // another process has filled it, or it does not answer
+	kinds []string           // see engines.Kinds
+}
+
+// modelsOf returns that of the first GPU of each slot. GPUs whose model is unknown may all differ.
+func (g gpus) modelsOf(slots []launch.Settings) (models []string) {
+	for i, slot := range slots {
+		model := fmt.Sprint("that of slot ", i)
+		if len(slot.Cards) > 0 && slot.Cards[0] < len(g.kinds) {
+			model = g.kinds[slot.Cards[0]]
+		}
+		models = append(models, model)
+	}
+	return models
 }
 
 // gpusFor returns the GPUs on which some runs can train.
 func gpusFor(runs []pending) gpus {
 	if slices.ContainsFunc(runs, func(r pending) bool { return engines.OnGPU(r.Recipe) }) {
-		return gpus{engines.Visible(), engines.Busy}
+		return gpus{engines.Visible(), engines.Busy, engines.Kinds()}
 	}
 	return gpus{}
 }
@@ -41,12 +55,12 @@ func mostWorkers(runs []pending) int {
 // cores.
 func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.Settings {
 	count, workers := min(o.Parallel, len(runs)), mostWorkers(runs)
+	all.Cores = o.taskCores(all)
 	var cards []int
 	switch {
 	case o.Tasks.Size > 1: // the launcher has divided the GPUs
 		own := o.Tasks.Devices(machine.count)
 		all.Beside, all.FirstRank = true, o.Tasks.LocalRank*own
-		all.Cores = o.Tasks.Cores(runtime.GOMAXPROCS(0))
 		for i := range min(machine.count, own) {
 			cards = append(cards, (all.FirstRank+i)%machine.count)
 		}
@@ -68,6 +82,23 @@ func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.
 		}
 	}
 	return slots
+}
+
+// coresOf is launch.Settings.Cores for a run in a slot, of a task that has so many. A run on GPUs mostly loads images, and so can
+// use any core that the others leave idle. The threads of a run that computes on the host would spin against theirs.
+func coresOf(r *recipe.Recipe, slot launch.Settings, ofTask int) int {
+	if len(slot.Cards) > 0 && engines.OnGPU(r) && !r.KeepsFeatures() {
+		return ofTask
+	}
+	return slot.Cores
+}
+
+// taskCores are those of this process, or 0 for all that it may use.
+func (o Grid) taskCores(machine launch.Settings) int {
+	if o.Tasks.Size > 1 {
+		return o.Tasks.Cores(runtime.GOMAXPROCS(0))
+	}
+	return machine.Cores
 }
 
 // freeGPUs returns up to so many GPUs as are wanted. Only if the free ones are fewer than one run needs, it adds busy ones.
@@ -121,12 +152,9 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 			together = append(together, demands[rows[i]].Later())
 		}
 	}
-	for _, row := range deal(runs, count, lengthOf).peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
+	for _, row := range deal(runs, alike(count), nil, lengthOf).peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
 		together = append(together, demands[row])
 	}
-	cores := runtime.GOMAXPROCS(0)
-	if o.Tasks.Size > 1 {
-		cores = o.Tasks.Cores(cores)
-	}
+	cores := cmp.Or(o.taskCores(launch.Settings{}), runtime.GOMAXPROCS(0))
 	return append(all, dryrun.LoaderAdvice(cores, together...)...)
 }

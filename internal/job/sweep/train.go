@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
@@ -38,6 +40,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	}
 	s.train = func(r *turn, share launch.Settings) (result *scoring.Result, err error) {
 		o.Say("\nRun %d of %d: %s, seed %d, in %s", r.number, len(rows)*o.Seeds, r.row.Name, r.Seed, r.Place)
+		share.Cores = coresOf(r.Recipe, share, o.taskCores(machine))
 		err = s.patience.do(waiting, r.row, func() error {
 			if err := removeOwnClaims(waiting, stored.Claims(r.Out)); err != nil {
 				return err
@@ -53,8 +56,15 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		})
 		return result, err
 	}
+	slots := o.slots(machine, q.waiting, s.gpus)
+	if !slices.ContainsFunc(q.waiting, func(r pending) bool { return !engines.OnGPU(r.Recipe) }) {
+		s.widths = o.widen(q.waiting, s.gpus.modelsOf(slots))
+	}
+	if text := s.widths.sentence(rows); text != "" {
+		o.Say("Note: %s.", text)
+	}
 	stopRetrying := q.retryTable(ctx)
-	err := s.all(ctx, waiting, o.slots(machine, q.waiting, s.gpus))
+	err := s.all(ctx, waiting, slots)
 	stopRetrying()
 	q.close(waiting)
 	var table *report.Table

@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -56,7 +58,7 @@ func TestNoMoreRunsAtOnceThanTheGPUsTake(t *testing.T) {
 
 // machineWith has some GPUs, of which others use some.
 func machineWith(count int, busy ...int) gpus {
-	return gpus{count, func(gpu int) bool { return slices.Contains(busy, gpu) }}
+	return gpus{count, func(gpu int) bool { return slices.Contains(busy, gpu) }, alike(count)}
 }
 
 func TestRunsTakeFreeGPUs(t *testing.T) {
@@ -85,7 +87,7 @@ func TestRunsTakeFreeGPUs(t *testing.T) {
 	}
 }
 
-// The slot of GPU 0 has the three runs to itself until it is retired. That of GPU 1 then trains what is left.
+// GPU 1 is held up until GPU 0 has had the other runs or is retired, and then trains what is left.
 func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 	crash, diverged := errors.New("worker-3 was killed"), fmt.Errorf("the run %w", launch.ErrFailed)
 	for name, c := range map[string]struct {
@@ -96,23 +98,23 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 		"it fails the trial":         {onFirst: crash, trial: errors.New("no device")},
 		"another process fills it":   {onFirst: diverged, busy: []int{0}},
 		"it crashes only under load": {onFirst: crash, failed: 1},
-		"the runs are to blame":      {onFirst: diverged, failed: 3},
+		"the runs are to blame":      {onFirst: diverged, failed: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := scheduleOf(t, machineWith(2, c.busy...), c.trial)
-			s.working.Store(2)
-			s.train = func(_ *turn, share launch.Settings) (*scoring.Result, error) {
-				if share.Cards[0] == 0 {
-					return nil, c.onFirst
+			synctest.Test(t, func(t *testing.T) {
+				s := scheduleOf(t, machineWith(2, c.busy...), c.trial)
+				s.train = func(_ *turn, share launch.Settings) (*scoring.Result, error) {
+					if share.Cards[0] == 0 {
+						return nil, c.onFirst
+					}
+					<-time.After(time.Hour)
+					return &scoring.Result{Finished: true}, nil
 				}
-				return &scoring.Result{Finished: true}, nil
-			}
-			retired, err := s.one(t.Context(), t.Context(), launch.Settings{Cards: []int{0}})
-			require.NoError(t, err)
-			require.Equal(t, c.failed < 3, retired)
-			require.NoError(t, s.all(t.Context(), t.Context(), []launch.Settings{{Cards: []int{1}}}))
-			require.Equal(t, c.failed, report.Tabulate(s.queue.rows).Failed())
-			require.Empty(t, s.queue.waiting)
+				require.NoError(t, s.all(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}}))
+				require.Equal(t, c.failed < 2, s.working.Load() == 1)
+				require.Equal(t, c.failed, report.Tabulate(s.queue.rows).Failed())
+				require.Empty(t, s.queue.waiting)
+			})
 		})
 	}
 }

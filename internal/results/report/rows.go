@@ -28,6 +28,9 @@ type Row struct {
 	Steps  int64   // of a run
 	Length float64 // of a run by estimate, which only serves to compare rows
 
+	// LengthOn is the estimated seconds of a run whose worker has so many GPUs, or 0 if it cannot use them. It is nil without an estimate.
+	LengthOn func(gpus int) float64
+
 	Warnings []string // about its data, each a clause
 
 	Published  []retrieval.RecallAt // the scores of its recipe's source, if those are of its dataset

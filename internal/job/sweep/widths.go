@@ -1,0 +1,112 @@
+package sweep
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/results/report"
+)
+
+// A parallel sweep ends with its longest run, which may train alone for hours. So such a run takes the slots of others, and its one
+// worker computes on all their GPUs. It keeps its shards, and therefore its result.
+
+// widths has the number of slots for each row that takes more than one.
+type widths map[*report.Row]int
+
+func (w widths) of(row *report.Row) int { return max(1, w[row]) }
+
+// length is a measure: the estimated seconds of a run on its slots.
+func (w widths) length(row *report.Row) float64 { return row.LengthOn(w.of(row)) }
+
+// leastGain is the share of a sweep's time that wider runs must save. A smaller gain is within the error of the estimate.
+const leastGain = 0.05
+
+// widen returns the widths with which some runs end soonest on slots of one GPU each, which have these models. It gives the longest run
+// one more useful GPU again and again, and keeps the best of these timetables. Nothing is timed, so a plan and its sweep agree.
+func (o Grid) widen(runs []pending, models []string) widths {
+	if len(models) < 2 || !o.mayWiden(runs) {
+		return nil
+	}
+	slotsOf := map[string]int{}
+	for _, model := range models {
+		slotsOf[model]++
+	}
+	most := slices.Max(slices.Collect(maps.Values(slotsOf)))
+	tried := widths{}
+	var best widths
+	toBeat := (1 - leastGain) * deal(runs, models, tried, tried.length).end()
+	for tried.work(runs)/float64(len(models)) < toBeat { // the widths only grow, and with them the work
+		longest := slices.MaxFunc(runs, func(a, b pending) int { return cmp.Compare(tried.length(a.row), tried.length(b.row)) }).row
+		width := nextWidth(longest, tried.of(longest), most)
+		if width == 0 {
+			break
+		}
+		tried[longest] = width
+		if end := deal(runs, models, tried, tried.length).end(); end < toBeat {
+			best = maps.Clone(tried)
+			toBeat = end
+		}
+	}
+	return best
+}
+
+// mayWiden reports whether the GPUs of the runs are the sweep's to choose, and their times known. The tasks of a launcher divide the
+// runs as these come, so none of them knows its own.
+func (o Grid) mayWiden(runs []pending) bool {
+	stated := o.Workers != 0 || os.Getenv("METRIX_DEVICES") != "" || os.Getenv("METRIX_DEVICE") != ""
+	unfit := func(r pending) bool {
+		return r.Recipe.Workers > 1 || r.row.LengthOn == nil || !slices.Contains([]string{"auto", "xla"}, r.Recipe.Engine.Name)
+	}
+	return !stated && o.Tasks.Size <= 1 && !slices.ContainsFunc(runs, unfit)
+}
+
+// nextWidth is the least number of GPUs above a row's on which it is clearly faster, or 0 if there is none.
+func nextWidth(row *report.Row, width, most int) int {
+	if row.Chosen["workers"] != "" {
+		return 0
+	}
+	for next := width + 1; next <= most && row.LengthOn(next) > 0; next++ {
+		if row.LengthOn(next) < (1-leastGain)*row.LengthOn(width) {
+			return next
+		}
+	}
+	return 0
+}
+
+// work is the seconds of some runs, summed over their GPUs.
+func (w widths) work(runs []pending) (seconds float64) {
+	for _, r := range runs {
+		seconds += float64(w.of(r.row)) * w.length(r.row)
+	}
+	return seconds
+}
+
+// sentence says who gets what, for some rows in their order. It is empty if every run has one slot.
+func (w widths) sentence(rows []*report.Row) string {
+	var clauses []string
+	for _, row := range rows {
+		if w.of(row) > 1 {
+			clauses = append(clauses, fmt.Sprintf("%s gets %d GPUs", row.Name, w.of(row)))
+		}
+	}
+	if clauses == nil {
+		return ""
+	}
+	return strings.Join(clauses, ", ") + ", and every other run one. By estimate, that ends the sweep sooner; it changes no result"
+}
+
+// pick returns so many of the free slots, all of one model and as early in the list as they can be. It returns nil if there are too few.
+func pick(free []int, models []string, width int) []int {
+	ofModel := map[string][]int{}
+	for _, slot := range slices.Sorted(slices.Values(free)) {
+		ofModel[models[slot]] = append(ofModel[models[slot]], slot)
+		if len(ofModel[models[slot]]) == width {
+			return ofModel[models[slot]]
+		}
+	}
+	return nil
+}
