@@ -46,6 +46,7 @@ func TestTheAssumptionsStay(t *testing.T) {
 		{vitL(), "exact", [...]float64{50, 17, 7}},
 		{vitL(), "byte", [...]float64{77, 55, 27}},
 	} {
+		c.Launch = 147e-3 / 8
 		for i, gbit := range []float64{100, 25, 10} {
 			require.InDelta(t, c.want[i], 100*released.Busy(c.with(c.wire, 4, 1), cluster(4, gbit)), 0.5, "%s, %s, %v Gbit/s", c.name, c.wire, gbit)
 		}

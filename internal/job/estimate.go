@@ -71,6 +71,7 @@ func (j *Job) layout(gpus int) dryrun.Layout {
 		GPUs:    cmp.Or(p.GPUs, gpus, 1),
 		Cores:   float64(tasks * p.TaskCores),
 		NCCL:    p.UsesNCCL(),
+		NATS:    p.UsesNATS(),
 	}
 }
 

@@ -45,3 +45,14 @@ func TestAPlanForCPUsIsEstimatedInThePrecisionThatGPUsWouldTake(t *testing.T) {
 	require.Equal(t, hours("engine.name=xla", "engine.precision=bf16"), usual)
 	require.Greater(t, hours("engine.precision=f32"), 1.5*usual)
 }
+
+func TestOnlyADryRunTakesThePublishedCountsForItsRules(t *testing.T) {
+	for purpose, classes := range map[Purpose]int{DryRun: 98, Submit: 200, Train: 200} {
+		q := request(t, "data.layout=cars", "batch.classes=200")
+		q.Data = ""
+		q.Purpose = purpose
+		q, err := Resolve(t.Context(), q)
+		require.NoError(t, err)
+		require.Equal(t, classes, q.Recipe.Batch.Classes)
+	}
+}

@@ -200,11 +200,27 @@ type classCounts struct {
 	supers map[int]int
 }
 
+// publishedCounts are those that a dry run without images expects of a known benchmark, so that it plans the recipe of the real run.
+func (s *survey) publishedCounts(r *recipe.Recipe) (counts classCounts) {
+	if s.Purpose != DryRun || r.Data.Synth.Classes > 0 { // generated images are not counted in a real run either
+		return counts
+	}
+	known, err := dataset.PublishedCounts(r.Data.Layout)
+	if err != nil {
+		return counts
+	}
+	images, classes := known.Train.Images, known.Train.Classes
+	for class := range classes {
+		counts.sizes = append(counts.sizes, (images+classes-1-class)/classes)
+	}
+	return counts
+}
+
 // countClasses looks at the split that the run would draw, or has stored.
 func (s *survey) countClasses(r *recipe.Recipe) (classCounts, error) {
 	from := s.source(r)
 	if from.Data == "" {
-		return classCounts{}, nil
+		return s.publishedCounts(r), nil
 	}
 	if s.Begun != nil {
 		from.Stored = s.storedSplit()

@@ -78,6 +78,9 @@ type Planned struct {
 // UsesNCCL reports whether the workers are asked to.
 func (p Planned) UsesNCCL() bool { return p.Transport == "nccl" }
 
+// UsesNATS reports whether they are asked to send their gradients through the NATS server.
+func (p Planned) UsesNATS() bool { return p.Transport == "nats" }
+
 // preparation is a job that is being prepared. Its steps mark the errors that the user must fix.
 type preparation struct {
 	Job

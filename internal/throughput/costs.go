@@ -43,6 +43,9 @@ func Measured() Costs {
 	}
 }
 
-// Launch is the time of a GPU's thread for a shard of a network with so many parameter tensors. It was measured for the 161 of a ResNet-50,
-// with eight GPUs on one of four nodes.
-func Launch(tensors int) float64 { return 147e-3 / 8 * float64(tensors) / 161 }
+// DriverMargin is what launches are charged as a multiple of their measured cost. That is of a stub driver, which costs nothing.
+const DriverMargin = 1.25
+
+// Launch is the time of a GPU's thread for a shard of a network with so many parameter tensors, with DriverMargin. It was measured for the
+// 161 of a ResNet-50, by BenchmarkLaunch of the xla engine.
+func Launch(tensors int) float64 { return DriverMargin * 7.4e-3 * float64(tensors) / 161 }

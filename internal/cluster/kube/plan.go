@@ -115,7 +115,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 		p.Needs, err = dryrun.ForPod(r, data, train, loading, o.GPUs)
 	}
 	if o.GPUs > 0 && !p.Twin {
-		at := dryrun.Layout{Nodes: r.Workers, Workers: 1, GPUs: o.GPUs, Cores: amount(o.CPU), NCCL: j.Planned.UsesNCCL()}
+		at := dryrun.Layout{Nodes: r.Workers, Workers: 1, GPUs: o.GPUs, Cores: amount(o.CPU), NCCL: j.Planned.UsesNCCL(), NATS: j.Planned.UsesNATS()}
 		p.Nodes = j.Nodes(at, loading)
 		p.Time = j.Estimate(at, loading)
 	}

@@ -23,7 +23,9 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 	if err != nil {
 		return Data{}, nil, fmt.Errorf("recipe %s names no dataset, and the number of images is unknown; give the folder of the dataset with --data", r.Name)
 	}
-	return assume("no --data is given, so these are the published numbers of "+known.Name, known.Train, known.Test)
+	data, train, err := assume("no --data is given, so these are the published numbers of "+known.Name, known.Train, known.Test)
+	data.queries = known.Query.Images
+	return data, train, err
 }
 
 // Describe counts the images of a divided set.

@@ -6,7 +6,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Estimate is how long a command takes on GPUs, with its evaluations and its refit. It leaves out the start and the compilation.
+// Estimate is how long a command takes on GPUs, with its start, its compilation, its evaluations and its refit.
 type Estimate struct {
 	H100 float64 `json:"h100_hours"`       // in the recipe's precision
 	T4   float64 `json:"t4_hours"`         // in f32
@@ -15,6 +15,8 @@ type Estimate struct {
 
 	AdvisedCores int     `json:"advised_cores"`         // of a node
 	GivenCores   float64 `json:"given_cores,omitempty"` // of a node; 0 if the estimate assumes the advised ones
+
+	OmitsNATS bool `json:"omits_nats,omitempty"` // the run has --transport nats, and the estimate is for direct connections
 
 	// These are 0 for a single node.
 	Gbit    int     `json:"gbit_per_second,omitempty"`
@@ -33,6 +35,7 @@ func (d *Plan) Estimate(r *recipe.Recipe, at Layout, loading Loading) *Estimate 
 	h100, busy := p.seconds(p.h100, gbit)
 	t4, _ := p.seconds(p.t4, gbit)
 	e := &Estimate{H100: h100 / 3600, T4: t4 / 3600, Busy: percent(busy / h100), GPUs: at.allGPUs(), AdvisedCores: p.advised(), GivenCores: p.given}
+	e.OmitsNATS = p.omitsNATS()
 	if at.Nodes > 1 {
 		alone := p.onOneNode()
 		seconds, _ := alone.seconds(alone.h100, gbit)
@@ -52,6 +55,16 @@ func (e *Estimate) Duration() *Duration {
 
 // String leaves the cores of several nodes to Nodes.Fields.
 func (e *Estimate) String() string {
+	if e.OmitsNATS {
+		return e.hours() + "; " + natsIsOmitted
+	}
+	return e.hours()
+}
+
+// natsIsOmitted has the measurement of docs/reference/performance.md.
+const natsIsOmitted = "this is for direct connections, and not for --transport nats, which takes 2.7 times their CPU time and sends all bytes through one server"
+
+func (e *Estimate) hours() string {
 	h100 := timeText(3600 * e.H100)
 	busy := fmt.Sprintf("busy for %d %% of the whole run", e.Busy)
 	switch {

@@ -2,10 +2,12 @@ package dryrun
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/throughput"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -93,4 +95,68 @@ func TestPodsKeepTheirCores(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, c.want, [2]int{pod.Cores, pod.MostCores}, c.set)
 	}
+}
+
+func TestEveryStageCountsInTheHours(t *testing.T) {
+	plan, r, loading := onSOP(t, "multi_similarity_baseline")
+	one := Layout{Nodes: 1, Workers: 1, GPUs: 1, Cores: 8}
+	seconds := func(at Layout, runs int, stages ...Stage) float64 {
+		other := *plan
+		other.Runs = make([]string, runs)
+		other.Stages = stages
+		return 3600 * other.Estimate(r, at, loading).H100
+	}
+	step := Stage{Trained: 100}
+	require.InDelta(t, startSeconds, seconds(one, 1, step), 0.1, "the start and the compilation")
+	training := Stage{Trained: 1e6}
+	alone := seconds(one, 1, training)
+	require.Greater(t, alone, 3.0*startSeconds)
+	require.InEpsilon(t, 2*alone, seconds(one, 2, training), 1e-9, "the run without mixup")
+	refit := training
+	refit.Name = split.RefitStage
+	require.InEpsilon(t, 3*alone, seconds(one, 2, training, refit), 1e-9, "one refit")
+	require.Greater(t, seconds(one, 1, training, Stage{Embedded: 1e6}), alone+60, "embedding")
+
+	ranking := func(at Layout) float64 { return seconds(at, 1, step, Stage{Pairs: 1e12}) - seconds(at, 1, step) }
+	require.Greater(t, ranking(one), 10.0)
+	two := one
+	two.Nodes = 2
+	require.InEpsilon(t, ranking(one)/2, ranking(two), 0.01, "the cores of the other node")
+}
+
+func TestNCCLCountsOnlyWhereTheRunWouldUseIt(t *testing.T) {
+	for wire, uses := range map[string]bool{"exact": true, "byte": false} {
+		plan, r, loading := onSOP(t, "multi_similarity_metrix_embed", "batch.classes=208", "batch.shards=16", "train.wire="+wire)
+		at := Layout{Nodes: 2, Workers: 1, GPUs: 8, Cores: 64}
+		ring := plan.Estimate(r, at, loading)
+		at.NCCL = true
+		require.Equal(t, uses, *ring != *plan.Estimate(r, at, loading), wire)
+	}
+}
+
+func TestThePlanSaysThatItDoesNotCountNATS(t *testing.T) {
+	plan, r, loading := onSOP(t, "multi_similarity_baseline", "batch.shards=2")
+	for _, at := range []Layout{{Nodes: 2, Workers: 1, GPUs: 1, NATS: true}, {Nodes: 1, Workers: 2, GPUs: 1, NATS: true}} {
+		require.Contains(t, plan.Estimate(r, at, loading).String(), "not for --transport nats")
+	}
+	nodes, err := plan.OnNodes(r, Layout{Nodes: 2, Workers: 1, GPUs: 1, NATS: true}, loading, nil)
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(nodes.Fields()), "not for --transport nats")
+	require.NotContains(t, plan.Estimate(r, Layout{Nodes: 1, Workers: 1, GPUs: 2, NATS: true}, loading).String(), "nats", "one worker sends nothing")
+}
+
+func TestNoEvaluationIsPlannedBeforeTheFirstStepIfTheRecipeHasNone(t *testing.T) {
+	with, _, _ := onSOP(t, "multi_similarity_baseline", "data.protocol=train")
+	without, _, _ := onSOP(t, "multi_similarity_baseline", "data.protocol=train", "train.eval_initial=no")
+	require.Equal(t, with.Evaluations-1, without.Evaluations)
+	for plan, says := range map[*Plan]bool{with: true, without: false} {
+		var text strings.Builder
+		require.NoError(t, plan.Print(&text))
+		require.Equal(t, says, strings.Contains(text.String(), "before the first step"))
+	}
+}
+
+func TestABenchmarkWithoutItsImagesHasItsQueriesAndGallery(t *testing.T) {
+	plan, _, _ := onSOP(t, "multi_similarity_baseline", "data.layout=inshop")
+	require.Equal(t, [2]int{14218, 12612}, [2]int{plan.Search.Queries, plan.Search.Gallery})
 }

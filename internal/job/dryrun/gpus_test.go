@@ -25,15 +25,15 @@ func TestAdviceForGPUs(t *testing.T) {
 	slow.Image = time.Millisecond
 	require.Empty(t, LoaderAdvice(16, slow.Demand(r, 1, 2)))
 	slow.Image = 10 * time.Millisecond
-	require.Regexp(t, "3500 a second: it needs about 72 cores.*has 16; .*data.decoder=turbo.* or decode .* --side 0 --decoder go", LoaderAdvice(16, slow.Demand(r, 1, 2))[0])
+	require.Regexp(t, "5600 a second: it needs about 114 cores.*has 16; .*data.decoder=turbo.* or decode .* --side 0 --decoder go", LoaderAdvice(16, slow.Demand(r, 1, 2))[0])
 	limited := *r
 	limited.Engine.Threads = 3
 	require.Contains(t, LoaderAdvice(100, slow.Demand(&limited, 2, 2))[0], "has 6;")
 
 	other := slow
 	other.Pack.Delivery.Store = 256
-	require.Regexp(t, "needs about 48 cores for the GPUs here, and has 16$", LoaderAdvice(16, slow.Demand(r, 1, 1), other.Demand(&small, 1, 2))[0], "no pack suits both")
-	require.Regexp(t, "needs about 72 cores for the GPUs here, and has 16$", LoaderAdvice(16, slow.Demand(r, 1, 2), other.Demand(r, 1, 2).Later())[0])
+	require.Regexp(t, "needs about 77 cores for the GPUs here, and has 16$", LoaderAdvice(16, slow.Demand(r, 1, 1), other.Demand(&small, 1, 2))[0], "no pack suits both")
+	require.Regexp(t, "needs about 114 cores for the GPUs here, and has 16$", LoaderAdvice(16, slow.Demand(r, 1, 2), other.Demand(r, 1, 2).Later())[0])
 	slow.Packed = true
 	require.Empty(t, slow.faster())
 }

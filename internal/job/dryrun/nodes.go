@@ -21,6 +21,8 @@ type Nodes struct {
 
 	Fabrics []Fabric `json:"fabrics,omitempty"` // none if the run cannot use NCCL
 	NoNCCL  string   `json:"no_nccl,omitempty"` // why it cannot, as a clause, if the command asks for it
+
+	OmitsNATS bool `json:"omits_nats,omitempty"` // see Estimate
 }
 
 // Link is the estimate for a speed of the network.
@@ -64,7 +66,7 @@ func (d *Plan) OnNodes(r *recipe.Recipe, at Layout, loading Loading, alternative
 	own := d.place(r, n, at, loading)
 	e := &Nodes{
 		Cores: own.advised(), LaunchCores: own.launchCores, LoaderCores: own.loaderCores, AllReduceCores: own.allReduceCores,
-		GivenCores: own.given, OnHost: d.onHost(r),
+		GivenCores: own.given, OnHost: d.onHost(r), OmitsNATS: own.omitsNATS(),
 	}
 	if e.LoaderCores > e.LaunchCores {
 		e.FasterLoader = loading.faster()
@@ -151,6 +153,9 @@ func (e *Nodes) Fields() (fields [][2]string) {
 		if l.Speed > 0 { // the image that has planned a Job may be too old to know it
 			add("speed", "an estimated %.2f times that of one node at %d Gbit/s%s", l.Speed, l.Gbit, l.verdict())
 		}
+	}
+	if e.OmitsNATS {
+		add("speed", "less than that, since these estimates are for direct connections, and not for --transport nats")
 	}
 	for _, f := range e.Fabrics {
 		add("transport", "%v", f)

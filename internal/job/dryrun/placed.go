@@ -17,6 +17,7 @@ type Layout struct {
 	GPUs    int     // of a worker
 	Cores   float64 // that a flag or a launcher gives each node; 0 if none does
 	NCCL    bool    // the command has --transport nccl
+	NATS    bool    // it has --transport nats
 }
 
 func (at Layout) allGPUs() int { return at.Nodes * at.Workers * at.GPUs }
@@ -47,6 +48,9 @@ type card struct {
 
 // uploadSeconds is the host's time for a value of an image that is embedded.
 const uploadSeconds = 54e-3 / 256 / (3 * 224 * 224)
+
+// startSeconds is what a run takes to start, to compile its programs and to write its report.
+const startSeconds = 30
 
 // place puts the plan of r on a layout, whatever number of workers it was made for.
 func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Loading) *placed {
@@ -97,6 +101,9 @@ func (p *placed) card(flops float64, recomputes bool) card {
 	}
 	return c
 }
+
+// omitsNATS reports whether gradients pass through NATS, which the model does not know.
+func (p *placed) omitsNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
 
 // onOneNode is the same batch on one of the nodes, with the same cores. One worker has its GPUs if the engine allows that, and so has
 // nothing to compress.
@@ -153,6 +160,9 @@ func (p *placed) seconds(c card, gbit int) (whole, busy float64) {
 		headOnly := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(max(1, d.Steps)))
 		steps -= headOnly
 		training := steps*p.stepSeconds(c.step, gbit) + headOnly*p.stepSeconds(c.headOnly, gbit)
+		if work.Trained > 0 {
+			whole += times * startSeconds
+		}
 		whole += times * (training + float64(work.Embedded)*embedding + d.searchSeconds(work.Pairs, n.Dim)/cores)
 		busy += times * (steps*p.computing(c.step) + headOnly*p.computing(c.headOnly) + float64(work.Embedded)*forward/gpus)
 	}

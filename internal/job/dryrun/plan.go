@@ -55,6 +55,8 @@ type Plan struct {
 	usesNCCL  bool    // Sent goes from GPU to GPU
 	mixesSent int64   // mixed embeddings that workers gather for each row
 	gpu       []Bytes // memory of each GPU; none on CPUs
+
+	firstEvaluation string // ends the line of the evaluations
 }
 
 type Data struct {
@@ -118,8 +120,10 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		d.averaged = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
 	}
 	d.Evaluations = 2 // before the first step and after the last
+	d.firstEvaluation = ", including one before the first step"
 	if r.Train.EvalInitial == "no" {
 		d.Evaluations--
+		d.firstEvaluation = ""
 	}
 	if _, last := r.Whitening(); last && !r.DeliversLast() {
 		d.Evaluations++ // of the trained head, before the whitening
@@ -183,7 +187,7 @@ func (d *Plan) Print(out io.Writer) error {
 		}
 		line("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
 		line("schedule", "%s", d.Schedule())
-		line("evaluations", "%d, including one before the first step", d.Evaluations)
+		line("evaluations", "%d%s", d.Evaluations, d.firstEvaluation)
 	}
 	if d.Data.validated.Images > 0 {
 		line("search", "for validation, %v", d.Search)
