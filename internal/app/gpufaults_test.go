@@ -92,9 +92,13 @@ func TestNVIDIACopiesBetweenGPUsAreChecked(t *testing.T) {
 	require.NotContains(t, said, wrong)
 	require.Greater(t, len(f.Trace(t)["peer"][0]), 4, "two trials in each direction, and the images")
 
-	said = f.start(t, filepath.Join(t.TempDir(), "run"), "STANDIN_WRONG_PEER=1", "--devices=2").ends(0)
+	out := filepath.Join(t.TempDir(), "run")
+	said = f.start(t, out, "STANDIN_WRONG_PEER=1", "--devices=2").ends(0)
 	require.Equal(t, 1, strings.Count(said, wrong), said)
 	require.Equal(t, [][]int{{1}}, f.Trace(t)["peer"], "only the trial")
+	log, err := os.ReadFile(filepath.Join(rundir.Logs(out), "worker-0.log"))
+	require.NoError(t, err)
+	require.Regexp(t, `(?m)^\S+ \S+ WARN `+wrong+`.* event=wrong_peer_copy$`, string(log), "doctor --train reads this line")
 }
 
 func TestNVIDIAGPUsAreKnownByTheirUUIDs(t *testing.T) {

@@ -34,6 +34,6 @@ echo "{\"parameter_hash\": \"$hash\"}" >%[2]s
 	requireErrors("", "", "<nil>", "<nil>")
 	requireErrors("", "*level=input*--devices=2", "other instead of usual", "<nil>")
 	requireErrors("", "1*gradient_cache=on", "<nil>", "other instead of usual")
-	requireErrors(`level=WARN msg="it has arrived wrong" event=wrong_peer_copy`, "", "^it has arrived wrong$", "<nil>")
+	requireErrors(`2027/01/04 19:11:56 WARN it has arrived wrong event=wrong_peer_copy`, "", "^it has arrived wrong$", "<nil>")
 	requireErrors("the gradient cache is skipped", "", "<nil>", "has not recomputed")
 }

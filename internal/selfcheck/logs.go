@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -162,4 +164,15 @@ func (c *checker) readLogs(name string) (logs []byte, err error) {
 		logs = append(logs, log...)
 	}
 	return logs, nil
+}
+
+// logged returns the message of the first event with a code in a worker's log, or is empty. The worker's own logger quotes its messages,
+// and the default one, which engines use, does not.
+func logged(log []byte, code event.Code) string {
+	record := regexp.MustCompile(`(?m)(?: msg=(".*")|^\S+ \S+ WARN (.*)) event=` + string(code) + `$`).FindSubmatch(log)
+	if record == nil {
+		return ""
+	}
+	quoted, _ := strconv.Unquote(string(record[1])) // empty if there is none
+	return cmp.Or(quoted, string(record[2]))
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strconv"
 
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/event"
@@ -53,14 +52,4 @@ func repeatedStep(log []byte) error {
 		return nil
 	}
 	return fmt.Errorf("a step was repeated, because %s", failure)
-}
-
-// logged returns the message of the first event with a code in a worker's log, or is empty.
-func logged(log []byte, code event.Code) string {
-	record := regexp.MustCompile(`(?m) msg=(".*") event=` + string(code) + `$`).FindSubmatch(log)
-	if record == nil {
-		return ""
-	}
-	message, _ := strconv.Unquote(string(record[1])) // empty if the line is damaged
-	return message
 }
