@@ -17,11 +17,22 @@ func (t *Transform) TakesBytes() bool { return t.Color <= 0 && t.Operations == 0
 func (t *Transform) trainBytes(dst []byte, src raster.Pixels, r *random.Rand) (mirrored bool) {
 	v := t.trainingView(src.W, src.H, r)
 	mirrored = r.Float64() < t.Flip
+	t.resizeBytes(dst, src, v)
+	return mirrored
+}
+
+// EvalBytes is Eval that leaves normalising to engine.Input. dst has 3*Size*Width bytes: R, G, B of each pixel, row by row.
+func (s *Split) EvalBytes(dst []byte, i int, t *Transform) error {
+	return s.view(i, func(p raster.Pixels) { t.resizeBytes(dst, p, t.centreView(p.W, p.H)) })
+}
+
+// resizeBytes writes a view of src to dst, without mirroring it.
+func (t *Transform) resizeBytes(dst []byte, src raster.Pixels, v view) {
 	if t.isPadded(v) {
 		clear(dst[:3*t.area()])
 	}
 	if v.window.Empty() {
-		return mirrored
+		return
 	}
 	rs := t.rows(src, v)
 	defer rs.Release()
@@ -32,5 +43,4 @@ func (t *Transform) trainBytes(dst []byte, src raster.Pixels, r *random.Rand) (m
 			row[0], row[1], row[2] = line[0], line[1], line[2]
 		}
 	}
-	return mirrored
 }

@@ -47,6 +47,9 @@ func (t *tape) release(s model.Stage) {
 	t.stages[s] = passed{}
 }
 
+// NormalizesImages reports whether an evaluation should give Forward its images as bytes.
+func (r *replica) NormalizesImages() bool { return r.network.Input.H == r.network.Input.W }
+
 // Forward implements engine.Replica.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
 	stages := opt.Stages.List()

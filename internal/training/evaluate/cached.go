@@ -19,12 +19,28 @@ type Source struct {
 	Sum func(i int) (string, error)
 	// Load is as for EmbedEach.
 	Load func(ctx context.Context, pixels []float32, i int) error
+	// LoadBytes, if not nil, is Load as dataset.Split.EvalBytes does it. A GPU gets these, and normalises them itself.
+	LoadBytes func(ctx context.Context, pixels []byte, i int) error
 	// Intact reports whether Load has delivered image i, and not a substitute.
 	Intact func(i int) bool
 	// Cached, if not nil, is called for each image that need not be loaded.
 	Cached func(i int)
 	// Prefetch is told of the images that Load will get, and PrefetchSums of those that Sum will get. Both may be nil.
 	Prefetch, PrefetchSums Announcer
+}
+
+// load writes image i in the form that pixels has.
+func (s Source) load(ctx context.Context, pixels engine.Input, i int) error {
+	if pixels.Floats == nil {
+		return s.LoadBytes(ctx, pixels.Pixels, i)
+	}
+	return s.Load(ctx, pixels.Floats, i)
+}
+
+// takesBytes reports whether images go to the replica as bytes, a quarter as much to write and to upload. The results have the same bits.
+func (e *Embedder) takesBytes(from Source) bool {
+	device, ok := e.Replica.(interface{ NormalizesImages() bool })
+	return from.LoadBytes != nil && (len(engine.Accelerators(e.Replica)) > 0 || ok && device.NormalizesImages())
 }
 
 // Announcer is as dataset.Split.Prefetch.
@@ -42,9 +58,9 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 	if e.Cache == nil {
 		ahead := prefetch.NewWindow(n, func(lo, hi int) func() { return from.Prefetch.announce(numbers(lo, hi)) })
 		defer ahead.Close()
-		return e.EmbedEach(ctx, dst, n, func(ctx context.Context, pixels []float32, i int) error {
+		return e.embedEach(ctx, dst, n, e.takesBytes(from), func(ctx context.Context, pixels engine.Input, i int) error {
 			ahead.Reach(i)
-			return from.Load(ctx, pixels, i)
+			return from.load(ctx, pixels, i)
 		})
 	}
 	width := e.Network.Features.Size()
@@ -59,7 +75,7 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 		}
 		at := lo
 		for block := range slices.Chunk(features, BlockRows*width) {
-			if err := e.block(dst[at*e.Width():], block, len(block)/width, engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly}); err != nil {
+			if err := e.block(dst[at*e.Width():], engine.Input{Floats: block}, len(block)/width, engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly}); err != nil {
 				return err
 			}
 			at += BlockRows
@@ -93,8 +109,8 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 	}
 	rows, unchanged := make([]float32, len(missing)*width), make([]bool, len(missing))
 	defer from.Prefetch.announce(pick(images, missing))()
-	if err := trunk.EmbedEach(ctx, rows, len(missing), func(ctx context.Context, pixels []float32, k int) error {
-		return from.Load(ctx, pixels, first+missing[k])
+	if err := trunk.embedEach(ctx, rows, len(missing), e.takesBytes(from), func(ctx context.Context, pixels engine.Input, k int) error {
+		return from.load(ctx, pixels, first+missing[k])
 	}); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/multidevice"
@@ -80,5 +81,57 @@ func TestImagesAreLoadedWhileAcceleratorsCompute(t *testing.T) {
 	}))
 	for i, v := range got {
 		require.EqualValues(t, i, v)
+	}
+}
+
+// echoing is a replica whose embedding of an image is the image. It counts the bytes that it gets.
+type echoing struct {
+	engine.Replica
+	engine.Tape
+	devices    int
+	normalizes bool
+	bytes      *int
+	rows       []float32
+}
+
+func (e echoing) Accelerators() []engine.Accelerator { return make([]engine.Accelerator, e.devices) }
+func (e echoing) NormalizesImages() bool             { return e.normalizes }
+func (e echoing) Embeddings() []float32              { return e.rows }
+func (e echoing) Release()                           {}
+
+var echoed = model.Shape{C: 3, H: 7, W: 5}
+
+func (e echoing) Forward(x engine.Input, n int, _ engine.Forward) (engine.Tape, error) {
+	if err := x.Check(n, echoed); err != nil {
+		return nil, err
+	}
+	*e.bytes += len(x.Pixels)
+	e.rows = make([]float32, n*echoed.Size())
+	x.Write(e.rows, echoed.W)
+	return e, nil
+}
+
+func TestGPUsGetImagesAsBytes(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, dataset.Synth(t.Context(), dir, dataset.SynthConfig{Classes: 20, Images: 5, Side: 16, Seed: 1}))
+	set, err := dataset.Open(dir, "")
+	require.NoError(t, err)
+	transform := &dataset.Transform{Size: echoed.H, Width: echoed.W, Mean: [3]float32{0.4, 0.5, 0.6}, Std: [3]float32{0.3, 0.2, 0.25}}
+	room := new([]float32)
+	embed := func(r echoing, images int) (rows []float32, bytes int) {
+		r.bytes = &bytes
+		e := Embedder{Replica: r, Network: &model.Network{Input: echoed, Dim: echoed.Size()}, Transform: transform, Threads: 2, Pixels: room}
+		rows = make([]float32, images*echoed.Size())
+		require.NoError(t, e.Embed(t.Context(), rows, set.Test, 0, images))
+		return rows, bytes
+	}
+	for _, images := range []int{1, 2*BlockRows + 3} {
+		want, bytes := embed(echoing{}, images)
+		require.Zero(t, bytes, "a CPU takes floats")
+		for _, gpu := range []echoing{{devices: 1}, {normalizes: true}} {
+			got, bytes := embed(gpu, images)
+			require.Equal(t, want, got)
+			require.Equal(t, len(want), bytes)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/training/featurecache"
@@ -80,6 +81,10 @@ func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *datase
 			defer loaded(1)
 			return dataset.Persistently(ctx, func() error { return split.Eval(pixels, images[i], e.Transform) })
 		},
+		LoadBytes: func(ctx context.Context, pixels []byte, i int) error {
+			defer loaded(1)
+			return dataset.Persistently(ctx, func() error { return split.EvalBytes(pixels, images[i], e.Transform) })
+		},
 	})
 	for i, at := range images {
 		if split.Lost(at) != nil {
@@ -115,8 +120,13 @@ func IsZero(row []float32) bool {
 // EmbedEach writes the embeddings of n images to dst, n x Width values. load writes the pixels of image i,
 // as Transform.Eval does; it is called by several goroutines. While accelerators compute, the next images are loaded.
 func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load func(ctx context.Context, pixels []float32, i int) error) error {
+	return e.embedEach(ctx, dst, n, false, func(ctx context.Context, pixels engine.Input, i int) error { return load(ctx, pixels.Floats, i) })
+}
+
+// embedEach is EmbedEach of floats or of bytes.
+func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes bool, load func(context.Context, engine.Input, int) error) error {
 	size, together := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
-	buffers := e.buffers(n, together)
+	buffers := e.buffers(n, together, asBytes)
 	var computing errgroup.Group
 	for at := 0; at < n; at += together {
 		rows, pixels := min(together, n-at), buffers[at/together%len(buffers)]
@@ -125,14 +135,14 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 			g, gctx := errgroup.WithContext(ctx)
 			g.SetLimit(e.Threads)
 			for i := range rows {
-				g.Go(func() error { return load(gctx, pixels[i*size:(i+1)*size], at+i) })
+				g.Go(func() error { return load(gctx, pixels.Slice(i, i+1, size), at+i) })
 			}
 			err = g.Wait()
 		}
 		if err := cmp.Or(computing.Wait(), err); err != nil {
 			return err
 		}
-		e.start(&computing, dst[at*e.Width():], pixels[:rows*size], at)
+		e.start(&computing, dst[at*e.Width():], pixels, rows, at)
 		if len(buffers) == 1 && computing.Wait() != nil {
 			break
 		}
@@ -141,27 +151,38 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 }
 
 // buffers returns the memory for n images, of which so many are embedded at a time. Accelerators have a second one, which is loaded meanwhile.
-func (e *Embedder) buffers(n, together int) [][]float32 {
-	size, count := min(together, max(n, 1))*e.Network.Input.Size(), 1
+func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input) {
+	rows, count := min(together, max(n, 1)), 1
+	size := rows * e.Network.Input.Size()
+	if asBytes {
+		size = (size + 3) / 4
+	}
 	if len(engine.Accelerators(e.Replica)) > 0 && n > together {
 		count = 2
 	}
 	room := cmp.Or(e.Pixels, new([]float32))
 	*room = slices.Grow((*room)[:0], count*size)[:count*size]
-	return slices.Collect(slices.Chunk(*room, size))
+	for floats := range slices.Chunk(*room, size) {
+		x := engine.Input{Floats: floats}
+		if asBytes {
+			x = engine.Input{Pixels: dtype.Bytes(floats), Mirrored: make([]bool, rows), Mean: e.Transform.Mean, Deviation: e.Transform.Std}
+		}
+		all = append(all, x)
+	}
+	return all
 }
 
 // start begins to embed a block of images on each device. The first one has the number first.
-func (e *Embedder) start(computing *errgroup.Group, dst, pixels []float32, first int) {
+func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine.Input, rows, first int) {
 	size, forward := e.Network.Input.Size(), engine.Forward{Mode: engine.Eval, Maps: e.Features}
 	if e.Frozen {
 		forward.Mode = engine.Frozen
 	}
-	for lo, rows := 0, len(pixels)/size; lo < rows; lo += BlockRows {
+	for lo := 0; lo < rows; lo += BlockRows {
 		hi, forward := min(lo+BlockRows, rows), forward
 		forward.Shard = lo / BlockRows
 		computing.Go(func() error {
-			if err := e.block(dst[lo*e.Width():], pixels[lo*size:hi*size], hi-lo, forward); err != nil {
+			if err := e.block(dst[lo*e.Width():], pixels.Slice(lo, hi, size), hi-lo, forward); err != nil {
 				return fmt.Errorf("embedding images %d to %d: %w", first+lo, first+hi, err)
 			}
 			return nil
@@ -170,8 +191,8 @@ func (e *Embedder) start(computing *errgroup.Group, dst, pixels []float32, first
 }
 
 // block embeds a block of images.
-func (e *Embedder) block(dst, pixels []float32, rows int, forward engine.Forward) error {
-	t, err := e.Replica.Forward(engine.Input{Floats: pixels}, rows, forward)
+func (e *Embedder) block(dst []float32, pixels engine.Input, rows int, forward engine.Forward) error {
+	t, err := e.Replica.Forward(pixels, rows, forward)
 	if err != nil {
 		return err
 	}
