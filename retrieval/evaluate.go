@@ -9,6 +9,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/ranks"
 )
 
 // Result is what the search found for one query.
@@ -105,26 +107,18 @@ func groups[T cmp.Ordered](labels []T) iter.Seq2[T, []int32] {
 	}
 }
 
-// match is a gallery row of the query's class.
-type match struct {
-	score float32
-	index int32
-}
-
 // track follows the ranks of one query's matches while the gallery streams by.
 type track struct {
-	matches []match // nearest first
-	ahead   []int32 // ahead[i]: other rows between match i-1 and match i
-	live    int     // matches that can still count: the first, and those within rank R
-	total   int     // sum of ahead[:live]
-	full    bool    // all matches count
+	matches []ranks.Match // nearest first
+	ahead   []int32       // ahead[i]: other rows between match i-1 and match i
+	live    int           // matches that can still count: the first, and those within rank R
+	total   int           // sum of ahead[:live]
+	full    bool          // all matches count
 }
 
 // begin sorts the matches.
 func (t *track) begin() {
-	slices.SortFunc(t.matches, func(a, b match) int {
-		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.index, b.index))
-	})
+	slices.SortFunc(t.matches, ranks.Compare)
 	t.live = len(t.matches)
 	t.ahead = make([]int32, t.live)
 }
@@ -134,7 +128,7 @@ func (t *track) floor() float32 {
 	if t.live == 0 {
 		return float32(math.Inf(1))
 	}
-	return t.matches[t.live-1].score
+	return t.matches[t.live-1].Score
 }
 
 // count notes a row that is no match. Rows may come in any order.
@@ -142,7 +136,7 @@ func (t *track) count(index int32, score float32) {
 	behind, end := 0, t.live // the first match behind the row, by bisection
 	for behind < end {
 		mid := (behind + end) / 2
-		if m := t.matches[mid]; score > m.score || score == m.score && index < m.index {
+		if t.matches[mid].Follows(index, score) {
 			end = mid
 		} else {
 			behind = mid + 1
@@ -161,30 +155,7 @@ func (t *track) count(index int32, score float32) {
 
 // result reads the ranks off the counts.
 func (t *track) result() Result {
-	r := len(t.matches)
-	if r == 0 {
-		return Result{}
-	}
-	var precisions, all float64
-	var hits, ahead int
-	for i := range t.live {
-		ahead += int(t.ahead[i])
-		rank := 1 + i + ahead
-		if t.full {
-			all += float64(i+1) / float64(rank)
-		}
-		if rank <= r {
-			hits++
-			precisions += float64(hits) / float64(rank)
-		}
-	}
-	return Result{
-		FirstHit:   1 + t.ahead[0],
-		AP:         float32(precisions / float64(r)),
-		RPrecision: float32(float64(hits) / float64(r)),
-		FullAP:     float32(all / float64(r)),
-		Valid:      true,
-	}
+	return Result(ranks.Measure(t.ahead[:t.live], len(t.matches), t.full))
 }
 
 // ranker evaluates a block of queries sorted by label.
@@ -243,9 +214,9 @@ func (r *ranker) findMatches(first, last int, rows []int32) {
 		for j, row := range chunk {
 			for q := first; q < last; q++ {
 				if !excluded(r.queries, r.gallery, r.block[q], row) {
-					m := match{scores[j*r.scorer.width+q], row}
+					m := ranks.Match{Score: scores[j*r.scorer.width+q], Row: row}
 					if r.rescore != nil {
-						m.score = r.rescore(q, int(row), m.score)
+						m.Score = r.rescore(q, int(row), m.Score)
 					}
 					r.tracks[q].matches = append(r.tracks[q].matches, m)
 				}

@@ -18,7 +18,7 @@ func TestPurePackagesImportOnlyTheVocabularyAndTheRandomness(t *testing.T) {
 	all := packages(t)
 	for _, name := range pure {
 		for _, imported := range all[name].imports {
-			assert.Contains(t, []string{"run", "internal/numeric/random", "internal/numeric/parallel", "internal/numeric/classorder", "internal/registry", "golang.org/x/sys/cpu", "gonum.org/v1/gonum/mat"}, imported, "%s imports it", name)
+			assert.Contains(t, []string{"run", "internal/numeric/random", "internal/numeric/parallel", "internal/numeric/classorder", "internal/numeric/ranks", "internal/registry", "golang.org/x/sys/cpu", "gonum.org/v1/gonum/mat"}, imported, "%s imports it", name)
 		}
 	}
 	require.Contains(t, all, "run", "the list of packages is empty")

@@ -1,0 +1,59 @@
+// Package ranks has the order of a search and the scores of a query, which are the same wherever the rows are counted.
+package ranks
+
+// Match is a gallery row of the query's class.
+type Match struct {
+	Score float32
+	Row   int32
+}
+
+// Follows reports whether another row ranks before the match: the larger score first, and of equal ones the smaller row.
+func (m Match) Follows(row int32, score float32) bool {
+	return score > m.Score || score == m.Score && row < m.Row
+}
+
+// Compare sorts matches in that order.
+func Compare(a, b Match) int {
+	switch {
+	case b.Follows(a.Row, a.Score):
+		return -1
+	case a.Follows(b.Row, b.Score):
+		return 1
+	}
+	return 0
+}
+
+// Scores has the fields of retrieval.Result.
+type Scores struct {
+	FirstHit               int32
+	AP, RPrecision, FullAP float32
+	Valid                  bool
+}
+
+// Measure scores a query with so many matches. between[i] counts the other rows between match i-1 and match i. Unless full asks for
+// FullAP, it may end after the first match, once the ranks are above the number of matches.
+func Measure(between []int32, matches int, full bool) Scores {
+	if matches == 0 {
+		return Scores{}
+	}
+	var precisions, all float64
+	var hits, ahead int
+	for i, rows := range between {
+		ahead += int(rows)
+		rank := 1 + i + ahead
+		if full {
+			all += float64(i+1) / float64(rank)
+		}
+		if rank <= matches {
+			hits++
+			precisions += float64(hits) / float64(rank)
+		}
+	}
+	return Scores{
+		FirstHit:   1 + between[0],
+		AP:         float32(precisions / float64(matches)),
+		RPrecision: float32(float64(hits) / float64(matches)),
+		FullAP:     float32(all / float64(matches)),
+		Valid:      true,
+	}
+}
