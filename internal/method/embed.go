@@ -8,7 +8,6 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/compat"
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/featurecache"
@@ -88,8 +87,7 @@ func (t *Training) Score(ctx context.Context, g *Group, queries, gallery retriev
 	n := queries.Len()
 	parts := g.Deal(n)
 	lo, hi := parts[g.Rank].Lo, parts[g.Rank].Hi
-	opt := retrieval.Options{Threads: t.Threads, MAP: mAP, Progress: progress.BeginShare(ctx, "queries ranked", hi-lo)}
-	mine, err := retrieval.Evaluate(ctx, queries, gallery, lo, hi, opt)
+	mine, err := t.ranker.Evaluate(ctx, queries, gallery, lo, hi, mAP)
 	if err != nil {
 		return nil, fmt.Errorf("evaluation: %w", err)
 	}
@@ -99,7 +97,7 @@ func (t *Training) Score(ctx context.Context, g *Group, queries, gallery retriev
 		return nil, err
 	}
 	results := retrieval.Decode(wire)
-	if !opt.MAP {
+	if !mAP {
 		return results, nil
 	}
 	full := make([]float32, n)

@@ -6,12 +6,15 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/gpurank"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/training/ranking"
+	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -69,6 +72,7 @@ type Training struct {
 
 	trunk  *frozenTrunk // nil unless features are cached
 	pixels []float32    // of the images that are embedded at a time
+	ranker ranking.Ranker
 }
 
 // NewTraining builds what a recipe trains. adjust, which may be nil, changes the configuration of its steps. The caller calls
@@ -76,6 +80,10 @@ type Training struct {
 func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error) {
 	r := cfg.Recipe
 	t = &Training{Config: cfg, Train: split.Trained(cfg.Data, cfg.Plan, r), Evaluated: evaluatedImages(cfg)}
+	t.ranker = ranking.Ranker{Threads: cfg.Threads, Log: cfg.Log}
+	if t.ranker.Wanted, err = gpurank.Wanted(); err != nil {
+		return nil, usererror.Mark(err)
+	}
 	if t.Sampler, err = r.NewSampler(t.Train); err != nil {
 		return nil, err
 	}
@@ -99,6 +107,7 @@ func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error)
 	if t.Steps, err = step.New(c); err != nil {
 		return nil, err
 	}
+	t.ranker.Devices = ranking.DevicesOf(t.Steps.Replica())
 	t.Batches = &loader.Source{
 		Seed: r.Seed, Sampler: t.Sampler, Split: t.Train, Images: t.Train.Cache(loader.CacheBytes),
 		Transform: r.Data.Transform(), Threads: cfg.Threads, ByShard: c.GradientCache, Logger: cfg.Log, Loaded: cfg.Loaded,

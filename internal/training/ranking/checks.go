@@ -1,0 +1,123 @@
+package ranking
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// marginOf bounds the difference of two inner products of the same rows in float32. In any order, and with or without fused
+// multiply-adds, each errs by at most Dim roundings of 2^-24 times the product of the lengths (Higham 2002, section 3.1). The slack
+// covers the terms of higher order, and the rounding of the lengths and of a window's ends. There is no bound for rows that are not finite.
+func marginOf(queries, gallery retrieval.Rows, threads int) (margin float32, bounded bool) {
+	const (
+		slack      = 1.05
+		leastTerms = 32
+		mostSquare = 1 << 20 // far from an overflow
+	)
+	square := largestSquare(gallery, threads)
+	if len(queries.X) > len(gallery.X) || &queries.X[0] != &gallery.X[0] {
+		square = max(square, largestSquare(queries, threads))
+	}
+	return slack * max(1, square) * float32(max(gallery.Dim+2, leastTerms)) / (1 << 23), square <= mostSquare
+}
+
+// largestSquare is the largest squared length of a row, or NaN if a row has one.
+func largestSquare(r retrieval.Rows, threads int) float32 {
+	const rows = 1024
+	blocks := slices.Collect(slices.Chunk(r.X, rows*r.Dim))
+	largest := make([]float32, len(blocks))
+	parallel.For(threads, len(blocks), func(_, i int) {
+		for row := range slices.Chunk(blocks[i], r.Dim) {
+			largest[i] = max(largest[i], square(row))
+		}
+	})
+	return slices.Max(largest)
+}
+
+func square(row []float32) float32 {
+	var a, b, c, d float32 // independent sums, which a core adds at the same time
+	for ; len(row) >= 4; row = row[4:] {
+		a += row[0] * row[0]
+		b += row[1] * row[1]
+		c += row[2] * row[2]
+		d += row[3] * row[3]
+	}
+	for _, v := range row {
+		a += v * v
+	}
+	return a + b + c + d
+}
+
+// sample returns queries at equal distances in the share.
+func (s *search) sample() []int32 {
+	rows := make([]int32, min(gpurank.Shown, len(s.results)))
+	for i := range rows {
+		rows[i] = int32(s.lo + (2*i+1)*len(s.results)/(2*len(rows)))
+	}
+	return rows
+}
+
+// sampledShare of the margin is allowed in the sample. Sums in float32 stay far below it. With TF32, a sample could keep the whole
+// margin while other pairs do not.
+const sampledShare = 0.25
+
+// checkSimilarities compares each device's similarities of the sample with the host's.
+func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, sample []int32) error {
+	n, queries := s.shape.Gallery, s.queries.Select(sample)
+	want := make([]float32, len(sample)*n)
+	err := retrieval.Scan(ctx, queries, s.gallery, nil, func(row int, scores []float32) {
+		for i, score := range scores {
+			if queries.Labels[i] == s.gallery.Labels[row] || queries.IDs[i] == s.gallery.IDs[row] {
+				score = float32(math.Inf(-1))
+			}
+			want[i*n+row] = score
+		}
+	})
+	if err != nil {
+		return err
+	}
+	block := make([]query, len(sample))
+	for i, row := range sample {
+		block[i].row = row
+	}
+	return parallel.Each(ctx, len(held), len(held), func(device int) error {
+		room := s.spaces.Get().(*space)
+		defer s.spaces.Put(room)
+		s.fill(&room.block, block)
+		got := room.similarities(s.shape)
+		if err := held[device].Similarities(got, room.block); err != nil {
+			return err
+		}
+		most := sampledShare * s.margin
+		for i, v := range want {
+			if d := got[i] - v; got[i] != v && !(d <= most && d >= -most) {
+				return fmt.Errorf("the GPU's similarity of query %d and gallery row %d is %v, more than %.2g from the host's %v", sample[i/n], i%n, got[i], most, v)
+			}
+		}
+		return nil
+	})
+}
+
+// endOnHost ranks the crowded queries, and checks the results of the sample.
+func (s *search) endOnHost(ctx context.Context, crowded, sample []int32) error {
+	rows := slices.Concat(crowded, sample)
+	results, err := retrieval.Evaluate(ctx, s.queries.Select(rows), s.gallery, 0, len(rows), s.opt)
+	if err != nil {
+		return err
+	}
+	for i, row := range rows {
+		own := &s.results[int(row)-s.lo]
+		if i < len(crowded) {
+			*own = results[i]
+		} else if *own != results[i] {
+			return fmt.Errorf("the GPU's ranks for query %d differ from the host's", row)
+		}
+	}
+	return nil
+}

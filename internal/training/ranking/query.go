@@ -1,0 +1,199 @@
+package ranking
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/numeric/ranks"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// query is what is known of the ranks of a query's matches.
+type query struct {
+	row     int32
+	matches int
+	windows []window // of the matches that can still count, nearest first
+	crowded bool     // the host ranks it
+	done    bool
+}
+
+// window is the similarities that a device's rounding could put on either side of a match.
+type window struct {
+	ranks.Match
+	ahead int32   // other rows that are known to rank before the match
+	near  []int32 // rows in the window that the host has yet to score
+	open  bool    // the rows in it are not known yet
+}
+
+func (s *search) ends(w window) (lower, upper float32) { return w.Score - s.margin, w.Score + s.margin }
+
+// mostNear bounds the rows that the host scores for a query. Each costs it as much as some 30 rows of its own search.
+func (s *search) mostNear() int { return max(64, s.shape.Gallery/64) }
+
+func rowsOf(queries []query) []int32 {
+	rows := make([]int32, len(queries))
+	for i, q := range queries {
+		rows[i] = q.row
+	}
+	return rows
+}
+
+// scoredTogether is the number of queries that the host's kernels multiply with a row at once.
+const scoredTogether = 16
+
+// score calls visit with the host's similarity of each query with each row that list appends for it, in that order.
+func (s *search) score(ctx context.Context, block []query, list func(q *query, rows []int32) []int32, visit func(q *query, row int32, score float32)) error {
+	var rows []int32
+	var owners []int
+	for some := range slices.Chunk(block, scoredTogether) {
+		rows, owners = rows[:0], owners[:0]
+		for i := range some {
+			rows = list(&some[i], rows)
+			for len(owners) < len(rows) {
+				owners = append(owners, i)
+			}
+		}
+		if len(rows) == 0 { // which Scan would take for all
+			continue
+		}
+		next := 0
+		err := retrieval.Scan(ctx, s.queries.Select(rowsOf(some)), s.gallery, rows, func(row int, scores []float32) {
+			visit(&some[owners[next]], int32(row), scores[owners[next]])
+			next++
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findMatches gives the queries their windows.
+func (s *search) findMatches(ctx context.Context, block []query) error {
+	matches := func(q *query, rows []int32) []int32 {
+		for _, row := range s.classes[s.queries.Labels[q.row]] {
+			if s.gallery.IDs[row] != s.queries.IDs[q.row] {
+				rows = append(rows, row)
+				q.matches++
+			}
+		}
+		q.windows = make([]window, 0, q.matches)
+		return rows
+	}
+	err := s.score(ctx, block, matches, func(q *query, row int32, score float32) {
+		q.windows = append(q.windows, window{Match: ranks.Match{Score: score, Row: row}})
+	})
+	for _, q := range block {
+		slices.SortFunc(q.windows, func(a, b window) int { return ranks.Compare(a.Match, b.Match) })
+	}
+	return err
+}
+
+// takeTallies notes a device's counts for a query, and drops the matches that no score needs.
+func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
+	near := 0
+	for i, t := range tallies[:len(q.windows)] {
+		if !s.isPossible(t) {
+			return fmt.Errorf("the GPU's counts for query %d are impossible", q.row)
+		}
+		if !s.opt.MAP && i > 0 && 1+i+int(t.Above) > q.matches {
+			q.windows = q.windows[:i]
+			break
+		}
+		near += int(t.Near)
+		w := &q.windows[i]
+		w.ahead = t.Above
+		w.open = t.Near > 2
+		if !w.open && t.Near > 0 {
+			w.near = []int32{t.First, t.Last}[:t.Near]
+		}
+	}
+	q.crowded = near > s.mostNear()
+	return nil
+}
+
+// isPossible reports whether a tally fits the gallery.
+func (s *search) isPossible(t gpurank.Tally) bool {
+	n := int32(s.shape.Gallery)
+	counts := t.Above >= 0 && t.Near >= 0 && t.Near <= n-t.Above
+	return counts && (t.Near == 0 || t.First >= 0 && t.First <= t.Last && t.Last < n && t.Last-t.First >= t.Near-1)
+}
+
+// takeSimilarities finds the rows of a query's open windows. It counts those above them again, since a device may round otherwise at
+// another place in a block.
+func (s *search) takeSimilarities(q *query, similarities []float32) {
+	for i := range q.windows {
+		if w := &q.windows[i]; w.open {
+			lower, upper := s.ends(*w)
+			w.ahead, w.near = tally(similarities, lower, upper)
+			w.open = false
+		}
+	}
+}
+
+// tally counts the similarities above a window, and lists the rows in it. Only a row in it takes a branch that is hard to predict.
+func tally(similarities []float32, lower, upper float32) (above int32, near []int32) {
+	for row, similarity := range similarities {
+		var over, reaches int32
+		if similarity > upper {
+			over = 1
+		}
+		if similarity >= lower {
+			reaches = 1
+		}
+		above += over
+		if reaches != over {
+			near = append(near, int32(row))
+		}
+	}
+	return above, near
+}
+
+// settle scores the rows in the windows of those queries that know them all, and stores their results.
+func (s *search) settle(ctx context.Context, block []query) error {
+	settled := 0
+	for i := range block {
+		q := &block[i]
+		q.done = !q.crowded && !slices.ContainsFunc(q.windows, func(w window) bool { return w.open })
+		if q.crowded && 2*s.crowded.Add(1) > int64(len(s.results)) {
+			return errCrowded
+		}
+	}
+	near := func(q *query, rows []int32) []int32 {
+		for i := 0; i < len(q.windows) && q.done; i++ {
+			rows = append(rows, q.windows[i].near...)
+		}
+		return rows
+	}
+	err := s.score(ctx, block, near, func(q *query, row int32, score float32) {
+		w := &q.windows[slices.IndexFunc(q.windows, func(w window) bool { return len(w.near) > 0 })]
+		w.near = w.near[1:]
+		if w.Follows(row, score) {
+			w.ahead++
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for i := range block {
+		if q := &block[i]; q.done {
+			s.results[int(q.row)-s.lo] = q.result(s.opt.MAP)
+			q.windows = nil
+			settled++
+		}
+	}
+	s.opt.Progress(settled)
+	return nil
+}
+
+func (q *query) result(full bool) retrieval.Result {
+	between := make([]int32, len(q.windows))
+	var before int32
+	for i, w := range q.windows {
+		between[i] = w.ahead - before
+		before = w.ahead
+	}
+	return retrieval.Result(ranks.Measure(between, q.matches, full))
+}

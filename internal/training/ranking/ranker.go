@@ -1,0 +1,108 @@
+// Package ranking gives the results of retrieval.Evaluate, bit for bit, with most of the work on GPUs.
+//
+// A GPU adds products in another order than the host, so its similarities differ, by at most a margin. The host scores the matches of a
+// query, and puts a window of that margin around each. The GPU counts the other rows above each window, which rank before the match
+// however they are rounded. The host scores the rows in a window itself:
+//
+//	rows in a window      how the host finds them
+//	up to two             the GPU names them with its counts
+//	up to mostNear        in the GPU's similarities of that query, which it asks for afterwards
+//	more                  it ranks that query itself; a collapsed model has only such queries
+//
+// The margin holds for products and sums in float32, which only a card can confirm. So in each search the host checks the similarities
+// of a fixed sample of queries on each GPU, and their results. If one is off, or a GPU fails, the host ranks all.
+package ranking
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Ranker ranks the evaluations of a run, one at a time.
+type Ranker struct {
+	Devices []gpurank.Device // none leaves all to the host
+	Wanted  gpurank.Place
+	Threads int
+	Log     *slog.Logger
+
+	failed bool   // a device has, and the next sample might miss its fault
+	said   string // the log's last word on where it ranks
+}
+
+// DevicesOf returns those of a replica that can rank.
+func DevicesOf(r engine.Replica) (devices []gpurank.Device) {
+	for _, a := range engine.Accelerators(r) {
+		if d, ok := a.(gpurank.Device); ok {
+			devices = append(devices, d)
+		}
+	}
+	return devices
+}
+
+// Evaluate is retrieval.Evaluate of the queries [lo, hi), which it reports as a phase. full is Options.MAP.
+func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, lo, hi int, full bool) ([]retrieval.Result, error) {
+	begin := func() retrieval.Options {
+		return retrieval.Options{Threads: r.Threads, MAP: full, Progress: progress.BeginShare(ctx, "queries ranked", hi-lo)}
+	}
+	if s := r.searchFor(queries, gallery, lo, hi); s != nil {
+		s.opt = begin()
+		results, err := s.run(ctx, r.Devices)
+		switch {
+		case err == nil:
+			r.say("the GPU ranks")
+			return results, nil
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case errors.Is(err, gpurank.ErrNoRoom), errors.Is(err, errCrowded):
+			r.sayOnHost(err.Error())
+		default:
+			r.failed = true
+			r.Log.Warn("the host ranks all queries of this and later evaluations, which is slower and gives the right scores, since " + err.Error())
+		}
+	}
+	return retrieval.Evaluate(ctx, queries, gallery, lo, hi, begin())
+}
+
+// searchFor returns the search for the devices, or nil if it is the host's. That includes all input that retrieval.Evaluate refuses.
+func (r *Ranker) searchFor(queries, gallery retrieval.Rows, lo, hi int) *search {
+	if len(r.Devices) == 0 || r.failed || lo < 0 || lo >= hi || hi > queries.Len() {
+		return nil
+	}
+	if queries.Dim != gallery.Dim || !isComplete(queries) || !isComplete(gallery) {
+		return nil
+	}
+	s := newSearch(queries, gallery, lo, hi)
+	described := gpurank.Search{Shape: s.shape, Queries: queries.Len(), Episodes: queries.Episodes != nil && gallery.Episodes != nil, OnGPU: r.Devices[0].IsGPU()}
+	if why := described.WhyOnHost(r.Wanted); why != "" {
+		r.sayOnHost(why)
+		return nil
+	}
+	var bounded bool
+	s.margin, bounded = marginOf(queries, gallery, r.Threads)
+	if !bounded {
+		r.sayOnHost("the embeddings are far from unit length")
+		return nil
+	}
+	return s
+}
+
+// isComplete reports whether all rows are whole, and have a label and an ID.
+func isComplete(r retrieval.Rows) bool {
+	n := r.Len()
+	return n > 0 && len(r.X) == n*r.Dim && len(r.Labels) == n && len(r.IDs) == n
+}
+
+func (r *Ranker) sayOnHost(why string) { r.say("the host ranks, since " + why) }
+
+func (r *Ranker) say(place string) {
+	if place != r.said {
+		r.Log.Info(place)
+	}
+	r.said = place
+}

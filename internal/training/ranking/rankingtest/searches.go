@@ -1,0 +1,64 @@
+package rankingtest
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Search is an evaluation of the queries [Lo, Hi).
+type Search struct {
+	Name             string
+	Queries, Gallery retrieval.Rows
+	Lo, Hi           int
+}
+
+// Searches returns one of each kind that a device ranks. They have more than a block of queries, and one shape.
+func Searches() []Search {
+	const n, dim = 400, 24
+	plain := Rows(n, dim, 1.2, 0)
+	changed := func(change func(r retrieval.Rows, i int)) retrieval.Rows {
+		r := retrieval.Rows{X: slices.Clone(plain.X), Dim: dim, Labels: slices.Clone(plain.Labels), IDs: slices.Clone(plain.IDs)}
+		for i := range n {
+			change(r, i)
+		}
+		return r
+	}
+	whole := func(name string, r retrieval.Rows) Search { return Search{name, r, r, 0, n} }
+	var sample []int32
+	for i := int32(1); i < n; i += 3 {
+		sample = append(sample, i)
+	}
+	others := Rows(n, dim, 0.7, 0.1) // of the same classes, if the gallery has them
+	for i := range others.IDs {
+		others.IDs[i] += n
+		others.Labels[i] *= 2
+	}
+	return []Search{
+		whole("all rows", plain),
+		{"a worker's share", plain, plain, 131, 397},
+		{"one query", plain, plain, 7, 8},
+		{"sampled queries", plain.Select(sample), plain, 0, len(sample)},
+		{"a gallery of other images", others, plain, 0, n},
+		whole("cameras", changed(func(r retrieval.Rows, i int) { r.IDs[i] = -(int64(r.Labels[i])<<32 | int64(i%3)) })),
+		whole("groups across classes", changed(func(r retrieval.Rows, i int) { r.IDs[i] = int64(i / 3) })),
+		whole("ties of two", changed(func(r retrieval.Rows, i int) { copy(r.X[i*dim:][:dim], plain.X[i%(n/2)*dim:]) })),
+		whole("ties of five", changed(func(r retrieval.Rows, i int) { copy(r.X[i*dim:][:dim], plain.X[i%(n/5)*dim:]) })),
+		whole("a collapsed quarter", changed(func(r retrieval.Rows, i int) {
+			if i < n/4 {
+				copy(r.X[i*dim:][:dim], plain.X)
+			}
+		})),
+		whole("broken images", changed(func(r retrieval.Rows, i int) {
+			if i%50 == 0 {
+				clear(r.X[i*dim:][:dim])
+			}
+		})),
+		whole("near ties", Rows(n, dim, 1.2, 12)),
+		whole("long rows", changed(func(r retrieval.Rows, i int) {
+			for k := range dim {
+				r.X[i*dim+k] *= 30
+			}
+		})),
+	}
+}

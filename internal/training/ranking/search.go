@@ -1,0 +1,178 @@
+package ranking
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// errCrowded ends a search in which the devices would save little. The host alone can compute each similarity once for both rows.
+var errCrowded = errors.New("most embeddings are nearly equal")
+
+// search is a worker's share of an evaluation.
+type search struct {
+	queries, gallery retrieval.Rows
+	lo               int                // the first query of the share
+	classes          map[int32][]int32  // the gallery's rows, by label
+	results          []retrieval.Result // of the share
+	shape            gpurank.Shape
+	margin           float32
+	opt              retrieval.Options
+
+	free    chan gpurank.Gallery // those that no goroutine uses
+	spaces  sync.Pool            // of *space
+	crowded atomic.Int64         // queries that the host must rank
+}
+
+func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
+	s := &search{queries: queries, gallery: gallery, lo: lo, classes: map[int32][]int32{}, results: make([]retrieval.Result, hi-lo)}
+	s.shape = gpurank.Shape{Gallery: gallery.Len(), Dim: gallery.Dim}
+	for row, label := range gallery.Labels {
+		s.classes[label] = append(s.classes[label], int32(row))
+		s.shape.Matches = max(s.shape.Matches, len(s.classes[label]))
+	}
+	s.spaces.New = func() any { return newSpace(s.shape) }
+	return s
+}
+
+// run returns the results, or the reason for which the host must rank all.
+func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval.Result, error) {
+	size := s.shape.Queries()
+	devices = devices[:min(len(devices), (len(s.results)+size-1)/size)]
+	held, err := s.hold(ctx, devices)
+	for _, g := range held {
+		if g != nil {
+			defer g.Release()
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	sample := s.sample()
+	if err := s.checkSimilarities(ctx, held, sample); err != nil {
+		return nil, err
+	}
+	s.free = make(chan gpurank.Gallery, len(held))
+	for _, g := range held {
+		s.free <- g
+	}
+	open := make([]query, len(s.results))
+	for i := range open {
+		open[i].row = int32(s.lo + i)
+	}
+	open, err = s.pass(ctx, open, size, s.count)
+	if err != nil {
+		return nil, err
+	}
+	crowded := slices.DeleteFunc(slices.Clone(open), func(q query) bool { return !q.crowded })
+	open = slices.DeleteFunc(open, func(q query) bool { return q.crowded })
+	if _, err := s.pass(ctx, open, gpurank.Shown, s.look); err != nil {
+		return nil, err
+	}
+	return s.results, s.endOnHost(ctx, rowsOf(crowded), sample)
+}
+
+// hold uploads the gallery to all devices. After an error, some of the results are nil.
+func (s *search) hold(ctx context.Context, devices []gpurank.Device) ([]gpurank.Gallery, error) {
+	held := make([]gpurank.Gallery, len(devices))
+	rows := gpurank.Rows{X: s.gallery.X, Labels: s.gallery.Labels, IDs: s.gallery.IDs}
+	return held, parallel.Each(ctx, len(devices), len(devices), func(i int) (err error) {
+		held[i], err = devices[i].Hold(s.shape, rows)
+		return err
+	})
+}
+
+// perDevice is how many goroutines prepare and settle the blocks of a device, so that it need not wait for them.
+const perDevice = 3
+
+// pass has the rows of some queries counted, in blocks of a size. It stores the results, and returns the queries that have none yet.
+func (s *search) pass(ctx context.Context, all []query, size int, count func(context.Context, *space, []query) error) ([]query, error) {
+	blocks := slices.Collect(slices.Chunk(all, size))
+	err := parallel.Each(ctx, perDevice*cap(s.free), len(blocks), func(i int) error {
+		if err := ctx.Err(); err != nil { // which a worker counts as progress
+			return err
+		}
+		room := s.spaces.Get().(*space)
+		defer s.spaces.Put(room)
+		if err := count(ctx, room, blocks[i]); err != nil {
+			return err
+		}
+		return s.settle(ctx, blocks[i])
+	})
+	return slices.DeleteFunc(all, func(q query) bool { return q.done }), err
+}
+
+// onDevice waits for a free device, and uses it.
+func (s *search) onDevice(use func(gpurank.Gallery) error) error {
+	g := <-s.free
+	defer func() { s.free <- g }()
+	return use(g)
+}
+
+// count is the first pass, which takes a device's tallies.
+func (s *search) count(ctx context.Context, room *space, block []query) error {
+	if err := s.findMatches(ctx, block); err != nil {
+		return err
+	}
+	s.fill(&room.block, block)
+	err := s.onDevice(func(g gpurank.Gallery) error { return g.Count(room.tallies, room.block) })
+	for i := 0; i < len(block) && err == nil; i++ {
+		err = s.takeTallies(&block[i], room.tallies[i*s.shape.Matches:])
+	}
+	return err
+}
+
+// look is the second pass, which searches the windows with more than two rows in a device's similarities.
+func (s *search) look(_ context.Context, room *space, block []query) error {
+	s.fill(&room.block, block)
+	n, similarities := s.shape.Gallery, room.similarities(s.shape)
+	if err := s.onDevice(func(g gpurank.Gallery) error { return g.Similarities(similarities, room.block) }); err != nil {
+		return err
+	}
+	for i := range block {
+		s.takeSimilarities(&block[i], similarities[i*n:][:n])
+	}
+	return nil
+}
+
+// space is the host's memory for a block.
+type space struct {
+	block   gpurank.Block
+	tallies []gpurank.Tally
+	shown   []float32
+}
+
+func newSpace(s gpurank.Shape) *space {
+	n := s.Queries()
+	rows := gpurank.Rows{X: make([]float32, n*s.Dim), Labels: make([]int32, n), IDs: make([]int64, n)}
+	block := gpurank.Block{Rows: rows, Lower: make([]float32, n*s.Matches), Upper: make([]float32, n*s.Matches)}
+	return &space{block: block, tallies: make([]gpurank.Tally, n*s.Matches)}
+}
+
+// similarities is the room for Gallery.Similarities, which few blocks need.
+func (room *space) similarities(s gpurank.Shape) []float32 {
+	if room.shown == nil {
+		room.shown = make([]float32, gpurank.Shown*s.Gallery)
+	}
+	return room.shown
+}
+
+// fill writes queries and their windows to the beginning of a block. Nothing reads the results for the rest of it.
+func (s *search) fill(dst *gpurank.Block, block []query) {
+	dim := s.shape.Dim
+	for i, q := range block {
+		copy(dst.X[i*dim:], s.queries.X[int(q.row)*dim:][:dim])
+		dst.Labels[i] = s.queries.Labels[q.row]
+		dst.IDs[i] = s.queries.IDs[q.row]
+		for j, w := range q.windows {
+			at := i*s.shape.Matches + j
+			dst.Lower[at], dst.Upper[at] = s.ends(w)
+		}
+	}
+}
