@@ -12,29 +12,34 @@ import (
 
 // This file has what a brief printer shows of a dry run.
 
+const dryRunHeading = "nothing is trained; --verbose adds the details"
+
 // plan shows that of metrix train.
-func (p *printer) plan(plan *dryrun.Plan) {
+func (p *printer) plan(plan *dryrun.Plan, host dryrun.Host) {
+	p.field("dry run", dryRunHeading)
 	for _, field := range plan.Outline() {
 		p.field(field[0], field[1])
 	}
 	p.warnings(plan.Advice)
 	fmt.Fprintln(p.out)
-	p.field("result", "This was a dry run, and nothing was trained. --verbose adds the details.")
+	if plan.Nodes != nil {
+		p.console.Table(console.Plain, "estimate", plan.Nodes.Cells())
+		p.console.Paragraph(console.Plain, "", plan.Nodes.Caption())
+	}
+	p.field("result", plan.Verdict(host))
 }
 
 // estimate shows that of metrix sweep.
 func (p *printer) estimate(e *sweep.Estimate) {
-	p.field("data", e.Data.String())
-	for _, fit := range e.GPUFit {
-		p.field("GPU fit", fit)
-	}
-	for _, sentence := range e.Summary {
-		p.field("GPUs", sentence)
+	p.field("dry run", dryRunHeading)
+	for _, field := range e.Outline() {
+		p.field(field[0], field[1])
 	}
 	p.warnings(e.Advice)
 	fmt.Fprintln(p.out)
-	p.console.Columns(console.Plain, "estimate", e.Cells())
-	p.field("result", "This was a dry run, and nothing was trained. The hours are for one GPU per worker unless stated; the memory is the host's.")
+	cells, minor := e.BriefCells()
+	p.console.Table(console.Plain, "estimate", cells, minor...)
+	p.field("result", e.Verdict())
 }
 
 // warnings shows those that it has not shown yet.

@@ -127,8 +127,8 @@ func TestOtherCommandsFitOneScreenWithTheirResultLast(t *testing.T) {
 		`(?s)embedded.*R@1.* result Recall@1 is`:                  {"eval", "--embeddings", "a.npy"},
 		`(?s)R@1.* result .* get their class`:                     {"eval", "a", w.data, "--index", "a.npy"},
 		`(?s)CPU .* result engine.name: auto`:                     {"doctor"},
-		`(?s)batch .* result This was a dry run`:                  {"train", w.recipe, "--data", w.data, "--dry-run"},
-		`(?s)estimate .* result This was a dry run`:               append(slices.Clone(sweep), "--dry-run"),
+		`(?s)dry run .*batch .* result It .*takes `:               {"train", w.recipe, "--data", w.data, "--dry-run"},
+		`(?s)dry run .*estimate .* result .* takes `:              append(slices.Clone(sweep), "--dry-run"),
 		`(?s)done .*done .*Recall@1.* result .*(leads|are level)`: sweep,
 	} {
 		_, lines := onTerminal(t, w.dir, args...)

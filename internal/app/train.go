@@ -144,7 +144,7 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 			return errors.Join(printJSON(out, plan), cli.Usage(j.Fault))
 		}
 		if say.brief {
-			say.plan(&plan)
+			say.plan(&plan, j.Host(machine))
 			return cli.Usage(j.Fault)
 		}
 		return errors.Join(plan.Print(out), cli.Usage(j.Fault))

@@ -17,28 +17,52 @@ const (
 // Columns writes rows of equal length as left-aligned columns beside a label. Where they do not fit, the widest cells lose their beginning,
 // which says least in a path.
 func (c *Console) Columns(style Style, label string, rows [][]string) {
+	widths := c.narrowed(widthsOf(rows))
+	lines := make([]string, len(rows))
+	for k, row := range rows {
+		cells := make([]string, len(row))
+		for i, cell := range row {
+			cells[i] = keepEnd(usertext.Line(cell), widths[i])
+		}
+		lines[k] = aligned(cells, widths)
+	}
+	c.Lines(style, label, lines...)
+}
+
+// widthsOf returns the width of each column's widest cell.
+func widthsOf(rows [][]string) []int {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for i, cell := range row {
 			widths[i] = max(widths[i], uniseg.StringWidth(usertext.Line(cell)))
 		}
 	}
+	return widths
+}
+
+// excess is by how much columns are too wide for the terminal.
+func (c *Console) excess(widths []int) int {
 	excess := margin + 1 + columnGap*(len(widths)-1) - c.width()
 	for _, width := range widths {
 		excess += width
 	}
-	for ; excess > 0 && slices.Max(widths) > leastColumn; excess-- {
+	return excess
+}
+
+// narrowed takes the excess from the widest columns.
+func (c *Console) narrowed(widths []int) []int {
+	for excess := c.excess(widths); excess > 0 && slices.Max(widths) > leastColumn; excess-- {
 		widths[slices.Index(widths, slices.Max(widths))]--
 	}
-	lines := make([]string, len(rows))
-	for k, row := range rows {
-		for i, cell := range row {
-			cell = keepEnd(usertext.Line(cell), widths[i])
-			lines[k] += cell + strings.Repeat(" ", widths[i]-uniseg.StringWidth(cell)+columnGap)
-		}
-		lines[k] = strings.TrimRight(lines[k], " ")
+	return widths
+}
+
+// aligned joins cells that fit their widths into a line.
+func aligned(cells []string, widths []int) (line string) {
+	for i, cell := range cells {
+		line += cell + strings.Repeat(" ", widths[i]-uniseg.StringWidth(cell)+columnGap)
 	}
-	c.Lines(style, label, lines...)
+	return strings.TrimRight(line, " ")
 }
 
 // keepEnd shortens a text to a width by an ellipsis at its beginning.

@@ -43,9 +43,9 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && earlierXLA.MatchString(m.Extra[checkpoint.Engine]) {
 			all = []string{checkpoint.OtherEngine}
 		}
-	} else if !xla && !on.Tasks {
-		all = j.outOfMemory(here)
 	}
+	host := j.Host(on)
+	all = append(all, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
 	if gpus && !engines.OnGPU(r) {
 		all = append(all, "this plan is for GPUs with the xla engine, in "+r.Engine.Precision+", because of --devices; this machine cannot run it (see metrix doctor)")
 	} else if !gpus && j.Planned.GPUs > 0 && r.Engine.Name != "xla" {
@@ -108,13 +108,22 @@ func (j *Job) SweepAdvice(runs int) (all []string) {
 		all = append(all, unused)
 	}
 	if !engines.OnGPU(r) && j.Purpose != DryRun { // which may plan for another machine, and prints the memory anyway
-		all = append(all, j.outOfMemory(workers)...)
+		all = append(all, j.Needs.OutOfMemory(workers, machineBytes())...)
 	}
 	return all
 }
 
-// outOfMemory says so if this machine has too little memory for so many workers on its CPU.
-func (j *Job) outOfMemory(workers int) []string {
+// Host is this machine, if the plan's memory is calibrated for what the job runs on it.
+func (j *Job) Host(on Machine) dryrun.Host {
+	gpus, _ := j.Target(j.Recipe)
+	if gpus || j.Recipe.Engine.Name == "xla" || on.Tasks {
+		return dryrun.Host{}
+	}
+	return dryrun.Host{Workers: cmp.Or(j.Planned.Workers, j.Recipe.Workers), Bytes: machineBytes()}
+}
+
+// machineBytes is the memory that this process may use; 0 if that is unknown.
+func machineBytes() uint64 {
 	m := engines.ReadMachine(os.DirFS("/"))
-	return j.Needs.OutOfMemory(workers, cmp.Or(m.LimitBytes, m.MemoryBytes))
+	return cmp.Or(m.LimitBytes, m.MemoryBytes)
 }

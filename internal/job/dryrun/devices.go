@@ -82,7 +82,11 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	for _, term := range placed.Terms() {
 		d.gpu = append(d.gpu, Bytes(term))
 	}
-	d.GPUFit = d.fits(run, cards, !finishesShards(r))
+	d.cards = d.fits(run, cards, !finishesShards(r))
+	d.GPUFit = nil
+	for _, card := range d.cards {
+		d.GPUFit = append(d.GPUFit, card.String())
+	}
 	run.Recompute = false // a worker skips the gradient cache if it has the room
 	fastest, _ := run.Within(largest.Limit)
 	held := fastest.Bytes()
@@ -133,21 +137,33 @@ func (d *Plan) WouldFit(r *recipe.Recipe, gpus int, card gpumemory.Card) bool {
 	return fits
 }
 
+// cardFit says whether a run fits a kind of GPU.
+type cardFit struct {
+	name   string
+	text   string // plainFit, or what the user should know
+	remedy string // empty if the run is tried
+}
+
+const plainFit = "fits"
+
+func (f cardFit) String() string { return f.name + ": " + f.text }
+
 // fits says for each card whether the run fits. The first worker begins alone, and the last may end so, so it must fit with all shards.
-func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) (all []string) {
+func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) (all []cardFit) {
 	alone := run
 	alone.Shards = (d.Batch.Shards + run.GPUs - 1) / run.GPUs
 	for _, card := range cards {
 		placed, fitsWithAll := run.Within(card.Limit)
 		smallest, fits := alone.Within(card.Limit)
-		text := "fits"
+		text := plainFit
+		remedy := ""
 		switch {
 		case !fits && smallest.FitsButForNCCL(card.Limit):
 			text = "is tried, but leaves little memory for NCCL"
 		case !fits && fitsWithAll && d.BeginsTogether:
 			text = "fits, unless workers are lost"
 		case !fits:
-			remedy := gpumemory.LastResort
+			remedy = gpumemory.LastResort
 			if micro := alone.Micro(card.Limit); micro > 0 {
 				remedy = fmt.Sprintf("add --set batch.micro=%d", micro)
 			}
@@ -155,7 +171,7 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 		case placed.Recompute && !run.Recompute && recomputes:
 			text = "fits, by recomputing activations"
 		}
-		all = append(all, card.Name+": "+text)
+		all = append(all, cardFit{card.Name, text, remedy})
 	}
 	return all
 }

@@ -118,6 +118,13 @@ func (t *Duration) String() string {
 	if t.OnGPUs != nil {
 		return t.OnGPUs.String()
 	}
+	if t.isLong() {
+		return t.onCPU() + "; " + t.remedy
+	}
+	return t.onCPU()
+}
+
+func (t *Duration) onCPU() string {
 	text := timeText(t.Seconds) + " on this machine"
 	switch {
 	case t.cached && t.Seconds >= 60:
@@ -125,11 +132,11 @@ func (t *Duration) String() string {
 	case t.RefitSeconds >= 60:
 		text += ", and then at most " + strings.TrimPrefix(timeText(t.RefitSeconds), "about ") + " for the refit"
 	}
-	if t.Seconds+t.RefitSeconds < 3600 {
-		return text
-	}
-	return text + "; " + t.remedy
+	return text
 }
+
+// isLong reports whether a time on CPUs is worth its remedy.
+func (t *Duration) isLong() bool { return t.OnGPUs == nil && t.Seconds+t.RefitSeconds >= 3600 }
 
 // Total says how long the command takes with its refit, in few words.
 func (t *Duration) Total() string { return timeText(t.Seconds + t.RefitSeconds) }

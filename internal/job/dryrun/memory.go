@@ -32,8 +32,15 @@ func (d *Plan) OutOfMemory(workers int, has uint64) []string {
 	if has == 0 || uint64(needs) <= has {
 		return nil
 	}
+	largest, remedy := d.lessMemory()
+	return []string{fmt.Sprintf("the run may run out of memory: it needs an estimated %s, and this machine has %s; the largest part is %s: %s",
+		BytesText(needs), BytesText(int64(has)), largest, remedy)}
+}
+
+// lessMemory names the largest part of a worker's memory, and what makes it smaller.
+func (d *Plan) lessMemory() (largest, remedy string) {
 	most := slices.MaxFunc(d.Memory, func(a, b Bytes) int { return cmp.Compare(a.Bytes, b.Bytes) })
-	remedy := "use a smaller batch or model, or fewer workers"
+	remedy = "use a smaller batch or model, or fewer workers"
 	switch most.What {
 	case "activations":
 		remedy = "set a small batch.micro"
@@ -42,8 +49,7 @@ func (d *Plan) OutOfMemory(workers int, has uint64) []string {
 	case "proxies":
 		remedy = "set loss.sample_rate, or use fewer workers"
 	}
-	return []string{fmt.Sprintf("the run may run out of memory: it needs an estimated %s, and this machine has %s; the largest part is %s: %s",
-		BytesText(needs), BytesText(int64(has)), most.What, remedy)}
+	return most.What, remedy
 }
 
 // memory lists what a worker holds at its peak. n is the network that steps train, on so many GPUs or none.

@@ -23,6 +23,8 @@ type Nodes struct {
 	NoNCCL  string   `json:"no_nccl,omitempty"` // why it cannot, as a clause, if the command asks for it
 
 	OmitsNATS bool `json:"omits_nats,omitempty"` // see Estimate
+
+	usesNCCL bool // Links are for that transport
 }
 
 // Link is the estimate for a speed of the network.
@@ -66,7 +68,7 @@ func (d *Plan) OnNodes(r *recipe.Recipe, at Layout, loading Loading, alternative
 	own := d.place(r, n, at, loading)
 	e := &Nodes{
 		Cores: own.advised(), LaunchCores: own.launchCores, LoaderCores: own.loaderCores, AllReduceCores: own.allReduceCores,
-		GivenCores: own.given, OnHost: d.onHost(r), OmitsNATS: own.omitsNATS(),
+		GivenCores: own.given, OnHost: d.onHost(r), OmitsNATS: own.omitsNATS(), usesNCCL: own.at.NCCL,
 	}
 	if e.LoaderCores > e.LaunchCores {
 		e.FasterLoader = loading.faster()
@@ -177,9 +179,13 @@ func (r *Remedy) clause() string {
 	if r == nil {
 		return ""
 	}
-	result := "keeps"
+	return fmt.Sprintf("; %s helps most (%d %%), and %s the result", r.Flags, r.Busy, r.effect())
+}
+
+// effect is what the remedy does to the result, as a verb.
+func (r *Remedy) effect() string {
 	if r.ChangesResult {
-		result = "changes"
+		return "changes"
 	}
-	return fmt.Sprintf("; %s helps most (%d %%), and %s the result", r.Flags, r.Busy, result)
+	return "keeps"
 }

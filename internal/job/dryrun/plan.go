@@ -56,6 +56,8 @@ type Plan struct {
 	mixesSent int64   // mixed embeddings that workers gather for each row
 	gpu       []Bytes // memory of each GPU; none on CPUs
 
+	cards []cardFit // GPUFit, from the smallest card to the largest
+
 	firstEvaluation string // ends the line of the evaluations
 }
 

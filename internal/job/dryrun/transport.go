@@ -90,9 +90,12 @@ func (p *placed) fabrics() (all []Fabric) {
 	return all
 }
 
-// String names the faster transport. Only a clear gain is worth the one that is not the default.
+// isFaster reports whether NCCL is. Only a clear gain is worth the transport that is not the default.
+func (f Fabric) isFaster() bool { return float64(f.NCCL) > leastGain*float64(f.Default) }
+
+// String names the faster transport.
 func (f Fabric) String() string {
-	if float64(f.NCCL) > leastGain*float64(f.Default) {
+	if f.isFaster() {
 		return fmt.Sprintf("on InfiniBand or RoCE at %d Gbit/s, --transport nccl is faster: an estimated %d %% busy instead of %d %%", f.Gbit, f.NCCL, f.Default)
 	}
 	return fmt.Sprintf("on InfiniBand or RoCE at %d Gbit/s, keep the default: an estimated %d %% busy, and %d %% with NCCL", f.Gbit, f.Default, f.NCCL)

@@ -36,6 +36,12 @@ type Estimate struct {
 	Summary []string    `json:"summary,omitempty"` // sentences on the cores and the idle GPUs
 	GPUFit  []string    `json:"gpu_fit,omitempty"` // a sentence for each kind of card, and for the rows that differ
 	Advice  []string    `json:"advice,omitempty"`
+
+	fit     string   // which GPUs all rows fit, as a predicate; empty if the plan is for CPUs
+	caveats []string // GPUFit without the cards that simply fit
+	wide    string   // the sentence of Summary on the runs with several GPUs, if there are any
+
+	givenCores bool // the hours are for those of the launcher or of engine.threads
 }
 
 // Estimate deals the runs that are left to the GPUs as Train does. jobs has what Check has returned for each row.
@@ -43,15 +49,20 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	slots := max(1, min(o.Parallel*max(1, o.Tasks.Size), o.Left(rows)))
 	sharing := max(1, min(o.Parallel, o.Left(rows))) // the cores of a task
 	e := &Estimate{Data: jobs[0].Needs.Data, GPUFit: gpuFit(rows, jobs), Total: Needs{Name: fmt.Sprintf("all, %d at a time", slots)}}
+	e.caveats = forRows(rows, jobs, (*dryrun.Plan).FitCaveats)
+	var plans []*dryrun.Plan
+	for _, j := range jobs {
+		plans = append(plans, j.Needs)
+	}
+	e.fit = dryrun.FitOnGPUs(plans...)
 	models, wide := o.plannedWidths(rows, slots, e.GPUFit != nil)
-	given := false
 	for i, j := range jobs {
 		width := wide.of(rows[i])
 		one := Needs{Name: rows[i].Name, GPUs: width * j.Recipe.Workers, Memory: j.Needs.MemoryBytes * int64(j.Recipe.Workers), Disk: j.Needs.Disk}
 		at := dryrun.Layout{Nodes: 1, Workers: j.Recipe.Workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(sharing)}
 		if run := j.Estimate(at, j.TimedLoading(ctx)); run != nil {
 			one.H100, one.T4, one.Busy, one.Cores = run.H100, run.T4, run.Busy, run.AdvisedCores
-			given = given || run.GivenCores > 0
+			e.givenCores = e.givenCores || run.GivenCores > 0
 		}
 		e.Rows = append(e.Rows, one)
 		e.Advice = slices.Compact(slices.Sorted(slices.Values(append(e.Advice, j.Needs.Advice...))))
@@ -81,9 +92,10 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	}
 	e.Total.Busy = int(math.Round(busy / gpus / e.Total.H100))
 	e.Idle = max(0, gpus*e.Total.H100-taken)
-	e.Summary = e.summary(gpus, given)
-	if text := wide.sentence(rows); text != "" {
-		e.Summary = append(e.Summary, text)
+	e.Summary = e.summary(gpus)
+	e.wide = wide.sentence(rows)
+	if e.wide != "" {
+		e.Summary = append(e.Summary, e.wide)
 	}
 	if e.GPUFit == nil {
 		e.GPUFit = []string{"this plan is for CPUs; add --set engine.name=xla to see which cards it fits"}
@@ -120,9 +132,9 @@ func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]stri
 }
 
 // summary says for which cores the hours are, and how long so many GPUs are idle.
-func (e *Estimate) summary(gpus float64, given bool) []string {
+func (e *Estimate) summary(gpus float64) []string {
 	cores := "the hours assume that each run has its advised cores"
-	if given {
+	if e.givenCores {
 		cores = "the hours are for the cores that the launcher or engine.threads gives a run"
 	}
 	all := []string{fmt.Sprintf("on H100s, the runs that train at the same time need about %d cores; %s", e.Total.Cores, cores)}
@@ -133,11 +145,15 @@ func (e *Estimate) summary(gpus float64, given bool) []string {
 	return all
 }
 
-// gpuFit says once what holds for all rows. Other sentences name the first row for which they hold.
 func gpuFit(rows []*report.Row, jobs []*job.Job) []string {
+	return forRows(rows, jobs, func(d *dryrun.Plan) []string { return d.GPUFit })
+}
+
+// forRows says once what holds for all rows. Other sentences name the first row for which they hold.
+func forRows(rows []*report.Row, jobs []*job.Job, sentences func(*dryrun.Plan) []string) []string {
 	names := map[string][]string{}
 	for i, j := range jobs {
-		for _, fit := range j.Needs.GPUFit {
+		for _, fit := range sentences(j.Needs) {
 			names[fit] = append(names[fit], rows[i].Name)
 		}
 	}

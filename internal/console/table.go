@@ -1,0 +1,64 @@
+package console
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rivo/uniseg"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// Table is Columns for cells that must stay whole. Where they do not fit, it leaves out the columns with the minor headings, in that
+// order, and then continues the widest cells on further lines.
+func (c *Console) Table(style Style, label string, rows [][]string, minor ...string) {
+	for _, heading := range minor {
+		column := slices.Index(rows[0], heading)
+		if column >= 0 && c.excess(widthsOf(rows)) > 0 {
+			rows = withoutColumn(rows, column)
+		}
+	}
+	widths := c.narrowed(widthsOf(rows))
+	var lines []string
+	for _, row := range rows {
+		var parts [][]string // of the row, line by line
+		for column, cell := range row {
+			for i, part := range pieces(usertext.Line(cell), widths[column]) {
+				if i == len(parts) {
+					parts = append(parts, make([]string, len(row)))
+				}
+				parts[i][column] = part
+			}
+		}
+		for _, cells := range parts {
+			lines = append(lines, aligned(cells, widths))
+		}
+	}
+	c.Lines(style, label, lines...)
+}
+
+func withoutColumn(rows [][]string, column int) (rest [][]string) {
+	for _, row := range rows {
+		rest = append(rest, slices.Concat(row[:column], row[column+1:]))
+	}
+	return rest
+}
+
+// pieces breaks a text to a width: at spaces, and within words that are wider.
+func pieces(text string, width int) (all []string) {
+	for _, line := range wrap(text, width) {
+		var piece strings.Builder
+		used := 0
+		for letters := uniseg.NewGraphemes(line); letters.Next(); {
+			if used > 0 && used+letters.Width() > width {
+				all = append(all, piece.String())
+				piece.Reset()
+				used = 0
+			}
+			piece.WriteString(letters.Str())
+			used += letters.Width()
+		}
+		all = append(all, piece.String())
+	}
+	return all
+}

@@ -1,0 +1,110 @@
+package dryrun
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// Host is the machine on whose CPU a plan's workers run. Its zero value stands for an unknown one.
+type Host struct {
+	Workers int
+	Bytes   uint64 // of memory
+}
+
+// Verdict says whether the run fits, how long it takes, and which change helps most, if the plan knows one.
+func (d *Plan) Verdict(host Host) string {
+	fit, remedy := d.fitOn(host)
+	sentences := []string{"it " + fit}
+	if d.Time != nil {
+		sentences = append(sentences, d.Time.sentence())
+	}
+	if remedy != "" {
+		sentences = append(sentences, "to make it fit, "+remedy)
+	} else {
+		sentences = append(sentences, d.faster()...)
+	}
+	for i, sentence := range sentences {
+		sentences[i] = usertext.Capital(sentence) + "."
+	}
+	return strings.Join(sentences, " ")
+}
+
+// fitOn says as a predicate whether the run fits, and gives a remedy if it fits nowhere.
+func (d *Plan) fitOn(host Host) (fit, remedy string) {
+	switch {
+	case len(d.cards) > 0:
+		return FitOnGPUs(d), d.cards[len(d.cards)-1].remedy
+	case host.Bytes == 0:
+		return fmt.Sprintf("needs about %s of memory for a worker", BytesText(d.MemoryBytes)), ""
+	case d.OutOfMemory(host.Workers, host.Bytes) != nil:
+		_, remedy = d.lessMemory()
+		return "may not fit this machine's memory", remedy
+	}
+	return "fits this machine's memory", ""
+}
+
+// FitOnGPUs says as a predicate which kinds of GPU all the plans fit. It is empty if none is for GPUs.
+func FitOnGPUs(plans ...*Plan) string {
+	var kinds, tooSmall []string
+	for _, d := range plans {
+		for _, card := range d.cards {
+			if !slices.Contains(kinds, card.name) {
+				kinds = append(kinds, card.name)
+			}
+			if card.remedy != "" {
+				tooSmall = append(tooSmall, card.name)
+			}
+		}
+	}
+	fitting := slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return slices.Contains(tooSmall, kind) })
+	unfit := slices.DeleteFunc(kinds, func(kind string) bool { return !slices.Contains(tooSmall, kind) })
+	switch {
+	case len(fitting)+len(unfit) == 0:
+		return ""
+	case len(fitting) == 0:
+		return fmt.Sprintf("does not fit the GPUs (%s)", strings.Join(unfit, ", "))
+	case len(unfit) == 0:
+		return fmt.Sprintf("fits the GPUs (%s)", strings.Join(fitting, ", "))
+	}
+	return fmt.Sprintf("fits some GPUs (%s), but not others (%s)", strings.Join(fitting, ", "), strings.Join(unfit, ", "))
+}
+
+// sentence says how long the command takes, without a remedy.
+func (t *Duration) sentence() string {
+	e := t.OnGPUs
+	if e == nil {
+		return "it takes " + t.onCPU()
+	}
+	h100 := timeText(3600 * e.H100)
+	text := fmt.Sprintf("%s on an H100, and %s on a T4", h100, timeText(3600*e.T4))
+	if e.Gbit > 0 {
+		text = fmt.Sprintf("%s on %d H100s at %d Gbit/s, and %s on one node", h100, e.GPUs, e.Gbit, timeText(3600*e.OneNode))
+	} else if e.GPUs > 1 {
+		text = fmt.Sprintf("%s on %d H100s", h100, e.GPUs)
+	}
+	if e.OmitsNATS {
+		text += "; " + natsIsOmitted
+	}
+	return "by estimate, it takes " + text
+}
+
+// faster is the sentence on what shortens the run most, if there is one. On several nodes, it is for the link of the hours.
+func (d *Plan) faster() []string {
+	switch {
+	case d.Time == nil:
+		return nil
+	case d.Time.isLong():
+		return []string{d.Time.remedy}
+	case d.Time.OnGPUs == nil || d.Nodes == nil:
+		return nil
+	}
+	for _, l := range d.Nodes.Links {
+		if l.Gbit == d.Time.OnGPUs.Gbit && l.Remedy != nil {
+			return []string{fmt.Sprintf("using %s helps most, and %s the result", l.Remedy.Flags, l.Remedy.effect())}
+		}
+	}
+	return nil
+}

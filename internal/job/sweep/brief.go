@@ -1,0 +1,118 @@
+package sweep
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/job/dryrun"
+)
+
+// This file has what a terminal shows of an Estimate.
+
+// Outline returns the lines above the table, each as a label and a text.
+func (e *Estimate) Outline() [][2]string {
+	fields := [][2]string{{"data", e.Data.String()}}
+	for _, caveat := range e.caveats {
+		fields = append(fields, [2]string{"GPU fit", caveat})
+	}
+	if e.wide != "" {
+		fields = append(fields, [2]string{"GPUs", e.wide})
+	}
+	return fields
+}
+
+// The columns of Cells.
+const (
+	nameColumn = iota
+	runsColumn
+	h100Column
+	t4Column
+	memoryColumn
+	diskColumn
+	busyColumn
+	coresColumn
+)
+
+// BriefCells is Cells without the beginning that all names share. It also returns the headings of the columns that a narrow terminal does without, the
+// least important first. The memory of a plan for CPUs does not stand beside hours on GPUs.
+func (e *Estimate) BriefCells() (cells [][]string, minor []string) {
+	cells = e.Cells()
+	cells[0][nameColumn] = "one run of"
+	cells[0][runsColumn] = "runs"
+	prefix := sharedWords(e.Rows)
+	if prefix != "" {
+		cells[0][nameColumn] += " " + prefix + "…"
+	}
+	for i, row := range e.Rows {
+		cells[1+i][nameColumn] = strings.TrimPrefix(row.Name, prefix)
+	}
+	for _, column := range []int{diskColumn, memoryColumn, t4Column, busyColumn, coresColumn} {
+		minor = append(minor, cells[0][column])
+	}
+	switch {
+	case e.Total.H100 == 0:
+		cells = only(cells, nameColumn, runsColumn, memoryColumn, diskColumn)
+	case e.fit == "":
+		cells = only(cells, nameColumn, runsColumn, h100Column, t4Column, diskColumn, busyColumn, coresColumn)
+	}
+	return cells, minor
+}
+
+// only keeps some columns of a table.
+func only(cells [][]string, columns ...int) [][]string {
+	kept := make([][]string, len(cells))
+	for i, row := range cells {
+		for _, column := range columns {
+			kept[i] = append(kept[i], row[column])
+		}
+	}
+	return kept
+}
+
+// sharedWords returns the words with which the names of several rows all begin and go on, with the separator after them.
+func sharedWords(rows []Needs) (prefix string) {
+	if len(rows) < 2 {
+		return ""
+	}
+	first := rows[0].Name
+	for i, letter := range first {
+		if !strings.ContainsRune("_/ ", letter) {
+			continue
+		}
+		words := first[:i+1]
+		if slices.ContainsFunc(rows, func(row Needs) bool { return !strings.HasPrefix(row.Name, words) || row.Name == words }) {
+			break
+		}
+		prefix = words
+	}
+	return prefix
+}
+
+// Verdict says whether the runs that are left fit, and how long they take.
+func (e *Estimate) Verdict() string {
+	t := e.Total
+	if t.Runs == 0 {
+		return "No run is left."
+	}
+	memory := dryrun.BytesText(t.Memory)
+	disk := dryrun.BytesText(t.Disk)
+	needs := fmt.Sprintf("The sweep needs about %s of memory and %s of disk space.", memory, disk)
+	if t.H100 == 0 {
+		return needs + " The dry run of metrix train estimates the time of a run on cached features."
+	}
+	if e.fit == "" {
+		needs = fmt.Sprintf("On CPUs, the sweep needs about %s of memory and %s of disk space; add --set engine.name=xla to see which GPUs it fits.", memory, disk)
+	} else {
+		needs = fmt.Sprintf("The sweep %s, and needs about %s on the host and %s of disk space.", e.fit, memory, disk)
+	}
+	cores := fmt.Sprintf("with %d cores", t.Cores)
+	if e.givenCores {
+		cores = fmt.Sprintf("with the cores that it is given (%d are advised)", t.Cores)
+	}
+	gpus := "an H100"
+	if t.GPUs > 1 {
+		gpus = fmt.Sprintf("%d H100s", t.GPUs)
+	}
+	return fmt.Sprintf("%s By estimate, it takes %s on %s, %s.", needs, (&dryrun.Duration{Seconds: 3600 * t.H100}).Total(), gpus, cores)
+}
