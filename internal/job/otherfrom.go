@@ -9,6 +9,8 @@ import (
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/facts"
+	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/usertext"
@@ -21,7 +23,7 @@ import (
 // checkFrom refuses a job that would print the result of another job's model.
 func (p *preparation) checkFrom(ctx context.Context) error {
 	own := p.Begun.Model.Pretrained
-	if p.From == "" || namesModel(p.From, own) {
+	if p.From == "" || namesPlaceOf(p.From, own) {
 		return nil
 	}
 	model := &initialModel{ctx: ctx, begun: p.Begun, parent: p.storedInventory(ctx).Parent()}
@@ -35,6 +37,18 @@ func (p *preparation) checkFrom(ctx context.Context) error {
 		"or leave out --from to continue that run", p.Stored.Address(p.Out), usertext.Line(own), usertext.Line(p.From)))
 }
 
+// namesPlaceOf reports whether a name may once have stood for a model's full name. It asks no server.
+func namesPlaceOf(name, full string) bool {
+	named, isName := hub.Parse(name)
+	if isName && pretrained.Shared(name) && onHub(full) {
+		own, _ := hub.Parse(full)
+		return named.Repo == own.Repo && (!named.IsPinned() || named == own)
+	}
+	folder := strings.TrimSuffix(rundir.Absolute(name), "/") + "/"
+	_, isStep := checkpoint.StepOf(strings.TrimPrefix(rundir.Absolute(full), folder))
+	return namesModel(name, full) || isStep
+}
+
 // isProvablyNot reports whether the model of a name is neither the run's initial one, nor what that has become. What cannot be read
 // proves nothing.
 func (m *initialModel) isProvablyNot(name string) bool {
@@ -44,10 +58,6 @@ func (m *initialModel) isProvablyNot(name string) bool {
 	}
 	found, err := trained.Describe(m.ctx, name, nil)
 	if err != nil {
-		return false
-	}
-	repository, _, _ := strings.Cut(found.Name, "@")
-	if onHub(found.Name) && namesModel(repository, own) { // another spelling of its name
 		return false
 	}
 	hash, err := found.Hash()
@@ -61,7 +71,11 @@ func (m *initialModel) isProvablyNot(name string) bool {
 	if original != nil && m.haveOneNetwork(own, name) {
 		return false
 	}
-	return !found.Checkpoint || m.isOtherRun(name, found, original)
+	if found.Checkpoint {
+		return m.isOtherRun(name, found, original)
+	}
+	isExport := found.Recipe != nil
+	return original != nil || !isExport // what is gone may have been exported
 }
 
 // haveOneNetwork reports whether two models differ only in their form, as a run and its export do.

@@ -1,7 +1,10 @@
 package job
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,25 +49,37 @@ func TestAJobIsRefusedOnlyWithAnotherModelInAnotherPlace(t *testing.T) {
 	save := func(run string, step int64, set ...string) func(*testing.T) {
 		return func(t *testing.T) { saveModel(t, run, step, 2, set...) }
 	}
+	publish := func(config string) func(*testing.T) {
+		return func(t *testing.T) {
+			require.NoError(t, os.Mkdir("other", 0o755))
+			require.NoError(t, os.WriteFile("other/model.safetensors", []byte("weights"), 0o644))
+			require.NoError(t, os.WriteFile("other/config.json", []byte(config), 0o644))
+		}
+	}
+	published := publish(`{"architecture": "resnet18"}`)
+	exported := publish(fmt.Sprintf(`{"architecture": "resnet18", "metrix": {"format": 1, "recipe": "model: {arch: resnet18}", "weights_sha256": "%x"}}`,
+		sha256.Sum256([]byte("weights"))))
 	type changes []func(*testing.T)
 	for name, c := range map[string]struct {
 		changes       changes
 		from          string
 		refused, once bool // once is the answer for a run without the record of its parent
 	}{
-		"no --from":                  {nil, "", false, false},
-		"the same command":           {nil, "./model/", false, false},
-		"deleted":                    {changes{gone}, "model", false, false},
-		"trained anew in its place":  {changes{save("model", 2, "seed=2")}, "model", false, false},
-		"a later checkpoint":         {changes{save("model", 8)}, "model/checkpoints/step-00000008", false, false},
-		"moved":                      {changes{func(t *testing.T) { require.NoError(t, os.Rename("model", "other")) }}, "other", false, false},
-		"moved and trained on":       {changes{gone, save("other", 8)}, "other", false, false},
-		"a copy that trained on":     {changes{save("other", 8)}, "other", false, false},
-		"a missing one":              {nil, "other", false, false},
-		"another seed":               {changes{save("other", 8, "seed=2")}, "other", true, true},
-		"other weights":              {changes{save("other", 4)}, "other", true, true},
-		"deleted, and other weights": {changes{gone, save("other", 4)}, "other", true, true},
-		"deleted, and another seed":  {changes{gone, save("other", 8, "seed=2")}, "other", true, false},
+		"no --from":                     {nil, "", false, false},
+		"the same command":              {nil, "./model/", false, false},
+		"deleted":                       {changes{gone}, "model", false, false},
+		"trained anew in its place":     {changes{save("model", 2, "seed=2")}, "model", false, false},
+		"a later checkpoint":            {changes{save("model", 8)}, "model/checkpoints/step-00000008", false, false},
+		"moved":                         {changes{func(t *testing.T) { require.NoError(t, os.Rename("model", "other")) }}, "other", false, false},
+		"moved and trained on":          {changes{gone, save("other", 8)}, "other", false, false},
+		"a copy that trained on":        {changes{save("other", 8)}, "other", false, false},
+		"a missing one":                 {nil, "other", false, false},
+		"another seed":                  {changes{save("other", 8, "seed=2")}, "other", true, true},
+		"other weights":                 {changes{save("other", 4)}, "other", true, true},
+		"deleted, and other weights":    {changes{gone, save("other", 4)}, "other", true, true},
+		"deleted, and a published one":  {changes{gone, published}, "other", true, true},
+		"deleted, and perhaps exported": {changes{gone, exported}, "other", false, false},
+		"deleted, and another seed":     {changes{gone, save("other", 8, "seed=2")}, "other", true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := fromModel(t)
@@ -82,6 +97,21 @@ func TestAJobIsRefusedOnlyWithAnotherModelInAnotherPlace(t *testing.T) {
 			require.False(t, isRefusedAsAJob(t, q), "--resume takes the run's model")
 		})
 	}
+}
+
+func TestEverySpellingOfAPlaceIsThatPlace(t *testing.T) {
+	t.Chdir(t.TempDir())
+	commit := strings.Repeat("a", 40)
+	for name, want := range map[string]bool{
+		"owner/name": true, "owner/name@main": true, "hf-hub:owner/name": true, "hf://owner/name@" + commit: true,
+		"owner/name@" + strings.Repeat("b", 40): false, "owner/other": false,
+	} {
+		require.Equal(t, want, namesPlaceOf(name, "owner/name@"+commit), name)
+	}
+	require.True(t, namesPlaceOf("./copy/", "copy/step-00000004"))
+	require.True(t, namesPlaceOf("s3://bucket/copy", "s3://bucket/copy/step-00000004"))
+	require.False(t, namesPlaceOf(".", "copy/step-00000004"))
+	require.False(t, namesPlaceOf("./cop", "copy/step-00000004"))
 }
 
 func TestAJobWithAModelDoesNotContinueARunFromRandomWeights(t *testing.T) {

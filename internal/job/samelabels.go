@@ -28,18 +28,23 @@ func (p *preparation) labelDifferences(ctx context.Context, r *recipe.Recipe) (f
 }
 
 // hasOtherLabels compares today's dataset as the command and as the run read it, so changes of the dataset do not count. If it can no
-// longer be read as the run did, the run's inventory stands for that.
+// longer be read as the run did, the run's inventory stands for that. A command that finds all of that inventory has the run's labels,
+// as when it names the table and the column from which the run's pack was made.
 func (p *preparation) hasOtherLabels(ctx context.Context, r *recipe.Recipe) bool {
 	path := cmp.Or(p.Data, r.Data.Path)
 	if path == "" { // the images are generated, or not at hand
 		return false
 	}
-	alike, err := p.Datasets.ReadAlike(ctx, path, p.Begun, r)
-	if err == nil {
-		return !alike
+	alike, unreadable := p.Datasets.ReadAlike(ctx, path, p.Begun, r)
+	if alike {
+		return false
 	}
-	changes, err := p.Datasets.Compare(ctx, p.storedInventory(ctx), path, r, split.Names)
-	return err == nil && changes.Relabelled.Images > 0
+	inventory := p.storedInventory(ctx)
+	changes, err := p.Datasets.Compare(ctx, inventory, path, r, split.Names)
+	if unreadable != nil {
+		return err == nil && changes.Relabelled.Images > 0
+	}
+	return inventory == nil || err != nil || !changes.OnlyAdded()
 }
 
 // parentOnAnyImages is facts.All.Parent if the images are taken for the parent's.

@@ -84,6 +84,11 @@ func TestThePackOfATableIsTheSameDatasetWithoutItsColumn(t *testing.T) {
 	q.Data = "pack"
 	require.Empty(t, differenceOf(t, q, j))
 	require.Empty(t, differenceOf(t, q, j, "data.label=kind"))
+
+	require.NoError(t, os.RemoveAll(j.Out))
+	j = begin(t, q)
+	q.Data = "table.csv"
+	require.Empty(t, differenceOf(t, q, j, "data.label=kind"), "the run of the pack goes on with its table")
 }
 
 func TestALabelColumnThatIsInheritedNeedNotBeStated(t *testing.T) {

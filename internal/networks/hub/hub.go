@@ -43,7 +43,7 @@ type Client struct {
 // New returns a client with the settings of the environment. progress may be nil.
 func New(name Name, progress Progress) *Client {
 	c := &Client{settings: environment(), name: name, backoff: time.Second, progress: progress}
-	if commitForm.MatchString(name.Revision) {
+	if name.IsPinned() {
 		c.commit = name.Revision
 	}
 	return c

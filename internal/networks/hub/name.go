@@ -26,6 +26,9 @@ func Parse(text string) (n Name, ok bool) {
 	return Name{m[1], m[2]}, true
 }
 
+// IsPinned reports whether the revision is a commit, which never changes.
+func (n Name) IsPinned() bool { return commitForm.MatchString(n.Revision) }
+
 // String writes the name as Parse reads it.
 func (n Name) String() string {
 	if n.Revision == "" {
