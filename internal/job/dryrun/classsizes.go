@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -29,7 +30,8 @@ func droppedClasses(r *recipe.Recipe, classes [][]int) []string {
 	return []string{fmt.Sprintf("batch.by_size is drop, so the run does not train on the %d images of the %d classes that have fewer than %d", images, dropped, r.Batch.Images)}
 }
 
-// hardNegatives advises against multi-similarity where docs/reference/results.md has measured its loss: a large batch of small classes.
+// hardNegatives advises against multi-similarity where docs/reference/results.md has measured its loss: a large batch of small classes,
+// whose negatives are not grouped.
 func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 	const largeBatch, enoughImages = 512, 4
 	small := 0
@@ -38,7 +40,8 @@ func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 			small++
 		}
 	}
-	if r.Loss.Form != "multi_similarity" || d.Batch.Rows < largeBatch || 2*small <= len(classes) || r.Searches() {
+	grouped := classorder.GroupCount(r.Batch.Classes, r.Loss.GroupClasses) > 1
+	if r.Loss.Form != "multi_similarity" || grouped || d.Batch.Rows < largeBatch || 2*small <= len(classes) || r.Searches() {
 		return nil
 	}
 	return []string{fmt.Sprintf("%d %% of the classes have fewer than %d images. On such data, multi-similarity lost more accuracy at a large batch "+

@@ -56,11 +56,12 @@ func TestAdviceOnLongTailsAndManyClasses(t *testing.T) {
 func TestSupConIsAdvisedForALargeBatchOfSmallClasses(t *testing.T) {
 	advised := func(images int, set ...string) bool {
 		train := dataset.Count{Images: 3000 * images, Classes: 3000}
-		set = append(set, "batch.images=2")
+		set = append([]string{"batch.images=2", "loss.group_classes=0"}, set...)
 		return strings.Contains(strings.Join(planOf(t, train, train, nil, set...).Advice, "\n"), "--set loss.form=supcon")
 	}
 	require.True(t, advised(3, "batch.classes=256"))
 	require.False(t, advised(4, "batch.classes=256"))
 	require.False(t, advised(3, "batch.classes=128"))
+	require.False(t, advised(3, "batch.classes=256", "loss.group_classes=32"))
 	require.False(t, advised(3, "batch.classes=256", "loss.form=supcon"))
 }
