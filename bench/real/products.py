@@ -102,7 +102,7 @@ class Experiment:
         row("run", "steps", "CPU time, s", "R@1", "MAP@R", "ΔR@1", "SE", "ΔMAP@R", "SE")
         finished = [run.with_each_seed() for run in runs if all(map(self.result, run.with_each_seed()))]
         for seeds in finished:
-            for run, baseline in zip(seeds, finished[0], strict=True):
+            for run, baseline in zip(seeds, finished[0], strict=False):
                 self.print_row(run.name, [run], [baseline])
             if len(seeds) > 1:
                 self.print_row(f"mean of {len(seeds)} seeds", seeds, finished[0])

@@ -34,10 +34,16 @@ class Peer:
     arguments: str = ""
 
 
+def enlarged(small: Run, settings: str) -> list[Run]:
+    """Returns a small batch of multi-similarity, and a large one with and without grouped negatives."""
+    large = small.changed(small.name.replace("small", "large"), settings)
+    return [small, large, large.changed(f"{large.name}-ungrouped", "loss.group_classes=0")]
+
+
 def batches(small: Run, classes: int) -> list[Run]:
-    """Returns a small batch and 16 times that, with multi-similarity and with SupCon."""
-    large = small.changed(small.name.replace("small", "large"), f"batch.classes={classes}")
-    return [small, large, *(run.changed(f"{run.name}-supcon", "loss.form=supcon") for run in (small, large))]
+    """Returns a small batch and 16 times that, with multi-similarity and, for one seed, with SupCon."""
+    runs = enlarged(small, f"batch.classes={classes}")
+    return [*runs, *(replace(run.changed(f"{run.name}-supcon", "loss.form=supcon"), seeds=1) for run in runs[:2])]
 
 
 def paper(loss: str, seeds: int = 1) -> list[Run]:
@@ -54,6 +60,10 @@ A1 = "model.pretrained=timm/resnet18.a1_in1k"
 DINO_TEST = Run("dino-test", "finetune", "test.csv", f"data.size={products_time.PIXELS}")
 TUNED = Run("tuned", "finetune", "test.csv", f"{A1} data.size=32 batch.epoch=images train.epochs=19 train.eval_every_epochs=0")
 TUNED_BATCHES = [TUNED.changed("tuned-small", "batch.classes=16"), TUNED.changed("tuned-large", "batch.classes=256 batch.shards=1")]
+TUNED_MS = replace(TUNED_BATCHES[0].changed("tuned-small-ms", "loss.form=multi_similarity"), seeds=3)
+PAPER_LOSS = " ".join(f"loss.params.{value}" for value in ("beta=17.97", "gamma=75.66", "margin=0.77", "miner=1", "epsilon=0.39"))
+PAPER_BATCH = "batch.classes=20 batch.images=5 optimizer.lr_batch_size=100"
+PAPER_SMALL = Run("paper-small", SCRATCH, "test.pack", f"train.epochs=40 mix.level=embed {PAPER_LOSS} {PAPER_BATCH}")
 LABELLED = Run("labelled", "finetune", "unlabelled.csv", f"{A1} data.size=32 train.epochs=5 train.eval_every_epochs=0")
 AGAINST_TIME = "Fine-tuning DINOv2, on the test products"
 
@@ -67,11 +77,12 @@ TABLES = {
         CONTRASTIVE[1],
     ],
     AGAINST_TIME: [DINO_TEST],
-    "A large batch, on the test products": batches(Run("test-scratch-small", SCRATCH, "test.pack", "train.epochs=40"), 512),
+    "A large batch, on the test products": batches(Run("test-scratch-small", SCRATCH, "test.pack", "train.epochs=40", seeds=3), 512),
+    "A large batch with the paper's loss and mixup, on the test products": enlarged(PAPER_SMALL, "batch.classes=200"),
     "A large batch, on Market-1501": batches(Run("market-small", str(HERE / "scaling/market.yaml"), "market.pack", "train.epochs=24"), 256),
     "A large batch in fine-tuning, on the test products": [
+        *enlarged(TUNED_MS, "batch.classes=256 batch.shards=1"),
         *TUNED_BATCHES,
-        *(run.changed(f"{run.name}-ms", "loss.form=multi_similarity") for run in TUNED_BATCHES),
     ],
     "Unlabelled images, on the test products": [LABELLED, LABELLED.changed("unlabelled", "semi.unlabelled=32")],
 }

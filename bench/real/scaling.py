@@ -25,6 +25,7 @@ from paired import METRIX, paired_cells
 
 RECIPES = Path(__file__).parent / "scaling"
 SEEDS = (1, 2, 3)
+UNGROUPED = "loss.group_classes=0"
 
 
 @dataclass(frozen=True)
@@ -44,30 +45,35 @@ class Run:
     def changed(self, variant: str, settings: str) -> "Run":
         return replace(self, variant=f"{self.variant}-{variant}", settings=f"{self.settings} {settings}")
 
+    def ungrouped(self) -> "Run":
+        return self.changed("ungrouped", UNGROUPED)
+
     def seeds(self, count: int = len(SEEDS)) -> list["Run"]:
         return [replace(self, seed=seed) for seed in SEEDS[:count]]
 
 
 # The small batch and 15 times that, of each setup. The large runs set nothing but the batch size.
-OMNIGLOT = Run("omniglot", "64"), Run("omniglot", "960", "batch.classes=240")
-FEW = Run("few", "32"), Run("few", "480", "batch.classes=120")
+# Only the setups that measure mixup also keep their negatives together.
+OMNIGLOT = Run("omniglot", "64"), Run("omniglot", "960", f"batch.classes=240 {UNGROUPED}")
+FEW = Run("few", "32"), Run("few", "480", f"batch.classes=120 {UNGROUPED}")
 FULL = Run("full", "64"), Run("full", "960", "batch.classes=240")
 GROCERY = Run("grocery", "64"), Run("grocery", "960", "batch.classes=80 batch.images=12")
 MARKET = Run("market", "64"), Run("market", "960", "batch.classes=240")
 # With frozen batch norm, fewer shards only save time.
 FINETUNE = Run("finetune", "32"), Run("finetune", "480", "batch.classes=120 batch.shards=2")
-LARGEST = Run("omniglot", "3840", "batch.classes=960")
+LARGEST = Run("omniglot", "3840", f"batch.classes=960 {UNGROUPED}")
 MORE_IMAGES = LARGEST.changed("images", "batch.classes=240 batch.images=16")
+FULL_LARGE = FULL[1], Run("full", "3840", "batch.classes=960"), Run("full", "3840-images", "batch.classes=240 batch.images=16")
 UNSCALED = "optimizer.lr_batch_size=0"
 
 # Runs with one seed. Each is compared with the first of its group.
 COMPARISONS = (
     (OMNIGLOT[0], LARGEST, MORE_IMAGES),
     (LARGEST, LARGEST.mixed()),
-    (*FULL, replace(LARGEST, setup="full"), replace(MORE_IMAGES, setup="full")),
-    GROCERY,
-    (*MARKET, MARKET[1].changed("unscaled", f"batch.shards=15 {UNSCALED}")),
-    (*FINETUNE, FINETUNE[1].changed("unscaled", UNSCALED)),
+    (FULL[0], *FULL_LARGE, *(run.ungrouped() for run in FULL_LARGE)),
+    (*GROCERY, GROCERY[1].ungrouped()),
+    (*MARKET, MARKET[1].ungrouped(), MARKET[1].changed("unscaled", f"batch.shards=15 {UNSCALED}")),
+    (*FINETUNE, FINETUNE[1].ungrouped(), FINETUNE[1].changed("unscaled", UNSCALED)),
 )
 
 Row = tuple[Path, str, str]  # path, label, split
