@@ -3,7 +3,6 @@ package sweep
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
@@ -95,16 +95,16 @@ func wideSchedule(t *testing.T, rows []*report.Row, models []string) (*schedule,
 }
 
 func TestAScheduleKeepsItsTimetableAndSharesNoGPU(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	draw := random.Of(1, random.ShardDeal)
 	widened := 0
 	for range 6 {
 		var seconds []float64
 		for range 6 {
-			seconds = append(seconds, float64(4*(1+random.IntN(5000))<<random.IntN(6)))
+			seconds = append(seconds, float64(4*(1+draw.IntN(5000))<<draw.IntN(6)))
 		}
 		var models []string
 		for range 5 {
-			models = append(models, fmt.Sprint(random.IntN(2)))
+			models = append(models, fmt.Sprint(draw.IntN(2)))
 		}
 		synctest.Test(t, func(t *testing.T) {
 			s, slots := wideSchedule(t, divisibleRows(seconds...), models)
