@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -25,9 +26,11 @@ func (p *preparation) checkOwnRun(ctx context.Context) error {
 }
 
 // findOwnRun resumes the user's last run of the recipe's name that this command could have begun. If there is none, it says why.
+// A run with the command's train.wire goes before one that would have to change it.
 func (p *preparation) findOwnRun(ctx context.Context) error {
 	name := p.layers().Name
 	var passedOver []string
+	own := ""
 	for _, out := range slices.Backward(rundir.Own(name)) {
 		begun, _ := rundir.FindRecipe(ctx, out) // only a bucket gives an error
 		difference := "it has no recipe that this release can read"
@@ -41,12 +44,20 @@ func (p *preparation) findOwnRun(ctx context.Context) error {
 				return err
 			}
 		}
-		if difference == "" {
-			p.Out = out
-			p.Resume = true
-			return nil
+		if difference != "" {
+			passedOver = append(passedOver, fmt.Sprintf("%s (%s)", usertext.Line(out), difference))
+			continue
 		}
-		passedOver = append(passedOver, fmt.Sprintf("%s (%s)", usertext.Line(out), difference))
+		if p.layers().wire == begun.Train.Wire {
+			own = out
+			break
+		}
+		own = cmp.Or(own, out)
+	}
+	if own != "" {
+		p.Out = own
+		p.Resume = true
+		return nil
 	}
 	if len(passedOver) == 0 {
 		return nil

@@ -25,6 +25,19 @@ func TestAFinishedRunMatchesOnlyItsOwnWire(t *testing.T) {
 	require.NotEmpty(t, differenceOf(t, q, j, "train.wire=byte", "train.steps=0", "train.epochs=1"))
 }
 
+func TestEachWireContinuesItsOwnRun(t *testing.T) {
+	q := unnamed(t)
+	q.Set = append(q.Set, "schedule.name=constant", "batch.classes=4", "train.steps=6")
+	exact := begin(t, q)
+	finish(t, exact)
+	small := begin(t, q, "train.wire=byte")
+	require.Equal(t, exact.Out, folderOf(t, q), "the later run is unfinished")
+	require.Equal(t, small.Out, folderOf(t, q, "train.wire=byte"))
+	finish(t, small)
+	require.Equal(t, exact.Out, folderOf(t, q, "train.steps=7"), "both are lengthened")
+	require.Equal(t, small.Out, folderOf(t, q, "train.steps=7", "train.wire=short"), "the last run may change it")
+}
+
 func TestAResumeWithoutAStepKeepsTheWire(t *testing.T) {
 	q := request(t, "schedule.name=constant", "train.steps=6", "train.eval_every_steps=1", "train.patience=2", "data.refit=no", "engine.name=gorgonia")
 	j := begin(t, q)
