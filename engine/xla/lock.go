@@ -79,6 +79,9 @@ func uploadLong[E element](c *client, x []E) (handle, error) {
 	return sent, cmp.Or(err, c.await(done))
 }
 
+// LockPixels page-locks memory from which an evaluation uploads block after block. No upload may be reading it at unlock.
+func (a accelerator) LockPixels(x []byte) (unlock func()) { return lock(a.client, x) }
+
 // batchBuffers is how many buffers a data loader fills in turn.
 const batchBuffers = 3
 

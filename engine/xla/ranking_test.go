@@ -99,3 +99,69 @@ func TestNVIDIARanksWithinItsEstimate(t *testing.T) {
 	require.Equal(t, want, got)
 	require.Regexp(t, "WARN.*the host ranks all.*the GPU's similarity", log.String())
 }
+
+// BenchmarkEvaluation is the host's share of an evaluation: a block of 32 images as floats and as page-locked bytes, and the calls of a search of
+// SOP. bench/ranking has the host's own part of that search.
+func BenchmarkEvaluation(b *testing.B) {
+	e := onStandIn(b, 1)
+	x := openRun(b, e, recipeForGPUs(b, true, "sop/multi_similarity_metrix_feature batch.shards=1"))
+	embed := func(images engine.Input) func() {
+		return func() {
+			tape, err := x.trainer.Replica().Forward(images, together, engine.Forward{Mode: engine.Eval})
+			require.NoError(b, err)
+			tape.Release()
+		}
+	}
+	pixels := slices.Repeat([]byte{1}, together*x.pixels)
+	unlock := rankingOn(e).LockPixels(pixels)
+	defer unlock()
+	ms := medianMilliseconds(b, 40,
+		embed(engine.Input{Floats: slices.Repeat([]float32{1}, together*x.pixels)}),
+		embed(engine.Input{Pixels: pixels, Mirrored: make([]bool, together), Deviation: [3]float32{1, 1, 1}}))
+
+	rows, block := zeroRows(searchOfSOP.Gallery, searchOfSOP.Dim), zeroBlock(searchOfSOP)
+	tallies, similarities := make([]gpurank.Tally, len(block.Lower)), make([]float32, gpurank.Shown*searchOfSOP.Gallery)
+	hold := func() gpurank.Gallery {
+		g, err := rankingOn(e).Hold(searchOfSOP, rows)
+		require.NoError(b, err)
+		return g
+	}
+	g := hold()
+	defer g.Release()
+	calls := medianMilliseconds(b, 20,
+		func() { hold().Release() },
+		func() { require.NoError(b, g.Count(tallies, block)) },
+		func() { require.NoError(b, g.Similarities(similarities, block)) })
+
+	for b.Loop() { // so that the function is not called again
+	}
+	b.ReportMetric(ms[0], "floats-cpu-ms")
+	b.ReportMetric(ms[1], "bytes-cpu-ms")
+	b.ReportMetric(ms[1]/ms[0], "bytes/floats")
+	b.ReportMetric(calls[0], "hold-cpu-ms")
+	b.ReportMetric(calls[1], "count-cpu-ms")
+	b.ReportMetric(calls[2], "similarities-cpu-ms")
+}
+
+// medianMilliseconds runs some kinds of work in turns, and returns the median CPU time of each.
+func medianMilliseconds(b *testing.B, rounds int, kinds ...func()) []float64 {
+	const timed = 2 // calls in a round
+	times := make([][]float64, len(kinds))
+	for range rounds {
+		for i, work := range kinds {
+			work() // which takes the caches back
+			before, _ := usage(b)
+			for range timed {
+				work()
+			}
+			after, _ := usage(b)
+			times[i] = append(times[i], 1e3*(after-before)/timed)
+		}
+	}
+	medians := make([]float64, len(kinds))
+	for i, all := range times {
+		slices.Sort(all)
+		medians[i] = all[rounds/2]
+	}
+	return medians
+}

@@ -2,6 +2,7 @@ package evaluate
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 
@@ -82,6 +83,44 @@ func TestImagesAreLoadedWhileAcceleratorsCompute(t *testing.T) {
 	for i, v := range got {
 		require.EqualValues(t, i, v)
 	}
+}
+
+// locking is an accelerator that notes its page-locked memory.
+type locking struct {
+	engine.Accelerator
+	memory *[]byte
+}
+
+func (l locking) LockPixels(x []byte) func() {
+	*l.memory = x
+	return func() { *l.memory = nil }
+}
+
+// lockedOnly is a replica that refuses images outside of that memory.
+type lockedOnly struct {
+	echoing
+	device locking
+}
+
+func (r lockedOnly) Accelerators() []engine.Accelerator { return []engine.Accelerator{r.device} }
+
+func (r lockedOnly) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
+	memory := *r.device.memory
+	if len(memory) == 0 || &x.Pixels[0] != &memory[0] && &x.Pixels[0] != &memory[len(memory)/2] {
+		return nil, errors.New("the images are not locked")
+	}
+	return r.echoing.Forward(x, n, opt)
+}
+
+func TestALongEvaluationLocksItsImages(t *testing.T) {
+	r := lockedOnly{echoing{bytes: new(int)}, locking{memory: new([]byte)}}
+	e := Embedder{Replica: r, Network: &model.Network{Input: echoed, Dim: echoed.Size()}, Transform: new(dataset.Transform), Threads: 2}
+	embed := func(images int) error {
+		return e.EmbedSource(t.Context(), make([]float32, images*echoed.Size()), images, Source{LoadBytes: func(context.Context, []byte, int) error { return nil }})
+	}
+	require.NoError(t, embed(leastLockedUses*BlockRows))
+	require.Nil(t, *r.device.memory)
+	require.ErrorContains(t, embed(2*BlockRows), "not locked")
 }
 
 // echoing is a replica whose embedding of an image is the image. It counts the bytes that it gets.

@@ -126,7 +126,11 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 // embedEach is EmbedEach of floats or of bytes.
 func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes bool, load func(context.Context, engine.Input, int) error) error {
 	size, together := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
-	buffers := e.buffers(n, together, asBytes)
+	buffers, memory := e.buffers(n, together, asBytes)
+	if asBytes && n >= leastLockedUses*together {
+		unlock := e.lock(memory)
+		defer unlock()
+	}
 	var computing errgroup.Group
 	for at := 0; at < n; at += together {
 		rows, pixels := min(together, n-at), buffers[at/together%len(buffers)]
@@ -151,7 +155,7 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 }
 
 // buffers returns the memory for n images, of which so many are embedded at a time. Accelerators have a second one, which is loaded meanwhile.
-func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input) {
+func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input, memory []byte) {
 	rows, count := min(together, max(n, 1)), 1
 	size := rows * e.Network.Input.Size()
 	if asBytes {
@@ -169,7 +173,20 @@ func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input) {
 		}
 		all = append(all, x)
 	}
-	return all
+	return all, dtype.Bytes(*room)
+}
+
+// leastLockedUses is how often the buffers must be filled for page-locking them to cost less than the copies that it saves.
+const leastLockedUses = 16
+
+// lock lets accelerators read some memory without the host's help. One lock serves all of them.
+func (e *Embedder) lock(memory []byte) (unlock func()) {
+	for _, a := range engine.Accelerators(e.Replica) {
+		if device, ok := a.(interface{ LockPixels([]byte) func() }); ok {
+			return device.LockPixels(memory)
+		}
+	}
+	return func() {}
 }
 
 // start begins to embed a block of images on each device. The first one has the number first.
