@@ -45,26 +45,33 @@ const scoredTogether = 16
 
 // score calls visit with the host's similarity of each query with each row that list appends for it, in that order.
 func (s *search) score(ctx context.Context, block []query, list func(q *query, rows []int32) []int32, visit func(q *query, row int32, score float32)) error {
-	var rows []int32
-	var owners []int
+	var rows, distinct []int32
+	var scores []float32 // for each of distinct, those with some
+	ends := make([]int, scoredTogether)
 	for some := range slices.Chunk(block, scoredTogether) {
-		rows, owners = rows[:0], owners[:0]
+		rows = rows[:0]
 		for i := range some {
 			rows = list(&some[i], rows)
-			for len(owners) < len(rows) {
-				owners = append(owners, i)
-			}
+			ends[i] = len(rows)
 		}
 		if len(rows) == 0 { // which Scan would take for all
 			continue
 		}
-		next := 0
-		err := retrieval.Scan(ctx, s.queries.Select(rowsOf(some)), s.gallery, rows, func(row int, scores []float32) {
-			visit(&some[owners[next]], int32(row), scores[owners[next]])
-			next++
-		})
+		distinct = append(distinct[:0], rows...) // neighbouring queries are often of one class
+		slices.Sort(distinct)
+		distinct = slices.Compact(distinct)
+		scores = scores[:0]
+		err := retrieval.Scan(ctx, s.queries.Select(rowsOf(some)), s.gallery, distinct, func(_ int, ofRow []float32) { scores = append(scores, ofRow...) })
 		if err != nil {
 			return err
+		}
+		first := 0
+		for i := range some {
+			for _, row := range rows[first:ends[i]] {
+				at, _ := slices.BinarySearch(distinct, row)
+				visit(&some[i], row, scores[at*len(some)+i])
+			}
+			first = ends[i]
 		}
 	}
 	return nil
