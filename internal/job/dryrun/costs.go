@@ -15,6 +15,8 @@ type Search struct {
 	Sampled     int     `json:"queries_before_the_last"` // of the other evaluations
 	Gallery     int     `json:"gallery"`
 	CoreSeconds float64 `json:"estimated_core_seconds"` // of all stages together
+
+	forGPUs bool // which take most of that from the host
 }
 
 // pairSeconds is the processor time for a query and a gallery row, as measured on a core with AVX2.
@@ -47,7 +49,11 @@ func (s Search) String() string {
 	if s.CoreSeconds < 1 {
 		return text
 	}
-	return fmt.Sprintf("%s; all searches take about %v of one core", text, time.Duration(s.CoreSeconds)*time.Second)
+	text += fmt.Sprintf("; all searches take about %v of one core", time.Duration(s.CoreSeconds)*time.Second)
+	if s.forGPUs {
+		text += ", unless GPUs rank them"
+	}
+	return text
 }
 
 // costlyLoss names the keys that make a loss with many candidates cheaper.

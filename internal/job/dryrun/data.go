@@ -17,7 +17,9 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 		expected := func(classes int) dataset.Count {
 			return dataset.Count{Classes: classes, Images: classes * max(2, s.Images-1)}
 		}
-		return assume("the images are not generated yet, so these are their expected numbers", expected(s.Classes), expected(cmp.Or(s.TestClasses, s.Classes)))
+		data, train, err := assume("the images are not generated yet, so these are their expected numbers", expected(s.Classes), expected(cmp.Or(s.TestClasses, s.Classes)))
+		data.kind = galleryKind{largestClass: s.Images}
+		return data, train, err
 	}
 	known, err := dataset.PublishedCounts(r.Data.Layout)
 	if err != nil {
@@ -25,6 +27,9 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 	}
 	data, train, err := assume("no --data is given, so these are the published numbers of "+known.Name, known.Train, known.Test)
 	data.queries = known.Query.Images
+	if known.Layout == dataset.LayoutSOP { // no other benchmark is known to have only small classes
+		data.kind = galleryKind{largestClass: 12}
+	}
 	return data, train, err
 }
 
@@ -39,6 +44,7 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	}
 	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: plan.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
 	data.plan = plan
+	data.kind = kindOf(test.Images[test.Gallery():])
 	if embedsOnce(r) {
 		data.repeated = len(test.Images) - len(evaluate.DistinctOf(test).Images)
 	}

@@ -41,13 +41,10 @@ type placed struct {
 
 // card is a run's work for a kind of GPU.
 type card struct {
-	flops    float64
-	step     throughput.Work
-	headOnly throughput.Work // a step in which the backbone has no backward pass
+	flops, rankingFlops float64
+	step                throughput.Work
+	headOnly            throughput.Work // a step in which the backbone has no backward pass
 }
-
-// uploadSeconds is the host's time for a value of an image that is embedded.
-const uploadSeconds = 54e-3 / 256 / (3 * 224 * 224)
 
 // startSeconds is what a run takes to start, to compile its programs and to write its report.
 const startSeconds = 30
@@ -71,6 +68,8 @@ func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Load
 	mixed, _ := mixes(r)
 	p.h100 = p.card(h100Flops(r), run.Recompute)
 	p.t4 = p.card(t4Flops, r.Batch.GradientCache == "on" || mixed > 0)
+	p.h100.rankingFlops = h100RankingFlops
+	p.t4.rankingFlops = t4RankingFlops
 
 	if threads := float64(at.Workers * r.Engine.Threads); threads > 0 {
 		p.given = min(cmp.Or(at.Cores, threads), threads)
@@ -146,15 +145,9 @@ func (p *placed) busyInSteps(gbit int) int {
 
 func percent(share float64) int { return int(math.Round(100 * share)) }
 
-// seconds is the time of all runs of the plan and of its refit, and the mean time for which a GPU computes in them. The GPUs wait while
-// the host ranks.
+// seconds is the time of all runs of the plan and of its refit, and the mean time for which a GPU computes in them.
 func (p *placed) seconds(c card, gbit int) (whole, busy float64) {
-	d, n := &p.plan, p.network
-	gpus := float64(p.at.allGPUs())
-	cores := float64(p.at.Nodes) * p.cores()
-	forward := 2 * multiplications(n.Trunk, n.Input) / c.flops
-	upload := uploadSeconds * float64(n.Input.Size())
-	embedding := max(forward/gpus, upload/gpus, (upload+p.loading.seconds(&p.recipe))/cores)
+	d := &p.plan
 	add := func(work Stage, times float64) {
 		steps := float64(work.Trained) / float64(d.Batch.Rows)
 		headOnly := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(max(1, d.Steps)))
@@ -163,8 +156,10 @@ func (p *placed) seconds(c card, gbit int) (whole, busy float64) {
 		if work.Trained > 0 {
 			whole += times * startSeconds
 		}
-		whole += times * (training + float64(work.Embedded)*embedding + d.searchSeconds(work.Pairs, n.Dim)/cores)
-		busy += times * (steps*p.computing(c.step) + headOnly*p.computing(c.headOnly) + float64(work.Embedded)*forward/gpus)
+		embedding, busyEmbedding := p.embedding(c, work.Embedded)
+		ranking, busyRanking := p.ranking(c, work)
+		whole += times * (training + embedding + ranking)
+		busy += times * (steps*p.computing(c.step) + headOnly*p.computing(c.headOnly) + busyEmbedding + busyRanking)
 	}
 	run, refit := d.work()
 	add(run, float64(max(1, len(d.Runs))))

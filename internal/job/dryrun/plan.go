@@ -79,6 +79,8 @@ type Data struct {
 	queries int         // of the test images, if the others are the gallery
 	decoded int64       // bytes of a training image in the loader's cache, on average; 0 for a pack, which has none
 
+	kind galleryKind // of the evaluations
+
 	singleBySplit int // training classes that have one image because their others are held out
 	repeated      int // of Test, the images that take the embedding of an earlier place
 }
@@ -145,6 +147,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Stages = d.stages(r)
 	run, refit := d.work()
 	d.Search.CoreSeconds = d.searchSeconds(run.Pairs+refit.Pairs, network.Dim)
+	d.Search.forGPUs = run.pairsForGPUs > 0 && r.Engine.Name == "xla"
 	d.Advice = slices.Concat(d.Advice, d.FewSteps(r), d.UnreachedPhases(r), d.LongWarmup(r), d.AboutClassSizes(r, train), d.costlyLoss(r, form, network.Dim))
 	return d, nil
 }

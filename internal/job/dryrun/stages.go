@@ -18,6 +18,8 @@ type Stage struct {
 	Trained  int64  `json:"images_trained"`  // in all steps
 	Embedded int64  `json:"images_embedded"` // by the backbone
 	Pairs    int64  `json:"pairs_ranked"`    // of a query and a gallery image
+
+	pairsForGPUs int64 // of those, if the run has GPUs
 }
 
 // stages counts the work of one run and its refit.
@@ -27,7 +29,7 @@ func (d *Plan) stages(r *recipe.Recipe) []Stage {
 	if r.Searches() && plan != nil {
 		all = []Stage{
 			{Name: split.SearchStage, Pairs: headsearch.MostPairs(plan, r, stops(r, d.PerEpoch))},
-			testStage(r, plan.Test, 3), // the pretrained model, the chosen head, and the latter's report
+			testStage(r, plan, 3), // the pretrained model, the chosen head, and the latter's report
 		}
 	} else {
 		all = d.trainingStages(r)
@@ -75,6 +77,8 @@ func (d *Plan) trainingStages(r *recipe.Recipe) []Stage {
 		Embedded: d.Evaluations * int64(d.Data.Test.Images-d.Data.repeated),
 		Pairs:    int64(s.Gallery) * (int64(s.Queries) + (d.Evaluations-1)*int64(s.Sampled)),
 	}
+	forGPUs := func(queries int) int64 { return pairsForGPUs(r, queries, s.Gallery, d.Data.kind) }
+	evaluations.pairsForGPUs = forGPUs(s.Queries) + (d.Evaluations-1)*forGPUs(s.Sampled)
 	validates := d.Data.validated.Images > 0
 	if validates {
 		evaluations.Name = "validation"
@@ -86,12 +90,12 @@ func (d *Plan) trainingStages(r *recipe.Recipe) []Stage {
 		if validates && r.Model.Pretrained != "" { // the initial model too
 			models++
 		}
-		all = append(all, testStage(r, plan.Test, models))
+		all = append(all, testStage(r, plan, models))
 	}
 	if split.HasStage(split.RefitStage, r, plan) {
-		refit := testStage(r, plan.Test, 1)
+		refit := testStage(r, plan, 1)
 		if compat.Of(r).RefitEvaluatesFirst {
-			refit = testStage(r, plan.Test, 2)
+			refit = testStage(r, plan, 2)
 		}
 		refit.Name = split.RefitStage
 		refit.Trained = training.Trained * int64(len(plan.Final)) / int64(d.Data.Train.Images)
@@ -101,13 +105,16 @@ func (d *Plan) trainingStages(r *recipe.Recipe) []Stage {
 	return all
 }
 
-// testStage is the work of scoring a fold so many times.
-func testStage(r *recipe.Recipe, f split.Fold, times int64) Stage {
+// testStage is the work of scoring the test fold so many times.
+func testStage(r *recipe.Recipe, plan *split.Plan, times int64) Stage {
+	f := plan.Test
 	queries, gallery := len(f.Queries), len(f.Gallery)
 	return Stage{
 		Name:     split.TestStage,
 		Embedded: times * embeddedOf(r, f),
 		Pairs:    times*int64(queries)*int64(gallery) + evaluate.MostThresholdPairs(queries, gallery),
+
+		pairsForGPUs: times * pairsForGPUs(r, queries, gallery, kindOf(plan.Pool.Select(f.Gallery).Images)),
 	}
 }
 
@@ -135,6 +142,7 @@ func (d *Plan) work() (run, refit Stage) {
 		run.Trained += s.Trained
 		run.Embedded += s.Embedded
 		run.Pairs += s.Pairs
+		run.pairsForGPUs += s.pairsForGPUs
 	}
 	return run, refit
 }

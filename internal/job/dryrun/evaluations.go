@@ -1,0 +1,74 @@
+package dryrun
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/throughput"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// What an evaluation costs beside GPUs. bench/model/README.md has the source of each.
+const (
+	// blockSeconds is a GPU's thread for a block of images and each parameter tensor of the network.
+	blockSeconds = throughput.DriverMargin * 0.74e-3 / 161
+	// rankingShare is the host's time beside a GPU that ranks, as a share of its own time for the same pairs.
+	rankingShare = 0.02
+
+	// The FLOP/s with which a GPU ranks, in float32 and with its counting.
+	h100RankingFlops = 20e12
+	t4RankingFlops   = t4Flops
+)
+
+// galleryKind is what decides, beside its size, whether a GPU ranks against a gallery. The zero value is not known.
+type galleryKind struct {
+	largestClass int
+	episodes     bool
+}
+
+// kindOf looks at the images of a gallery.
+func kindOf(gallery []dataset.Image) (kind galleryKind) {
+	sizes := map[int]int{}
+	for _, image := range gallery {
+		sizes[image.Class]++
+		kind.largestClass = max(kind.largestClass, sizes[image.Class])
+	}
+	kind.episodes = slices.ContainsFunc(gallery, func(image dataset.Image) bool { return image.Episode > 0 })
+	return kind
+}
+
+// pairsForGPUs returns the pairs of a search if GPUs would rank them, and otherwise 0.
+func pairsForGPUs(r *recipe.Recipe, queries, gallery int, kind galleryKind) int64 {
+	wanted, _ := gpurank.Wanted() // a worker reports a wrong value
+	shape := gpurank.Shape{Gallery: gallery, Dim: r.Model.Dim, Matches: kind.largestClass}
+	search := gpurank.Search{Shape: shape, Queries: queries, Episodes: kind.episodes, OnGPU: true}
+	if r.Engine.Name == "cuda" || kind.largestClass == 0 || search.WhyOnHost(wanted) != "" {
+		return 0
+	}
+	return int64(queries) * int64(gallery)
+}
+
+// embedding returns the time for some images, and a GPU's mean share of it. A GPU waits for the copy of each block, and then for its
+// launches if they are slower.
+func (p *placed) embedding(c card, images int64) (whole, busy float64) {
+	n, gpus := p.network, float64(p.at.allGPUs())
+	forward := 2 * multiplications(n.Trunk, n.Input) / c.flops
+	launch := blockSeconds * float64(len(n.Params)) / evaluate.BlockRows
+	upload := float64(n.Input.Size()) / throughput.Bus
+	each := max((upload+max(forward, launch))/gpus, (launch+p.loading.seconds(&p.recipe))/p.allCores())
+	return float64(images) * each, float64(images) * forward / gpus
+}
+
+// ranking is embedding for the pairs of a stage. The GPUs wait while all cores rank what is left to the host, and for a thread each
+// while they rank themselves.
+func (p *placed) ranking(c card, work Stage) (whole, busy float64) {
+	dim, gpus := p.network.Dim, float64(p.at.allGPUs())
+	onHost := p.plan.searchSeconds(work.Pairs-work.pairsForGPUs, dim) / p.allCores()
+	pairs := float64(work.pairsForGPUs)
+	busy = pairs * 2 * float64(dim) / c.rankingFlops / gpus
+	return onHost + busy + rankingShare*pairs*pairSeconds(dim)/min(gpus, p.allCores()), busy
+}
+
+func (p *placed) allCores() float64 { return float64(p.at.Nodes) * p.cores() }
