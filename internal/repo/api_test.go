@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "write the list of public names that cam
 // renamed are types of internal packages that were released under other names. Programs have their values, but cannot name them.
 var renamed = strings.NewReplacer("history.Run", "course.Course", "history.Neighbours", "course.Neighbours", "split.Plan", "protocol.Plan")
 
-// conflicting are the lines of 23867ca that Go does not allow together with those of 4c8ddad. docs/guides/upgrading.md explains them.
+// conflicting are the lines of 23867ca that Go does not allow together with those of 4c8ddad. CHANGELOG-0.3.md explains them.
 var conflicting = []string{
 	"sampler: Config.Supers []int",
 	"step: Ring is implemented by AllGather, AllGatherAs, AllReduce, Exchange, ReduceScatterInt64, ReduceScatterIntegers",

@@ -18,18 +18,18 @@ import (
 
 const (
 	upgradeGuide = "docs/guides/upgrading.md"
-	historyPage  = "docs/reference/history.md" // the rows, upgrade steps and changes of the releases before 0.4
+	earlyChanges = "CHANGELOG-0.3.md"
 )
 
 // release is a row of the upgrade guide's table, which scripts/upgrade-check.sh reads too. It has no commit until it is tagged.
 type release struct{ version, commit, recipe string }
 
-// releases returns the rows of the history page and of the upgrade guide, the oldest first.
+// releases returns the rows of the upgrade guide, the oldest first.
 func releases(t *testing.T) (all []release) {
 	t.Helper()
 	row := regexp.MustCompile(`(?m)^\| v?(\d+\.\S+) \| ([0-9a-f]*) ?\| (\d+) \|$`)
 	pages := documents(t)
-	for _, cells := range row.FindAllStringSubmatch(pages[historyPage]+pages[upgradeGuide], -1) {
+	for _, cells := range row.FindAllStringSubmatch(pages[upgradeGuide], -1) {
 		all = append(all, release{cells[1], cells[2], cells[3]})
 	}
 	require.NotEmpty(t, all)
@@ -39,10 +39,8 @@ func releases(t *testing.T) (all []release) {
 func TestTheChangelogTheUpgradeGuideAndThePublicNamesHaveTheSameReleases(t *testing.T) {
 	pages, all := documents(t), releases(t)
 	sections := strings.Split(pages["CHANGELOG.md"], "\n## ")[1:]
-	sections = append(sections, strings.Split(pages[historyPage], "\n## ")[1:]...)
-	sections = slices.DeleteFunc(sections, func(s string) bool {
-		return strings.HasPrefix(s, "Unreleased\n") || strings.HasPrefix(s, "Upgrade steps\n")
-	})
+	sections = append(sections, strings.Split(pages[earlyChanges], "\n## ")[1:]...)
+	sections = slices.DeleteFunc(sections, func(s string) bool { return strings.HasPrefix(s, "Unreleased\n") })
 	slices.Reverse(sections)
 	require.Len(t, sections, len(all))
 	lists := []string{filepath.Join("testdata", "added.txt")}
@@ -55,7 +53,11 @@ func TestTheChangelogTheUpgradeGuideAndThePublicNamesHaveTheSameReleases(t *test
 			continue
 		}
 		before := all[i-1]
-		assert.Regexp(t, fmt.Sprintf(`#from-(%s|%s)\)`, before.commit, regexp.QuoteMeta(strings.ReplaceAll(before.version, ".", ""))), sections[i], "the link to the upgrade steps")
+		steps := "\n### Upgrade steps\n"
+		if i == len(all)-1 { // the guide has the latest
+			steps = "(" + upgradeGuide + "#upgrade-steps)"
+		}
+		assert.Contains(t, sections[i], steps)
 		assert.Equal(t, r.recipe != before.recipe, strings.Contains(sections[i], "New runs have recipe version "+r.recipe+"."), "the recipe version of %s", r.version)
 	}
 	stored, err := filepath.Glob(filepath.Join("testdata", "*.txt"))
