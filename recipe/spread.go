@@ -14,7 +14,7 @@ import (
 // spreadHardest is the number of negatives that replace all of a shard. It is the fewest from which every loss learns.
 const spreadHardest = 2
 
-const allNeedWholeClasses = "mixing all negatives within a shard needs whole classes there, whose positives live batch norm would give away"
+const allNeedWholeClasses = "mixing all negatives within a shard needs whole classes there, so the statistics of live batch norm would leak the labels"
 
 // wouldLeak reports whether shards of whole classes would give the positives away. The statistics of a backbone that is not trained
 // are frozen.

@@ -36,7 +36,7 @@ With --wait, it makes the Jobs, follows them and prints their results. Data, mod
 and are copied through a claim. If the command is interrupted, repeat it.
 Without --wait, it prints a manifest for kubectl apply, and all files must be in object storage or on a --volume.
 
-IMAGES is as in metrix train FOLDER. With --seeds, --grid or a table such as paper/sop, each run of
+IMAGES is as in metrix train FOLDER. With --seeds, --grid or a built-in sweep such as paper/sop, each run of
 metrix sweep becomes a Job.
 
 If the namespace has the control plane of deploy/k8s, and no file is on this machine, the workers use its coordinators.

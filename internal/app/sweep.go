@@ -40,7 +40,7 @@ func newSweep() *cobra.Command {
 the mean and standard deviation over seeds: table.md, table.json, table.svg and table.png.
 
 paper/sop, paper/cub, paper/cars and paper/inshop each stand for the 12 recipes of a table of the Metrix paper, and
-published/sop for ten published methods on Stanford Online Products. For these tables, the images are verified first.
+published/sop for ten published methods on Stanford Online Products. These built-in sweeps verify the images first.
 A recipe's published scores are printed beside its own, if the dataset is the one that they were published for.
 
 Ctrl-C saves a checkpoint and stops. Repeat the command to resume, optionally with more seeds, recipes or grid values;
@@ -57,7 +57,7 @@ Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. I
 		RunE: func(cmd *cobra.Command, args []string) error { return o.sweep(cmd, args) },
 	}
 	f := cmd.Flags()
-	f.Func("seeds", "train every row of the table with the seeds 1 to `N` (default 3, or 1 for a table such as paper/sop)", cli.Positive(&o.Seeds))
+	f.Func("seeds", "train every row of the table with the seeds 1 to `N` (default 3, or 1 for a built-in sweep such as paper/sop)", cli.Positive(&o.Seeds))
 	f.Func("parallel", "`number` of runs at the same time, each with a free GPU of its own or its share of the cores (default 1)", cli.Positive(&o.Parallel))
 	f.StringArrayVar(&o.Values, "grid", nil, "values to try for a key of the recipes, `key=a,b,c`; if repeated, all combinations are trained")
 	f.Func("set", "override a key of all recipes, `key=value`; may be repeated", cli.Setting(&o.Set))

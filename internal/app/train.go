@@ -76,7 +76,7 @@ Without a launcher, start the command on each machine with --tasks N (docs/guide
 	}
 	f := cmd.Flags()
 	f.Func("set", "override a key of the recipe, `key=value`; may be repeated", cli.Setting(&o.Set))
-	f.Func("workers", "`number` of worker processes (default: the recipe's workers; in each of several tasks, one for each of its GPUs)", cli.Positive(&o.Workers))
+	f.Func("workers", "`number` of worker processes (default: the recipe's workers; in each of several tasks, one for all its GPUs)", cli.Positive(&o.Workers))
 	f.Func("devices", engines.DevicesUsage, o.devices.Parse)
 	f.StringVar(&o.Out, "out", "", "output folder (default runs/NAME, or runs/NAME-2 and so on)")
 	f.StringVar(&o.Data, "data", "", "folder of the dataset (default: the recipe's data.path, or generated images)")

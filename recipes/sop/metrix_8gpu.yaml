@@ -3,7 +3,7 @@
 #
 # The hyperparameters follow the batch size (docs/guides/scaling.md), which is untested on SOP.
 # Images are mixed within their shard, so that no feature map leaves its GPU. A shard must then
-# hold whole classes, which live batch norm would give away, so a pretrained backbone's is frozen.
+# hold whole classes, whose labels live batch norm would leak, so a pretrained backbone's is frozen.
 extends: multi_similarity_metrix_feature.yaml
 name: sop_metrix_8gpu
 mix: {partners: shard}
