@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the newest wheel of bin/release outside the checkout, without Go or a compiler: its platform tag, its commands and the README's example
+# Tests the newest wheel of bin/release outside the checkout, without Go or a compiler: its platform tag, its commands and the manual's first example
 # in a fresh virtual environment of Python 3.9, training on glibc 2.28, and the Python package (deploy/wheel/tests, with the arguments as pytest's).
 # It downloads DINOv2-S, 88 MB. EXTRA=cuda12 or cuda13 also installs that extra, about 4 GB, and checks that metrix finds its plugin.
 set -euo pipefail
@@ -57,7 +57,7 @@ cp "$(find photos -iname '*.jpg' -print -quit)" query.jpg
 # The notebook's test trains DINOv2. Here, a tiny backbone takes its place.
 tiny='"--set=model={arch: conv4, width: 8, head: residual, features: keep, search: auto}", "--set=data.size=16", "--set=data.resize=16", "--set=train.steps=6"'
 echo "import functools, metrixml; metrixml.train = functools.partial(metrixml.train, args=[$tiny])" >example.py
-{ sed -n '/^```python$/,/^```$/p' "$root/README.md" | grep -v '^```'; echo 'assert hits[0]["similarity"] > 0.999'; } >>example.py
+{ sed -n '/^```python$/,/^```$/p' "$root/docs/README.md" | grep -v '^```'; echo 'assert hits[0]["similarity"] > 0.999'; } >>example.py
 venv/bin/python example.py
 
 PYTHONPYCACHEPREFIX=${PYTHONPYCACHEPREFIX:-$work/pyc} timeout 1800 tests/bin/python -m pytest -q -p no:cacheprovider --basetemp "$work/tmp" "$root/deploy/wheel/tests" "$@"
