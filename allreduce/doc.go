@@ -17,6 +17,24 @@
 // [Ring.Sum] adds float32 vectors reproducibly, and [Ring.AllGather] collects a part from each rank. A collective waits for a lost
 // peer until its context ends. [Ring.AllReduce] sends fewer bytes than Sum, but leaves the conversion to integers to its caller.
 //
+// Sum adds exactly, and rounds at the end. Give it one vector for each shard, and the result does not depend on the number of processes.
+// NaN and overflow are errors on all ranks.
+//
+// # Ranks that come and go
+//
+// A ring has a fixed number of ranks. To survive a lost process, take ranks and shards from the coordinator's plans (package
+// coordinator/api), and build a new ring for each generation.
+//
+// A newcomer needs all state that outlasts a step. With the weights alone, its optimizer takes other steps, and the ranks train different
+// models without an error. Send each part with [Ring.Broadcast]:
+//
+//   - the weights, and the proxies;
+//   - the optimizer's state, which is Optimizer.Block in package optim;
+//   - what else you keep, such as batch norm statistics, an EMA of the weights, or a cross-batch memory with its labels;
+//   - the number of the next step. Batches and mixes depend only on it and the seed, so they have no state.
+//
+// A lost process can leave the others one step apart. Gather their step numbers first, and treat every rank behind the highest as a newcomer.
+//
 // # Layers
 //
 // Ring checks the arguments of a collective and picks its algorithm: recursive doubling (rounds.go), the ring

@@ -18,10 +18,21 @@
 //	value, err := loss.Evaluate(grad, batch, mix, 0, metrix.NumAnchors(form, batch))
 //	metrix.NormalizeBackward(dy, grad.Embeddings, y, dim)
 //
-// proxies has [Form.NumProxies] rows, which train with grad.Proxies; most losses have none. Call [CheckMix] for every choice of loss and
-// mixup, since some losses learn nothing from some mixes. Recipes use [Row].Preferred in place of some defaults of [NewForm].
+// y has one row for each label, and dy becomes the gradient that the model's backward pass takes. grad.Embeddings is as long as unit, and
+// grad.Proxies as long as proxies.
 //
-// The example of [MixedRows] mixes feature maps, and examples/distributed trains a Gorgonia model on several processes.
+// proxies has [Form.NumProxies] rows, which is 0 for most losses. Initialise them at random, and train them with grad.Proxies.
+//
+// To divide the loss among shards, divide the range of [NumAnchors]. The anchors of proxy_anchor are its proxies, not the rows.
+//
+// Call [CheckMix] for every choice of loss and mixup. It refuses a combination that has no meaning or no gradient, such as nca with the
+// paper's single lambda.
+//
+// For some losses, recipes have other defaults than [NewForm]. [Find] returns a loss's [Row], whose Preferred are the parameters that give
+// a recipe's defaults.
+//
+// Input and feature mixup send the mixes through the model, as the example of [MixedRows] shows for feature maps. examples/distributed
+// trains a Gorgonia model on several processes.
 //
 // # Vocabulary
 //

@@ -2,6 +2,16 @@
 // Start a NATS server, and then one process for each rank:
 //
 //	go run . -nats nats://127.0.0.1:4222 -world 3 -rank 0
+//
+// Each step does this:
+//
+//  1. Every process draws the global batch, and embeds its own shards.
+//  2. Ring.AllGather gives each process all embeddings.
+//  3. Loss.Evaluate compares and mixes the anchors of each own shard with the whole batch.
+//  4. Ring.Sum adds up the gradients of the embeddings, and of the proxies if the loss has any.
+//  5. Each process backpropagates its own shards, and Ring.Sum adds up the gradients of the weights.
+//
+// The number of processes is fixed. The comment of package allreduce says how to survive a lost one.
 package main
 
 import (
