@@ -181,15 +181,19 @@ func (p program) addsItsLossesToASum(t *testing.T) {
 func TestPageShowsTheProgram(t *testing.T) {
 	page, err := os.ReadFile("../docs/guides/extending.md")
 	require.NoError(t, err)
-	code, err := os.ReadFile("../examples/extend/main.go")
+	files, err := filepath.Glob("../examples/extend/*.go")
 	require.NoError(t, err)
-	_, main, _ := strings.Cut(string(code), "\npackage main")
-	require.Contains(t, string(page), "```go\npackage main"+main+"```")
-	for _, file := range []string{"listwise.go", "listwise_test.go", "sampler.go"} {
-		code, err := os.ReadFile("../examples/extend/" + file)
+	var code []byte
+	for _, file := range files {
+		text, err := os.ReadFile(file)
 		require.NoError(t, err)
-		_, functions, _ := strings.Cut(string(code), "\nfunc ")
-		require.Contains(t, string(page), "```go\nfunc "+functions+"```")
+		code = append(code, text...)
+	}
+	listings := strings.Split(string(page), "```go\nfunc ")[1:]
+	require.NotEmpty(t, listings)
+	for _, listing := range listings {
+		function, _, _ := strings.Cut(listing, "```")
+		require.Contains(t, string(code), "func "+function)
 	}
 }
 

@@ -20,6 +20,7 @@ func weightedCircle() metrix.Row {
 	}
 }
 
+// circleOfAnchor returns the loss of one anchor, with scale g and margin m. That function writes the derivative into n.DS.
 func circleOfAnchor(g, m float64) func(metrix.Neighbors) (float64, int) {
 	asPositive := func(s float64) float64 { return math.Exp(-g * (1 + m - s) * (s - 1 + m)) }
 	asNegative := func(s float64) float64 { return math.Exp(g * max(s+m, 0) * (s - m)) }

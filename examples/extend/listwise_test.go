@@ -8,6 +8,10 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
+// TestDerivative compares the derivative with finite differences, since metrix does not check it.
+//
+// The circle loss's paper treats the weights as constants in the backward pass. To test such a stop-gradient, hold the weights fixed in
+// the finite differences too.
 func TestDerivative(t *testing.T) {
 	loss := circleOfAnchor(4, 0.25)
 	n := metrix.Neighbors{S: []float64{0.7, 0.5, 0.4, -0.6}, Y: []float32{1, 0.3, 0, 0}, DS: make([]float64, 4)}
