@@ -4,6 +4,7 @@ package gpushare
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/claim"
@@ -27,7 +28,7 @@ func within(takes []int, c *claim.Cards) bool {
 // is nil unless the tasks are Known.
 //
 // Each worker gets the GPUs with the fewest workers so far, and among these the ones that it would take anyway. Tasks that see few GPUs
-// choose first. Only if the job is complete may the number of a task's GPUs change, since others could still need them.
+// choose first. Only if the job is complete may a task get more GPUs, since others could still need them.
 func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 	if !Known(tasks) {
 		return nil
@@ -55,6 +56,7 @@ func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 		if complete {
 			count = part(t, rivals)
 		}
+		count = min(count, partLeft(t, rivals, load))
 		if len(rivals) > 1 || count != len(t.Cards.Takes) {
 			division[t.Name] = choose(t, count, load)
 		}
@@ -72,6 +74,28 @@ func common(a, b *claim.Cards) (n int) {
 	return n
 }
 
+// divides reports whether two tasks see the same GPUs, and may both change how many they take.
+func divides(a, b *claim.Cards) bool {
+	return a.Flexible && b.Flexible && len(a.UUIDs) == len(b.UUIDs) && common(a, b) == len(a.UUIDs)
+}
+
+// partLeft bounds the number of GPUs for a task whose rivals train already, as when it is started again after a kill. It gets no more
+// than one of them has, and no more than are free. Without such a rival or a free GPU, there is no bound.
+func partLeft(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
+	largest, free := 0, 0
+	for _, r := range rivals {
+		if r.Cards.Settled && divides(t.Cards, r.Cards) {
+			largest = max(largest, len(r.Cards.Takes))
+		}
+	}
+	for _, uuid := range t.Cards.UUIDs {
+		if load[uuid] == 0 {
+			free++
+		}
+	}
+	return cmp.Or(min(largest, free), math.MaxInt)
+}
+
 // part is the number of GPUs for a task. Its rivals, which include itself, see some of its GPUs.
 func part(t claim.Holder, rivals []claim.Holder) int {
 	own, seen := len(t.Cards.Takes), len(t.Cards.UUIDs)
@@ -79,7 +103,7 @@ func part(t claim.Holder, rivals []claim.Holder) int {
 	already := true
 	for _, r := range rivals {
 		c := r.Cards
-		if !c.Flexible || c.Settled || len(c.UUIDs) != seen || common(t.Cards, c) != seen {
+		if c.Settled || !divides(t.Cards, c) {
 			return own
 		}
 		already = already && len(c.Takes) == equal

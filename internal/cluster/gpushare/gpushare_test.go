@@ -59,7 +59,7 @@ func TestTasksDivideTheCardsThatTheySee(t *testing.T) {
 		"ab:a cd:d":                      "a d",     // with stated numbers
 		"abc:ab abc:ca":                  "ab cc",   // of which there are too many
 		"ab:a:f a:a:f":                   "b a",     // one has no choice
-		"abcd:ab:fjs abcd:abcd:fj":       "ab cdab", // one is training already
+		"abcd:ab:fjs abcd:abcd:fj":       "ab cd",   // one is training already
 		"abcd:b:s abcd:a:s abcd:b":       "b a c",   // and the late one takes what is left
 		"a:a:f a:a:f":                    "a a",     // one card
 		"abcd:abcd:f efgh:efgh:fj i:i:f": "abcd efgh i",
@@ -67,6 +67,19 @@ func TestTasksDivideTheCardsThatTheySee(t *testing.T) {
 		require.Equal(t, want, divided(t, tasksOf(tasks), true), tasks)
 	}
 	require.Equal(t, "a", divided(t, tasksOf("abcd:a:f"), false), "a task that has yet to come needs the others")
+}
+
+func TestATaskThatComesBackTakesOnlyAPart(t *testing.T) {
+	for tasks, want := range map[string]string{
+		"abcd:cd:fjs abcd:abcd:fj":                     "cd ab",
+		"abcde:abc:fjs abcde:abcde:fj":                 "abc de",
+		"abcdef:cd:fs abcdef:abcdef:f abcdef:abcdef:f": "cd ab ef",
+		"ab:ab:fjs ab:ab:fj":                           "ab ab",  // nothing is left
+		"abcd:ab:fjs abcd:abc":                         "ab cda", // its number is stated
+		"abcd:a:s abcd:abcd:fj":                        "a bcda", // the other's is, so nothing was divided
+	} {
+		require.Equal(t, want, divided(t, tasksOf(tasks), false), tasks)
+	}
 }
 
 func TestATaskThatNobodyRivalsFindsItsOwnFreeGPU(t *testing.T) {
