@@ -137,6 +137,7 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 	}
 	own := t.share()
 	own.id = t.claim.Name()
+	own.ports = t.ports()
 	own.quiet = t.leading == nil
 	if t.Job.Rank < 0 {
 		host, _ := os.Hostname()

@@ -180,6 +180,26 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 	})
 }
 
+// ports returns share.ports. The tasks of a node plan equally many workers, but the division may give some of them more. The further
+// workers take turns behind all that were planned.
+func (t *Task) ports() (ports []int) {
+	if t.planned.Cards == nil {
+		return nil
+	}
+	planned := t.planned.Workers
+	if t.planned.Cards.Joined && !t.JoinsGPUs { // see splitGPUs
+		planned = t.planned.Devices
+	}
+	for i := range t.Workers {
+		if i < planned {
+			ports = append(ports, t.Job.LocalRank*planned+i)
+		} else {
+			ports = append(ports, i*t.Job.LocalSize+t.Job.LocalRank)
+		}
+	}
+	return ports
+}
+
 // otherTasks returns those of this job that are certainly alive. There are none if a task has not told its GPUs.
 func (t *Task) otherTasks(ctx context.Context) (others []claim.Holder) {
 	all, _ := t.claims.All(ctx) // without them, the task goes on as it would alone

@@ -26,6 +26,15 @@ type share struct {
 	shared       bool   // other processes have workers on this machine
 	quiet        bool   // the leading task says what all workers compute with
 	name, id     string // tell the workers' logs, and their names in the run, from those of other processes
+	ports        []int  // what each worker adds to the port of envHTTP; nil for its slot
+}
+
+// port is what the worker in a slot adds to the port of envHTTP.
+func (s share) port(slot int) int {
+	if s.ports == nil {
+		return slot
+	}
+	return s.ports[slot-s.first]
 }
 
 // workers are the worker processes of a run that a task supervises.
@@ -121,7 +130,7 @@ func (w *workers) start(slot int) error {
 		env = append(env, envDevice+"="+strconv.Itoa(first[(slot-w.first)%len(first)]))
 	}
 	env = append(env, w.run.placement.env(slot-w.first, w.count)...) // the last value of a variable counts
-	if addr := nextAddress(os.Getenv(envHTTP), slot); addr != "" {
+	if addr := nextAddress(os.Getenv(envHTTP), w.port(slot)); addr != "" {
 		env = append(env, envHTTP+"="+addr)
 	}
 	if w.run.Metrics != nil {
