@@ -28,8 +28,8 @@ func (p *preparation) labelDifferences(ctx context.Context, r *recipe.Recipe) (f
 }
 
 // hasOtherLabels compares today's dataset as the command and as the run read it, so changes of the dataset do not count. If it can no
-// longer be read as the run did, the run's inventory stands for that. A command that finds all of that inventory has the run's labels,
-// as when it names the table and the column from which the run's pack was made.
+// longer be read as the run did, the run's inventory stands for that. So it does if the command finds all of that inventory and the
+// run's keys do not, as when the command names the table and the column from which the run's pack was made.
 func (p *preparation) hasOtherLabels(ctx context.Context, r *recipe.Recipe) bool {
 	path := cmp.Or(p.Data, r.Data.Path)
 	if path == "" { // the images are generated, or not at hand
@@ -44,7 +44,11 @@ func (p *preparation) hasOtherLabels(ctx context.Context, r *recipe.Recipe) bool
 	if unreadable != nil {
 		return err == nil && changes.Relabelled.Images > 0
 	}
-	return inventory == nil || err != nil || !changes.OnlyAdded()
+	if inventory == nil || err != nil || !changes.OnlyAdded() {
+		return true
+	}
+	own, err := p.Datasets.Compare(ctx, inventory, path, p.Begun, split.Names)
+	return err == nil && own.OnlyAdded()
 }
 
 // parentOnAnyImages is facts.All.Parent if the images are taken for the parent's.

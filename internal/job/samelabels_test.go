@@ -57,6 +57,15 @@ func TestTheSameLabelsUnderAnotherKeyAreTheSameRun(t *testing.T) {
 	require.Empty(t, differenceOf(t, q, begin(t, q, "data.layout=folder")))
 }
 
+func TestAColumnThatLabelsMoreImagesHasItsOwnRun(t *testing.T) {
+	q := onTable(t, unnamed(t))
+	table, err := os.ReadFile("table.csv")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile("table.csv", []byte(strings.ReplaceAll(string(table), ".jpg,k,", ".jpg,,")), 0o644))
+	j := begin(t, q)
+	require.Contains(t, differenceOf(t, q, j, "data.label=copy"), "data.label is copy")
+}
+
 func TestARenamedColumnIsComparedWithTheInventory(t *testing.T) {
 	q := onTable(t, unnamed(t))
 	j := begin(t, q, "data.label=kind")
