@@ -1,6 +1,7 @@
 package job
 
 import (
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -55,4 +56,19 @@ func TestOnlyADryRunTakesThePublishedCountsForItsRules(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, classes, q.Recipe.Batch.Classes)
 	}
+}
+
+func TestTheDryRunOfABegunRunIgnoresThePublishedCounts(t *testing.T) {
+	q := request(t, "data.layout=cars")
+	require.NoError(t, os.WriteFile(q.File, []byte("batch: {classes: 16}"), 0o644))
+	q.Data = ""
+	q.Purpose = DryRun
+	first, err := Resolve(t.Context(), q)
+	require.NoError(t, err)
+	q.Begun = first.Recipe
+	q.Begun.Batch.Classes = 8 // its images had no more
+	q.Begun.Batch.Shards = 8
+	resumed, err := Resolve(t.Context(), q)
+	require.NoError(t, err)
+	require.Equal(t, 8, resumed.Recipe.Batch.Classes)
 }

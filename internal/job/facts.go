@@ -201,8 +201,9 @@ type classCounts struct {
 }
 
 // publishedCounts are those that a dry run without images expects of a known benchmark, so that it plans the recipe of the real run.
+// A run that has begun keeps what its own images have decided.
 func (s *survey) publishedCounts(r *recipe.Recipe) (counts classCounts) {
-	if s.Purpose != DryRun || r.Data.Synth.Classes > 0 { // generated images are not counted in a real run either
+	if s.Purpose != DryRun || s.Begun != nil || r.Data.Synth.Classes > 0 { // generated images are not counted in a real run either
 		return counts
 	}
 	known, err := dataset.PublishedCounts(r.Data.Layout)
