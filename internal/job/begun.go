@@ -58,6 +58,7 @@ func (p *preparation) leads() bool { return p.Purpose == Train || p.Purpose == D
 type Stated struct {
 	Name       string // of the recipe; empty if that cannot be read
 	HasVersion bool   // the user has chosen the recipe's version
+	Version    int    // that version, or today's
 	Engine     string // engine.name
 
 	dataPath   string
@@ -106,7 +107,7 @@ func isPipe(path string) bool {
 // layers is Stated once File is a recipe.
 func (p *preparation) layers() (s Stated) {
 	read := func(r *recipe.Recipe, given func(string) bool) (recipe.Completion, error) {
-		s = Stated{Name: r.Name, HasVersion: given("version"), Engine: r.Engine.Name, dataPath: r.Data.Path, hasDecoder: given("data.decoder"), wire: r.Train.Wire}
+		s = Stated{Name: r.Name, HasVersion: given("version"), Version: r.Version, Engine: r.Engine.Name, dataPath: r.Data.Path, hasDecoder: given("data.decoder"), wire: r.Train.Wire}
 		return recipe.Completion{}, nil
 	}
 	_, _ = recipe.LoadWith(read, p.File, p.Set...) // the resolver reports its errors

@@ -110,8 +110,14 @@ func (b begunRows) group(ctx context.Context, o Grid, path string, points [][]re
 		own := group{path: path, earlier: b.earlier, mixed: b.hasSeveralVersions()}
 		if len(b.earlier) > 0 {
 			q := o.requestAt(path, point)
-			own.ruling = b.ruling(rowOf(folderName(q.Stated(ctx).Name, settingsOf(point), 1)))
+			stated := q.Stated(ctx)
+			row := rowOf(folderName(stated.Name, settingsOf(point), 1))
+			own.ruling = b.ruling(row)
 			own.statesVersion = slices.Contains(overridden(q.Set), "version")
+			inFile := stated.HasVersion && !own.statesVersion
+			if inFile && stated.Version != version(own.ruling) && !b.earlier.has(row) { // a new row keeps its file's version
+				own.ruling = ""
+			}
 		}
 		at := slices.IndexFunc(groups, func(g group) bool { return version(g.ruling) == version(own.ruling) })
 		if at < 0 {
@@ -179,6 +185,11 @@ func (o Grid) completeAsBegun(ctx context.Context, rows []*report.Row, earlier e
 		}
 	}
 	return nil
+}
+
+// has reports whether an earlier release began a row, which rowOf names.
+func (e earlierRuns) has(row string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(e)), func(out string) bool { return rowOf(out) == row })
 }
 
 // of returns the recipe of the first run of a row that an earlier release began, or nil.

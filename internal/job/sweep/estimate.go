@@ -93,8 +93,8 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	e.Total.Busy = int(math.Round(busy / gpus / e.Total.H100))
 	e.Idle = max(0, gpus*e.Total.H100-taken)
 	e.Summary = e.summary(gpus)
-	e.wide = wide.sentence(rows)
-	if e.wide != "" {
+	if text := wide.sentence(rows); text != "" {
+		e.wide = fmt.Sprintf("if %d GPUs are free, %s", e.Total.GPUs, text)
 		e.Summary = append(e.Summary, e.wide)
 	}
 	if e.GPUFit == nil {

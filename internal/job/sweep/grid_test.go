@@ -156,6 +156,9 @@ func TestOnlyItsOwnRunsSetTheVersionOfASweep(t *testing.T) {
 	require.Equal(t, []int{9, 9}, versions(o, false, "third.yaml", "old.yaml"))
 	require.Contains(t, said, filepath.Join(o.Out, "old-s1")+" began with recipe version 9")
 	require.Equal(t, []int{9, today}, versions(o, false, "old.yaml", "new.yaml"), "a row that has begun keeps its version")
+
+	require.NoError(t, os.WriteFile("third.yaml", []byte("name: third\nversion: 10"), 0o644))
+	require.Equal(t, []int{10, 9}, versions(o, false, "third.yaml", "old.yaml"), "a new row keeps the version of its file")
 }
 
 func TestRowsThatDrawAsTheAuthorsDidGetNoWarningOfTheSampler(t *testing.T) {

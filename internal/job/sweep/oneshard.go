@@ -45,7 +45,7 @@ func (o Grid) resolve(ctx context.Context, q job.Request, point []report.Setting
 	if err != nil || resolved.Versions == nil {
 		return resolved, err
 	}
-	resolved.Versions, err = o.earlierVersions(ctx, q, point, stored)
+	resolved.Versions, err = o.earlierVersions(ctx, q, map[bool]job.Request{one: resolved}, point, stored)
 	return resolved, err
 }
 
@@ -58,12 +58,16 @@ func resolveShards(ctx context.Context, q job.Request, one bool) (job.Request, e
 }
 
 // earlierVersions returns job.Request.Versions, each with the shards that a table of its version gave it. A pod may find such a run.
-func (o Grid) earlierVersions(ctx context.Context, q job.Request, point []report.Setting, stored *rundir.Mirror) ([]*recipe.Recipe, error) {
+// known has a result of resolveShards, which is slow.
+func (o Grid) earlierVersions(ctx context.Context, q job.Request, known map[bool]job.Request, point []report.Setting, stored *rundir.Mirror) ([]*recipe.Recipe, error) {
 	q.Say = nil
 	q.Tell = func(event.Event) {}
 	var versions []*recipe.Recipe
-	for _, one := range []bool{true, false} {
-		resolved, _ := resolveShards(ctx, q, one) // a recipe that is invalid with these shards has no versions
+	for _, one := range []bool{false, true} {
+		resolved, isKnown := known[one]
+		if !isKnown {
+			resolved, _ = resolveShards(ctx, q, one) // a recipe that is invalid with these shards has no versions
+		}
 		for _, r := range resolved.Versions {
 			takes, err := o.takesOneShard(ctx, q.File, slices.Concat(r.Settings("version"), q.Set), point, stored)
 			if err != nil {
@@ -72,6 +76,9 @@ func (o Grid) earlierVersions(ctx context.Context, q job.Request, point []report
 			if takes == one {
 				versions = append(versions, r)
 			}
+		}
+		if len(versions) > 0 && len(versions) == len(resolved.Versions) && !one { // no version takes one shard
+			break
 		}
 	}
 	slices.SortFunc(versions, func(a, b *recipe.Recipe) int { return b.Version - a.Version })
