@@ -38,11 +38,11 @@ const (
 	weights              = 21.6e6 + 0.15e6
 	shardOnGPU           = 16.1e-3
 	shardOnHost          = 84e-3 / gpus
-	block                = 32           // images that a GPU embeds at a time
-	blockOnHost          = 54e-3 / gpus // CPU time for them, which the GPU waits for
-	search               = 30e-3        // of an evaluation, on the host
-	state                = 12 * weights // with their moments
-	memory               = 25e9         // bandwidth of the copy for the checkpoint and the best model
+	block                = 32            // images that a GPU embeds at a time
+	blockOnHost          = 4.0e-3 / gpus // CPU time for them, which the GPU waits for
+	search               = 30e-3         // of an evaluation, on the host
+	state                = 12 * weights  // with their moments
+	memory               = 25e9          // bandwidth of the copy for the checkpoint and the best model
 )
 
 // fineTuning returns the GPUs' busy time and the whole time of so many epochs and the evaluation and checkpoint that follow them.
