@@ -19,6 +19,7 @@ import (
 	"log/slog"
 
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/gpurank"
 	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/retrieval"
@@ -63,7 +64,7 @@ func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, 
 			r.sayOnHost(err.Error())
 		default:
 			r.failed = true
-			r.Log.Warn("the host ranks all queries of this and later evaluations, which is slower and gives the right scores, since " + err.Error())
+			r.Log.Warn("the host ranks all queries of this and later evaluations, which is slower and gives the right scores, since "+err.Error(), event.GPUProblem.Attr(""))
 		}
 	}
 	return retrieval.Evaluate(ctx, queries, gallery, lo, hi, begin())

@@ -148,7 +148,7 @@ func TestTheHostRanksAllAfterAFault(t *testing.T) {
 			requireResultsOfHost(t, r, s, false)
 			require.Zero(t, held.Load())
 			requireResultsOfHost(t, r, s, false)
-			require.Regexp(t, `^[^\n]*WARN[^\n]*the host ranks all[^\n]*`+c.note+`[^\n]*\n$`, log.String())
+			require.Regexp(t, `^[^\n]*WARN[^\n]*the host ranks all[^\n]*`+c.note+`[^\n]*event=gpu_problem\n$`, log.String())
 		})
 	}
 }
