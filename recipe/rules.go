@@ -214,7 +214,7 @@ func rules() []rule {
 			applies: R.shardsDoNotFit, set: R.fitShards, change: "lowered to divide the batch", because: R.whyDivide},
 		{key: "batch.shards", value: "as few as give live batch norm 4 classes and 16 images", when: whenResized + ", and a row above has changed the value", reach: ofBase,
 			applies: R.starvesBatchNorm, set: R.feedBatchNorm, change: scaled},
-		{key: "batch.shards", value: "equally many for each GPU, [within some limits](../guides/scaling.md#size-the-batch)", when: whenSized, reach: everyValue, applies: R.followsGPUs, set: R.sizeShards, change: sized},
+		{key: "batch.shards", value: "equally many for each GPU, [within some limits](large-batches.md#the-size-of-the-batch)", when: whenSized, reach: everyValue, applies: R.followsGPUs, set: R.sizeShards, change: sized},
 		{key: "workers", value: "at most `batch.shards`", when: always, reach: everyValue,
 			applies: func(s R, _ string) bool { return s.Workers > s.Batch.Shards }, set: R.limitWorkers, change: "lowered to batch.shards"},
 		{key: "loss.shards", value: "one for every 256 images", when: "`batch.shards` has its default, `batch.micro` is 0, and there are more than 256 shards or images are compared with proxies; unless that moves a scaled batch's mixup to the host",

@@ -125,7 +125,7 @@ recipe() {
     if one=$({ "$METRIX" data synth "$work/images" --classes 40 --test-classes 2 --side $side >&2 &&
         "$METRIX" data pack "$work/images" "$work/pack" --side $side >&2 && shipped 1; } 2>"$log"); then
         note recipe "holds: sop/multi_similarity_metrix_feature trains"
-        echo "         figure: ${one% *} images/s on one GPU; docs/guides/scaling.md has the estimate" | tee -a "$summary"
+        echo "         figure: ${one% *} images/s on one GPU; docs/reference/performance.md has the estimate" | tee -a "$summary"
     else
         note recipe "$(why $? "$log")"
     fi

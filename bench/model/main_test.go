@@ -15,14 +15,12 @@ import (
 func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }
 
 func TestTheManualHasTheEstimatesOfTheModel(t *testing.T) {
-	page, err := os.ReadFile("../../docs/guides/scaling.md")
-	require.NoError(t, err)
 	performance, err := os.ReadFile("../../docs/reference/performance.md")
 	require.NoError(t, err)
 	for _, print := range tables() {
 		var table strings.Builder
 		print(&table)
-		require.Contains(t, string(page)+string(performance), table.String(), "go run ./bench/model prints the tables")
+		require.Contains(t, string(performance), table.String(), "go run ./bench/model prints the tables")
 	}
 }
 
