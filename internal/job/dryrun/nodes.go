@@ -168,8 +168,11 @@ func (e *Nodes) Fields() (fields [][2]string) {
 	return fields
 }
 
+// isSlower reports whether a step takes longer than on one node.
+func (l Link) isSlower() bool { return l.Speed < 1 }
+
 func (l Link) verdict() string {
-	if l.Speed < 1 {
+	if l.isSlower() {
 		return ", so one node is faster"
 	}
 	return ""

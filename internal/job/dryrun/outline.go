@@ -79,6 +79,9 @@ func (e *Nodes) Cells() [][]string {
 // Caption says how to read the table, and what its model leaves out.
 func (e *Nodes) Caption() string {
 	sentences := []string{"The speed-up is over one node."}
+	if i := slices.IndexFunc(e.Links, Link.isSlower); i >= 0 {
+		sentences = append(sentences, fmt.Sprintf("At %d Gbit/s or less, one node is faster.", e.Links[i].Gbit))
+	}
 	if slices.ContainsFunc(e.Links, func(l Link) bool { return l.Remedy != nil && l.Remedy.ChangesResult }) {
 		sentences = append(sentences, "A remedy with --set changes the result.")
 	}

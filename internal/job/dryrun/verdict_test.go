@@ -63,3 +63,10 @@ func TestSeveralNodesGetATableAndTheRemedyOfTheUsualLink(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCaptionSaysWhereOneNodeIsFaster(t *testing.T) {
+	nodes := Nodes{Links: []Link{{Gbit: 100, Speed: 1}, {Gbit: 25, Speed: 0.9}, {Gbit: 10, Speed: 0.4}}}
+	require.Contains(t, nodes.Caption(), "At 25 Gbit/s or less, one node is faster.")
+	nodes.Links = nodes.Links[:1]
+	require.NotContains(t, nodes.Caption(), "is faster")
+}
