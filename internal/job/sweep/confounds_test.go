@@ -35,15 +35,15 @@ func TestRowsAreSaidToDifferInWhatTheUserHasNotVaried(t *testing.T) {
 		"a grid of rates":         {"live.yaml", "optimizer.lr=0.1,0.2", ""},
 		"a grid of groups":        {"group.yaml", "loss.group_classes=0,4", ""},
 		"a grid of batches": {"group.yaml", "batch.classes=8,16",
-			"group batch.classes=16 also differs from group batch.classes=8 in shards (4 instead of 2) and groups of negatives (2 instead of 1)"},
+			"the row group batch.classes=16 also differs from group batch.classes=8 in shards (4 instead of 2) and groups of negatives (2 instead of 1)"},
 		"the user's files": {"live.yaml frozen.yaml group.yaml", "", ""},
 		"a rule": {"live.yaml", "mix.partners=batch,shard",
-			"live mix.partners=shard also differs from live mix.partners=batch in spread classes (no instead of yes)"},
-		"the rule of a version": {"live.yaml", "version=10,12", "live version=12 also differs from live version=10 in spread classes (yes instead of no)"},
+			"the row live mix.partners=shard also differs from live mix.partners=batch in spread classes (no instead of yes)"},
+		"the rule of a version": {"live.yaml", "version=10,12", "the row live version=12 also differs from live version=10 in spread classes (yes instead of no)"},
 		"a run's recipe": {"old.yaml live.yaml", "",
-			"live also differs from old in spread classes (yes instead of no) and recipe version (12 instead of 10)"},
+			"the row live also differs from old in spread classes (yes instead of no) and recipe version (12 instead of 10)"},
 		"built-in recipes": {"baseline.yaml mixup.yaml", "",
-			"mixup also differs from baseline in batch norm (frozen instead of live) and spread classes (no instead of yes)"},
+			"the row mixup also differs from baseline in batch norm (frozen instead of live) and spread classes (no instead of yes)"},
 	} {
 		o := grid(t)
 		o.Values = strings.Fields(c.grid)
@@ -59,7 +59,7 @@ func TestTheVersionsAndShardsThatASweepSetsAreNotTheUsers(t *testing.T) {
 	require.NoError(t, err)
 	said := report.Confounds(rows)
 	require.Len(t, said, 1)
-	require.Regexp(t, `^sop_contrastive_metrix_input, \S+ and \S+ also differ from sop_contrastive_baseline in batch norm \(frozen instead of live\) and shards`, said[0])
+	require.Regexp(t, `^the rows sop_contrastive_metrix_input, \S+ and \S+ also differ from sop_contrastive_baseline in batch norm \(frozen instead of live\) and shards`, said[0])
 
 	t.Chdir(t.TempDir())
 	for file, version := range map[string]string{"a.yaml": "version=11", "b.yaml": "version=12"} {
@@ -75,6 +75,6 @@ func TestTheVersionsAndShardsThatASweepSetsAreNotTheUsers(t *testing.T) {
 	o.Say = func(format string, args ...any) { notes += args[0].(string) }
 	rows, err = o.Rows(t.Context(), []string{"a.yaml", "b.yaml"}, nil)
 	require.NoError(t, err)
-	require.Equal(t, []string{"b also differs from a in recipe version (12 instead of 11)"}, report.Confounds(rows))
+	require.Equal(t, []string{"the row b also differs from a in recipe version (12 instead of 11)"}, report.Confounds(rows))
 	require.Contains(t, notes, "which its row keeps")
 }

@@ -158,11 +158,11 @@ func Confounds(rows []*Row) []string {
 		return []string{fmt.Sprintf("%d rows also differ from the first row or from their baseline in %s; the notes of the table give the values", unlike, namesIn(all))}
 	}
 	for i, text := range texts {
-		verb := "differ"
+		form := "the rows %s also differ %s" // a name at the beginning of a sentence would be capitalised
 		if len(sharing[text]) == 1 {
-			verb = "differs"
+			form = "the row %s also differs %s"
 		}
-		texts[i] = fmt.Sprintf("%s also %s %s", enumerate(sharing[text], "and"), verb, text)
+		texts[i] = fmt.Sprintf(form, enumerate(sharing[text], "and"), text)
 	}
 	return texts
 }

@@ -25,8 +25,8 @@ func TestTheTableAndItsVerdictNameWhatElseDiffers(t *testing.T) {
 	require.Contains(t, string(table.markdown()), "- b: it also differs from a in batch norm (live instead of frozen)\n")
 	require.True(t, strings.HasSuffix(table.Result, " Note that c also differs from b in recipe version (11 instead of 12)."), table.Result)
 	require.Equal(t, []string{
-		"b also differs from a in batch norm (live instead of frozen)",
-		"c also differs from a in batch norm (live instead of frozen) and recipe version (11 instead of 12)",
+		"the row b also differs from a in batch norm (live instead of frozen)",
+		"the row c also differs from a in batch norm (live instead of frozen) and recipe version (11 instead of 12)",
 	}, table.Ranking().Warnings)
 
 	rows[2].Chosen = map[string]string{"version": "11"}
@@ -54,5 +54,5 @@ func TestRunsThatDifferOnlyInAConfoundAreComparedForIt(t *testing.T) {
 	for _, row := range rows {
 		row.ofRuns = true
 	}
-	require.Equal(t, []string{"c also differs from a in shards (2 instead of 1)"}, Confounds(rows))
+	require.Equal(t, []string{"the row c also differs from a in shards (2 instead of 1)"}, Confounds(rows))
 }
