@@ -121,19 +121,22 @@ func TestOtherCommandsFitOneScreenWithTheirResultLast(t *testing.T) {
 	_, _, _, err := execute(NewMetrix(), "embed", filepath.Join(w.dir, "a"), w.data, "--out", filepath.Join(w.dir, "a.npy"))
 	require.NoError(t, err)
 	sweep := []string{"sweep", w.recipe, "--data", w.data, "--seeds", "1", "--workers", "1", "--grid", "train.steps=1,2"}
-	for want, args := range map[string][]string{
-		`(?s)train.steps .*Recall@1.* result .*(leads|are level)`: {"compare", "a", long},
-		`(?s)R@1.* result Recall@1 is`:                            {"eval", "a", w.data},
-		`(?s)embedded.*R@1.* result Recall@1 is`:                  {"eval", "--embeddings", "a.npy"},
-		`(?s)R@1.* result .* get their class`:                     {"eval", "a", w.data, "--index", "a.npy"},
-		`(?s)CPU .* result engine.name: auto`:                     {"doctor"},
-		`(?s)dry run .*batch .* result It .*takes `:               {"train", w.recipe, "--data", w.data, "--dry-run"},
-		`(?s)dry run .*estimate .* result .* takes `:              append(slices.Clone(sweep), "--dry-run"),
-		`(?s)done .*done .*Recall@1.* result .*(leads|are level)`: sweep,
+	for _, command := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"compare", "a", long}, `(?s)train.steps .*Recall@1.* result .*(leads|are level)`},
+		{[]string{"eval", "a", w.data}, `(?s)R@1.* result Recall@1 is`},
+		{[]string{"eval", "--embeddings", "a.npy"}, `(?s)embedded.*R@1.* result Recall@1 is`},
+		{[]string{"eval", "a", w.data, "--index", "a.npy"}, `(?s)R@1.* result .* get their class`},
+		{[]string{"doctor"}, `(?s)CPU .* result engine.name: auto`},
+		{[]string{"train", w.recipe, "--data", w.data, "--dry-run"}, `(?s)dry run .*batch .* result It .*takes `},
+		{append(slices.Clone(sweep), "--dry-run"), `(?s)dry run .*estimate .* result .* takes `}, // while the sweep has runs left
+		{sweep, `(?s)done .*done .*Recall@1.* result .*(leads|are level)`},
 	} {
-		_, lines := onTerminal(t, w.dir, args...)
+		_, lines := onTerminal(t, w.dir, command.args...)
 		screen := strings.Join(lines, "\n")
-		assert.Regexp(t, want, screen)
+		assert.Regexp(t, command.want, screen)
 		assert.LessOrEqual(t, len(lines)+2, screenRows, screen)
 		for _, line := range lines {
 			if !strings.Contains(line, w.dir) && !strings.Contains(line, w.data) { // a path stays in one piece
