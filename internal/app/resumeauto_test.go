@@ -88,3 +88,23 @@ func TestAParentIsRecognisedByItsRunAndNotByItsPlace(t *testing.T) {
 	_, _, _, err := execute(NewMetrix(), child...)
 	require.ErrorContains(t, err, "other weights than parent has now")
 }
+
+// The new parents have more steps, the old class names, and a recipe that a resume could have given the old parent.
+func TestAParentIsRecognisedByItsLosses(t *testing.T) {
+	w := newWorkspace(t)
+	trains(t)
+	t.Chdir(w.dir)
+	base := []string{"train", w.recipe, "--data", w.data, "--workers=1", "--set=schedule.name=constant"}
+	train := func(flags string) []string { return append(slices.Clone(base), strings.Fields(flags)...) }
+	const parent = "--out=parent --set=data.protocol=all --set=train.keep=1 "
+	child := train("--out=child --from=parent --set=train.steps=1 --resume=auto")
+	says(t, train(parent+"--set=train.steps=3")...)
+	says(t, child...)
+	says(t, train(parent+"--resume --set=train.steps=4 --set=train.wire=byte")...)
+	says(t, child...)
+
+	require.NoError(t, os.RemoveAll("parent"))
+	says(t, train(parent+"--set=train.steps=4 --set=train.wire=byte")...)
+	_, _, _, err := execute(NewMetrix(), child...)
+	require.ErrorContains(t, err, "began from other weights")
+}

@@ -100,11 +100,13 @@ func (m *initialModel) isOtherRun(name string, found, original *facts.Model[reci
 		if !original.Checkpoint {
 			return true
 		}
-		parent, _ = parentAt(own)
+		then, _ := trained.FindParent(own)
+		parent = identityOf(m.ctx, then)
 	}
-	now, _ := parentAt(name)
+	now, _ := trained.FindParent(name)
 	if parent != nil && now != nil {
-		return !parent.MayBecome(now)
+		same, err := parent.MayBecome(m.ctx, now.Address(), now.Manifest)
+		return !same && err == nil
 	}
 	nowStep, isStep := checkpoint.StepOf(path.Base(found.Name))
 	thenStep, _ := checkpoint.StepOf(path.Base(own))

@@ -205,7 +205,7 @@ func (p *preparation) split(ctx context.Context) (err error) {
 	p.Images, p.Split, err = p.Datasets.Open(ctx, from, p.Recipe)
 	if err == nil && !p.Split.Stored {
 		parent, _ := p.parentRun(p.Recipe) // a run that lacks its identity can still be resumed
-		p.Split.Parent = identityOf(parent)
+		p.Split.Parent = identityOf(ctx, parent)
 	}
 	return p.blame(err)
 }

@@ -98,12 +98,13 @@ func (m *initialModel) recognisesParent(name string, replaced otherModel) (bool,
 	if m.parent == nil {
 		return false, nil
 	}
-	now, err := parentAt(name)
+	now, err := trained.FindParent(name)
 	if now == nil {
 		return false, err
 	}
-	if m.parent.MayBecome(now) {
-		return true, nil
+	same, err := m.parent.MayBecome(m.ctx, now.Address(), now.Manifest)
+	if same || err != nil {
+		return same, err
 	}
 	model, err := m.open(name)
 	if err != nil || model != nil && m.hasWeights(model) { // a refit may be all that is left of its run
@@ -112,18 +113,12 @@ func (m *initialModel) recognisesParent(name string, replaced otherModel) (bool,
 	return false, replaced
 }
 
-// parentAt identifies the run of a name. It returns nil if that is no run.
-func parentAt(name string) (*split.Parent, error) {
-	run, err := trained.FindParent(name)
-	return identityOf(run), err
-}
-
 // identityOf takes what trained.FindParent has returned.
-func identityOf(run *trained.Network) *split.Parent {
+func identityOf(ctx context.Context, run *trained.Network) *split.Parent {
 	if run == nil {
 		return nil
 	}
-	return split.NewParent(run.Path, run.Manifest)
+	return split.NewParent(ctx, run.Address(), run.Manifest)
 }
 
 // findMoved looks for the run's initial weights under another name, which may be a run that has trained on.

@@ -1,11 +1,13 @@
 package split
 
 import (
+	"context"
 	"path"
 
 	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
 )
 
 // Parent identifies the run from which another has started, as it was then. It is stored with the split, which is inherited from there.
@@ -16,21 +18,41 @@ type Parent struct {
 	Weights string `json:"weights"` // SHA-256 of its model's file
 	Step    int64  `json:"step"`
 	Folder  string `json:"folder"` // that has its checkpoint, such as best
+	Losses  string `json:"losses"` // rundir.LossDigest at that step; empty if the run had no log
 }
 
-// NewParent identifies a run by its checkpoint from before any refit, which is in a folder.
-func NewParent(folder string, m checkpoint.Manifest) *Parent {
+// NewParent identifies a run by its checkpoint m from before any refit, which is at an address.
+func NewParent(ctx context.Context, address string, m checkpoint.Manifest) *Parent {
+	p := withoutLosses(address, m)
+	p.Losses, _ = rundir.LossDigest(ctx, address, m, run.Step(m.Step)) // the other fields recognise most runs
+	return p
+}
+
+func withoutLosses(address string, m checkpoint.Manifest) *Parent {
 	return &Parent{
 		Recipe: m.Recipe, Classes: m.Extra[checkpoint.TrainedOn], Weights: m.Files[rundir.ModelFile+".safetensors"].SHA256,
-		Step: m.Step, Folder: path.Base(path.Dir(folder)),
+		Step: m.Step, Folder: path.Base(path.Dir(path.Clean(address))),
 	}
 }
 
-// MayBecome reports whether resuming the run can have made it another one, or has left it as it was.
-func (p *Parent) MayBecome(now *Parent) bool {
+// MayBecome reports whether resuming the run can have led to the checkpoint m at an address, or has left it as it was.
+func (p *Parent) MayBecome(ctx context.Context, address string, m checkpoint.Manifest) (bool, error) {
+	now := withoutLosses(address, m)
 	if now.Weights == p.Weights {
-		return true
+		return true, nil
 	}
+	if !p.resumesAs(now) {
+		return false, nil
+	}
+	if p.Losses == "" {
+		return true, nil
+	}
+	losses, err := rundir.LossDigest(ctx, address, m, run.Step(p.Step))
+	return losses == "" || losses == p.Losses, err
+}
+
+// resumesAs reports whether a resume can give the run the step, the classes and the recipe of another one.
+func (p *Parent) resumesAs(now *Parent) bool {
 	if now.Folder == p.Folder && now.Step <= p.Step || now.Classes != p.Classes && p.Classes != "" {
 		return false
 	}

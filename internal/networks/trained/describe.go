@@ -41,9 +41,13 @@ func FindParent(name string) (*Network, error) {
 	if name == "" {
 		return nil, nil
 	}
-	parent, err := findRun(rundir.BeforeRefit(name))
+	tested := rundir.BeforeRefit(name)
+	parent, err := findRun(tested)
 	if err == nil {
 		err = parent.readManifest()
+	}
+	if err == nil {
+		parent.address, err = rundir.CheckpointAddress(context.Background(), tested, parent.Path)
 	}
 	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return nil, err

@@ -1,0 +1,88 @@
+package rundir
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/run"
+)
+
+// The losses before a checkpoint follow from all that has led to it, also from the images and from keys that a resume may change. They
+// stay in the step log when the run trains on, so they tell that run from another one long after the checkpoint is deleted.
+
+// LossDigest identifies the losses of the RecentSteps up to a step, in the run that has the checkpoint m at an address. It is empty if
+// that run's log lacks one of them, or cannot be read. Only a bucket that does not answer is an error, since it may have the log.
+func LossDigest(ctx context.Context, address string, m checkpoint.Manifest, step run.Step) (string, error) {
+	excerpt, _ := readExcerpt(m) // a best model has none, nor has a checkpoint of an earlier release
+	recent := excerpt.Records()
+	digest := digestLosses(recent, step)
+	if digest != "" || RunOf(address) == "" {
+		return digest, nil
+	}
+	parts := strings.Split(strings.TrimRight(Absolute(address), "/"), "/")
+	stored, err := fetchJournal(ctx, strings.Join(parts[:len(parts)-2], "/"))
+	if errors.Is(err, bucket.ErrAway) {
+		return "", err
+	}
+	return digestLosses(slices.Concat(stored, recent), step), ctx.Err()
+}
+
+// digestLosses hashes the losses of the RecentSteps up to a step, or returns "" if one is missing. Of two records of a step, the later counts.
+func digestLosses(records []scoring.StepRecord, last run.Step) string {
+	last = max(last, 1) // a run whose best model is its initial one is known by its first loss
+	first := max(1, last-RecentSteps+1)
+	losses := make([]*scoring.Loss, last-first+1)
+	for _, rec := range records {
+		if rec.Loss != nil && first <= rec.Step && rec.Step <= last {
+			losses[rec.Step-first] = rec.Loss
+		}
+	}
+	if slices.Contains(losses, nil) {
+		return ""
+	}
+	sum := sha256.New()
+	for _, loss := range losses {
+		fmt.Fprintf(sum, "%016x", math.Float64bits(loss.Total))
+	}
+	return hex.EncodeToString(sum.Sum(nil))
+}
+
+// fetchJournal is ReadJournal of an output folder that may be in an object store.
+func fetchJournal(ctx context.Context, address string) (records []scoring.StepRecord, err error) {
+	if !bucket.Is(address) {
+		return ReadJournal(address)
+	}
+	err = inStore(ctx, address, func(f *bucket.Folder, _ string) error {
+		read := func(name string) ([]byte, error) {
+			text, _, err := f.ReadVersion(ctx, name, math.MaxInt64)
+			return text, err
+		}
+		names, err := f.List(ctx, segmentsName+"/")
+		if err != nil {
+			return err
+		}
+		var text logText
+		text.segments, err = readSegments(ctx, slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) }), read)
+		if err != nil {
+			return err
+		}
+		text.log, err = read(logName)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		lines, _, err := text.parse(f.Address(logName))
+		records = lines.Records()
+		return err
+	})
+	return records, err
+}
