@@ -149,7 +149,7 @@ nccl() {
     if [ $code -ne 0 ]; then
         note nccl "$(why $code "$log")"
     elif grep -q 'and not NCCL' "$log"; then
-        note nccl "failed: $(grep -m 1 -o 'gradients take the ring.*' "$log")"
+        note nccl "failed: $(grep -m 1 -o 'gradients take the default transport.*' "$log")"
     elif grep -q 'from GPU to GPU have failed' "$workers"; then
         note nccl "failed: a step was repeated, because $(grep -m 1 -o 'the sums from GPU to GPU have failed[^"]*' "$workers") ($workers)"
     elif [ "$one" != "$two" ]; then

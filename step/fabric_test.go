@@ -302,7 +302,7 @@ func TestEveryFaultOfNCCLKeepsTheBits(t *testing.T) {
 			c.requirePassing()
 			outcomes[fmt.Sprint("failed: ", err != nil, ", declined: ", len(first.declined) > 0)]++
 			if what == "sum" {
-				require.Regexp(t, "a sum of NCCL 2.29.7 (differs from the ring's|over .* MiB is wrong)", first.declined[0])
+				require.Regexp(t, "a sum of NCCL 2.29.7 (differs from the default transport's|over .* MiB is wrong)", first.declined[0])
 			}
 			require.NoError(t, c.generation(next))
 		}

@@ -79,7 +79,7 @@ func (t *trainer) fabricConfig(ctx context.Context, g *generation) (fabric.Confi
 		Declined:  func(reason string) { h.sayDeclined(log, reason) },
 		Failed:    func(reason string) { h.sayFailed(log, reason, g.number) },
 		Hangs: func(err error) {
-			log.Warn(fmt.Sprintf("NCCL hangs, and the workers take the ring from now on; %v", err), event.Incident.Attr(""))
+			log.Warn(fmt.Sprintf("NCCL hangs, and the workers take the default transport from now on; %v", err), event.Incident.Attr(""))
 			h.warnings.CopyTo(log)
 		},
 	}
@@ -129,7 +129,7 @@ func (t *trainer) agreeOnFabric(ctx context.Context, g *generation) (bool, error
 
 func (h *fabricHistory) sayDeclined(log *slog.Logger, reason string) {
 	if h.isNew(reason) {
-		log.Warn("gradients take the ring through the hosts, and not NCCL: "+reason+seeNCCLGuide, event.SlowTransport.Attr(""))
+		log.Warn("gradients take the default transport, and not NCCL: "+reason+seeNCCLGuide, event.SlowTransport.Attr(""))
 	}
 }
 
@@ -137,7 +137,7 @@ func (h *fabricHistory) sayDeclined(log *slog.Logger, reason string) {
 func (h *fabricHistory) sayFailed(log *slog.Logger, reason string, number run.Generation) {
 	h.warnings.CopyTo(log)
 	if h.said[reason] {
-		log.Warn(fmt.Sprintf("NCCL has failed again in generation %d, which takes the ring: %s", number, reason), event.Incident.Attr(""))
+		log.Warn(fmt.Sprintf("NCCL has failed again in generation %d, which takes the default transport: %s", number, reason), event.Incident.Attr(""))
 	}
 }
 

@@ -143,7 +143,7 @@ func TestWorkersAgreeOnNCCL(t *testing.T) {
 				regrouped(first, 5)
 				second.OnStep = at(4, func() { nccl.Fault(t, "GetUniqueId", 1) })
 			})
-			require.Regexp(t, "NCCL hangs, and the workers take the ring from now on.* event=incident", log)
+			require.Regexp(t, "NCCL hangs, and the workers take the default transport from now on.* event=incident", log)
 			require.Contains(t, log, "and not NCCL: one of its sums has hung")
 			require.NotContains(t, log, "ncclGetUniqueId", "no later generation tries NCCL")
 		})

@@ -54,7 +54,7 @@ for _ in $(seq $runs); do
         await settled "$(count 'nranks 3 .*Init COMPLETE')"
         await trains_after $(($(wc -l <run/steps.jsonl) + 2))
     done
-    ! grep -h 'and not NCCL' train.log || fail "the workers have taken the ring"
+    ! grep -h 'and not NCCL' train.log || fail "the workers have taken the default transport"
     ! grep -hE 'NCCL (has failed|hangs)' train.log || fail "the workers have blamed NCCL for a kill"
     started=$(cat run/logs/*.log | grep -c 'worker ready')
     [ "$started" -eq $((3 + kills)) ] || fail "$started workers have started for $kills kills"

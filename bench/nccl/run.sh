@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tries --transport nccl with NVIDIA's plugin on the stand-in driver, which computes nothing. No gradient moves.
 #
-#   bench/nccl/run.sh host      a node's CPU time and traffic in a step of a ResNet-18 on two nodes, beside the ring's
+#   bench/nccl/run.sh host      a node's CPU time and traffic in a step of a ResNet-18 on two nodes, beside the default transport's
 #   bench/nccl/run.sh kills     the pinned NCCL through 30 kills of workers (downloads 290 MB; x86-64 only)
 #
 # Sums on that driver are arbitrary, so the program is built without the comparisons of the first ones. It needs unshare and ip.

@@ -106,7 +106,7 @@ func TestNVIDIAWorkersTakeTheRingIfNCCLFailsItsCheck(t *testing.T) {
 		require.NoError(t, err, "%s", output)
 		return string(output)
 	}
-	require.Contains(t, train("wrong", "--devices=2"), "and not NCCL: a sum of NCCL 2.29.7 differs from the ring's")
+	require.Contains(t, train("wrong", "--devices=2"), "and not NCCL: a sum of NCCL 2.29.7 differs from the default transport's")
 	require.NoError(t, os.Remove(machine.NCCL))
 	require.Contains(t, train("missing"), "and not NCCL: NCCL 2.23 or newer is missing")
 }

@@ -120,7 +120,7 @@ func (m *meeting) try(ctx context.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(trial.Sums, func(got []int64) bool { return !slices.Equal(got, want) }) {
-		err = fmt.Errorf("a sum of %s differs from the ring's", trial.Library)
+		err = fmt.Errorf("a sum of %s differs from the default transport's", trial.Library)
 	}
 	for i, n := range member.LongSums {
 		if err == nil && trial.Right[i] != n {

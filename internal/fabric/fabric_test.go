@@ -225,7 +225,7 @@ func TestWhichFailuresCount(t *testing.T) {
 	require.Empty(t, h["e"].Obstacle())
 	meet(h, "e", "f")
 	h["f"].Ended(failed, 8)
-	require.Contains(t, meet(h, "e", "f"), "the ring from now on", "newcomers have learnt of the earlier failures")
+	require.Contains(t, meet(h, "e", "f"), "the default transport from now on", "newcomers have learnt of the earlier failures")
 
 	h["f"].Trained(2 * calm)
 	meet(h, "g", "f")

@@ -103,7 +103,7 @@ func pool(all []record) (merged record, news string) {
 	next := "the workers repeat that step"
 	if merged.Failures >= MostFailures {
 		setText(merged.GivenUp[:], fmt.Sprintf("NCCL has failed %d times, with less than %.0f minutes of training in between", merged.Failures, calm.Minutes()))
-		next = "the workers take the ring from now on"
+		next = "the workers take the default transport from now on"
 	}
 	return merged, fmt.Sprintf("NCCL has failed in step %d (failure %d of at most %d), and %s; on rank %d, %s",
 		all[rank].Step+1, merged.Failures, MostFailures, next, rank, textOf(all[rank].Failure[:]))

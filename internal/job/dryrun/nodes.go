@@ -163,7 +163,7 @@ func (e *Nodes) Fields() (fields [][2]string) {
 		add("transport", "%v", f)
 	}
 	if e.NoNCCL != "" {
-		add("transport", "gradients will take the ring through the hosts, and not NCCL: %s", e.NoNCCL)
+		add("transport", "gradients will take the default transport, and not NCCL: %s", e.NoNCCL)
 	}
 	return fields
 }
