@@ -30,7 +30,7 @@ func newInstruments() (i instruments, err error) {
 	i.commit, errs[0] = m.Float64Histogram("metrix.coordinator.commit.duration", metric.WithUnit("s"),
 		metric.WithDescription("Seconds until a command was committed by a majority and applied."),
 		metric.WithExplicitBucketBoundaries(.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2))
-	i.expiries, errs[1] = m.Int64Counter("metrix.coordinator.expiries", metric.WithDescription("Members dropped because they sent no heartbeat."))
+	i.expiries, errs[1] = m.Int64Counter("metrix.coordinator.expiries", metric.WithDescription("Workers that were dropped because they sent no heartbeat."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return i, err
 	}
@@ -49,12 +49,12 @@ func (n *Node) observe() (metric.Registration, error) {
 	}
 	leads := gauge(0, "leads", "1 if this coordinator leads the group, otherwise 0.")
 	term := gauge(1, "term", "Raft's term: it rises with every election.")
-	members := gauge(2, "members", "Members of a run, spares included.")
+	members := gauge(2, "members", "Workers of a run that has not ended, spares included.")
 	generation := gauge(3, "generation", "Generation of a run.")
 	unreachable := gauge(4, "unreachable", "Coordinators that do not answer the leader.")
 	tolerance := gauge(5, "failure_tolerance", "Coordinators that may still fail without the loss of the majority.")
 	var plans metric.Int64ObservableCounter
-	plans, errs[6] = m.Int64ObservableCounter("metrix.coordinator.plans", metric.WithDescription("New plans of a run, by the command that caused them."))
+	plans, errs[6] = m.Int64ObservableCounter("metrix.coordinator.plans", metric.WithDescription("New plans of a run, by the command that caused them, such as join."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}

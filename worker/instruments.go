@@ -37,7 +37,7 @@ func newInstruments() (*instruments, error) {
 	i := &instruments{tracer: otel.Tracer(scope), traceKey: rand.Text()[:16]}
 	var errs [5]error
 	i.Worker, errs[0] = counters.New()
-	i.loss, errs[1] = m.Float64Gauge("metrix.loss", metric.WithDescription("Global loss of the last step."))
+	i.loss, errs[1] = m.Float64Gauge("metrix.loss", metric.WithDescription("Loss of the global batch in the last step."))
 	i.recall, errs[2] = m.Float64Gauge("metrix.recall_at_1", metric.WithDescription("Recall@1 of the last evaluation, 0 to 1."))
 	i.fault, errs[3] = m.Int64Gauge("metrix.output.fault", metric.WithDescription("1 while this worker cannot write the output folder, otherwise 0."))
 	i.phase, errs[4] = m.Float64Histogram("metrix.step.phase.duration", metric.WithUnit("s"),

@@ -90,3 +90,40 @@ func TestTheReferenceHasExactlyTheEnvironmentVariables(t *testing.T) {
 		assert.True(t, used[name] || setsFlag || slices.Contains(readByLibraries, name), "%s lists %s, which no program reads", environmentPage, name)
 	}
 }
+
+// numbersOfTable returns the numbers in the first column of the table under a heading of the page.
+func numbersOfTable(t *testing.T, heading string) (numbers []string) {
+	_, section, _ := strings.Cut(documents(t)[environmentPage], "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, row := range regexp.MustCompile(`(?m)^\|[^|\d]*(\d+)`).FindAllStringSubmatch(section, -1) {
+		numbers = append(numbers, row[1])
+	}
+	require.NotEmpty(t, numbers, heading)
+	return numbers
+}
+
+func TestTheReferenceHasExactlyTheExitCodes(t *testing.T) {
+	const file = "internal/cli/cli.go"
+	source := files(t, func(name string) bool { return name == file })[file]
+	var codes []string
+	for _, match := range regexp.MustCompile(`\tExit\w+ += (\d+)`).FindAllStringSubmatch(source, -1) {
+		codes = append(codes, match[1])
+	}
+	assert.ElementsMatch(t, codes, numbersOfTable(t, "Exit codes"))
+}
+
+func TestTheReferenceHasExactlyTheFixedPorts(t *testing.T) {
+	port := regexp.MustCompile(`(?:containerPort: |Address = "127\.0\.0\.1:)(\d+)`)
+	var ports []string
+	for _, text := range files(t, func(name string) bool {
+		return below(name, "deploy/k8s") && path.Ext(name) == ".yaml" || name == "internal/app/dashboard.go"
+	}) {
+		for _, match := range port.FindAllStringSubmatch(text, -1) {
+			ports = append(ports, match[1])
+		}
+	}
+	listed := numbersOfTable(t, "Ports")
+	slices.Sort(ports)
+	slices.Sort(listed)
+	assert.Equal(t, slices.Compact(ports), slices.Compact(listed))
+}

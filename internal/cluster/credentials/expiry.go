@@ -133,7 +133,7 @@ func (c *Credentials) observe() (metric.Registration, error) {
 	end, errEnd := m.Int64ObservableGauge("metrix.certificate.expiry", metric.WithUnit("s"),
 		metric.WithDescription("Unix time at which the certificate of this process or its authority expires."))
 	expiring, errExpiring := m.Int64ObservableGauge("metrix.certificate.expiring",
-		metric.WithDescription("1 if that time is near or past, otherwise 0."))
+		metric.WithDescription("1 if that expiry is near or past, otherwise 0."))
 	if err := errors.Join(errEnd, errExpiring); err != nil {
 		return nil, err
 	}

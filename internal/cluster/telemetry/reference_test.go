@@ -1,6 +1,8 @@
 package telemetry
 
 import (
+	"flag"
+	"fmt"
 	"io/fs"
 	"net/http/httptest"
 	"os"
@@ -16,7 +18,20 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-const root = "../../.."
+var update = flag.Bool("update", false, "write the metrics' types and meanings in docs/reference/telemetry.md anew")
+
+const (
+	root          = "../../.."
+	telemetryPage = root + "/docs/reference/telemetry.md"
+)
+
+var (
+	instrumentInCode = regexp.MustCompile(`\.(?:Int|Float)64(?:Observable)?(\w+)\("([\w.]+)",\s*(?:metric.WithUnit\("(\w+)"\),\s*)?metric.WithDescription\("([^"]+)"\)`)
+	anyInstrument    = regexp.MustCompile(`\.(?:Int|Float)64(?:Observable)?(?:\w*Counter|Gauge|Histogram)\("[\w.]+"[,)]`)
+	coordinatorGauge = regexp.MustCompile(`:= gauge\(\d+, "(\w+)", "([^"]+)"`)
+	metricInScrape   = regexp.MustCompile(`# HELP (metrix_\w+) (.*)\n# TYPE \w+ (\w+)`)
+	metricInPage     = regexp.MustCompile("(?m)^\\| `(metrix_\\w+)` \\|[^|]*\\|([^|]*)\\|.*$")
+)
 
 // sources returns the text of the Go files that are no tests and contain one of the words.
 func sources(t *testing.T, words ...string) (all []string) {
@@ -52,49 +67,76 @@ func matches(expression string, texts ...string) (all []string) {
 // reference returns the two parts of the manual's page.
 func reference(t *testing.T) (metrics, spans string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "docs/reference/telemetry.md"))
+	page, err := os.ReadFile(telemetryPage)
 	require.NoError(t, err)
 	metrics, spans, _ = strings.Cut(string(page), "\n## Spans")
 	return metrics, spans
 }
 
-// The instruments of the source are made again here, so that the real exporter gives them their names.
-func TestTheReferenceHasExactlyTheMetrics(t *testing.T) {
+// record makes an instrument, and gives it a value.
+func record(t *testing.T, kind, name, unit, description string) {
+	meter := otel.Meter("reference")
+	switch kind {
+	case "Counter":
+		counter, err := meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(description))
+		require.NoError(t, err)
+		counter.Add(t.Context(), 1)
+	case "Gauge":
+		gauge, err := meter.Int64Gauge(name, metric.WithUnit(unit), metric.WithDescription(description))
+		require.NoError(t, err)
+		gauge.Record(t.Context(), 1)
+	case "Histogram":
+		histogram, err := meter.Int64Histogram(name, metric.WithUnit(unit), metric.WithDescription(description))
+		require.NoError(t, err)
+		histogram.Record(t.Context(), 1)
+	default:
+		t.Fatalf("this test cannot make the %s %s", kind, name)
+	}
+}
+
+// scrapeAll returns the /metrics of all programs. It makes the instruments of the source again, so that the real exporter gives them their names.
+func scrapeAll(t *testing.T) string {
 	tel, err := Install(t.Context(), "worker", "reference")
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, tel.Shutdown()) }()
 	code := strings.Join(sources(t, "otel.Meter("), "\n")
-	instruments := matches(`\.(?:Int|Float)64(?:Observable)?(\w+)\("([\w.]+)", ?(?:metric.WithUnit\("(\w+)"\))?`, code)
-	for _, name := range matches(`:= gauge\(\d+, "(\w+)"`, code) { // the coordinator's, whose names have a common prefix
-		instruments = append(instruments, "Gauge metrix.coordinator."+name+" ")
+	instruments := instrumentInCode.FindAllStringSubmatch(code, -1)
+	require.Len(t, instruments, len(anyInstrument.FindAllString(code, -1)), "an instrument needs its name, any unit, and then a description")
+	for _, found := range instruments {
+		record(t, found[1], found[2], found[3], found[4])
 	}
-	meter := otel.Meter("reference")
-	for _, instrument := range instruments {
-		words := strings.Split(instrument, " ")
-		name, unit := words[1], metric.WithUnit(words[2])
-		switch words[0] {
-		case "Counter":
-			counter, err := meter.Int64Counter(name, unit)
-			require.NoError(t, err)
-			counter.Add(t.Context(), 1)
-		case "Gauge":
-			gauge, err := meter.Int64Gauge(name, unit)
-			require.NoError(t, err)
-			gauge.Record(t.Context(), 1)
-		case "Histogram":
-			histogram, err := meter.Int64Histogram(name, unit)
-			require.NoError(t, err)
-			histogram.Record(t.Context(), 1)
-		default:
-			t.Fatalf("this test cannot make the instrument %s", instrument)
-		}
+	for _, found := range coordinatorGauge.FindAllStringSubmatch(code, -1) {
+		record(t, "Gauge", "metrix.coordinator."+found[1], "", found[2])
 	}
 	scraped := httptest.NewRecorder()
 	tel.metrics.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
-	page, _ := reference(t)
-	documented := matches("(?m)^\\| `(metrix_\\w+)` \\| (\\w+) ", page)
-	require.NotEmpty(t, documented)
-	assert.Equal(t, matches(`# TYPE (metrix_\w+) (\w+)`, scraped.Body.String()), documented)
+	return scraped.Body.String()
+}
+
+// The page gives each metric its place and its labels, which an instrument does not declare. The rest of a row is the exporter's.
+func TestTheReferenceHasExactlyTheMetrics(t *testing.T) {
+	scraped := scrapeAll(t)
+	text, err := os.ReadFile(telemetryPage)
+	require.NoError(t, err)
+	page := string(text)
+	rows := map[string][]string{}
+	for _, row := range metricInPage.FindAllStringSubmatch(page, -1) {
+		rows[row[1]] = row
+	}
+	require.NotEmpty(t, rows)
+	for _, found := range metricInScrape.FindAllStringSubmatch(scraped, -1) {
+		name := found[1]
+		row := rows[name]
+		require.NotNil(t, row, "the page needs a row with the name and the labels of %s", name)
+		page = strings.Replace(page, row[0], fmt.Sprintf("| `%s` | %s |%s| %s |", name, found[3], row[2], found[2]), 1)
+		delete(rows, name)
+	}
+	require.Empty(t, rows, "no program has these metrics")
+	if *update {
+		require.NoError(t, os.WriteFile(telemetryPage, []byte(page), 0o644))
+		return
+	}
+	assert.Equal(t, page, string(text), "go test ./internal/cluster/telemetry -run TestTheReference -update writes the rows anew")
 }
 
 func TestTheReferenceHasExactlyTheSpansAndAllAttributes(t *testing.T) {

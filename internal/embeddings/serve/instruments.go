@@ -35,7 +35,7 @@ func (i *instruments) register(s *Server) error {
 			return nil
 		})
 	}
-	_, errs[3] = m.Int64ObservableGauge("metrix.serve.index.images", metric.WithDescription("Rows of the index that is searched."), gauge((*pair).rows))
+	_, errs[3] = m.Int64ObservableGauge("metrix.serve.index.images", metric.WithDescription("Images in the index that is searched."), gauge((*pair).rows))
 	_, errs[4] = m.Int64ObservableGauge("metrix.serve.stale", metric.WithDescription("1 while the model or the index that answers is not the one in its files, otherwise 0."),
 		gauge(func(*pair) int {
 			if s.shelf.stale.Load() != nil {

@@ -26,8 +26,8 @@ func New() (Worker, error) {
 	var w Worker
 	var errs [5]error
 	w.Steps, errs[0] = m.Int64Counter("metrix.steps", metric.WithDescription("Training steps done by this worker."))
-	w.Images, errs[1] = m.Int64Counter("metrix.images", metric.WithDescription("Images trained on by this worker."))
-	w.Generations, errs[2] = m.Int64Counter("metrix.generations", metric.WithDescription("Memberships this worker has trained in."))
+	w.Images, errs[1] = m.Int64Counter("metrix.images", metric.WithDescription("Images of this worker's own shards in its steps."))
+	w.Generations, errs[2] = m.Int64Counter("metrix.generations", metric.WithDescription("Sets of workers that this worker has trained in."))
 	w.RingBytes, errs[3] = m.Int64Counter("metrix.ring.sent", metric.WithUnit("By"), metric.WithDescription("Bytes sent to other workers."))
 	errs[4] = ObserveProgress(m)
 	if err := errors.Join(errs[:]...); err != nil {
