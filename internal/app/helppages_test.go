@@ -39,6 +39,18 @@ func TestHelpPrintsAndListsEveryPage(t *testing.T) {
 	}
 }
 
+// The messages of a release, and its users' notes, name its pages.
+func TestHelpPrintsThePagesOfReleases(t *testing.T) {
+	list, err := os.ReadFile("testdata/released-pages.txt")
+	require.NoError(t, err)
+	require.NotEmpty(t, list)
+	for _, page := range strings.Fields(string(list)) {
+		got, err := askHelp(page)
+		require.NoError(t, err)
+		require.True(t, strings.HasPrefix(got, "# "), "%s is no single page", page)
+	}
+}
+
 func TestHelpLeadsToPages(t *testing.T) {
 	for args, want := range map[string]string{
 		"../guides/data.md#packs": "## Packs",
