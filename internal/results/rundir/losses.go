@@ -20,8 +20,9 @@ import (
 // The losses before a checkpoint follow from all that has led to it, also from the images and from keys that a resume may change. They
 // stay in the step log when the run trains on, so they tell that run from another one long after the checkpoint is deleted.
 
-// LossDigest identifies the losses of the RecentSteps up to a step, in the run that has the checkpoint m at an address. It is empty if
-// that run's log lacks one of them, or cannot be read. Only a bucket that does not answer is an error, since it may have the log.
+// LossDigest identifies the losses of the RecentSteps up to a step, in the run that has the checkpoint m at an address. A run that has
+// not come so far gives those up to its end. The digest is empty if the log has a gap there, or cannot be read. Only a bucket that does
+// not answer is an error, since it may have the log.
 func LossDigest(ctx context.Context, address string, m checkpoint.Manifest, step run.Step) (string, error) {
 	excerpt, _ := readExcerpt(m) // a best model has none, nor has a checkpoint of an earlier release
 	recent := excerpt.Records()
@@ -34,7 +35,12 @@ func LossDigest(ctx context.Context, address string, m checkpoint.Manifest, step
 	if errors.Is(err, bucket.ErrAway) {
 		return "", err
 	}
-	return digestLosses(slices.Concat(stored, recent), step), ctx.Err()
+	records := slices.Concat(stored, recent)
+	end := run.Step(m.Step)
+	for _, rec := range records {
+		end = max(end, rec.Step)
+	}
+	return digestLosses(records, min(step, end)), ctx.Err()
 }
 
 // digestLosses hashes the losses of the RecentSteps up to a step, or returns "" if one is missing. Of two records of a step, the later counts.

@@ -46,6 +46,7 @@ func TestTheLossesOfAnOldCheckpointAreFoundInTheLog(t *testing.T) {
 		"wholly in the checkpoint":  {nil, nil, old, want},
 		"ahead of the checkpoint":   {own, nil, 1, want},
 		"in the log of another run": {other, nil, now, otherWant},
+		"of a shorter run":          {own[:20], nil, 10, digestLosses(own.Records(), 20)},
 		"with a gap":                {own[:old-10], nil, now, ""},
 		"without a log":             {nil, nil, now, ""},
 	} {
