@@ -21,12 +21,23 @@ def example(word):
 def test_weights_and_biases(monkeypatch):
     monkeypatch.setenv("WANDB_MODE", "offline")
     monkeypatch.setenv("WANDB_ERROR_REPORTING", "false")
-    names = example("import wandb")
+    names = example("lambda r: tracker.log")
     names["wandb"].teardown()
     (log,) = Path("wandb").glob("offline-run-*/*.wandb")
     last = [r for r in names["run"].history if "loss" in r][-1]
     for text in json.dumps(last["loss"]), "recall_at_1":
         assert text.encode() in log.read_bytes()
+
+
+def test_weights_and_biases_get_a_finished_run(monkeypatch, run):
+    monkeypatch.setenv("WANDB_MODE", "offline")
+    monkeypatch.setenv("WANDB_ERROR_REPORTING", "false")
+    Path("runs").mkdir()
+    Path("runs/photos").symlink_to(run.path)
+    example("in run.history")["wandb"].teardown()
+    (log,) = Path("wandb").glob("offline-run-*/*.wandb")
+    last = [r for r in run.history if "loss" in r][-1]
+    assert json.dumps(last["loss"]).encode() in log.read_bytes()
 
 
 def test_mlflow(monkeypatch):
