@@ -156,3 +156,15 @@ func TestHelpUsesThePagerOnATerminal(t *testing.T) {
 		require.LessOrEqual(t, utf8.RuneCountInString(strings.TrimPrefix(line, "paged:")), screenColumns)
 	}
 }
+
+func TestTheVerdictNamesTheBatchThatUsesIdleGPUs(t *testing.T) {
+	trains(t)
+	verdict := func(flags ...string) string {
+		args := strings.Fields("train sop/multi_similarity_metrix_embed --devices=8 --set=model.pretrained= --dry-run")
+		_, lines := onTerminal(t, t.TempDir(), append(args, flags...)...)
+		_, result, _ := strings.Cut(strings.Join(lines, " "), " result It")
+		return strings.Join(strings.Fields(result), " ")
+	}
+	require.Contains(t, verdict(), "Using --set batch.gpus=8 helps most, and changes the result.")
+	require.Regexp(t, `on 8 H100s\.$`, verdict("--set=batch.gpus=8"))
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -28,7 +29,22 @@ func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string 
 		return all
 	}
 	all = slices.DeleteFunc(all, func(text string) bool { return strings.HasPrefix(text, fit.Idle) })
-	return append(all, fit.Idle+"; "+fit.Remedy+j.toFit(fit, max(1, j.Planned.GPUs)))
+	caveat, set := j.toFit(fit, max(1, j.Planned.GPUs))
+	if set != nil {
+		j.planRemedy(nil, set)
+	}
+	return append(all, fit.Idle+"; "+fit.Remedy+caveat)
+}
+
+// planRemedy gives the plan's verdict the flags and the overrides that use idle GPUs.
+func (j *Job) planRemedy(flags, set []string) {
+	if j.Needs == nil {
+		return
+	}
+	for _, setting := range set {
+		flags = append(flags, "--set "+setting)
+	}
+	j.Needs.ForIdleGPUs = &dryrun.Remedy{Flags: strings.Join(flags, " "), ChangesResult: len(set) > 0}
 }
 
 // largerShards gives the recipe's advice on small shards a remedy that fits the GPUs. It returns "" if there is none.
@@ -54,15 +70,16 @@ func (j *Job) smallestCard() gpumemory.Card {
 	return slices.Concat(cards, gpumemory.CommonCards())[0]
 }
 
-// toFit continues the remedy for idle GPUs, if its shards are too large for workers with so many GPUs each.
-func (j *Job) toFit(fit facts.GPUFit, each int) string {
+// toFit continues the remedy for idle GPUs, if its shards are too large for workers with so many GPUs each. It also returns all
+// overrides of the remedy, or nil if that does not fit.
+func (j *Job) toFit(fit facts.GPUFit, each int) (caveat string, all []string) {
 	if fit.Set == nil || j.Needs == nil {
-		return ""
+		return "", nil
 	}
 	card := j.smallestCard()
 	sized, err := j.resolveWith(fit.Set...)
 	if err != nil || j.Needs.WouldFit(sized, each, card) {
-		return ""
+		return "", fit.Set
 	}
 	rows := (sized.Batch.Classes*sized.Batch.Images + sized.Semi.Unlabelled) / sized.Batch.Shards
 	for micro := rows / 2; micro >= sized.Batch.Images; micro-- {
@@ -70,12 +87,13 @@ func (j *Job) toFit(fit facts.GPUFit, each int) string {
 			continue
 		}
 		set := fmt.Sprint("batch.micro=", micro)
-		r, err := j.resolveWith(append(slices.Clone(fit.Set), set)...)
+		all = append(slices.Clone(fit.Set), set)
+		r, err := j.resolveWith(all...)
 		if err == nil && r.Batch.Shards%fit.GPUs == 0 && j.Needs.WouldFit(r, each, card) {
-			return fmt.Sprintf("; on %s, that also needs --set %s", card.Name, set)
+			return fmt.Sprintf("; on %s, that also needs --set %s", card.Name, set), all
 		}
 	}
-	return "; that does not fit " + card.Name
+	return "; that does not fit " + card.Name, nil
 }
 
 // fit knows only the number of GPUs if the recipe was resolved elsewhere, or cannot be resolved again.
@@ -92,11 +110,17 @@ func (j *Job) fit(count func(workers int) int) facts.GPUFit {
 // unaskedGPUs advises on the GPUs of this machine that the command has not asked for.
 func (j *Job) unaskedGPUs(asked, visible int) string {
 	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-asked, visible)
+	allDevices := []string{"--devices all"}
 	switch fit := j.fit(func(int) int { return visible }); {
 	case fit.TooSmall:
 		return text + fit.Remedy
 	case fit.Idle != "":
-		return text + "--devices all uses them, and " + fit.Remedy + j.toFit(fit, visible)
+		caveat, set := j.toFit(fit, visible)
+		if set != nil {
+			j.planRemedy(allDevices, set)
+		}
+		return text + "--devices all uses them, and " + fit.Remedy + caveat
 	}
+	j.planRemedy(allDevices, nil)
 	return text + "--devices all uses them"
 }

@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -91,19 +92,26 @@ func (t *Duration) sentence() string {
 	return "by estimate, it takes " + text
 }
 
-// faster is the sentence on what shortens the run most, if there is one. On several nodes, it is for the link of the hours.
+// faster is the sentence on what shortens the run most, if there is one.
 func (d *Plan) faster() []string {
+	remedy := cmp.Or(d.remedyOfLink(), d.ForIdleGPUs)
 	switch {
-	case d.Time == nil:
-		return nil
-	case d.Time.isLong():
+	case d.Time != nil && d.Time.isLong():
 		return []string{d.Time.remedy}
-	case d.Time.OnGPUs == nil || d.Nodes == nil:
+	case remedy != nil:
+		return []string{fmt.Sprintf("using %s helps most, and %s the result", remedy.Flags, remedy.effect())}
+	}
+	return nil
+}
+
+// remedyOfLink is that of several nodes, for the link of the hours. It is nil if there is none.
+func (d *Plan) remedyOfLink() *Remedy {
+	if d.Time == nil || d.Time.OnGPUs == nil || d.Nodes == nil {
 		return nil
 	}
 	for _, l := range d.Nodes.Links {
-		if l.Gbit == d.Time.OnGPUs.Gbit && l.Remedy != nil {
-			return []string{fmt.Sprintf("using %s helps most, and %s the result", l.Remedy.Flags, l.Remedy.effect())}
+		if l.Gbit == d.Time.OnGPUs.Gbit {
+			return l.Remedy
 		}
 	}
 	return nil
