@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,7 +26,13 @@ type Needs struct {
 	Cores  int     `json:"advised_cores"`    // of the whole sweep: for the runs that train together
 	Memory int64   `json:"memory_bytes"`
 	Disk   int64   `json:"disk_bytes"`
+
+	// Widened is the same run on the GPUs that the sweep gives it, if these are more than one for each worker.
+	Widened *Needs `json:"widened,omitempty"`
 }
+
+// planned returns what a run needs in its sweep.
+func (n *Needs) planned() *Needs { return cmp.Or(n.Widened, n) }
 
 // Estimate is the object that sweep --dry-run --json prints.
 type Estimate struct {
@@ -57,17 +64,23 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	e.fit = dryrun.FitOnGPUs(plans...)
 	models, wide := o.plannedWidths(rows, slots, e.GPUFit != nil)
 	for i, j := range jobs {
-		width := wide.of(rows[i])
-		one := Needs{Name: rows[i].Name, GPUs: width * j.Recipe.Workers, Memory: j.Needs.MemoryBytes * int64(j.Recipe.Workers), Disk: j.Needs.Disk}
-		at := dryrun.Layout{Nodes: 1, Workers: j.Recipe.Workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(sharing)}
-		if run := j.Estimate(at, j.TimedLoading(ctx)); run != nil {
-			one.H100, one.T4, one.Busy, one.Cores = run.H100, run.T4, run.Busy, run.AdvisedCores
-			e.givenCores = e.givenCores || run.GivenCores > 0
+		needsOn := func(width int) Needs {
+			n := Needs{Name: rows[i].Name, GPUs: width * j.Recipe.Workers, Memory: j.Needs.MemoryBytes * int64(j.Recipe.Workers), Disk: j.Needs.Disk}
+			at := dryrun.Layout{Nodes: 1, Workers: j.Recipe.Workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(sharing)}
+			if run := j.Estimate(at, j.TimedLoading(ctx)); run != nil {
+				n.H100, n.T4, n.Busy, n.Cores = run.H100, run.T4, run.Busy, run.AdvisedCores
+				e.givenCores = e.givenCores || run.GivenCores > 0
+			}
+			return n
+		}
+		one := needsOn(1)
+		if width := wide.of(rows[i]); width > 1 {
+			one.Widened = new(needsOn(width))
 		}
 		e.Rows = append(e.Rows, one)
 		e.Advice = slices.Compact(slices.Sorted(slices.Values(append(e.Advice, j.Needs.Advice...))))
 	}
-	of := func(row *report.Row) *Needs { return &e.Rows[slices.Index(rows, row)] }
+	of := func(row *report.Row) *Needs { return e.Rows[slices.Index(rows, row)].planned() }
 	runs := o.leftOnGPUs(rows, e.GPUFit != nil)
 	e.Total.GPUs = slots * mostWorkers(runs)
 	gpus := float64(e.Total.GPUs)
@@ -79,6 +92,9 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 		taken += hours
 		busy += hours * float64(one.Busy)
 		e.Total.Memory, e.Total.Disk = max(e.Total.Memory, int64(slots)*one.Memory), e.Total.Disk+one.Disk
+	}
+	for i := range e.Rows {
+		e.Rows[i].Runs = e.Rows[i].planned().Runs
 	}
 	dealt := deal(runs, models, wide, func(row *report.Row) float64 { return of(row).H100 })
 	e.Total.Runs = len(runs)
@@ -202,7 +218,8 @@ func (e *Estimate) Cells() [][]string {
 		}
 		return fmt.Sprint(n)
 	}
-	for _, n := range append(slices.Clone(e.Rows), e.Total) {
+	for _, row := range append(slices.Clone(e.Rows), e.Total) {
+		n := row.planned()
 		cells = append(cells, []string{
 			n.Name, fmt.Sprint(n.Runs), hours(n.H100), hours(n.T4), dryrun.BytesText(n.Memory), dryrun.BytesText(n.Disk), count(n.Busy), count(n.Cores),
 		})

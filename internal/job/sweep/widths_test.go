@@ -188,4 +188,16 @@ func TestThePlanOfThePublishedTableWidensItsLongestRow(t *testing.T) {
 	require.NotContains(t, narrow.String(), " gets ")
 	require.Less(t, wide.Total.H100, 0.7*narrow.Total.H100)
 	require.Greater(t, wide.Total.Busy, narrow.Total.Busy)
+
+	widened := 0
+	for i, row := range wide.Rows {
+		if row.Widened != nil {
+			widened++
+			require.Less(t, row.Widened.H100, row.H100)
+			require.Equal(t, fmt.Sprintf("%.1f", row.Widened.H100), wide.Cells()[1+i][h100Column])
+		}
+		require.Equal(t, narrow.Rows[i].H100, row.H100, "scripts read the hours of one GPU")
+		require.Equal(t, 1, row.Runs)
+	}
+	require.Positive(t, widened)
 }
