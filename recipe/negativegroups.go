@@ -8,6 +8,9 @@ import "slices"
 // groupedLoss is the only loss on which loss.group_classes has an effect.
 const groupedLoss = "multi_similarity"
 
+// imagesTooMany is the growth of a class's images from which scaling makes no groups. They lose accuracy there (docs/reference/results.md).
+const imagesTooMany = 3
+
 // groupClasses is loss.group_classes where it has an effect, and otherwise 0.
 func (l *Loss) groupClasses() int {
 	if l.Form != groupedLoss {
@@ -24,20 +27,24 @@ func groupsArePossible(r *Recipe) *problem {
 		"loss.group_classes is %d and memory.size is %d; the embeddings of the cross-batch memory belong to no group, so set one of the two to 0", r.Loss.GroupClasses, r.Memory.Size)
 }
 
-// wantsGroups reports whether scaling has at least doubled the classes of a batch whose negatives can be grouped, and are not yet.
+// wantsGroups reports whether scaling has at least doubled the classes of a batch whose negatives can be grouped, and are not yet. The
+// classes must not have grown much themselves.
 func (s *resolution) wantsGroups(key string) bool {
 	possible := !s.earlier().ungroupedScaling && s.Loss.Form == groupedLoss && s.Memory.Size == 0
 	if !possible || s.Loss.GroupClasses > 0 || !s.scaledUp() || !s.grows(key) {
 		return false
 	}
 	classes := s.baseClasses()
-	return classes >= 2 && s.Batch.Classes >= 2*classes
+	return classes >= 2 && s.Batch.Classes >= 2*classes && classes*s.Batch.Images < imagesTooMany*s.baseImages()
 }
+
+// baseImages is the number of labelled images in the base batch.
+func (s *resolution) baseImages() int { return s.Optimizer.LRBatchSize - s.base.Semi.Unlabelled }
 
 // baseClasses is the number of classes in the batch of optimizer.lr_batch_size images. A layer may have stated that batch with the run's
 // images of a class, and a built-in recipe or the first file also with others. If none has, the classes are as large as the run's.
 func (s *resolution) baseClasses() int {
-	images := s.Optimizer.LRBatchSize - s.base.Semi.Unlabelled
+	images := s.baseImages()
 	likeRun := images / s.Batch.Images
 	if s.hasStatedClasses(likeRun) {
 		return likeRun

@@ -246,7 +246,7 @@ func rules() []rule {
 		{key: "schedule.warmup_limit_share", value: "0.5 in place of 0", when: whenLarger + ", `schedule.warmup_steps` is that of the scaling, and the learning rate drops in steps", reach: ofBase,
 			applies: R.endsWarmupBeforeDrop, set: func(s R, _ string) { s.Schedule.WarmupLimitShare = warmupShare }, change: scaled},
 		{key: "loss.group_classes", value: "the classes of the base batch, in place of 0", reach: ofBase,
-			when:    whenLarger + ", the batch has at least twice as many classes, `loss.form` is `multi_similarity`, and there is no memory",
+			when:    whenLarger + ", the batch has at least twice as many classes and less than three times the images of a class, `loss.form` is `multi_similarity`, and there is no memory",
 			applies: R.wantsGroups, set: func(s R, _ string) { s.Loss.GroupClasses = s.baseClasses() }, change: scaled},
 
 		// The partners and the draws of mixup.

@@ -48,6 +48,10 @@ class Run:
     def ungrouped(self) -> "Run":
         return self.changed("ungrouped", UNGROUPED)
 
+    def grouped(self) -> "Run":
+        """Groups the negatives by the classes of the small batch, also where scaling does not."""
+        return self.changed("grouped", "loss.group_classes=16")
+
     def seeds(self, count: int = len(SEEDS)) -> list["Run"]:
         return [replace(self, seed=seed) for seed in SEEDS[:count]]
 
@@ -63,17 +67,27 @@ MARKET = Run("market", "64"), Run("market", "960", "batch.classes=240")
 FINETUNE = Run("finetune", "32"), Run("finetune", "480", "batch.classes=120 batch.shards=2")
 LARGEST = Run("omniglot", "3840", f"batch.classes=960 {UNGROUPED}")
 MORE_IMAGES = LARGEST.changed("images", "batch.classes=240 batch.images=16")
-FULL_LARGE = FULL[1], Run("full", "3840", "batch.classes=960"), Run("full", "3840-images", "batch.classes=240 batch.images=16")
+FULL_LARGE = FULL[1], Run("full", "3840", "batch.classes=960"), Run("full", "3840-eight", "batch.classes=480 batch.images=8")
+# Scaling makes no groups for these two, nor for Grocery Store's large batch.
+FULL_IMAGES = Run("full", "3840-images", "batch.classes=240 batch.images=16")
+MARKET_IMAGES = Run("market", "960-images", "batch.classes=80 batch.images=12")
 UNSCALED = "optimizer.lr_batch_size=0"
 
 # Runs with one seed. Each is compared with the first of its group.
 COMPARISONS = (
     (OMNIGLOT[0], LARGEST, MORE_IMAGES),
     (LARGEST, LARGEST.mixed()),
-    (FULL[0], *FULL_LARGE, *(run.ungrouped() for run in FULL_LARGE)),
-    (*GROCERY, GROCERY[1].ungrouped()),
-    (*MARKET, MARKET[1].ungrouped(), MARKET[1].changed("unscaled", f"batch.shards=15 {UNSCALED}")),
-    (*FINETUNE, FINETUNE[1].ungrouped(), FINETUNE[1].changed("unscaled", UNSCALED)),
+    (FULL[0], *FULL_LARGE, FULL_IMAGES),
+    GROCERY,
+    (*MARKET, MARKET_IMAGES, MARKET[1].changed("unscaled", f"batch.shards=15 {UNSCALED}")),
+    (*FINETUNE, FINETUNE[1].changed("unscaled", UNSCALED)),
+)
+
+# Large batches without and with grouped negatives.
+GROUPS = (
+    *(([run.ungrouped()], [run]) for run in (*FULL_LARGE, MARKET[1], FINETUNE[1])),
+    ([MARKET_IMAGES], [MARKET_IMAGES.grouped()]),
+    *((run.seeds(), run.grouped().seeds()) for run in (FULL_IMAGES, GROCERY[1])),
 )
 
 Row = tuple[Path, str, str]  # path, label, split
@@ -216,6 +230,10 @@ def print_tables(e: Experiment) -> None:
         e.row([first], None)
         for run in others:
             e.row([run], [first])
+    print("\nGrouped negatives, against the same run without\n" + header)
+    for without, grouped in GROUPS:
+        e.row(without, None)
+        e.row(grouped, without)
     print("\nMixup, against the same run without\n" + header)
     for plain in (run.seeds() for run in (*OMNIGLOT, *FEW)):
         e.row(plain, None)
@@ -243,7 +261,8 @@ def main() -> None:
 
     paired = [run for cell in (*OMNIGLOT, *FEW) for run in cell.seeds()]
     single = [run for group in COMPARISONS for run in group]
-    e.train([*paired, *(run.mixed() for run in paired), *single])
+    groups = [run for pair in GROUPS for cell in pair for run in cell]
+    e.train([*paired, *(run.mixed() for run in paired), *single, *groups])
     print_tables(e)
     e.plot()
 
