@@ -165,6 +165,7 @@ func TestTheVerdictNamesTheBatchThatUsesIdleGPUs(t *testing.T) {
 		_, result, _ := strings.Cut(strings.Join(lines, " "), " result It")
 		return strings.Join(strings.Fields(result), " ")
 	}
-	require.Contains(t, verdict(), "Using --set batch.gpus=8 helps most, and changes the result.")
+	require.Contains(t, verdict(), "Using --set batch.gpus=8 puts the idle GPUs to work, and changes the result.")
+	require.Regexp(t, `on 8 H100s\.$`, verdict("--set=batch.gpus=12"), "every GPU has a shard")
 	require.Regexp(t, `on 8 H100s\.$`, verdict("--set=batch.gpus=8"))
 }

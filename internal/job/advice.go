@@ -71,7 +71,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if on.Tasks {
 		busy = visible
 	} else if asked := max(here, j.Workers) * each; asked < visible && !on.Shared && !r.KeepsFeatures() {
-		all = append(all, j.unaskedGPUs(asked, visible))
+		all = append(all, j.unaskedGPUs(max(here, j.Workers), asked, visible))
 	}
 	busy = min(busy, cmp.Or(visible, busy), r.Batch.Shards)
 	return append(all, dryrun.LoaderAdvice(cmp.Or(on.Cores, runtime.GOMAXPROCS(0)), j.TimedLoading(ctx).Demand(r, here, busy))...)

@@ -30,7 +30,7 @@ func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string 
 	}
 	all = slices.DeleteFunc(all, func(text string) bool { return strings.HasPrefix(text, fit.Idle) })
 	caveat, set := j.toFit(fit, max(1, j.Planned.GPUs))
-	if set != nil {
+	if set != nil && r.Batch.Shards < fit.GPUs {
 		j.planRemedy(nil, set)
 	}
 	return append(all, fit.Idle+"; "+fit.Remedy+caveat)
@@ -107,20 +107,24 @@ func (j *Job) fit(count func(workers int) int) facts.GPUFit {
 	return facts.GPUFit{GPUs: count(j.Recipe.Workers)}
 }
 
-// unaskedGPUs advises on the GPUs of this machine that the command has not asked for.
-func (j *Job) unaskedGPUs(asked, visible int) string {
+// unaskedGPUs advises on the GPUs of this machine that so many workers have not asked for.
+func (j *Job) unaskedGPUs(workers, asked, visible int) string {
 	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-asked, visible)
-	allDevices := []string{"--devices all"}
-	switch fit := j.fit(func(int) int { return visible }); {
-	case fit.TooSmall:
+	fit := j.fit(func(int) int { return visible })
+	if fit.TooSmall {
 		return text + fit.Remedy
-	case fit.Idle != "":
-		caveat, set := j.toFit(fit, visible)
-		if set != nil {
-			j.planRemedy(allDevices, set)
-		}
-		return text + "--devices all uses them, and " + fit.Remedy + caveat
 	}
-	j.planRemedy(allDevices, nil)
-	return text + "--devices all uses them"
+	caveat, set := j.toFit(fit, visible)
+	allDevices := []string{"--devices all"}
+	switch {
+	case workers > 1: // each would take all GPUs
+	case j.Recipe.Batch.Shards >= visible:
+		j.planRemedy(allDevices, nil)
+	case set != nil:
+		j.planRemedy(allDevices, set)
+	}
+	if fit.Idle == "" {
+		return text + "--devices all uses them"
+	}
+	return text + "--devices all uses them, and " + fit.Remedy + caveat
 }

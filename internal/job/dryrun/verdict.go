@@ -1,7 +1,6 @@
 package dryrun
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -94,19 +93,26 @@ func (t *Duration) sentence() string {
 
 // faster is the sentence on what shortens the run most, if there is one.
 func (d *Plan) faster() []string {
-	remedy := cmp.Or(d.remedyOfLink(), d.ForIdleGPUs)
 	switch {
-	case d.Time != nil && d.Time.isLong():
+	case d.Time == nil:
+		return nil
+	case d.Time.isLong():
 		return []string{d.Time.remedy}
-	case remedy != nil:
+	case d.Time.OnGPUs == nil:
+		return nil
+	}
+	if remedy := d.remedyOfLink(); remedy != nil {
 		return []string{fmt.Sprintf("using %s helps most, and %s the result", remedy.Flags, remedy.effect())}
+	}
+	if remedy := d.ForIdleGPUs; remedy != nil {
+		return []string{fmt.Sprintf("using %s puts the idle GPUs to work, and %s the result", remedy.Flags, remedy.effect())}
 	}
 	return nil
 }
 
 // remedyOfLink is that of several nodes, for the link of the hours. It is nil if there is none.
 func (d *Plan) remedyOfLink() *Remedy {
-	if d.Time == nil || d.Time.OnGPUs == nil || d.Nodes == nil {
+	if d.Nodes == nil {
 		return nil
 	}
 	for _, l := range d.Nodes.Links {
