@@ -85,7 +85,8 @@ COMPARISONS = (
 
 # Large batches without and with grouped negatives.
 GROUPS = (
-    *(([run.ungrouped()], [run]) for run in (*FULL_LARGE, MARKET[1], FINETUNE[1])),
+    *(([run.ungrouped()], [run]) for run in (*FULL_LARGE[1:], MARKET[1], FINETUNE[1])),
+    (FULL[1].ungrouped().seeds(), FULL[1].seeds()),
     ([MARKET_IMAGES], [MARKET_IMAGES.grouped()]),
     *((run.seeds(), run.grouped().seeds()) for run in (FULL_IMAGES, GROCERY[1])),
 )
