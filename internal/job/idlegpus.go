@@ -116,9 +116,11 @@ func (j *Job) unaskedGPUs(workers, asked, visible int) string {
 	}
 	caveat, set := j.toFit(fit, visible)
 	allDevices := []string{"--devices all"}
+	shards := j.Recipe.Batch.Shards
+	shardsOfAGPU := func(gpus int) int { return (shards + gpus - 1) / gpus }
 	switch {
 	case workers > 1: // each would take all GPUs
-	case j.Recipe.Batch.Shards >= visible:
+	case shards >= visible && shardsOfAGPU(visible) < shardsOfAGPU(asked):
 		j.planRemedy(allDevices, nil)
 	case set != nil:
 		j.planRemedy(allDevices, set)
