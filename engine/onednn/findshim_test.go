@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/model"
 )
 
 func TestAnotherProgramTakesTheInstalledShim(t *testing.T) {
@@ -29,6 +33,19 @@ func TestAnotherProgramTakesTheInstalledShim(t *testing.T) {
 	lib, err := find()
 	require.NoError(t, err)
 	require.Equal(t, shim, lib.path)
+}
+
+// A thread keeps its stream, which only works with the oneDNN engine that it was made for.
+func TestAShimThatIsLoadedAgainGoesOnComputing(t *testing.T) {
+	e := available(t, engine.F32).(*opener)
+	m, err := model.Build(model.Spec{Arch: "conv4", Side: 16, Dim: 16, Width: 8})
+	require.NoError(t, err)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	want := stepAndEmbed(t, e, m, 8, 1)
+	_, err = load(e.lib.path)
+	require.NoError(t, err)
+	require.Equal(t, want, stepAndEmbed(t, e, m, 8, 1))
 }
 
 func TestTheShimIsCompiledOnceUnlessThatFails(t *testing.T) {

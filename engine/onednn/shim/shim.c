@@ -36,8 +36,9 @@ static const kernels *best(void) {
 }
 
 /* mx_start makes the engine; 0 is success, 2 a oneDNN whose threads cannot be held to the calling one.
- * Call it once. */
+ * A further call keeps the engine, since the threads' streams belong to it. */
 int64_t mx_start(void) {
+    if (cpu) return 0;
     const unsigned runtime = dnnl_version()->cpu_runtime;
     if (runtime != DNNL_RUNTIME_OMP && runtime != DNNL_RUNTIME_SEQ) return 2;
     omp_set_num_threads(1);
