@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -22,6 +23,9 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
+// selectedKernels are the kernels of OpenBLAS that the environment selects, in small letters. They override engine.isa.
+func selectedKernels() string { return strings.ToLower(os.Getenv("OPENBLAS_CORETYPE")) }
+
 // TestDifferentProcessorsTrainOneRun: a run computes with the instructions of the worker that created it. One
 // that has more gives the same bits; one that has fewer is refused.
 func TestDifferentProcessorsTrainOneRun(t *testing.T) {
@@ -34,7 +38,8 @@ func TestDifferentProcessorsTrainOneRun(t *testing.T) {
 	if _, err := onednn.Find(engine.F32); err == nil {
 		engines = append(engines, "onednn")
 	}
-	if gorgonia.FindBLAS() != (gorgonia.BLAS{}) { // without OpenBLAS its products are the same everywhere
+	// Gorgonia's products are the same on all levels without OpenBLAS, or if the environment selects its kernels.
+	if gorgonia.FindBLAS() != (gorgonia.BLAS{}) && selectedKernels() == "" {
 		engines = append(engines, "gorgonia")
 	}
 	w := newWorkspace(t)

@@ -69,6 +69,12 @@ func releasedRunGoesOn(t *testing.T, commit string) {
 	train := []string{"train", filepath.Join(dir, "recipe.yaml"), "--data", filepath.Join(dir, "pack"), "--out", out, "--set", "train.steps=24", "--workers", "1"}
 	_, errs, _, err := execute(NewMetrix(), append(train, "--resume=auto", "--dry-run")...)
 	require.NoError(t, err, "its command could have begun it: %s", errs)
+	// The raft data refuses other kernels than the run's. The checkpoint alone goes on with any.
+	if selectedKernels() != "" && selectedKernels() != "nehalem" {
+		_, _, _, err = execute(NewMetrix(), append(train, "--resume")...)
+		require.ErrorContains(t, err, "for Nehalem")
+		require.NoError(t, os.RemoveAll(filepath.Join(out, "coordinator")))
+	}
 	_, errs, _, err = execute(NewMetrix(), append(train, "--resume")...)
 	require.NoError(t, err, errs)
 	after := records(t, filepath.Join(out, "steps.jsonl"))
