@@ -45,7 +45,7 @@ type Plan struct {
 	BeginsTogether bool `json:"-"`
 	// AsksForNCCL says that the workers get --transport nccl.
 	AsksForNCCL bool `json:"-"`
-	// ForIdleGPUs would use the GPUs that have no shard. It is nil if there are none, or no batch for all of them fits.
+	// ForIdleGPUs would use the GPUs that have no shard. It is nil if there are none, or no known change gives them work.
 	ForIdleGPUs *Remedy `json:"-"`
 
 	sampled   int64   // of Proxies, in a step
