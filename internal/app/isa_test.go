@@ -23,9 +23,6 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// selectedKernels are the kernels of OpenBLAS that the environment selects, in small letters. They override engine.isa.
-func selectedKernels() string { return strings.ToLower(os.Getenv("OPENBLAS_CORETYPE")) }
-
 // TestDifferentProcessorsTrainOneRun: a run computes with the instructions of the worker that created it. One
 // that has more gives the same bits; one that has fewer is refused.
 func TestDifferentProcessorsTrainOneRun(t *testing.T) {
@@ -39,8 +36,11 @@ func TestDifferentProcessorsTrainOneRun(t *testing.T) {
 		engines = append(engines, "onednn")
 	}
 	// Gorgonia's products are the same on all levels without OpenBLAS, or if the environment selects its kernels.
-	if gorgonia.FindBLAS() != (gorgonia.BLAS{}) && selectedKernels() == "" {
+	if gorgonia.FindBLAS() != (gorgonia.BLAS{}) && os.Getenv("OPENBLAS_CORETYPE") == "" {
 		engines = append(engines, "gorgonia")
+	}
+	if len(engines) == 0 {
+		t.Skip("this needs oneDNN, or an OpenBLAS whose kernels engine.isa selects")
 	}
 	w := newWorkspace(t)
 	c := startByHand(t, w, 1)
