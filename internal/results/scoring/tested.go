@@ -13,6 +13,8 @@ type Tested struct {
 	Step        run.Step `json:"step"` // of the model
 	// Validated says that the evaluations of the run are of validation images. Otherwise they are of the test images.
 	Validated bool `json:"validated"`
+	// SelectedOnTest is for scripts that read the file. Earlier releases did not store it, so ask Result.SelectedOnTest.
+	SelectedOnTest bool `json:"selected_on_test"`
 	// Initial has the test scores of the pretrained model, or of the earlier run, if the evaluations are of validation images.
 	Initial *Evaluation `json:"initial,omitempty"`
 	// Datasets are the test scores of each dataset, if a pack combines several.

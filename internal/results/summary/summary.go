@@ -37,6 +37,8 @@ type Run struct {
 	Scores   []QueryScores `json:"scores,omitempty"`
 	Verdict  string        `json:"verdict"` // the result in words
 
+	SelectedOnTest bool `json:"selected_on_test"` // The test images have chosen Model, so its scores are optimistic.
+
 	Threshold       *scoring.Effect          `json:"threshold,omitempty"` // for "unknown", with its rates on the test images or in its calibration, if known
 	ThresholdSource *scoring.ThresholdSource `json:"threshold_source,omitempty"`
 	Warnings        []Warning                `json:"warnings,omitempty"` // the most important first
@@ -61,6 +63,7 @@ func New(from Source) *Run {
 		Baseline: Baseline(r, from.Result), Model: from.model(), Warnings: from.warnings(), Remarks: from.remarks(),
 	}
 	s.ScoresOf, s.Scores = from.scores()
+	s.SelectedOnTest = from.Result.SelectedOnTest(r)
 	s.Threshold, s.ThresholdSource = from.threshold(), from.Result.ThresholdSource
 	s.addNotes(event.Load(from.Folder))
 	if final := from.Result.Final; final != nil {
