@@ -28,23 +28,30 @@ func Find(t *testing.T) Browser {
 	return Browser(path)
 }
 
-// Open returns the HTML of a page after its scripts have run for a simulated time. The browser reaches no host but 127.0.0.1.
-func (b Browser) Open(t *testing.T, url string, simulated time.Duration) string {
-	t.Helper()
+// patience ends a browser that hangs.
+const patience = 5 * time.Minute
+
+// command starts a browser with a profile of its own. It reaches no host but 127.0.0.1.
+func (b Browser) command(ctx context.Context, t *testing.T, more ...string) *exec.Cmd {
 	args := []string{
 		"--headless=new", "--disable-gpu", "--no-first-run", "--user-data-dir=" + t.TempDir(),
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
 		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-		fmt.Sprint("--virtual-time-budget=", simulated.Milliseconds()), "--dump-dom",
 		"--no-sandbox", // it refuses root, and needs user namespaces; the pages are the tests' own
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	var said strings.Builder
-	cmd := exec.CommandContext(ctx, string(b), append(args, url)...)
-	cmd.Stderr = &said
+	cmd := exec.CommandContext(ctx, string(b), append(args, more...)...)
+	cmd.Stderr = new(strings.Builder) // Wait then also waits for the browser's child processes, which write to the profile.
 	cmd.WaitDelay = time.Minute
+	return cmd
+}
+
+// Open returns the HTML of a page after its scripts have run for a simulated time.
+func (b Browser) Open(t *testing.T, url string, simulated time.Duration) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cmd := b.command(ctx, t, fmt.Sprint("--virtual-time-budget=", simulated.Milliseconds()), "--dump-dom", url)
 	page, err := cmd.Output()
-	require.NoError(t, err, said.String())
+	require.NoError(t, err, "%s", cmd.Stderr)
 	return string(page)
 }
