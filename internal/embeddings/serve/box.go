@@ -28,6 +28,9 @@ func parseBox(text string) (b Box, err error) {
 	return b, nil
 }
 
+// notIndexed says that the index has no row with a path and a box.
+type notIndexed struct{ error }
+
 // rowOf finds a row by its path and its box. The box may be nil if the path has only one, or has a row for the whole image.
 func (x *Index) rowOf(path string, box *Box) (int, error) {
 	var wanted Box
@@ -48,9 +51,9 @@ func (x *Index) rowOf(path string, box *Box) (int, error) {
 	}
 	switch {
 	case first < 0:
-		return 0, fmt.Errorf("there is no image %.200q; POST searches for an image of your own", path)
+		return 0, notIndexed{fmt.Errorf("there is no image %.200q; POST searches for an image of your own", path)}
 	case box != nil:
-		return 0, fmt.Errorf("the image %q has no box %v in the index", path, wanted)
+		return 0, notIndexed{fmt.Errorf("the image %q has no box %v in the index", path, wanted)}
 	case several:
 		return 0, fmt.Errorf("the image %q has several boxes in the index; name one, such as box=%v", path, boxOf(&x.Table, first))
 	}

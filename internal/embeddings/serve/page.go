@@ -2,16 +2,24 @@ package serve
 
 import (
 	_ "embed"
+	"encoding/json"
+	"fmt"
 	"html/template"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
 //go:embed serve.tmpl.html
 var serveTemplate string
+
+//go:embed serve.js
+var serveScript string
 
 var servePage = template.Must(template.New("serve").Parse(serveTemplate))
 
@@ -57,17 +65,84 @@ func (x *Index) pageFields() []field {
 	return fields
 }
 
+// overview is what the page knows of the pair that answers.
+type overview struct {
+	Version  string  `json:"version"` // changes with the index, the model and Stale
+	Size     string  `json:"size"`
+	Fields   []field `json:"fields"`
+	Examples []Hit   `json:"examples"`
+	Stale    string  `json:"stale"` // says why the pair is stale; empty if it is not
+}
+
+func (s *Server) overview(r *http.Request) overview {
+	p := s.shelf.current(r.Context())
+	index := p.index
+	o := overview{Size: fmt.Sprint(index.Len(), " images"), Fields: index.fields(), Examples: index.examples(new(plan))}
+	if index.Len() == 1 {
+		o.Size = "1 image"
+	}
+	if classes := len(index.names); classes > 1 {
+		o.Size += fmt.Sprintf(" of %d classes", classes)
+	}
+	if reason := s.shelf.stale.Load(); reason != nil {
+		o.Stale = *reason
+	}
+	o.Version = fmt.Sprintf("%x", vectors.KeyOf(fmt.Append(nil, p.from, o.Stale)))
+	return o
+}
+
+// examples returns rows that meet the conditions of a plan. They are evenly spaced, so their classes differ.
+func (x *Index) examples(p *plan) []Hit {
+	count := x.Len()
+	row := func(k int) int { return k }
+	if len(p.conditions) > 0 {
+		rows := p.matchingRows()
+		count = len(rows)
+		row = func(k int) int { return int(rows[k]) }
+	}
+	examples := make([]Hit, min(examplesShown, count))
+	for k := range examples {
+		examples[k] = x.hit(row(k * count / len(examples)))
+	}
+	return examples
+}
+
 // page answers with the page for visitors. It loads nothing from other hosts.
 func (s *Server) page(w http.ResponseWriter, r *http.Request) {
-	index := s.shelf.current(r.Context()).index
-	examples := make([]Hit, min(examplesShown, index.Len()))
-	for k := range examples { // of classes that are far apart
-		examples[k] = index.hit(k * index.Len() / len(examples))
-	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Content-Security-Policy", "default-src 'self'; img-src 'self' blob: data:; style-src 'unsafe-inline'; script-src 'unsafe-inline'")
-	_ = servePage.Execute(w, map[string]any{ // the browser may have gone
-		"Images": index.Len(), "Classes": len(index.names), "Fields": index.fields(), "Examples": examples,
-	})
+	_ = writePage(w, s.overview(r)) // The browser may have gone.
+}
+
+func writePage(w io.Writer, o overview) error {
+	return servePage.Execute(w, map[string]any{"Overview": o, "Script": template.JS(serveScript)})
+}
+
+// pageOverview answers an open page, which asks every few seconds. An unchanged overview is not sent again.
+func (s *Server) pageOverview(w http.ResponseWriter, r *http.Request) {
+	o := s.overview(r)
+	tag := strconv.Quote(o.Version)
+	w.Header().Set("ETag", tag)
+	w.Header().Set("Cache-Control", "private, no-cache")
+	if strings.Contains(r.Header.Get("If-None-Match"), tag) {
+		w.WriteHeader(http.StatusNotModified)
+		return
+	}
+	body, err := json.Marshal(o)
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	send(w, "application/json", body)
+}
+
+// pageExamples answers with the examples that pass the page's filters.
+func (s *Server) pageExamples(r *http.Request, q *question) (any, error) {
+	index := s.shelf.current(r.Context()).index
+	wanted, err := index.plan(q.Query)
+	if err != nil {
+		return nil, badRequest{err}
+	}
+	return index.examples(wanted), nil
 }

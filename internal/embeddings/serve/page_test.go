@@ -21,7 +21,7 @@ func TestTheAnswerIsTheHeadlineInABrowser(t *testing.T) {
 	fields := []field{{"class", []string{class}, true}, {Name: class}}
 	site := http.NewServeMux()
 	site.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) {
-		assert.NoError(t, servePage.Execute(w, map[string]any{"Images": 2, "Classes": 2, "Fields": fields, "Examples": []Hit{hit}}))
+		assert.NoError(t, writePage(w, overview{Size: "2 images", Fields: fields, Examples: []Hit{hit}}))
 	})
 	site.HandleFunc("/images/", func(w http.ResponseWriter, _ *http.Request) {
 		assert.NoError(t, png.Encode(w, image.NewGray(image.Rect(0, 0, 500, 20))))

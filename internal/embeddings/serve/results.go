@@ -2,11 +2,13 @@ package serve
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/archive"
@@ -62,6 +64,7 @@ func (r Results) WritePage(path string, index *vectors.Set) error {
 			return DataURL(pics.Decode(data))
 		},
 		"picture": func(i int) template.URL { return DataURL(pics.Image(i)) },
+		"cell":    func(text string) string { return cmp.Or(strings.Join(vectors.ValuesOf(text), ", "), text) },
 	}).Parse(searchTemplate))
 	var b bytes.Buffer
 	if err := page.Execute(&b, r); err != nil {

@@ -102,6 +102,8 @@ func (s *Server) Handler() http.Handler {
 		"GET /v1/search":         s.withIndex(answering(storedParameters, s.searchStored)),
 		"GET /images/{number}":   s.withIndex(s.image),
 		"GET /{$}":               s.withIndex(s.page),
+		"GET /page/overview":     s.withIndex(s.pageOverview),
+		"GET /page/examples":     s.withIndex(answering([]string{"class", "filter"}, s.pageExamples)),
 	} {
 		mux.HandleFunc(pattern, s.onceLoaded(handler))
 	}
@@ -209,5 +211,9 @@ func refuse(w http.ResponseWriter, status int, err error) {
 	noteReason(w, err)
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]any{"error": map[string]any{"message": err.Error(), "type": kind}})
+	described := map[string]any{"message": err.Error(), "type": kind}
+	if errors.As(err, new(notIndexed)) {
+		described["code"] = "image_not_found"
+	}
+	_ = json.NewEncoder(w).Encode(map[string]any{"error": described})
 }
