@@ -38,7 +38,7 @@ type Constant struct {
 var added registry.List[Row]
 
 // Register adds a loss to those that recipes can name. A program does it before anything else; a name that
-// is taken is a panic. Only a built-in loss that came with release 0.5.0 or later gives way, so that a program keeps its names.
+// is taken is a panic. Only a built-in loss of laterRows gives way, so that a new built-in loss never breaks a program.
 func Register(r Row) { added.Add("loss form", r.Name, namesOf(append(table(), added.All()...)), r) }
 
 // known are the losses that there are.

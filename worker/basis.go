@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/earlier"
 )
 
 // basis is what decides the bits that this worker computes, beside the recipe.
@@ -25,7 +26,7 @@ func (c *Config) basis() *api.Basis {
 }
 
 // basisOfRun returns a basis with the part for which the coordinators have refused it replaced by the run's, or nil if this worker must
-// not continue that run. The run may know this engine by an earlier description. A run with older rules ends under this release's build.
+// not continue that run. The run may know this engine by an earlier description.
 func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 	var refusal *api.Error
 	if !errors.As(err, &refusal) {
@@ -35,7 +36,7 @@ func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 	switch {
 	case refusal.Part == "engine" && slices.ContainsFunc(engine.Descriptions(c.Engine), isRuns):
 		own.Engine = refusal.Want
-	case refusal.Part == "build" && c.Recipe.HasOlderRules():
+	case refusal.Part == "build" && earlier.AdmitsThisBuild(c.Recipe):
 		own.Build = refusal.Want
 	default:
 		return nil

@@ -116,9 +116,6 @@ func situationsOfRuns() map[string]situation {
 	fault := func(values string) series {
 		return training.with(series{ofWorker("a-0", "metrix_output_fault"): values})
 	}
-	earlier := func(steps string) series {
-		return plane.with(ofRun("a", one), series{ofWorker("a-0", "metrix_steps_total"): steps, activeJob: one})
-	}
 	return map[string]situation{
 		"training":                      healthy(fault(zero)),
 		"feature extraction":            healthy(training.with(working("a-0", rises, zero))),
@@ -128,8 +125,6 @@ func situationsOfRuns() map[string]situation {
 		"a finished run":                healthy(plane.with(gone, ofRun("a", "1x60 stale"), series{activeJob: "1x60 0x179"})),
 		"a run that was given up":       healthy(plane.with(ofRun("a", zero))),
 		"a new worker reads its data":   healthy(plane.with(gone, ofRun(refit, "1x60 0x179"), working("a-1", "_x65 0+5x175", "_x65 0x175"))),
-		"a worker of release 0.5":       healthy(earlier(rises)),
-		"one of release 0.5 hangs":      lasting(earlier(stops), stall),
 		"a hang in training":            lasting(training.with(working("a-0", stops, stops), ofRun("a", "1x65 0x174")), stall),
 		"a hang in feature extraction":  lasting(training.with(working("a-0", stops, zero)), stall),
 		"a hang before the first join":  lasting(plane.with(working("a-0", zero, zero)), stall),

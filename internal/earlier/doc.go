@@ -8,5 +8,6 @@
 //     listed images together again, and checks the result against that digest (relisting.go).
 //   - DrawingOf says how the folds are made from the stored roles (drawing.go).
 //
-// zipnames.go has the one guess that today's reader cannot repeat. The rest is for the labels and the unfinished parts of indexes (indexes.go).
+// zipnames.go has the one guess that today's reader cannot repeat, and rules.go what follows for a run whose rules this release lacks.
+// The rest is for the labels and the unfinished parts of indexes (indexes.go).
 package earlier

@@ -16,6 +16,7 @@ import (
 	"errors"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/earlier"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
@@ -75,8 +76,8 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	if j.Recipe.HasOlderRules() && !j.IsFinished() {
-		j.tell(event.Note(""), "an earlier release began this run. It keeps its keys and its split, and ends under this release's code, so its bits may differ.")
+	if !j.IsFinished() {
+		j.tell(event.Note(""), earlier.ResumeNote(j.Recipe))
 	}
 	wasCalibrated := j.noteCalibration(ctx)
 	for i := range runs {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/earlier"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -25,7 +26,7 @@ func (j *Job) IsFinished() bool {
 }
 
 // OnlyAmends reports whether the job can only give its finished run a threshold or a prediction rule. Then no worker has to start, which
-// would repeat the test, and with it a head search. A run with older rules would get other scores from that, so it is never repeated.
+// would repeat the test, and with it a head search. No worker starts either if that would change the stored scores.
 func (j *Job) OnlyAmends(ctx context.Context) bool {
 	result := j.Earlier.Result
 	begun, _ := rundir.Begun(j.Out)
@@ -34,7 +35,7 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 	}
 	now, before := j.Recipe.Eval, begun.Eval
 	amends := now.Threshold != 0 || before.Threshold != 0 || now.Prediction != before.Prediction || now.Prediction != ruleOf(result)
-	if !amends && !begun.HasOlderRules() || j.Recipe.Data.Refit != begun.Data.Refit {
+	if !amends && earlier.CanRepeatTest(begun) || j.Recipe.Data.Refit != begun.Data.Refit {
 		return false
 	}
 	out := j.Stored.Address(j.Out)

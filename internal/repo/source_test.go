@@ -118,3 +118,17 @@ func calls(s source, visit func(call *ast.CallExpr, qualifier, name string)) {
 		return true
 	})
 }
+
+func TestOnlyMigrationsAskForTheRulesOfARecipe(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test || s.path == "recipe/migrate.go" || path.Dir(s.path) == "internal/earlier" {
+			continue
+		}
+		ast.Inspect(s.tree, func(n ast.Node) bool {
+			if selector, ok := n.(*ast.SelectorExpr); ok {
+				assert.NotContains(t, []string{"HasOlderRules", "WasLegacy"}, selector.Sel.Name, "%s: a rule looks at a version", s.set.Position(n.Pos()))
+			}
+			return true
+		})
+	}
+}

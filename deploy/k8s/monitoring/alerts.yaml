@@ -41,14 +41,14 @@ spec:
             summary: Run {{ $labels.run }} cannot write its output. `metrix status` says why.
         - alert: MetrixRunStandsStill
           # A run should advance in any of three cases:
-          # 1. It has workers. Those up to release 0.5 have only a count of steps.
+          # 1. It has workers.
           # 2. It has lost its last workers, and the coordinators say that it has not ended. A deleted Job looks the same, hence the
           #    short range. A refit has a name of its own at the coordinators, but its pods have that of the run. whole_name keeps
           #    the two apart until they are counted.
           # 3. It had workers, and kube-state-metrics says that its Job is active. This needs no coordinator's series.
           expr: >-
             (
-              count by (namespace, run) (last_over_time(metrix_progress_total{run!=""}[5m]) or metrix_steps_total{run!=""})
+              count by (namespace, run) (last_over_time(metrix_progress_total{run!=""}[5m]))
               or count by (namespace, run) (
                 label_replace(
                   label_replace(
@@ -64,7 +64,7 @@ spec:
                 and on (namespace, run) last_over_time(metrix_progress_total[24h])
               )
             )
-            unless on (namespace, run) (rate(metrix_progress_total[10m]) > 0 or rate(metrix_steps_total[10m]) > 0)
+            unless on (namespace, run) rate(metrix_progress_total[10m]) > 0
           for: 30m
           labels: {severity: warning}
           annotations:

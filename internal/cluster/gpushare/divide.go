@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
-// Known reports whether all tasks have told their GPUs. Those without UUIDs and those of earlier releases do not.
+// Known reports whether all tasks have told their GPUs. Tasks without UUIDs do not.
 func Known(tasks []claim.Holder) bool {
 	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t claim.Holder) bool { return !valid(t.Cards) })
 }

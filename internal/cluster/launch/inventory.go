@@ -1,7 +1,6 @@
 package launch
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/cluster/gpushare"
@@ -23,19 +22,18 @@ func (c *Cluster) certain(tasks []claim.Holder) []claim.Holder {
 // announce tells the user what a job has, or outside of a job, which GPUs have several workers.
 func (t *Run) announce(tasks []claim.Holder, show Screen) {
 	if t.InJob {
-		show.Note(inventory(tasks, t.GPUsPerWorker))
+		show.Note(inventory(tasks))
 	} else if shared := gpushare.Shared(tasks); shared != "" {
 		show.Note(event.Advice(shared + "; lower --workers or --devices"))
 	}
 }
 
-// inventory says how many workers and GPUs a job has, with a warning if they do not match. Without UUIDs, it can only compare counts. The
-// tasks of earlier releases do not say how many GPUs their workers take, so gpusPerWorker counts for them.
-func inventory(tasks []claim.Holder, gpusPerWorker int) event.Event {
+// inventory says how many workers and GPUs a job has, with a warning if they do not match. Without UUIDs, it can only compare counts.
+func inventory(tasks []claim.Holder) event.Event {
 	workers, gpus, used := workersOf(tasks), 0, 0
 	for _, task := range tasks {
 		gpus += task.GPUs
-		used += task.Workers * cmp.Or(task.Devices, gpusPerWorker, 1)
+		used += task.Workers * max(task.Devices, 1)
 	}
 	shared := ""
 	if gpushare.Known(tasks) {

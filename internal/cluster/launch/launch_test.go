@@ -121,10 +121,11 @@ func TestLostSteps(t *testing.T) {
 
 func TestInventory(t *testing.T) {
 	tasks := []claim.Holder{{Host: "a", Workers: 2, GPUs: 4}, {Host: "a", Workers: 2}}
-	require.Regexp(t, `4 worker.* 4 GPU\(s\)$`, inventory(tasks, 1).Text)
-	require.Contains(t, inventory(tasks, 2).Text, "share GPUs")
-	require.Contains(t, inventory(tasks[:1], 1).Text, "2 GPU(s) stay idle")
-	require.NotContains(t, inventory(tasks[1:], 1).Text, "Warning")
+	require.Regexp(t, `4 worker.* 4 GPU\(s\)$`, inventory(tasks).Text)
+	require.Contains(t, inventory(tasks[:1]).Text, "2 GPU(s) stay idle")
+	require.NotContains(t, inventory(tasks[1:]).Text, "Warning")
+	tasks[0].Devices = 2
+	require.Contains(t, inventory(tasks).Text, "share GPUs")
 }
 
 func TestAConnectedTaskSeldomReadsTheFolder(t *testing.T) {

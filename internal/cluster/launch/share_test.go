@@ -22,9 +22,9 @@ func TestAWorkerWeighsAsMuchAsItsGPUs(t *testing.T) {
 
 func TestUnequalNodesLeaveNoGPUIdle(t *testing.T) {
 	tasks := []claim.Holder{{Workers: 1, GPUs: 1, Devices: 1}, {Workers: 1, GPUs: 3, Devices: 3}}
-	require.NotEqual(t, event.Warning, inventory(tasks, 1).Kind)
+	require.NotEqual(t, event.Warning, inventory(tasks).Kind)
 	tasks[1].Devices = 2
-	require.Contains(t, inventory(tasks, 1).Text, "1 GPU(s) stay idle")
+	require.Contains(t, inventory(tasks).Text, "1 GPU(s) stay idle")
 }
 
 func TestWorkersAreInsecureOnlyIfTheRunIs(t *testing.T) {
