@@ -48,6 +48,16 @@ func Mishap(text string) Event {
 // About returns a detail that a terminal shows, too.
 func About(topic, text string) Event { return Event{Topic: topic, Text: text} }
 
+// Each returns an event like e for each text that is not empty.
+func (e Event) Each(texts ...string) (all []Event) {
+	for _, e.Text = range texts {
+		if e.Text != "" {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
 // Sentence is the text with its remedy.
 func (e Event) Sentence() string {
 	if e.Remedy == "" {

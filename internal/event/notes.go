@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // FileName is the file of an output folder that has the run's warnings and remarks.
@@ -52,6 +53,13 @@ func (n *Notes) Warnings() []Event {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(n.all), func(e Event) bool { return e.Kind != Warning })
+}
+
+// Has reports whether a sentence is that of an event so far.
+func (n *Notes) Has(sentence string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.ContainsFunc(n.all, func(e Event) bool { return usertext.Sentence(e.Text) == sentence })
 }
 
 // KeepIn saves the notes in an output folder from now on. Of those that are there, the lasting ones stay.

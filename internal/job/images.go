@@ -57,13 +57,14 @@ func IsImages(path string) bool {
 func (p *preparation) takeImages(ctx context.Context) error {
 	path := p.File
 	file, _, builtIn := recipes.Find(path)
+	isImages := IsImages(path) || p.isUnread(path)
 	switch _, err := os.Stat(path); {
 	case err != nil && builtIn && (!strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")): // it could be meant as a folder or a file
 		p.Say("Using the built-in recipe %s.", file)
 		return nil
-	case errors.Is(err, fs.ErrNotExist) && p.Data == "" && !builtIn && filepath.Ext(path) == "" && !IsImages(path):
+	case errors.Is(err, fs.ErrNotExist) && p.Data == "" && !builtIn && filepath.Ext(path) == "" && !isImages:
 		return fmt.Errorf("there is no folder of images, recipe file or built-in recipe %s%s; 'metrix help recipe' explains recipes", path, recipe.Suggestion(path, namesBeside(path)))
-	case !IsImages(path):
+	case !isImages:
 		return nil
 	case p.Data != "":
 		return fmt.Errorf("%s is not a recipe, and --data names other images: leave out one of them", path)

@@ -9,9 +9,8 @@ import (
 
 // tell tells an event like e for each text that is not empty.
 func (q Request) tell(e event.Event, texts ...string) {
-	for _, e.Text = range texts {
+	for _, e := range e.Each(texts...) {
 		switch {
-		case e.Text == "":
 		case q.Tell != nil:
 			q.Tell(e)
 		case q.Say != nil:
@@ -29,6 +28,9 @@ func (p *preparation) advise(remedy string, texts ...string) {
 
 // tellOfData says how the dataset was read. A terminal shows all of that, since only the user knows whether it was meant so.
 func (p *preparation) tellOfData() {
+	if p.Split == nil { // the dataset is out of reach
+		return
+	}
 	set := p.Split.Described()
 	readable := *set
 	readable.Unread = nil

@@ -1,15 +1,66 @@
 package job
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )
+
+// This file decides the warnings about the recipe of a run, whichever command trains or plans it. Those about a machine are Advice.
+
+// tellWarnings tells all of them.
+func (p *preparation) tellWarnings(ctx context.Context) {
+	ofPlan := event.Advice("").Each(p.Recipe.Advice()...)
+	if p.Needs != nil { // otherwise the number of images is unknown
+		ofPlan = p.Needs.Warnings
+	}
+	for _, e := range slices.Concat(ofPlan, p.warningsBesidePlan(ctx)) {
+		p.tell(e, e.Text)
+	}
+}
+
+// planWarnings adds them to the plan of a dry run, which has its own already.
+func (p *preparation) planWarnings(ctx context.Context) {
+	for _, e := range p.warningsBesidePlan(ctx) {
+		p.Needs.Advice = append(p.Needs.Advice, e.Text)
+	}
+	if spares := p.Spares(p.workers()); spares != "" {
+		p.Needs.Advice = append(p.Needs.Advice, spares)
+	}
+	if p.Split != nil && !p.Split.SinceParent.None() {
+		p.Needs.Advice = append(p.Needs.Advice, p.Split.ChangesSinceParent())
+	}
+}
+
+// warningsBesidePlan are those that need more than the recipe and the counts of the images.
+func (p *preparation) warningsBesidePlan(ctx context.Context) []event.Event {
+	r := p.Recipe
+	all := event.Warn("").Each(p.highTrunkRate()...)
+	if p.Images != nil && p.Split.Guessed == 0 { // a catalogue has no batches
+		repeated := event.Advice("")
+		repeated.Remedy = "Lower batch.images."
+		all = append(all, repeated.Each(repeatedImages(r.Batch.Images, split.Trained(p.Images, p.Split, r)))...)
+	}
+	return append(all, p.inheritedWarnings(ctx)...)
+}
+
+// Spares warns if the tasks of a job have more workers than its batch has shards. It is empty otherwise.
+func (j *Job) Spares(workers int) string {
+	shards := j.Recipe.Batch.Shards
+	if workers <= shards {
+		return ""
+	}
+	return fmt.Sprintf("the batch has %d shards, so %d of the %d workers are spares. A larger batch has work for more (see 'metrix help docs/guides/scaling.md').",
+		shards, workers-shards, workers)
+}
 
 // highTrunkRate warns if Adam trains a pretrained trunk at ten times the default rate or more, before scaling to the batch size.
 func (p *preparation) highTrunkRate() []string {

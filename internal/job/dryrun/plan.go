@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/headsearch"
 	"github.com/metrixml/metrix/internal/usertext"
@@ -41,6 +42,8 @@ type Plan struct {
 	Origins     []recipe.Origin `json:"origins,omitempty"` // of all keys, if they were asked for
 	sizes
 
+	// Warnings are those of Advice that concern the run's result. A run that trains tells them too.
+	Warnings []event.Event `json:"-"`
 	// BeginsTogether says that the run waits for all its workers, and goes on only as long as it fits those that are left.
 	BeginsTogether bool `json:"-"`
 	// AsksForNCCL says that the workers get --transport nccl.
@@ -112,7 +115,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		return nil, err
 	}
 	d := &Plan{
-		Advice: r.Advice(), Recipe: r.Name, Settings: string(r.Canonical()), Hash: r.Hash(), Runs: titles, Data: data,
+		Recipe: r.Name, Settings: string(r.Canonical()), Hash: r.Hash(), Runs: titles, Data: data,
 		Network: network.Name, Parameters: network.NumParams(), PerEpoch: batches.StepsPerEpoch(),
 		Batch: Batch{
 			Classes: r.Batch.Classes, Images: r.Batch.Images, Rows: batches.Rows(), Shards: r.Batch.Shards,
@@ -153,8 +156,23 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	run, refit := d.work()
 	d.Search.CoreSeconds = d.searchSeconds(run.Pairs+refit.Pairs, network.Dim)
 	d.Search.forGPUs = run.pairsForGPUs > 0 && r.Engine.Name == "xla"
-	d.Advice = slices.Concat(d.Advice, d.FewSteps(r), d.UnreachedPhases(r), d.LongWarmup(r), d.AboutClassSizes(r, train), d.costlyLoss(r, form, network.Dim))
+	d.Warnings = d.warnings(r, train)
+	for _, e := range d.Warnings {
+		d.Advice = append(d.Advice, e.Text)
+	}
+	d.Advice = append(d.Advice, d.costlyLoss(r, form, network.Dim)...)
 	return d, nil
+}
+
+// warnings returns what Warnings has.
+func (d *Plan) warnings(r *recipe.Recipe, train *dataset.Split) []event.Event {
+	advice := event.Advice("")
+	ofSteps := slices.Concat(d.FewSteps(r), d.UnreachedPhases(r), d.LongWarmup(r))
+	all := slices.Concat(advice.Each(r.Advice()...), event.Warn("").Each(ofSteps...))
+	if r.Searches() {
+		return all
+	}
+	return append(all, advice.Each(d.AboutClassSizes(r, train)...)...)
 }
 
 // trainable counts the parameters whose learning rate is not 0.

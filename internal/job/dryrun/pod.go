@@ -113,6 +113,11 @@ func planOfPod(r recipe.Recipe, data Data, train *dataset.Split, workers, gpus i
 	if err != nil || gpus == 0 {
 		return d, err
 	}
+	return d, d.InPods(&r, gpus)
+}
+
+// InPods is OnGPUs for the pods of a Job, whose cards are unknown, and which more pods may join.
+func (d *Plan) InPods(r *recipe.Recipe, gpus int) error {
 	d.elastic = true
-	return d, d.OnGPUs(&r, gpus)
+	return d.OnGPUs(r, gpus)
 }

@@ -92,8 +92,8 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	if o.Assembled != nil {
 		o.Assembled(o.Cluster.GPUs(ctx))
 	}
-	if shards := j.Recipe.Batch.Shards; workers > shards {
-		show.Tell(event.Advice(fmt.Sprintf("the batch has %d shards, so %d of the %d workers are spares. Raise batch.shards to use them.", shards, workers-shards, workers)))
+	if spares := j.Spares(workers); spares != "" {
+		show.Tell(event.Advice(spares))
 	}
 	if old, err := rundir.Begun(j.Out); old == nil && err == nil { // its twin may train first
 		if err := rundir.WriteRecipe(j.Out, j.Recipe); err != nil {

@@ -1,0 +1,99 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// inheritedWarnings are those that follow from the images on which metrix has trained the initial model.
+func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
+	r := p.Recipe
+	isKept := p.Purpose == Train && (p.Resume || p.Begun != nil) // The output folder has the lasting warnings.
+	if isKept || p.Split == nil || !p.mayStartFromOwnModel() {
+		return nil
+	}
+	start, head := split.Start(r, p.Split, p.Images.HeldOut)
+	initial, err := trained.Open(ctx, start.Pretrained, nil)
+	if err != nil { // Whoever loads the weights reports the error.
+		return nil
+	}
+	forgetting := event.Advice("")
+	forgetting.Lasting = true
+	leak := forgetting
+	leak.Remedy = "Score images that it has not seen, with `metrix eval RUN IMAGES`."
+	return slices.Concat(leak.Each(seenByParent(r, p.Split, start, head)...), leak.Each(p.seenByExport(initial)), forgetting.Each(p.missingClasses(initial)...))
+}
+
+// mayStartFromOwnModel reports whether the initial model can be a run or an export. No model is downloaded to find that out.
+func (p *preparation) mayStartFromOwnModel() bool {
+	name := p.Recipe.Model.Pretrained
+	if p.initial != nil && p.initial.Recipe == nil {
+		return false
+	}
+	return name != "" && (p.initial != nil || !onHub(name))
+}
+
+// seenByParent warns if a run begins from one that was trained on what it validates or tests with.
+func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head string) []string {
+	_, m, _, err := rundir.Checkpoint(start.Pretrained)
+	if err != nil || r.Data.Protocol == recipe.ProtocolAll { // a published model is no checkpoint
+		return nil
+	}
+	if trained.HeldOut(m, plan.Split(plan.Test)) {
+		return []string{fmt.Sprintf("the head in %s was fitted on the validation images, so their scores are too high; repeat that run with this version of metrix", r.Model.Pretrained)}
+	}
+	record, _ := split.ReadRecord(start.Pretrained)
+	leaks := split.Leaks(record.SeenWith(head), plan)
+	if text := trainedClasses(r, m, record, plan); text != "" && !plan.Inherited {
+		leaks = append(leaks, text)
+	}
+	return leaks
+}
+
+// missingClasses warns if the initial model was trained on classes that the dataset lacks.
+func (p *preparation) missingClasses(initial *trained.Network) []string {
+	earlier := trained.ClassesOf(initial.Manifest)
+	missing := len(earlier) - len(earlier.Among(p.Split.Pool.Classes))
+	if missing <= 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("this dataset lacks %d of the earlier run's %d classes, so the model can forget them, and no score shows that; "+
+		"to keep them, train on the old and the new images together", missing, len(earlier))}
+}
+
+// seenByExport says so if the run begins from an export that may have been trained on what is tested.
+func (p *preparation) seenByExport(initial *trained.Network) string {
+	if !initial.FromExport || p.Recipe.Data.Protocol == recipe.ProtocolAll {
+		return ""
+	}
+	return cmp.Or(trainedClasses(p.Recipe, initial.Manifest, nil, p.Split), "an export does not record its training images; if some are tested here, the scores are too high")
+}
+
+// trainedClasses says so if the model of a checkpoint was trained on classes that are tested.
+func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, record *split.Record, plan *split.Plan) string {
+	queries := plan.Test.Queries
+	if plan.Given {
+		queries = queries[plan.Test.Known:]
+	}
+	classes, tested := trained.ClassesOf(m), plan.Pool.Select(queries).Classes
+	both := classes.Among(tested)
+	if len(both) > 0 && record != nil && plan.Sums != nil && record.Seen.Among(split.SeenIn(plan.Sums, queries)) == 0 {
+		return split.SameNames(len(both), len(tested), both[0])
+	}
+	if len(both) > 0 {
+		return fmt.Sprintf("the model in %s was trained on %d of the %d classes that are tested, such as %q, so the scores can be too high", r.Model.Pretrained, len(both), len(tested), both[0])
+	}
+	if classes == nil && m.Extra[checkpoint.TrainedOn] != plan.Pool.Select(plan.Test.Train).ClassDigest() {
+		return fmt.Sprintf("the model in %s does not list the classes that it was trained on; if some are tested here, the scores are too high", r.Model.Pretrained)
+	}
+	return ""
+}

@@ -1,0 +1,46 @@
+package job
+
+import (
+	"context"
+	"path/filepath"
+	"runtime"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/job/dryrun"
+)
+
+// PlanForPods returns the plan of a dry run for some pods, each with one worker, so many cores and the GPUs of Planned. The job must be
+// one that Previews. The plan is nil if the size of the dataset is unknown.
+//
+// With timed, it has the time of a single pod without GPUs as this machine measures it, if that has the pod's cores.
+func (j *Job) PlanForPods(ctx context.Context, pods int, cores float64, timed bool) (*dryrun.Plan, error) {
+	if j.Needs == nil {
+		return nil, nil
+	}
+	p := &preparation{Job: *j}
+	p.Planned.Tasks = pods
+	p.Planned.Workers = 1
+	data, train, err := p.plannedData(p.Recipe)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.plan(j.Needs.Runs, data, train); err != nil {
+		return nil, err
+	}
+	plan := p.Needs
+	plan.Advice = j.Needs.Advice
+	if gpus := p.Planned.GPUs; gpus > 0 {
+		at := dryrun.Layout{Nodes: pods, Workers: 1, GPUs: gpus, Cores: cores, NCCL: p.Planned.UsesNCCL(), NATS: p.Planned.UsesNATS()}
+		plan.Time = p.Estimate(at, p.Loading()).Duration()
+		plan.Nodes = p.Nodes(at, p.Loading())
+	} else if timed && int(cores) <= runtime.GOMAXPROCS(0) {
+		plan.Time = p.Duration(ctx, Machine{Cores: max(1, int(cores))})
+	}
+	return plan, nil
+}
+
+// isUnread reports whether a path is that of images or of a model that a dry run plans without. No run can be planned without its recipe.
+func (q Request) isUnread(path string) bool {
+	extension := strings.ToLower(filepath.Ext(path))
+	return q.IsUnread != nil && extension != ".yaml" && extension != ".yml" && q.IsUnread(path)
+}
