@@ -40,6 +40,9 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	if g.Rank != 0 {
 		return t.awaitResult(ctx, g)
 	}
+	if t.cfg.OnResult != nil {
+		t.cfg.OnResult()
+	}
 	t.recallCourse()
 	t.shown.publish()
 	t.training.DeleteSavedFeatures(ctx)

@@ -35,7 +35,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	}
 	recall := e.RecallAt1()
 	t.instruments.recall.Record(ctx, recall)
-	t.log.Info("evaluated", "step", t.step, "recall", e.Metrics.Recall, "queries", e.Metrics.Queries, "standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
+	t.log.Info("evaluated", "step", t.step, "Recall@1", round3(recall), "MAP@R", round3(e.Metrics.MAPAtR), "queries", e.Metrics.Queries, "standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
 	best := t.best.Offer(t.cfg.Recipe, e)
 	rec := t.record(g, nil, e)
 	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queries, e, best)); err != nil {

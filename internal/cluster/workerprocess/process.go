@@ -70,6 +70,10 @@ type Process struct {
 	gpus     []int         // that its engine has opened
 	datasets *split.Opener
 	images   string // the dataset, if File stands for one or Data names it
+
+	notes       *event.Notes // that a standalone worker has told
+	refits      bool         // it trains the refit, which has no warnings of its own
+	wroteResult bool         // of the stage that it has trained
 }
 
 // Work takes part in the run until that is over, or a signal comes.
@@ -147,6 +151,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	defer cancel()
 	p.datasets = &split.Opener{Listed: p.Out}
 	defer p.datasets.Close()
+	p.notes = new(event.Notes)
 	if err := p.resolve(waiting); waiting.Err() != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
@@ -208,6 +213,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 		return err
 	}
 	cfg.Host, cfg.Logger = p.Host, log
+	cfg.OnResult = func() { p.wroteResult = true }
 	cfg.Ring = p.Transport == cli.TransportNATS
 	cfg.NCCL = p.Transport == cli.TransportNCCL
 	ctx, refuse := context.WithCancelCause(ctx)

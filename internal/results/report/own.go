@@ -1,15 +1,19 @@
 package report
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train. stored is
@@ -45,7 +49,38 @@ func WriteOwn(ctx context.Context, stored *rundir.Mirror, out string, folders []
 	}
 	page = rundir.ReportFile(out)
 	table, _ = AllScores(runs)
-	return page, table, writeReport(page, Summarize(runs), runs)
+	text, err := renderOwn(runs)
+	if err != nil {
+		return "", nil, err
+	}
+	return page, table, disk.WriteFile(page, text)
+}
+
+// renderOwn returns the report of the runs that ReadOwn has read.
+func renderOwn(runs []Ran) ([]byte, error) {
+	page, err := render(Summarize(runs), runs)
+	return append(page, stamp(runs[len(runs)-1].result)...), err
+}
+
+// stamp is the last line of a report, by which IsWritten tells the result that it is of.
+func stamp(r *scoring.Result) []byte {
+	refit := cmp.Or(r.Refit, new(scoring.Result))
+	return fmt.Appendf(nil, "<!-- %.8x -->\n", sha256.Sum256(fmt.Appendln(nil, r.Run, r.Steps, r.Finished, r.ParameterHash, refit.ParameterHash)))
+}
+
+// IsWritten reports whether the run at an address has the report of a result, and not that of an earlier stop or of a shorter run.
+func IsWritten(ctx context.Context, out string, r *scoring.Result) bool {
+	page, _ := rundir.FetchReport(ctx, out) // Writing it reports the error.
+	return bytes.HasSuffix(page, stamp(r))
+}
+
+// OwnFolders returns the folders that the report of the run at an address is of: that of its twin, if that has a result, and its own.
+func OwnFolders(ctx context.Context, out string) []string {
+	twin := rundir.InFolder(out, filepath.Base(rundir.Twin("")))
+	if _, err := rundir.FetchResult(ctx, twin); err == nil {
+		return []string{twin, out}
+	}
+	return []string{out}
 }
 
 // Rewrite writes the report of the finished run that has the checkpoint at an address, and returns the report's address. That is empty if the
@@ -59,16 +94,11 @@ func Rewrite(ctx context.Context, checkpoint string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !result.Ended() {
 		return "", nil
 	}
-	folders := []string{out}
-	twin := rundir.InFolder(out, filepath.Base(rundir.Twin("")))
-	if _, err := rundir.FetchResult(ctx, twin); err == nil {
-		folders = []string{twin, out}
-	}
-	runs, err := ReadOwn(ctx, nil, folders)
+	runs, err := ReadOwn(ctx, nil, OwnFolders(ctx, out))
 	if err != nil {
 		return "", err
 	}
-	page, err := render(Summarize(runs), runs)
+	page, err := renderOwn(runs)
 	if err != nil {
 		return "", err
 	}

@@ -75,7 +75,7 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 		}
 	}
 	if r.Recipe, err = rundir.ReadRecipe(r.out); errors.Is(err, fs.ErrNotExist) { // of a cluster: only the checkpoints have the recipe
-		if r.Recipe, err = rundir.StoredRecipe(out); err != nil {
+		if r.Recipe, err = rundir.StoredRecipe(stored.Address(out)); err != nil {
 			err = fmt.Errorf("%s is not the output folder of a run: it has neither a recipe nor a checkpoint", out)
 		}
 	}

@@ -72,6 +72,14 @@ func WriteReport(ctx context.Context, address string, page []byte) (string, erro
 	return InFolder(address, name), writeAt(ctx, address, name, page)
 }
 
+// RecipeFile is the file that WriteRecipe writes.
+func RecipeFile(out string) string { return filepath.Join(out, recipeName) }
+
+// FetchReport returns the report of the run at an address. A missing one is empty.
+func FetchReport(ctx context.Context, address string) ([]byte, error) {
+	return textAt(ctx, address, reportName)
+}
+
 // WriteSplit stores the split of a run.
 func WriteSplit(out string, text []byte) error {
 	if err := Make(out); err != nil {

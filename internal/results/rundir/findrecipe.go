@@ -17,7 +17,7 @@ import (
 )
 
 // FindRecipe returns the recipe with which the run at an address began, on a disk or in an object store, or nil if there is no run.
-// Standalone workers write no recipe.yaml, and a crash can cut it off, so the manifests of the checkpoints count too. No weights are read.
+// Standalone workers write recipe.yaml only at the end, and a crash can cut it off, so the manifests of the checkpoints count too. No weights are read.
 //
 // Only an object store that does not answer or refuses is an error. Whoever continues the run reports the files that cannot be read.
 func FindRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {

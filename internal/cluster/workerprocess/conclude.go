@@ -1,0 +1,121 @@
+package workerprocess
+
+import (
+	"context"
+	"errors"
+	"math"
+	"path/filepath"
+	"time"
+
+	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// Standalone workers have no leading process, so they do what metrix train does at the beginning and at the end of a run: they tell its
+// warnings, and give its folder the recipe, the warnings and the report.
+//
+// The worker that has written the result writes these too. The first worker that ends well completes a Job, so the others wait for the
+// report, and write it themselves if it does not come. So does a worker that finds a finished run without one.
+
+const (
+	reportPatience = 10 * time.Second // after which the writer of the result is taken for lost
+	reportInterval = 200 * time.Millisecond
+)
+
+// tell logs an event, and keeps it for the report. It is the Tell of a standalone worker's job.
+func (p *Process) tell(e event.Event) {
+	p.notes.Add(e)
+	if e.Kind == event.Warning {
+		p.log.Warn(e.Sentence())
+	} else {
+		p.log.Info(e.Text)
+	}
+}
+
+// conclude ends a standalone worker of a finished run. q is the request for that run, which isPrepared says has told its warnings.
+// A report that cannot be written is no error, since the result is safe.
+func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepared, awaitsWriter bool) {
+	if p.supervised() {
+		return
+	}
+	result, err := rundir.FetchResult(ctx, p.Out)
+	if err != nil || !result.Finished { // it is on the host of rank 0, or others train the refit
+		return
+	}
+	isWritten := report.IsWritten(ctx, p.Out, result)
+	for limit := time.Now().Add(reportPatience); awaitsWriter && !isWritten && time.Now().Before(limit); {
+		select {
+		case <-waiting.Done(): // A worker that is stopped has no time to wait.
+			awaitsWriter = false
+		case <-time.After(reportInterval):
+		}
+		isWritten = report.IsWritten(ctx, p.Out, result)
+	}
+	if !isWritten && !isPrepared {
+		_, _ = job.Prepare(waiting, q) // The report then lacks only the warnings.
+	}
+	if err := p.report(ctx, q, result, isWritten); err != nil {
+		p.log.Warn("the run is finished, but its report is missing; start a worker again to write it", "result", rundir.InFolder(p.Out, rundir.ResultFile("")), "reason", err)
+	}
+}
+
+// report writes the report unless it is written, and logs what it says.
+func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Result, isWritten bool) (err error) {
+	out := p.Out
+	stored, err := rundir.OpenMirror(ctx, &out)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stored.Discard(ctx)) }()
+	folders := report.OwnFolders(ctx, out)
+	if !isWritten {
+		if err := p.writeFiles(ctx, stored, folders, q, result); err != nil {
+			return err
+		}
+	}
+	runs, err := report.ReadOwn(ctx, stored, folders)
+	if err != nil {
+		return err
+	}
+	outcome := report.Summarize(runs)
+	for _, w := range outcome.Warnings {
+		if !p.notes.Has(w.Text) {
+			p.log.Warn(event.Event{Text: w.Text, Remedy: w.Remedy}.Sentence())
+		}
+	}
+	about := []any{"run", result.Run, "selected", outcome.Model}
+	if len(outcome.Scores) > 0 {
+		scores := outcome.Scores[0].After
+		about = append(about, "images", outcome.ScoresOf, "Recall@1", rounded(scores.RecallAt1), "MAP@R", rounded(scores.MAPAtR))
+	}
+	p.log.Info("the run is finished: "+outcome.Verdict, append(about, "result", stored.Address(rundir.ResultFile(out)), "report", stored.Address(rundir.ReportFile(out)))...)
+	return nil
+}
+
+// writeFiles writes the recipe and the warnings to the last of a run's folders, and then the report, which so vouches for both.
+func (p *Process) writeFiles(ctx context.Context, stored *rundir.Mirror, folders []string, q job.Request, result *scoring.Result) error {
+	out := folders[len(folders)-1]
+	old, err := rundir.Begun(out)
+	if err != nil {
+		return err
+	}
+	if old == nil || len(job.DifferingKeys(q.Recipe, old)) > 0 {
+		r := *q.Recipe
+		r.Engine.Used = result.Engine
+		if err := rundir.WriteRecipe(out, &r); err != nil {
+			return err
+		}
+	}
+	p.notes.KeepIn(out)
+	page, _, err := report.WriteOwn(ctx, stored, out, folders)
+	if err != nil {
+		return err
+	}
+	return stored.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, event.FileName), page)
+}
+
+// rounded is a score as the log of an evaluation has it.
+func rounded(score float64) float64 { return math.Round(1000*score) / 1000 }
