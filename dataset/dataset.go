@@ -108,6 +108,7 @@ type Set struct {
 
 	tree      fileTree     // in which it was found
 	packedAs  string       // the layout of the files, if it is a pack
+	pattern   string       // see Origin
 	corrected []string     // see Corrections
 	notes     phrase.Notes // what else one should know of it
 	warnings  []string     // those of the notes that its pack keeps

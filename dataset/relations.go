@@ -1,6 +1,8 @@
 package dataset
 
 import (
+	"cmp"
+
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 )
@@ -12,4 +14,9 @@ type Relations = layouts.Relations
 // of their files may give.
 func (r Reading) Relations(columns []string, inNames bool) Relations {
 	return r.in(listing.FS{}, false).NewRelations(columns, inNames)
+}
+
+// Origin returns the layout that the files of a set have, or had when they were packed, and the pattern that has given their classes.
+func (s *Set) Origin() Reading {
+	return Reading{Layout: cmp.Or(s.packedAs, s.Layout), Pattern: s.pattern}
 }

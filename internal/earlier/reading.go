@@ -76,9 +76,9 @@ func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *rec
 	return read, own
 }
 
-// hasLaterRelations reports whether a set has groups or cameras that 0.7.0 did not read, if the file's digests cannot tell that.
+// hasLaterRelations reports whether a set has groups, cameras or boxes that 0.7.0 did not read, if the file's digests cannot tell that.
 func (s search) hasLaterRelations(ctx context.Context, set *dataset.Set) bool {
-	related := func(im dataset.Image) bool { return im.Group > 0 || im.Camera > 0 }
+	related := func(im dataset.Image) bool { return im.Group > 0 || im.Camera > 0 || !im.Box.Empty() }
 	if s.file.Annotations != "" || !slices.ContainsFunc(set.Train.Images, related) && !slices.ContainsFunc(set.Test.Images, related) {
 		return false
 	}
@@ -126,7 +126,7 @@ func (s search) readings() []dataset.Reading {
 	return all
 }
 
-// verbatim is the recipe's reading without the checks of text, the groups and the cameras that came after 0.7.0.
+// verbatim is the recipe's reading without the checks of text, the groups, cameras and boxes that came after 0.7.0.
 func (s search) verbatim() dataset.Reading {
 	reading := s.recipe.Data.Reading()
 	reading.Verbatim = true

@@ -77,7 +77,7 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 		if err == nil {
 			found.own = f.Own(set)
 		}
-		if found.own == nil {
+		if found.own == nil || f.Identifies(set) && splitfile.AnnotationsOf(set) != f.Annotations {
 			found = o.findAsDetected(ctx, f, path, r, found)
 		}
 	}
@@ -99,8 +99,6 @@ func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path str
 		return failed
 	case f.Reading.Table != "":
 		path = filepath.Join(path, filepath.FromSlash(f.Reading.Table))
-	case failed.set != nil && failed.set.Layout == f.Reading.Layout:
-		return failed
 	default:
 		reading.Layout = f.Reading.Layout
 	}
@@ -108,8 +106,9 @@ func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path str
 	if err != nil {
 		return failed
 	}
-	if own := f.Own(set); own != nil {
-		return finding{set, own, true}
+	own := f.Own(set)
+	if own == nil || failed.own != nil && splitfile.AnnotationsOf(set) != f.Annotations {
+		return failed
 	}
-	return failed
+	return finding{set, own, true}
 }

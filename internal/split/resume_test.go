@@ -156,6 +156,30 @@ func TestARunKeepsItsLayoutWhenATableAppears(t *testing.T) {
 	}
 }
 
+func TestARunKeepsItsReadingWhenATableAddsToItsFolders(t *testing.T) {
+	r, classes := recipe.Default(), strings.Split("abcdefgh", "")
+	for header, cells := range map[string]func(c, i int) string{
+		"label,camera":          func(c, i int) string { return fmt.Sprint(classes[c], ",", i%2) },
+		"label,group":           func(c, i int) string { return fmt.Sprint(classes[c], ",", 4*c+i/2) },
+		"label,x_1,y_1,x_2,y_2": func(c, i int) string { return classes[c] + ",0,0,4,4" },
+	} {
+		dir, out := t.TempDir(), t.TempDir()
+		photos(t, dir, 8, classes...)
+		_, plan := open(t, Source{Data: dir}, r)
+		require.NoError(t, Store(out, plan))
+		writeTable(t, filepath.Join(dir, "metadata.csv"), header, 8, classes, cells)
+		_, anew := open(t, Source{Data: dir}, r)
+		require.NotEqual(t, plan.Pool.Images, anew.Pool.Images, header)
+
+		_, resumed := open(t, Source{Data: dir, Stored: out}, r)
+		requireSamePlan(t, plan, resumed, header)
+		require.True(t, changesSince(t, out, dir).None(), header)
+		edit(t, out, asOf070)
+		_, resumed = open(t, Source{Data: dir, Stored: out}, r)
+		require.Equal(t, plan.Pool.Images, resumed.Pool.Images, header)
+	}
+}
+
 func TestARunKeepsItsGroupsWhenTheirColumnChanges(t *testing.T) {
 	dir, out, r, classes := t.TempDir(), t.TempDir(), recipe.Default(), strings.Split("abcdefgh", "")
 	photos(t, dir, 8, classes...)

@@ -77,6 +77,9 @@ func runRows(r dataset.Reading, dir, path string) string {
 			if im.Group+im.Camera+im.Super > 0 {
 				text += fmt.Sprintf("(group %d, camera %d, super %d)", im.Group, im.Camera, im.Super)
 			}
+			if !im.Box.Empty() {
+				text += im.Box.String()
+			}
 			if _, err := s.Decode(i); err != nil {
 				text += "(missing)"
 			}

@@ -2,103 +2,140 @@ package layouts
 
 import (
 	"cmp"
-	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/dataset/internal/roles"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
-// Where the paths give the classes, a table or label files beside them still say which images are related, and which are for testing.
+// Where the paths give the classes, a table or label files beside them still give boxes, and say which images are related and which are
+// for testing.
+
+// rowsByPath has the rows of a listing for each file. A file has several if it has several boxes.
+type rowsByPath map[string][]*rows.Row
+
+// first returns nil for a file that is not listed.
+func (b rowsByPath) first(file string) *rows.Row {
+	if len(b[file]) == 0 {
+		return nil
+	}
+	return b[file][0]
+}
 
 // heed takes that from a listing with a name. The listing may be nil.
 func (s *Survey) heed(r Reader, listed *Survey, name string) {
 	if listed == nil || r.Verbatim {
 		return
 	}
-	byPath := make(map[string]*rows.Row, len(listed.items))
+	byPath := make(rowsByPath, len(listed.items))
 	folder := below(s.Root, listed.Root)
 	for i, it := range listed.items {
-		byPath[path.Join(folder, it.Path)] = &listed.items[i]
+		file := path.Join(folder, it.Path)
+		byPath[file] = append(byPath[file], &listed.items[i])
 	}
-	s.takeRelations(byPath, name)
-	s.ignoredTest = cmp.Or(s.ignoredTest, s.trainsOnTestRows(listed, byPath, name))
-	if s.assignment().Halved {
-		s.ignoredTest = cmp.Or(s.ignoredTest, listed.ignoredTest)
+	s.trainedTest = cmp.Or(s.trainedTest, s.trainsOnTestRows(listed, byPath, name), listed.trainedTest)
+	s.drawnTest = cmp.Or(s.drawnTest, listed.drawnTest)
+	if !s.heeded {
+		s.takeAnnotations(listed, byPath, name)
 	}
 }
 
-// takeRelations gives the rows the groups and cameras of the listed ones. The cameras of file names stay.
-func (s *Survey) takeRelations(byPath map[string]*rows.Row, name string) {
-	cameras, hasGroups, unlisted := map[int]bool{}, false, 0
+// heedBesidePattern heeds the table of a folder whose classes a pattern gives. root is the folder that the user gave.
+func (s *Survey) heedBesidePattern(r Reader, root string) {
+	listed, table, err := s.readOwnTables(r, root)
+	s.checkUnreadable(r, err)
+	s.heed(r, listed, table)
+}
+
+// annotations says what a listing adds to some paths.
+type annotations struct{ groups, cameras, boxes bool }
+
+func (a annotations) String() string {
+	var names []string
+	if a.groups {
+		names = append(names, "groups")
+	}
+	if a.cameras {
+		names = append(names, "cameras")
+	}
+	if a.boxes {
+		names = append(names, "boxes")
+	}
+	return strings.Join(names, " and ")
+}
+
+// lackedAnnotations returns what the listed rows add, and counts the labelled images that are not listed. The groups and the cameras of
+// file names stay.
+func (s *Survey) lackedAnnotations(byPath rowsByPath) (adds annotations, unlisted int) {
+	cameras := map[int]bool{}
 	for _, it := range s.items {
-		if row := byPath[it.Path]; row != nil {
+		for _, row := range byPath[it.Path] {
 			cameras[row.Camera] = true
-			hasGroups = hasGroups || row.Group > 0
-		} else if it.Class.Name != "" {
+			adds.groups = adds.groups || row.Group > 0
+			adds.boxes = adds.boxes || hasBox(*row)
+		}
+		if byPath[it.Path] == nil && it.Class.Name != "" {
 			unlisted++
 		}
 	}
 	delete(cameras, 0)
-	takesCameras := len(cameras) > 1 && !slices.ContainsFunc(s.items, func(it rows.Row) bool { return it.Camera > 0 })
-	if !hasGroups && !takesCameras {
+	adds.cameras = len(cameras) > 1 && !slices.ContainsFunc(s.items, func(it rows.Row) bool { return it.Camera > 0 })
+	adds.groups = adds.groups && !slices.ContainsFunc(s.items, func(it rows.Row) bool { return it.Group > 0 })
+	return adds, unlisted
+}
+
+func hasBox(it rows.Row) bool { return !it.Box.Empty() }
+
+// takeAnnotations gives the rows the groups, cameras and boxes of the listed ones. A box has its listed label if that is a class of the paths.
+func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string) {
+	adds, unlisted := s.lackedAnnotations(byPath)
+	if adds == (annotations{}) {
 		return
 	}
-	for i, it := range s.items {
-		row := byPath[it.Path]
-		if row == nil {
-			continue
-		}
-		s.items[i].Group = row.Group
-		s.items[i].Cells = row.Cells // An index keeps groups and cameras as columns.
-		if takesCameras {
-			s.items[i].Camera = row.Camera
-		}
+	classes := map[string]rows.Class{}
+	for _, class := range rows.ClassesOf(s.items) {
+		classes[rows.Canonical(class.Name)] = class
 	}
-	s.heeded = true
-	what := "groups and cameras"
-	if !hasGroups {
-		what = "cameras"
-	} else if !takesCameras {
-		what = "groups"
-	}
-	s.Notes.Add("the classes are those of the paths, and the %s those of %s", what, name)
-	if unlisted > 0 {
-		s.Notes.Add("%s missing in %s; add them, or they count as unrelated to all others", phrase.Count(unlisted, "labelled image is", "labelled images are"), name)
-	}
-}
-
-// trainsOnTestRows returns an error if a run on the paths could train on images that a listing sets apart for testing. A listing that
-// says the same of all images sets none apart.
-func (s *Survey) trainsOnTestRows(listed *Survey, byPath map[string]*rows.Row, name string) error {
-	own, theirs := s.assignment(), listed.assignment()
-	tests, others, example := 0, 0, ""
+	delete(classes, "")
+	items := make([]rows.Row, 0, len(s.items))
 	for _, it := range s.items {
-		if role, _ := own.OfRow(it); role > roles.Val {
-			continue
+		if byPath[it.Path] == nil {
+			items = append(items, it)
 		}
-		row := byPath[it.Path]
-		if row == nil {
-			others++
-			continue
+		for _, row := range byPath[it.Path] {
+			own := it
+			own.Box = row.Box
+			own.Cells, own.Line = row.Cells, row.Line // An index and a pack keep the names of groups and cameras as columns.
+			if adds.groups {
+				own.Group = row.Group
+			}
+			if adds.cameras {
+				own.Camera = row.Camera
+			}
+			if class, exists := classes[rows.Canonical(row.Class.Name)]; exists && hasBox(own) {
+				own.Class = class
+			}
+			items = append(items, own)
 		}
-		if role, _ := theirs.OfRow(*row); !isForTesting(row.Part) && (role != roles.Test || !own.Halved) {
-			others++
-			continue
-		}
-		tests++
-		example = cmp.Or(example, it.Path)
 	}
-	if tests == 0 || others == 0 {
-		return nil
+	s.items = items
+	s.Cells = listed.Cells
+	s.heeded = true
+	s.Notes.Add("the classes are those of the paths, and the %v those of %s", adds, name)
+	if unlisted == 0 {
+		return
 	}
-	return fmt.Errorf("%s sets %s apart for testing, such as %s, but the paths give the splits, so a run would train on test images; "+
-		"list every image there with its label and split, or give a table in place of the folder, or pass --layout %s to ignore it",
-		name, phrase.Count(tests, "image", "images"), example, s.Layout)
+	effect := "count as unrelated to all others"
+	if adds.boxes {
+		effect = "are not cropped"
+	}
+	s.Notes.Add("%s missing in %s; add them, or they %s", phrase.Count(unlisted, "labelled image is", "labelled images are"), name, effect)
 }
 
-func isForTesting(part string) bool {
-	return part == rows.PartTest || part == rows.PartQuery || part == rows.PartGallery
+// addsBoxes reports whether a table has boxes, and all the images and classes of some paths without splits.
+func (r Reader) addsBoxes(listed, byPaths *Survey) bool {
+	return !r.Verbatim && slices.ContainsFunc(listed.items, hasBox) && byPaths.assignment().Halved &&
+		listed.countClasses() >= byPaths.countClasses() && len(listed.lacking(byPaths)) == 0
 }

@@ -71,6 +71,7 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	}
 	d.Refusal = cmp.Or(about.Refusal, d.Refusal)
 	d.policy.Unknown = cmp.Or(d.policy.Unknown, about.policy.Unknown)
+	d.drawnTest = cmp.Or(d.drawnTest, about.drawnTest)
 	d.Omitted += about.Omitted
 	d.amend(func(amended *Survey) {
 		if amended != d {

@@ -21,7 +21,7 @@ func (r Reader) NewRelations(header []string, inNames bool) Relations {
 	rel := Relations{camera: found.NameOf(columns.Camera), group: found.NameOf(columns.Group)}
 	if pattern, err := parsePattern(r.Pattern); err == nil {
 		rel.pattern = &labeller{layout: Names, pattern: pattern}
-	} else if inNames && rel.camera == "" {
+	} else if inNames {
 		rel.names = []*regexp.Regexp{identityAndCamera, identityAndCapital, msmtName}
 	}
 	return rel
@@ -32,17 +32,16 @@ func (rel Relations) Of(path, label string, cell func(column string) string) (ca
 	if rel.pattern != nil {
 		camera, group = rel.inPattern(path, label)
 	}
-	for _, name := range rel.names {
-		if found := (&labeller{pattern: name}).group(path, "camera"); found != "" {
-			camera = found
-			break
-		}
-	}
-	if rel.camera != "" {
+	if camera == "" && rel.camera != "" {
 		camera = cell(rel.camera)
 	}
-	if rel.group != "" {
+	if group == "" && rel.group != "" {
 		group = cell(rel.group)
+	}
+	for _, name := range rel.names {
+		if camera == "" {
+			camera = (&labeller{pattern: name}).group(path, "camera")
+		}
 	}
 	return rows.Canonical(camera), rows.Canonical(group)
 }

@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -82,3 +83,19 @@ func CountNaming(byValue map[string]int) (naming, all int) {
 
 // NearlyAll reports whether some rows are at least nine in ten.
 func NearlyAll(some, all int) bool { return 10*some >= 9*all }
+
+// SetsTestApart reports whether a column or a partition marks some rows for testing, but not all. It takes the number of labelled rows
+// with each value. Under a key that is usual for splits, the value test is enough. Otherwise the values must look like splits.
+func SetsTestApart(byValue map[string]int, usualKey bool) bool {
+	areSplits := AreSplits(slices.Collect(maps.Keys(byValue)), usualKey)
+	tests, others := 0, 0
+	for value, n := range byValue {
+		part := PartOf(value)
+		if part == PartTest && usualKey || areSplits && (part == PartTest || part == PartQuery || part == PartGallery) {
+			tests += n
+		} else {
+			others += n
+		}
+	}
+	return tests > 0 && others > 0
+}

@@ -1,0 +1,108 @@
+package layouts
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/metrixml/metrix/dataset/internal/choice"
+	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/dataset/internal/roles"
+	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/dataset/internal/schema"
+)
+
+// A dataset can mark rows for testing in a way that gives them no such role. A run is then refused, since it could train on them.
+
+// TestRowsError is such a refusal.
+type TestRowsError struct{ error }
+
+// MarksTestRows reports whether an error, which may be nil, is a TestRowsError.
+func MarksTestRows(err error) bool { return errors.As(err, new(TestRowsError)) }
+
+// WithTestRows makes a TestRowsError of an error.
+func WithTestRows(err error) error { return TestRowsError{err} }
+
+func marksTestRows(format string, args ...any) error {
+	return WithTestRows(fmt.Errorf(format, args...))
+}
+
+// refuseDraw keeps a drawn split from the rows that a column or a partition, which is not called split, marks for testing.
+func (d *Survey) refuseDraw(kind, key string) {
+	d.drawnTest = cmp.Or(d.drawnTest, marksTestRows("the %s %s sets rows apart for testing, and a drawn split would train on them; "+
+		"call the %[1]s split, or give it another name if it means something else", kind, key))
+}
+
+// checkUnreadable refuses a drawn split if the table beside some paths cannot be read, and would have told how to divide them. err may be nil.
+func (d *Survey) checkUnreadable(r Reader, err error) {
+	if lost := new(schema.LostColumnError); errors.As(err, lost) && !r.Verbatim {
+		d.drawnTest = marksTestRows("a drawn split would ignore the column %s of a table that cannot be read: %v; correct it, or pass --layout %s to ignore it",
+			lost.Column, strings.TrimPrefix(err.Error(), "dataset: "), d.Layout)
+	}
+}
+
+// checkPartitions is refuseDraw for the partitions of some shards.
+func (d *Survey) checkPartitions(r Reader, shards []choice.Shard) {
+	if key := choice.TestPartition(r.Naming, shards); key != "" {
+		d.refuseDraw("partition", key)
+	}
+}
+
+// labelledByValue counts the labelled rows with each value of a column such as subset.
+func labelledByValue(sums []*Summary) map[string]int {
+	byValue := map[string]int{}
+	for _, s := range sums {
+		for part, n := range s.Census {
+			byValue[strings.TrimPrefix(part, rows.Possible)] += n.Labelled
+		}
+	}
+	return byValue
+}
+
+// checkTrainingTable refuses a table in the folder of a training split that marks some of its rows for testing.
+func (d *Survey) checkTrainingTable(table choice.Shard, items []rows.Row) {
+	tests := 0
+	for _, it := range items {
+		if isForTesting(it.Part) && it.Class.Name != "" {
+			tests++
+		}
+	}
+	if table.Part == rows.PartTrain && tests > 0 && tests < len(items) {
+		d.trainedTest = marksTestRows("%s sets %s apart for testing, but its folder is for training; move them, or remove the column split",
+			table.Path, phrase.Count(tests, "image", "images"))
+	}
+}
+
+// trainsOnTestRows returns an error if a run on the paths could train on images that a listing sets apart for testing. A listing that
+// says the same of all images sets none apart.
+func (s *Survey) trainsOnTestRows(listed *Survey, byPath rowsByPath, name string) error {
+	own, theirs := s.assignment(), listed.assignment()
+	tests, others, example := 0, 0, ""
+	for _, it := range s.items {
+		if role, _ := own.OfRow(it); role > roles.Val {
+			continue
+		}
+		row := byPath.first(it.Path)
+		if row == nil {
+			others++
+			continue
+		}
+		if role, _ := theirs.OfRow(*row); !isForTesting(row.Part) && (role != roles.Test || !own.Halved) {
+			others++
+			continue
+		}
+		tests++
+		example = cmp.Or(example, it.Path)
+	}
+	if tests == 0 || others == 0 {
+		return nil
+	}
+	return marksTestRows("%s sets %s apart for testing, such as %s, but the paths give the splits, so a run would train on test images; "+
+		"list every image there with its label and split, or give a table in place of the folder, or pass --layout %s to ignore it",
+		name, phrase.Count(tests, "image", "images"), example, s.Layout)
+}
+
+func isForTesting(part string) bool {
+	return part == rows.PartTest || part == rows.PartQuery || part == rows.PartGallery
+}
