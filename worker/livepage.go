@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/tfevents"
+	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -23,6 +24,18 @@ type shown struct {
 	course    history.Run // on every rank, as any may have to go on with it
 	whole     bool        // the course has what was before this process, too
 	published time.Time
+
+	best          *scoring.Selection // is that of the state
+	selectsOnTest bool
+	refits        bool
+}
+
+func newShown(t *trainer) shown {
+	evaluated := scoring.Result{Final: &Evaluation{Images: t.training.Evaluated}}
+	return shown{
+		cfg: t.cfg, total: t.times.total, best: &t.best,
+		selectsOnTest: evaluated.SelectedOnTest(t.cfg.Recipe), refits: split.HasStage(split.RefitStage, t.cfg.Recipe, t.training.Plan),
+	}
 }
 
 // publishEvery is the least time between two courses that rank 0 publishes.
@@ -63,6 +76,10 @@ func (t *trainer) show(g *generation, rec StepRecord, sample *history.Neighbours
 func (s *shown) publish() {
 	c := &s.course
 	c.Run, c.Folder, c.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
+	c.Kept = nil
+	if at := s.best.BestAt; s.best.Best >= 0 {
+		c.Kept = &history.Kept{Step: int64(at), SelectedOnTest: s.selectsOnTest, Refit: s.refits && at > 0}
+	}
 	s.tell(api.NewsCourse, c)
 	s.published = time.Now()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/history"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // Whoever watches a run sees each step once, also if its state was lost and it was done again; and so does TensorBoard.
@@ -56,6 +57,9 @@ func TestWhatPeopleSee(t *testing.T) {
 	require.EqualValues(t, 20, last.Total)
 	require.Len(t, last.Scores, 3)
 	require.Len(t, last.Changes, 2)
+	result, err := rundir.ResultSoFar(out)
+	require.NoError(t, err)
+	require.Equal(t, &history.Kept{Step: int64(result.Best.Step), SelectedOnTest: result.SelectedOnTest(r)}, last.Kept)
 	require.Contains(t, last.Changes[1].Reason, "w1 joined")
 	written, err := CourseOf(out)
 	require.NoError(t, err)

@@ -62,7 +62,7 @@ func newTrainer(ctx context.Context, cfg *Config) (t *trainer, err error) {
 	if cfg.images != nil {
 		cfg.images.show = t.showPhases()
 	}
-	t.shown = shown{cfg: cfg, total: t.times.total}
+	t.shown = newShown(t)
 	return t, t.start(ctx)
 }
 

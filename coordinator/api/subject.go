@@ -31,6 +31,9 @@ const (
 	NewsNeighbours = "neighbours"
 )
 
+// NewsPlan is the news with a Plan, which the leader publishes.
+const NewsPlan = "plan"
+
 // SubjectNews is where news of a run is published; "*" stands for any run or news.
 func SubjectNews(group string, id run.ID, news string) string {
 	return "metrix." + group + ".run." + string(id) + "." + news
@@ -38,5 +41,5 @@ func SubjectNews(group string, id run.ID, news string) string {
 
 // SubjectPlan is where the plans of a run are published.
 func SubjectPlan(group string, id run.ID) string {
-	return "metrix." + group + ".run." + string(id) + ".plan"
+	return SubjectNews(group, id, NewsPlan)
 }

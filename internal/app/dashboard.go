@@ -19,6 +19,7 @@ const pageAddress = "127.0.0.1:8484"
 // openPage serves a live page of all runs of this process until the returned function is called, and says where
 // it is. A run can do without.
 func openPage(board *watch.Board, say *printer) (close func()) {
+	board.ContinueWith(repeatCommand())
 	page, path := board.Private()
 	server, err := telemetry.Listen(pageAddress, page)
 	if err != nil {
@@ -36,6 +37,7 @@ func openPage(board *watch.Board, say *printer) (close func()) {
 	}
 	say.Tell(event.Event{Topic: "dashboard", Prefix: "live page   ", Text: text})
 	return func() {
+		board.End()
 		_ = server.Close() // it ends with the process anyway
 		forget()
 	}

@@ -175,6 +175,7 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 			}
 		}
 	}
+	o.Recorded = func(out string) { o.Board.ContinueWith(o.continuation(out)) }
 	runs, err := o.Execute(ctx, stop, j, say)
 	if len(runs) > 0 {
 		defer o.Board.Finish(rundir.ReportFile(runs[len(runs)-1].Out))

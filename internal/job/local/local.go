@@ -32,6 +32,7 @@ type Runner struct {
 	Board     *watch.Board
 	Notes     *event.Notes           // are kept in the output folder; may be nil
 	Named     func(out string) error // is told the output folder that an unnamed run has taken; may be nil
+	Recorded  func(address string)   // is told the output folder once that holds the run; may be nil
 	Assembled func(gpus int)         // is told how many GPUs the tasks of Cluster take; may be nil
 }
 
@@ -101,6 +102,9 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		}
 	}
 	o.Notes.KeepIn(j.Out)
+	if o.Recorded != nil {
+		o.Recorded(j.Stored.Address(j.Out))
+	}
 	unfollow, err := o.Board.Follow(o.Cluster.Client)
 	if err != nil {
 		return nil, err

@@ -23,6 +23,14 @@ type Run struct {
 	Scores  []Score  `json:"scores"`
 	Changes []Change `json:"changes"`
 	Images  string   `json:"images,omitempty"` // that the scores are of: test, validation or training; empty if that is unknown
+	Kept    *Kept    `json:"kept,omitempty"`   // nil until the run has selected a model
+}
+
+// Kept is the model that a run keeps. The curve does not tell it, since selection has more rules than the highest score.
+type Kept struct {
+	Step           int64 `json:"step"`
+	SelectedOnTest bool  `json:"selected_on_test,omitempty"` // The test images have chosen the step.
+	Refit          bool  `json:"refit,omitempty"`            // The delivered model is a refit of this one.
 }
 
 // Point is the mean of some steps.
@@ -39,6 +47,7 @@ type Score struct {
 	Step      int64   `json:"step"`
 	RecallAt1 float64 `json:"recall_at_1"`
 	MAPAtR    float64 `json:"map_at_r"`
+	Head      string  `json:"head,omitempty"` // names the candidate that a head search has chosen
 }
 
 // Change is the begin of a generation of workers, before the step after Step.
@@ -68,6 +77,14 @@ func (c *Run) Step(p Point) {
 		half = append(half, mean(pair[0], pair[len(pair)-1]))
 	}
 	c.Points = half
+}
+
+// LastStep is the last step that was added, or 0.
+func (c *Run) LastStep() int64 {
+	if len(c.Points) == 0 {
+		return 0
+	}
+	return c.Points[len(c.Points)-1].Step
 }
 
 // Score adds an evaluation.

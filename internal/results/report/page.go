@@ -131,7 +131,8 @@ func (r *Ran) show() (*watch.Run, error) {
 		return nil, err
 	}
 	c.Images = r.kind()
-	out := &watch.Run{Name: r.Name, History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
+	c.Kept = r.keptModel()
+	out := &watch.Run{Name: r.Name, Finished: r.result.Ended(), History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
 	out.SizesCaption, out.Sizes = SizeTable(r.result)
 	out.Sizes = TableInGlossaryTerms(out.Sizes)
 	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)
@@ -160,8 +161,6 @@ func (r *Ran) show() (*watch.Run, error) {
 	if r.Recipe.Searches() { // its one step is no training step
 		work = "Head search on cached features"
 		out.Phases = nil
-	} else if best := r.result.Best; best != nil {
-		out.Facts = append(out.Facts, fmt.Sprint("The best checkpoint is that of step ", best.Step))
 	}
 	out.Facts = append(out.Facts,
 		fmt.Sprintf("%s, on %s, with %s at the end", work, r.result.Engine, count(r.result.World, "worker", "workers")),

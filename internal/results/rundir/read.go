@@ -230,7 +230,11 @@ func AddTo(c *history.Run, rec *scoring.StepRecord) {
 	if e := rec.Evaluation; e != nil {
 		c.Images = e.Images
 		if e.Metrics.Queries > 0 { // a catalogue without test images has none
-			c.Score(history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR})
+			score := history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR}
+			if chosen := e.Chosen(); chosen != nil {
+				score.Head = chosen.String()
+			}
+			c.Score(score)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
@@ -26,10 +27,9 @@ type Board struct {
 	begun int   // runs that were ever heard of
 	heard int64 // messages and first sights of runs, which is the clock of the entries
 
-	warnings  []string
-	refreshed time.Time     // when an open dashboard last asked for the page
-	report    []byte        // see Finish
-	fetched   chan struct{} // hears that the report was served
+	warnings     []string
+	continuation *Continuation // is nil on a coordinator, whose runs outlive it
+	ending       ending
 }
 
 // Follow shows the runs of a group until the returned function is called; what is known of them then stays.
@@ -82,7 +82,10 @@ func (b *Board) Private() (_ http.Handler, path string) {
 func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
-	if b.serveReport(w, r) {
+	hold(r)
+	ended, report := b.ending.visit(r)
+	if report != nil {
+		b.ending.serveLast(w, r, report)
 		return
 	}
 	b.mu.Lock()
@@ -91,8 +94,18 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	known := b.ask(r.Context())
 	b.forgetRemoved(known, asked)
 	p := b.page(known)
-	if err := p.Write(w); err != nil {
+	if ended {
+		p.Ended = true
+		p.Note = "The command has ended. Its output says how, and where the results are."
+	}
+	var page bytes.Buffer
+	switch err := p.Write(&page); {
+	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
+	case ended:
+		b.ending.serveLast(w, r, page.Bytes())
+	default:
+		_, _ = w.Write(page.Bytes()) // The browser may have gone.
 	}
 }
 
@@ -141,7 +154,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 			status[b.find(group, string(run.Run))] = &run
 		}
 	}
-	p := &Page{Title: "Runs", Live: true, Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings)}
+	p := &Page{Title: "Runs", Live: true, Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
 	for _, group := range b.groups {
 		for _, text := range quorum.Warnings(known[group].Nodes) {
 			p.Warnings = append(p.Warnings, usertext.Sentence(text))
@@ -152,7 +165,8 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 		names[e.id]++
 	}
 	for _, e := range b.runs {
-		run := &Run{Name: e.id, History: e.history, Status: status[e], Ended: !slices.Contains(b.groups, e.group)}
+		run := &Run{Name: e.id, History: e.history, Status: status[e], Losses: e.losses, Ended: !slices.Contains(b.groups, e.group)}
+		run.Finished = e.finished
 		p.addWarnings(run.Status)
 		if names[e.id] > 1 && e.history.Folder != "" {
 			run.Name = filepath.Base(e.history.Folder)

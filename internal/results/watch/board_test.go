@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -65,4 +68,60 @@ func TestARemovedRunLeavesTheBoard(t *testing.T) {
 		ids = append(ids, e.id)
 	}
 	require.Equal(t, []string{"kept", "unknown", "new"}, ids)
+}
+
+func TestLostWorkersAreNamedUntilTheRunFinishes(t *testing.T) {
+	group := new(api.Client)
+	b := Board{groups: []*api.Client{group}}
+	show := func(phase api.Phase, workers ...string) *Page {
+		plan := api.Plan{Run: "a", Phase: phase, Reason: "why"}
+		status := api.RunStatus{Run: "a", Phase: phase}
+		for _, name := range workers {
+			plan.Members = append(plan.Members, api.Member{Worker: name, Host: "h"})
+			status.Members = append(status.Members, api.MemberStatus{})
+		}
+		text, err := api.Encode(plan)
+		require.NoError(t, err)
+		b.hear(group, api.NewsPlan, text)
+		return b.page(map[*api.Client]api.Status{group: {Runs: []api.RunStatus{status}}})
+	}
+	require.Equal(t, "Starting workers", show(api.Waiting).Current()[0].Title)
+	require.Empty(t, show(api.Running, "w0", "w1").Runs[0].Lost())
+	require.Equal(t, []Loss{{"w1", "h", 0, "why"}}, show(api.Running, "w0", "w2").Runs[0].Lost(), "also if another has taken its place")
+
+	p := show(api.Waiting)
+	require.Len(t, p.Runs[0].Lost(), 3)
+	require.Equal(t, "Cut off", p.Current()[0].Title)
+	b.ContinueWith(Continuation{})
+	require.Equal(t, "Waiting for workers", show(api.Waiting).Current()[0].Title, "a command restarts them")
+
+	for i := range 2 * lossesKept {
+		p = show(api.Running, fmt.Sprint("new-", i))
+	}
+	require.Len(t, p.Runs[0].Lost(), lossesKept)
+	require.Empty(t, show(api.Finished).Runs[0].Lost())
+}
+
+func TestTheEndWaitsForEveryOpenDashboard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := new(Board)
+		get(b, "/?refresh=closed")
+		time.Sleep(refreshPatience)
+		get(b, "/?refresh=first")
+		get(b, "/?refresh=second")
+		var ended atomic.Bool
+		go func() {
+			b.End()
+			ended.Store(true)
+		}()
+		for _, viewer := range []string{"first", "first", "second"} {
+			synctest.Wait()
+			require.False(t, ended.Load())
+			_, page := get(b, "/?refresh="+viewer)
+			require.Contains(t, page, "The command has ended.")
+			require.NotContains(t, page, "fetch(")
+		}
+		synctest.Wait()
+		require.True(t, ended.Load())
+	})
 }

@@ -45,7 +45,8 @@ func TestLivePageInABrowser(t *testing.T) {
 	dom := browser.Open(t, server.URL, 7*time.Second)
 	require.Contains(t, dom, `<span class="soft">step 9</span> evaluation`)
 	require.NotContains(t, dom, `<span class="soft">step 5</span>`)
-	require.Contains(t, dom, ">The program that serves this page has ended")
+	require.Contains(t, dom, `role="status"><div class="card">`)
+	require.NotContains(t, dom, "Cut off", "the runs of a coordinator outlive it")
 }
 
 func TestTheDashboardBecomesTheReportInABrowser(t *testing.T) {
@@ -60,6 +61,79 @@ func TestTheDashboardBecomesTheReportInABrowser(t *testing.T) {
 	}))
 	defer server.Close()
 	require.Contains(t, browser.Open(t, server.URL, 7*time.Second), "42 points")
+}
+
+// livePage serves the page of a run with a worker, as long as answers is true.
+func livePage(t *testing.T, p *Page, answers *atomic.Bool) string {
+	member := api.MemberStatus{Progress: api.Progress{Step: 3, Stage: api.Stage{Name: "training", Done: 3, Total: 9, SecondsLeft: 558}}}
+	member.Worker = "worker-0"
+	p.Runs = []*Run{{Name: "a", History: *ran("a", 3), Status: &api.RunStatus{Phase: api.Running, Members: []api.MemberStatus{member}}}}
+	p.Runs[0].Losses = []Loss{{"<i>worker-1", "h1", 2, "worker <i>worker-1 left"}}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !answers.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		assert.NoError(t, p.Write(w))
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestAKilledCommandIsShownAsCutOffInABrowser(t *testing.T) {
+	browser := browsertest.Find(t)
+	command := `cd '/a  b' && metrix train '</pre></template><b>&amp;"' --out ` + strings.Repeat("long", 30) + " --resume"
+	var answers atomic.Bool
+	answers.Store(true)
+	tab := browser.NewTab(t, livePage(t, &Page{Live: true, Continuation: &Continuation{"Continue:", command}}, &answers))
+	requireRunning := func() {
+		tab.AwaitText("body", "9m18s left")
+		require.Regexp(t, `(?s)Workers\s+Lost <i>worker-1 on h1, near step 2 .*worker-0`, tab.Text("#workers0"))
+		require.NotContains(t, tab.Text("body"), "Cut off")
+		tab.RequireWhole()
+	}
+	requireRunning()
+
+	answers.Store(false)
+	tab.AwaitText("#gone", "Cut off")
+	require.Equal(t, command+"\n", tab.Text(".command"))
+	require.Contains(t, tab.Text("#gone"), "3 of 3")
+	require.NotRegexp(t, "9m18s|worker-0|report.html", tab.Text("body"))
+	tab.RequireWhole()
+
+	answers.Store(true) // Only the connection was lost.
+	requireRunning()
+}
+
+// Browsers may fire the timers of a hidden tab only once a minute.
+func TestAHiddenTabHearsOfTheEndInABrowser(t *testing.T) {
+	browser := browsertest.Find(t)
+	b := new(Board)
+	b.ContinueWith(Continuation{Command: "metrix sweep"})
+	var held atomic.Int32
+	again := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("hidden") && held.Add(1) == 2 {
+			close(again)
+		}
+		b.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	tab := browser.NewTab(t, server.URL)
+	tab.Eval(`Object.defineProperty(document, "hidden", {value: true})
+		const fetchNow = fetch
+		window.fetch = (url, options) => {
+			if (url.includes("hidden")) window.setTimeout = () => {}
+			return fetchNow(url, options)
+		}`)
+	select {
+	case <-again:
+	case <-time.After(time.Minute):
+		t.Fatal("the hidden tab has stopped asking")
+	}
+	b.End()
+	server.Close()
+	tab.AwaitText("body", "The command has ended.")
+	require.NotContains(t, tab.Text("body"), "Cut off")
 }
 
 func TestNothingIsClippedInABrowser(t *testing.T) {

@@ -14,7 +14,7 @@ const inactiveShown = 12
 func (p *Page) shorten() {
 	var shown []*Run
 	inactive := 0
-	lines := [][]string{{"run", "state", "step", "best Recall@1, percent"}}
+	lines := [][]string{{"run", "state", "step", "score"}}
 	for _, r := range slices.Backward(p.Runs) {
 		active := r.Status != nil && !r.Status.Phase.Over()
 		if !active {
@@ -35,25 +35,18 @@ func (p *Page) shorten() {
 
 // line is a row of Page.Earlier.
 func (r *Run) line() []string {
-	state, best := "unknown", "–"
+	state, score := "unknown", "–"
 	if r.Ended {
 		state = "ended"
-	}
-	highest := -1.0
-	for _, s := range r.History.Scores {
-		highest = max(highest, s.RecallAt1)
 	}
 	if s := r.Status; s != nil {
 		state = string(s.Phase)
 		if s.Phase == api.Failed {
 			state += ": " + s.Reason
 		}
-		if s.Best != nil {
-			highest = s.Best.RecallAt1
-		}
 	}
-	if highest >= 0 {
-		best = fmt.Sprintf("%.1f", 100*highest)
+	if f := r.headline(); f.Value != "" {
+		score = f.Value + " " + f.Name
 	}
-	return []string{r.Name, state, fmt.Sprint(r.Step()), best}
+	return []string{r.Name, state, fmt.Sprint(r.Step()), score}
 }

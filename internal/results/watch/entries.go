@@ -18,12 +18,15 @@ const (
 
 // entry is a run. Runs of different groups may share an id.
 type entry struct {
-	group   *api.Client
-	id      string
-	number  int   // in the addresses of its images
-	heard   int64 // Board.heard when it was last heard of
-	history history.Run
-	samples []sample // the last one first
+	group    *api.Client
+	id       string
+	number   int   // in the addresses of its images
+	heard    int64 // Board.heard when it was last heard of
+	history  history.Run
+	samples  []sample     // the last one first
+	members  []api.Member // of the last plan
+	losses   []Loss
+	finished bool // by its last plan
 }
 
 type sample struct {
@@ -41,6 +44,10 @@ func (b *Board) hear(group *api.Client, news string, data []byte) {
 		var c history.Run
 		if json.Unmarshal(data, &c) == nil {
 			b.hearOf(group, c.Run).history = c
+		}
+	case api.NewsPlan:
+		if plan, err := api.Decode[api.Plan](data); err == nil {
+			b.hearOf(group, string(plan.Run)).takePlan(plan)
 		}
 	case api.NewsNeighbours:
 		var n struct {

@@ -1,54 +1,118 @@
 package watch
 
 import (
+	"maps"
 	"net/http"
 	"os"
 	"strconv"
+	"sync"
 	"time"
 )
 
-// refreshPatience is a little more than the time between two requests of an open dashboard.
-const refreshPatience = 3 * time.Second
+const (
+	// refreshInterval is the time between two requests of an open dashboard.
+	refreshInterval = 2 * time.Second
+	// refreshPatience is how long that may take with the request itself.
+	refreshPatience = refreshInterval + askPatience + time.Second/2
+	// viewersKept bounds the open dashboards that a board waits for.
+	viewersKept = 100
+)
 
-// Finish makes the board serve the report in a file from now on. If a dashboard is open, it waits a moment for that to fetch the report.
-// Without the file, the board stays as it is.
+// Continuation says how to continue the command that serves a board. An open dashboard shows it once that command no longer answers.
+type Continuation struct {
+	Advice  string // in sentences
+	Command string // for a shell; may be empty
+}
+
+// ContinueWith says that the board's runs end with this process, and how to continue them if it is killed.
+func (b *Board) ContinueWith(c Continuation) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.continuation = &c
+}
+
+// Finish is End, and makes the board serve the report in a file from now on. Without the file, the board keeps its page.
 func (b *Board) Finish(reportFile string) {
-	report, err := os.ReadFile(reportFile)
-	if err != nil {
+	report, _ := os.ReadFile(reportFile) // The command has said why there is none.
+	b.ending.end(report)
+}
+
+// End says that the command ends in order. It waits a moment for the open dashboards to hear that, or they would report a crash.
+func (b *Board) End() { b.ending.end(nil) }
+
+// ending tells the open dashboards that their command has ended.
+type ending struct {
+	mu      sync.Mutex
+	viewers map[string]time.Time // has the last request of each open dashboard, by its random name
+	told    chan struct{}        // is nil before the end, and is closed once no viewer is left
+	report  []byte
+}
+
+func (e *ending) end(report []byte) {
+	e.mu.Lock()
+	if e.told != nil {
+		e.mu.Unlock()
 		return
 	}
-	fetched := make(chan struct{}, 1)
-	b.mu.Lock()
-	b.report, b.fetched = report, fetched
-	watched := time.Since(b.refreshed) < refreshPatience
-	b.mu.Unlock()
+	e.report = report
+	e.told = make(chan struct{})
+	e.forgetClosed()
+	watched := len(e.viewers) > 0
+	e.mu.Unlock()
 	if !watched {
 		return
 	}
 	select {
-	case <-fetched:
+	case <-e.told:
 	case <-time.After(refreshPatience):
 	}
 }
 
-// serveReport answers with the report, and says so, once there is one.
-func (b *Board) serveReport(w http.ResponseWriter, r *http.Request) bool {
-	b.mu.Lock()
-	report, fetched := b.report, b.fetched
-	if r.URL.Query().Has("refresh") {
-		b.refreshed = time.Now()
+// forgetClosed drops the viewers that have stopped asking. The caller holds mu.
+func (e *ending) forgetClosed() {
+	maps.DeleteFunc(e.viewers, func(_ string, asked time.Time) bool { return time.Since(asked) >= refreshPatience })
+}
+
+// visit notes the request of a viewer. It returns whether the command has ended, and its report if it has one.
+func (e *ending) visit(r *http.Request) (ended bool, report []byte) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.told != nil {
+		return true, e.report
 	}
-	b.mu.Unlock()
-	if report == nil {
-		return false
-	}
-	w.Header().Set("Metrix-Report", "1")
-	w.Header().Set("Content-Length", strconv.Itoa(len(report))) // so the answer is whole even if the server closes now
-	if _, err := w.Write(report); err == nil && http.NewResponseController(w).Flush() == nil {
-		select {
-		case fetched <- struct{}{}:
-		default:
+	e.forgetClosed()
+	if r.URL.Query().Has("refresh") && len(e.viewers) < viewersKept {
+		if e.viewers == nil {
+			e.viewers = map[string]time.Time{}
 		}
+		e.viewers[r.URL.Query().Get("refresh")] = time.Now()
 	}
-	return true
+	return false, nil
+}
+
+// serveLast answers with the page that stays, after which a viewer asks no more.
+func (e *ending) serveLast(w http.ResponseWriter, r *http.Request, page []byte) {
+	w.Header().Set("Metrix-Report", "1")
+	w.Header().Set("Content-Length", strconv.Itoa(len(page))) // The answer is then whole even if the server closes now.
+	if _, err := w.Write(page); err != nil || http.NewResponseController(w).Flush() != nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	waiting := len(e.viewers)
+	delete(e.viewers, r.URL.Query().Get("refresh"))
+	if waiting > 0 && len(e.viewers) == 0 {
+		close(e.told)
+	}
+}
+
+// hold delays the answer to a hidden tab, which asks again at once. Browsers slow the timers of such tabs down, so it would miss the end.
+func hold(r *http.Request) {
+	if !r.URL.Query().Has("hidden") {
+		return
+	}
+	select {
+	case <-r.Context().Done():
+	case <-time.After(refreshInterval):
+	}
 }

@@ -1,4 +1,4 @@
-// The dashboard replaces each part that has changed. When the run ends, its report takes the place of the whole page.
+// The dashboard replaces each part that has changed. When its command ends, the last answer, such as the report, takes the place of the whole page.
 {
   const parts = page => [...page.querySelectorAll("[id]")];
   const shown = new Map(parts(document).map(part => [part.id, part.innerHTML]));
@@ -17,10 +17,18 @@
   };
   document.addEventListener("click", e => e.target.closest("summary")?.parentNode.setAttribute("data-toggled", ""));
 
+  // showGone puts the server's last advice in place of the parts that are true only while it answers.
+  const showGone = () => {
+    if (shown.get("gone")) return;
+    replace({id: "gone", innerHTML: document.getElementById("if-gone").innerHTML});
+    for (const {id} of document.querySelectorAll("[data-live]")) replace({id, innerHTML: ""});
+  };
+
+  const viewer = Math.random();
   const refresh = async () => {
-    const gone = document.getElementById("gone");
+    const hidden = document.hidden; // The server then delays its answer, since the timers of a hidden tab are slow.
     try {
-      const answer = await fetch("?refresh");
+      const answer = await fetch(`?refresh=${viewer}${hidden ? "&hidden" : ""}`, {signal: AbortSignal.timeout(30000)});
       if (!answer.ok) throw new Error(answer.statusText);
       const text = await answer.text();
       if (answer.headers.has("Metrix-Report")) {
@@ -31,9 +39,9 @@
       const next = new DOMParser().parseFromString(text, "text/html");
       if (parts(next).length != shown.size) return location.reload(); // another run has begun
       parts(next).filter(part => shown.get(part.id) != part.innerHTML).forEach(replace);
-      gone.textContent = "";
+      if (hidden) return void refresh();
     } catch {
-      gone.textContent = "The program that serves this page has ended. The result is in report.html, in the run's folder.";
+      showGone();
     }
     setTimeout(refresh, 2000);
   };

@@ -28,6 +28,9 @@ type Page struct {
 
 	Earlier  [][]string // a line for each run that is not in Runs, in the form of Table
 	Warnings []string
+
+	Continuation *Continuation // is set on the dashboard of a command, whose runs end with it
+	Ended        bool          // That command has ended, so the page asks no more.
 }
 
 // Run is a run on a page. Only Name and History must be there.
@@ -36,6 +39,8 @@ type Run struct {
 	History    history.Run
 	Status     *api.RunStatus // of a run that is going on
 	Ended      bool           // its coordinators are no longer followed
+	Finished   bool           // It has done all of its steps.
+	Losses     []Loss
 	Phases     map[string]float64
 	Facts      []string
 	Recipe     string
@@ -147,21 +152,6 @@ func smooth(y []float64) []float64 {
 	return out
 }
 
-// Verdict says in words if training has not improved the network that it began with.
-func (r *Run) Verdict() string {
-	scores := r.History.Scores
-	if len(scores) < 2 || scores[0].Step != 0 {
-		return ""
-	}
-	for _, s := range scores[1:] {
-		if s.RecallAt1+s.MAPAtR > scores[0].RecallAt1+scores[0].MAPAtR || s.RecallAt1 > scores[0].RecallAt1 {
-			return ""
-		}
-	}
-	return fmt.Sprintf("The initial model is better (Recall@1 %.1f %%) than the trained one (%.1f %%), and is the best so far.",
-		100*scores[0].RecallAt1, 100*scores[len(scores)-1].RecallAt1)
-}
-
 // Event is something that happened after a step.
 type Event struct {
 	Step int64
@@ -199,10 +189,7 @@ func (p *Page) Sections() (list []Section) {
 
 // Step is the last step that is known.
 func (r *Run) Step() int64 {
-	step := int64(0)
-	if n := len(r.History.Points); n > 0 {
-		step = r.History.Points[n-1].Step
-	}
+	step := r.History.LastStep()
 	if r.Status != nil {
 		step = max(step, int64(r.Status.Step))
 	}

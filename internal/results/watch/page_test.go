@@ -58,7 +58,7 @@ func TestPage(t *testing.T) {
 
 // A page says in words that training did not help, and axes are of numbers that can be: no step 0.5, no negative speed.
 func TestPageOfARunThatDoesNotLearn(t *testing.T) {
-	c := history.Run{Total: 9}
+	c := history.Run{Total: 9, Kept: &history.Kept{}}
 	c.Score(history.Score{Step: 0, RecallAt1: 0.89})
 	for s := int64(1); s <= 3; s++ {
 		c.Step(history.Point{Step: s, Loss: 1})
@@ -67,11 +67,31 @@ func TestPageOfARunThatDoesNotLearn(t *testing.T) {
 	p := Page{Live: true, Runs: []*Run{{Name: "a", History: c}}}
 	var b strings.Builder
 	require.NoError(t, p.Write(&b))
-	require.Contains(t, b.String(), "initial model is better (Recall@1 89.0 %) than the trained one (37.6 %)")
+	require.Contains(t, b.String(), "So far, the run keeps the initial model, with a Recall@1 of 89.0 %")
 	require.NotRegexp(t, `>-[^<]*</text>`, b.String())
 	require.NotRegexp(t, `"middle">\d*\.\d*</text>`, b.String())
-	c.Score(history.Score{Step: 9, RecallAt1: 0.9})
-	require.Empty(t, (&Run{History: c}).Verdict())
+}
+
+func TestTheVerdictNamesTheKeptModelWhateverTheCurveSays(t *testing.T) {
+	scores := []history.Score{{Step: 0, RecallAt1: 0.062}, {Step: 24, RecallAt1: 0.041}, {Step: 120, RecallAt1: 0.07, Head: "whitening"}}
+	for want, kept := range map[string]*history.Kept{
+		"":                                   nil,
+		"The run keeps the model of step 7.": {Step: 7},
+		"The run keeps the initial model, with a Recall@1 of 6.2 % on the test images.": {},
+		"The run keeps the model of step 24, with a Recall@1 of 4.1 % on the test images. That is below the 6.2 % before training. " +
+			"The test images selected it, so its score is optimistic.": {Step: 24, SelectedOnTest: true},
+		"The run keeps the candidate “whitening”, with a Recall@1 of 7.0 % on the test images. " +
+			"It is delivered after a refit with the held-out images.": {Step: 120, Refit: true},
+	} {
+		r := Run{Finished: true, History: history.Run{Images: "test", Scores: scores, Kept: kept}}
+		require.Equal(t, want, r.Verdict())
+	}
+	r := Run{
+		History: history.Run{Scores: scores, Kept: &history.Kept{Step: 24, SelectedOnTest: true}},
+		Status:  &api.RunStatus{Step: 120, Best: &api.Score{Step: 120, RecallAt1: 0.07}},
+	}
+	require.Contains(t, r.figures(), Figure{"Recall@1 of the kept model (selected on the test images)", "4.1 %"})
+	require.Contains(t, r.line(), "4.1 % Recall@1 of the kept model (selected on the test images)")
 }
 
 // get asks the board.
@@ -126,7 +146,7 @@ func TestBoard(t *testing.T) {
 // The page of a run that is going on lists its workers.
 func TestRunningRun(t *testing.T) {
 	var s api.RunStatus
-	require.NoError(t, json.Unmarshal([]byte(`{"run":"demo","phase":"running","shards":8,"step":3,"best":{"step":2,"recall_at_1":0.25},"absent":[{"worker":"w2","host":"h2","reason":"it has no <images>","seconds":60}],"members":[
+	require.NoError(t, json.Unmarshal([]byte(`{"run":"demo","phase":"running","shards":8,"step":3,"last":{"step":2,"recall_at_1":0.25},"absent":[{"worker":"w2","host":"h2","reason":"it has no <images>","seconds":60}],"members":[
 		{"worker":"w0","rank":0,"shards":{"first":0,"count":8},"progress":{"step":3,"loss":1,"images_per_second":50,"phases":{"load":1},"waiting":7,"fault":"the disk is full"},"silence":3},
 		{"worker":"w1","rank":-1,"shards":{},"progress":{"step":0,"loss":0,"images_per_second":0},"silence":0}]}`), &s))
 	var b strings.Builder

@@ -19,6 +19,7 @@ type Stage struct {
 	Count, Left string
 	Figures     []Figure
 	Faults      []string
+	Advice      string
 }
 
 // Figure is a named value.
@@ -48,6 +49,9 @@ func (p *Page) stageOf(r *Run) Stage {
 	if r.Status == nil {
 		return s
 	}
+	if r.isDeserted() {
+		return p.deserted(s)
+	}
 	now := stage.Of(r.Status)
 	s.Title = usertext.Capital(cmp.Or(now.Stage, string(r.Status.Phase)))
 	s.Active = now.Stage != ""
@@ -70,6 +74,30 @@ func (p *Page) stageOf(r *Run) Stage {
 	return s
 }
 
+// deserted completes the stage of a run without workers.
+func (p *Page) deserted(s Stage) Stage {
+	if p.Continuation != nil { // The command restarts its workers, or ends.
+		s.Title = "Waiting for workers"
+		s.Active = true
+		return s
+	}
+	s.Title = "Cut off"
+	s.Advice = "The run has no worker left. Repeat the commands that started its workers, and it continues from the last checkpoint. " +
+		"A Kubernetes Job does that itself, unless it has failed."
+	return s
+}
+
+// LastKnown returns the stages without what is true only while the page is answered.
+func (p *Page) LastKnown() []Stage {
+	all := p.Current()
+	for i, s := range all {
+		all[i] = Stage{Label: s.Label, Figures: slices.DeleteFunc(s.Figures, func(f Figure) bool { return f.Name == speedName })}
+	}
+	return slices.DeleteFunc(all, func(s Stage) bool { return len(s.Figures) == 0 })
+}
+
+const speedName = "Images per second"
+
 // figures are those that the run has so far.
 func (r *Run) figures() (all []Figure) {
 	add := func(name, format string, values ...any) {
@@ -79,16 +107,16 @@ func (r *Run) figures() (all []Figure) {
 		last := points[len(points)-1]
 		add("Step", "%d of %d", r.Step(), r.History.Total)
 		add("Loss", "%.4g", last.Loss)
-		add("Images per second", "%.0f", last.ImagesPerSecond)
+		add(speedName, "%.0f", last.ImagesPerSecond)
 	}
 	if scores := r.History.Scores; len(scores) > 0 && scores[0].Step == 0 {
 		add("Initial Recall@1 ("+r.Images()+" images)", "%.1f %%", 100*scores[0].RecallAt1)
 	}
+	if f := r.headline(); f.Value != "" && r.Step() > 0 {
+		all = append(all, f)
+	}
 	if r.Status == nil {
 		return all
-	}
-	if best := r.Status.Best; best != nil && best.Step > 0 && r.History.Total != 1 {
-		add(fmt.Sprintf("Best Recall@1 (step %d)", best.Step), "%.1f %%", 100*best.RecallAt1)
 	}
 	if c := r.Status.Checkpoint; c != nil && c.Step > 0 {
 		add("Last checkpoint", "step %d", c.Step)
