@@ -45,6 +45,7 @@ type pack struct {
 	packFile
 	images   []packfile.Stored // those for training first
 	combined bool              // of several datasets
+	parts    []int64           // parts is packfile.Header.Parts.
 	gauge    prefetch.Gauge
 	ahead    *prefetcher
 }
@@ -167,6 +168,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	}
 	p := newPack(src)
 	p.combined = x.Datasets != nil
+	p.parts = x.Parts
 	p.images = make([]packfile.Stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))
 	origin := x.source(p)
 	end := int64(0)

@@ -28,8 +28,11 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 		w := newPackWriter(c, pick(all, ranges[part]))
 		w.Progress = nil
 		w.present = present[part*len(ranges[0]):]
-		err := w.store(ctx, out, span(len(w.rows)))
-		return &packfile.PartIndex{Images: w.images, Bytes: w.size}, err
+		if err := w.store(ctx, out, span(len(w.rows))); err != nil {
+			return nil, err
+		}
+		x := &packfile.PartIndex{Images: w.images, Bytes: w.size}
+		return x, appendThumbnails(x, out, w.thumbnails)
 	}
 	index := func(parts []*packfile.PartIndex) (packContents, error) {
 		c := c

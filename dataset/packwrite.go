@@ -136,6 +136,8 @@ type packWriter struct {
 	present    []bool   // present says which rows had their files when the parts were planned. It may be nil.
 	indexFiles []string // indexFiles are the files of the index, in the order in which they were written.
 
+	thumbnails []packfile.Thumbnail // thumbnails has an entry for each row, once that is loaded.
+
 	order []int // in which they are stored; boxes of one file share its bytes
 	size  int64
 	spool *spool // spool is nil if the images are read from the set as they are needed.
@@ -152,7 +154,7 @@ type packWriter struct {
 
 func newPackWriter(c packContents, rows pass) *packWriter {
 	c.images = make([]packfile.Stored, len(rows))
-	return &packWriter{packContents: c, rows: rows}
+	return &packWriter{packContents: c, rows: rows, thumbnails: make([]packfile.Thumbnail, len(rows))}
 }
 
 // load returns the bytes that are stored for an image, and its entry without the offset. Both are empty if the image is left out.
@@ -169,6 +171,9 @@ func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 		return nil, packfile.Stored{}, err
 	}
 	im := packfile.Stored{Width: int32(img.Rect.Dx()), Height: int32(img.Rect.Dy()), Length: int32(len(data)), SHA256: sha256.Sum256(data)}
+	if t, box := &w.thumbnails[image], s.Images[i].Box; t.Key == (packfile.ThumbnailKey{}) { // An upload loads an image again.
+		*t = packfile.Thumbnail{Key: packfile.KeyOf(im.SHA256, box), Pixels: s.decoder.thumbnailWith(img, data, box)}
+	}
 	if !w.Encoded {
 		data, im.Length = packedPixels(img), 0
 	}
@@ -208,10 +213,18 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 		return err
 	}
 	w.corrections = w.set.Corrections()
-	return w.writeIndex(func(name string, write func(io.Writer) error) error {
+	put := func(name string, write func(io.Writer) error) error {
 		w.indexFiles = append(w.indexFiles, name)
 		return writeSynced(filepath.Join(dir, name), write)
+	}
+	err = put(packfile.ThumbnailsFile, func(out io.Writer) error {
+		_, err := packfile.WriteThumbnails(out, w.thumbnails)
+		return err
 	})
+	if err != nil {
+		return err
+	}
+	return w.writeIndex(put)
 }
 
 // storageOrder returns the places of all rows in the order in which they are stored. An encoded pack is sorted by split and class.

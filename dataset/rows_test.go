@@ -271,9 +271,9 @@ func TestPackHasTheLowestVersionThatWillDo(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, imagesAt("a.ppm", "b.ppm", "c.ppm"))
 	for table, want := range map[string]string{
-		"path,label\na.ppm,a\nb.ppm,b\n":          "3 images.json.gz images.pack pack.json",
-		"path,label,size\na.ppm,a,1\nb.ppm,b,2\n": "3 columns.records images.json.gz images.pack pack.json",
-		"path,label\na.ppm,a\nb.ppm,b\nc.ppm,\n":  "4 columns.records images.pack images.records pack.json pieces.records",
+		"path,label\na.ppm,a\nb.ppm,b\n":          "3 images.json.gz images.pack pack.json thumbnails.records",
+		"path,label,size\na.ppm,a,1\nb.ppm,b,2\n": "3 columns.records images.json.gz images.pack pack.json thumbnails.records",
+		"path,label\na.ppm,a\nb.ppm,b\nc.ppm,\n":  "4 columns.records images.pack images.records pack.json pieces.records thumbnails.records",
 	} {
 		pack := packOfPath(t, PackOptions{Encoded: true}, put(t, dir, "t.csv", table))
 		x, err := readPackIndex(pack)

@@ -162,7 +162,7 @@ func TestSynthIsHard(t *testing.T) {
 	for i := range set.Test.Images {
 		img, err := set.Test.Decode(i)
 		require.NoError(t, err)
-		pixels = append(pixels, thumbnail(img, 16))
+		pixels = append(pixels, coarsePixels(img, 16))
 		colours = append(colours, histogram3(img))
 	}
 	labels := set.Test.Labels()
@@ -173,8 +173,8 @@ func TestSynthIsHard(t *testing.T) {
 	require.Less(t, c, 0.2)
 }
 
-// thumbnail returns n x n pixels, channels side by side.
-func thumbnail(img *image.RGBA, n int) []float64 {
+// coarsePixels returns n x n pixels, channels side by side.
+func coarsePixels(img *image.RGBA, n int) []float64 {
 	small := image.NewRGBA(image.Rect(0, 0, n, n))
 	draw.BiLinear.Scale(small, small.Rect, img, img.Rect, draw.Src, nil)
 	var out []float64

@@ -95,3 +95,20 @@ func Upright(img *image.RGBA, orientation int) *image.RGBA {
 	}
 	return out
 }
+
+// UprightPart returns where Upright puts the part at the top left of an image. Both are given by their sizes.
+func UprightPart(part, whole image.Point, orientation int) image.Rectangle {
+	w := walks[orientation-1]
+	var start image.Point
+	if w.right {
+		start.X = whole.X - part.X
+	}
+	if w.bottom {
+		start.Y = whole.Y - part.Y
+	}
+	end := start.Add(part)
+	if w.column.X == 0 {
+		return image.Rect(start.Y, start.X, end.Y, end.X)
+	}
+	return image.Rectangle{Min: start, Max: end}
+}

@@ -21,7 +21,7 @@ import (
 
 // A pack in parts has files of package parts in place of ImagesFile. Each is made of a shard or of a range of rows:
 //
-//	the stored images, with nothing between them
+//	the stored images, with nothing between them, and their thumbnails (thumbnails.go)
 //	a record stream: where each image lies, or why it is unusable; the listing of the shard, if it is one
 //	optionally the sorted rows of the shard and their description, in two light streams; where these begin; runMark
 //	the number of bytes of the images

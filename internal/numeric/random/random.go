@@ -15,32 +15,33 @@ type Purpose uint64
 
 // The decisions that are drawn.
 const (
-	ShardDeal     Purpose = iota + 1 // classes to shards; counters: epoch
-	ClassOrder                       // order of a shard's classes; counters: epoch, pass, shard
-	ImageOrder                       // order of a class's images; counters: epoch, class, round
-	Augment                          // crop, flip, colour of one image; counters: epoch, image, use
-	Lambda                           // mixing weight; counters: step[, pair]
-	PairType                         // kind of mixed pairs; counters: step
-	Init                             // initial parameters; counters: parameter number
-	ProxyInit                        // initial proxies; counters: class
-	Synth                            // generated images; counters: class[, image]
-	Cluster                          // k-means starts of NMI
-	Test                             // tests
-	MixLevel                         // level at which a step mixes; counters: step
-	LabelSplit                       // labels that are kept: of which classes; of which images, counters: class
-	Unlabelled                       // order of the unlabelled images; counters: round
-	Geometry                         // partners of rows in measures with mixed rows; counters: row, 0 of training or 1 of test
-	StandIn                          // order of the images that may take a broken one's place; counters: image
-	DropPath                         // branches that a row goes around; counters: step, row of the batch or, behind them, mix
-	SuperClass                       // super classes to steps, and order of their classes; counters: epoch, pass[, super class]
-	HoldOut                          // order of the classes, or of the images of one, that are held out; counters: 0 for the test or 1 for validation[, class]
-	ClassSample                      // classes whose proxies take part in a step; counters: step
-	QuerySample                      // queries of the evaluations before the last
-	ClassMix                         // lambda and pair type of each class of a batch; counters: step
-	HeldOutSample                    // order of the classes and groups that stay held out under a bound
-	GallerySample                    // classes and images of a bounded gallery, or of a head search
-	Spread                           // order in which shards receive the images of a batch; counters: step, round
-	FreshBatch                       // classes and images of a batch that is drawn anew; counters: step
+	ShardDeal      Purpose = iota + 1 // classes to shards; counters: epoch
+	ClassOrder                        // order of a shard's classes; counters: epoch, pass, shard
+	ImageOrder                        // order of a class's images; counters: epoch, class, round
+	Augment                           // crop, flip, colour of one image; counters: epoch, image, use
+	Lambda                            // mixing weight; counters: step[, pair]
+	PairType                          // kind of mixed pairs; counters: step
+	Init                              // initial parameters; counters: parameter number
+	ProxyInit                         // initial proxies; counters: class
+	Synth                             // generated images; counters: class[, image]
+	Cluster                           // k-means starts of NMI
+	Test                              // tests
+	MixLevel                          // level at which a step mixes; counters: step
+	LabelSplit                        // labels that are kept: of which classes; of which images, counters: class
+	Unlabelled                        // order of the unlabelled images; counters: round
+	Geometry                          // partners of rows in measures with mixed rows; counters: row, 0 of training or 1 of test
+	StandIn                           // order of the images that may take a broken one's place; counters: image
+	DropPath                          // branches that a row goes around; counters: step, row of the batch or, behind them, mix
+	SuperClass                        // super classes to steps, and order of their classes; counters: epoch, pass[, super class]
+	HoldOut                           // order of the classes, or of the images of one, that are held out; counters: 0 for the test or 1 for validation[, class]
+	ClassSample                       // classes whose proxies take part in a step; counters: step
+	QuerySample                       // queries of the evaluations before the last
+	ClassMix                          // lambda and pair type of each class of a batch; counters: step
+	HeldOutSample                     // order of the classes and groups that stay held out under a bound
+	GallerySample                     // classes and images of a bounded gallery, or of a head search
+	Spread                            // order in which shards receive the images of a batch; counters: step, round
+	FreshBatch                        // classes and images of a batch that is drawn anew; counters: step
+	ProjectionTree                    // lines of a tree that finds near-duplicates, always with the seed 0; counters: tree
 )
 
 // Rand is a small deterministic generator (xoshiro256**). The zero value is not usable: call Of.

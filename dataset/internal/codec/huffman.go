@@ -1,0 +1,133 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+const (
+	longestCode = 16 // bits
+	shortCode   = 10 // Codes up to this length are looked up at once.
+)
+
+// huffman is a table of codes of a JPEG file. The low four bits of a symbol count the bits of the value that follows its code.
+type huffman struct {
+	short   [1 << shortCode]code
+	ends    [longestCode + 1]int // ends has the number after the last code of each length.
+	places  [longestCode + 1]int // places turns a code of each length into the place of its symbol.
+	symbols []uint8
+}
+
+// code has the length 0 if it is not in a table.
+type code struct{ length, symbol uint8 }
+
+// readHuffman reads the counts and the symbols of a table. It returns nil if they are invalid.
+func readHuffman(data []byte) (h *huffman, rest []byte) {
+	if len(data) < longestCode {
+		return nil, nil
+	}
+	h = &huffman{symbols: data[longestCode:]}
+	next, place := 0, 0
+	for length := 1; length <= longestCode; length++ {
+		count := int(data[length-1])
+		if next+count > 1<<length || place+count > len(h.symbols) {
+			return nil, nil
+		}
+		h.places[length] = place - next
+		h.ends[length] = next + count
+		for k := 0; k < count && length <= shortCode; k++ {
+			for tail := range 1 << (shortCode - length) {
+				h.short[(next+k)<<(shortCode-length)+tail] = code{uint8(length), h.symbols[place+k]}
+			}
+		}
+		next = 2 * (next + count)
+		place += count
+	}
+	return h, h.symbols[place:]
+}
+
+// long returns the code at the top of some bits, given that it is not a short one.
+func (h *huffman) long(window uint64) code {
+	for length := shortCode + 1; length <= longestCode; length++ {
+		if number := int(window >> (64 - length)); number < h.ends[length] {
+			return code{uint8(length), h.symbols[number+h.places[length]]}
+		}
+	}
+	return code{}
+}
+
+// bits reads the entropy-coded data of a scan.
+type bits struct {
+	data    []byte // data is padded, so that an MCU which begins within it can be read without checks.
+	at, end uint
+	invalid bool // A code was not in its table.
+}
+
+// newBits takes the data up to the next segment, without its stuffed bytes and restart markers.
+func newBits(coded []byte) *bits {
+	const padding = 12*64*4 + 8 // An MCU has up to 12 blocks of 64 coefficients, each in under 4 bytes.
+	data := make([]byte, 0, len(coded)+padding)
+	for len(coded) > 0 {
+		plain, rest, _ := bytes.Cut(coded, []byte{0xff})
+		data = append(data, plain...)
+		if len(rest) == 0 || rest[0] != 0 && rest[0]&^7 != markRestart {
+			break
+		}
+		if rest[0] == 0 {
+			data = append(data, 0xff)
+		}
+		coded = rest[1:]
+	}
+	return &bits{data: data[:len(data)+padding], end: 8 * uint(len(data))}
+}
+
+func (b *bits) failed() bool { return b.invalid || b.at > b.end }
+
+// align skips the bits that pad the data before a restart marker.
+func (b *bits) align() { b.at = (b.at + 7) &^ 7 }
+
+// window returns at least the next 57 bits, from the top.
+func (b *bits) window() uint64 { return binary.BigEndian.Uint64(b.data[b.at/8:]) << (b.at % 8) }
+
+// difference reads by how much a DC coefficient differs from the last one.
+func (b *bits) difference(h *huffman) int64 {
+	window := b.window()
+	c := h.short[window>>(64-shortCode)]
+	if c.length == 0 {
+		c = h.long(window)
+	}
+	size := c.symbol & 15
+	b.invalid = b.invalid || c.length == 0
+	b.at += uint(c.length + size)
+	value := int64(window << c.length >> (64 - size))
+	if 2*value < 1<<size {
+		value -= 1<<size - 1
+	}
+	return value
+}
+
+// skipAC passes over the AC coefficients of a block.
+func (b *bits) skipAC(h *huffman) {
+	const endOfBlock, mostBits = 0, longestCode + 15
+	window, used := b.window(), uint(0)
+	for k := 1; k < BlockSide*BlockSide; k++ {
+		if used > 57-mostBits {
+			b.at += used
+			window = b.window()
+			used = 0
+		}
+		c := h.short[window>>(64-shortCode)]
+		if c.length == 0 {
+			c = h.long(window)
+			b.invalid = b.invalid || c.length == 0
+		}
+		length := uint(c.length+c.symbol&15) & 63
+		window <<= length
+		used += length
+		if c.symbol == endOfBlock {
+			break
+		}
+		k += int(c.symbol >> 4)
+	}
+	b.at += used
+}

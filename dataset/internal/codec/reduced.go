@@ -1,0 +1,211 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"image"
+	"image/color"
+)
+
+// BlockSide is the side of a block of a JPEG file, in pixels.
+const BlockSide = 8
+
+// The markers of a JPEG file (ITU-T T.81, table B.1).
+const (
+	markBaseline    = 0xc0
+	markExtended    = 0xc1
+	markProgressive = 0xc2
+	markHuffman     = 0xc4
+	markRestart     = 0xd0 // The next seven are restart markers too.
+	markScan        = 0xda
+	markQuantizers  = 0xdb
+	markInterval    = 0xdd
+	markApplication = 0xe0
+	markAdobe       = 0xee
+)
+
+// component is a colour component of a JPEG file.
+type component struct {
+	id, quantizer uint8
+	across, down  int // These count its blocks in a minimum coded unit (MCU).
+	dc, ac        *huffman
+	means         []uint8 // means has a value for each block, row by row.
+	stride        int
+}
+
+// frame is what the segments before the first scan say.
+type frame struct {
+	size        image.Point
+	progressive bool
+	components  []component
+	quantizers  [4]int // These are the steps of the DC coefficients.
+	tables      [2][4]*huffman
+	interval    int // interval counts the MCUs between two restart markers, or is 0.
+}
+
+// DecodeBlockMeans decodes a JPEG file to one pixel for each block, from the DC coefficients alone, and returns the file's own size too.
+// It computes with integers. It returns nil for other formats, for rare kinds of JPEG such as CMYK, for a file whose shorter side is below
+// leastSide, and for most damage.
+func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
+	var f frame
+	data, isJPEG := bytes.CutPrefix(data, []byte("\xff\xd8"))
+	for isJPEG && len(data) >= 4 && data[0] == 0xff {
+		marker, end := data[1], 2+int(binary.BigEndian.Uint16(data[2:]))
+		if end < 4 || end > len(data) {
+			break
+		}
+		segment, rest := data[4:end], data[end:]
+		if marker == markScan && min(f.size.X, f.size.Y) >= max(1, leastSide) && f.scan(segment, rest) {
+			return f.pixels(), f.size
+		}
+		if !f.take(marker, segment) {
+			break
+		}
+		data = rest
+	}
+	return nil, image.Point{}
+}
+
+// take reads a segment that precedes the first scan, and reports whether decoding can go on.
+func (f *frame) take(marker byte, segment []byte) bool {
+	switch marker {
+	case markBaseline, markExtended, markProgressive:
+		f.progressive = marker == markProgressive
+		return f.components == nil && f.takeComponents(segment)
+	case markHuffman:
+		return f.takeTables(segment)
+	case markQuantizers:
+		const tableBytes = 1 + BlockSide*BlockSide
+		for ; len(segment) >= tableBytes && segment[0] < 4; segment = segment[tableBytes:] {
+			f.quantizers[segment[0]] = int(segment[1])
+		}
+		return len(segment) == 0
+	case markInterval:
+		if len(segment) == 2 {
+			f.interval = int(binary.BigEndian.Uint16(segment))
+		}
+		return len(segment) == 2
+	case markAdobe:
+		const transform = 11 // This byte is 0 if the components are not YCbCr.
+		return len(segment) <= transform || segment[transform] != 0
+	}
+	return marker >= markApplication && marker != 0xff
+}
+
+func (f *frame) takeComponents(segment []byte) bool {
+	if len(segment) < 6 || segment[0] != 8 || len(segment) != 6+3*int(segment[5]) {
+		return false
+	}
+	f.size = image.Pt(int(binary.BigEndian.Uint16(segment[3:])), int(binary.BigEndian.Uint16(segment[1:])))
+	for rest := segment[6:]; len(rest) > 0; rest = rest[3:] {
+		c := component{id: rest[0], across: int(rest[1] >> 4), down: int(rest[1] & 15), quantizer: rest[2]}
+		if min(c.across, c.down) < 1 || max(c.across, c.down) > 2 || c.quantizer > 3 {
+			return false
+		}
+		f.components = append(f.components, c)
+	}
+	if int64(f.size.X)*int64(f.size.Y) > maxPixels {
+		return false
+	}
+	if len(f.components) == 1 { // A single component is not interleaved.
+		f.components[0].across = 1
+		f.components[0].down = 1
+		return true
+	}
+	return len(f.components) == 3 && f.components[0].id != 'R'
+}
+
+func (f *frame) takeTables(segment []byte) bool {
+	for len(segment) > 0 {
+		kind, number := segment[0]>>4, segment[0]&15
+		table, rest := readHuffman(segment[1:])
+		if table == nil || kind > 1 || number > 3 {
+			return false
+		}
+		f.tables[kind][number] = table
+		segment = rest
+	}
+	return true
+}
+
+// unit returns the blocks of an MCU in each direction.
+func (f *frame) unit() (across, down int) {
+	for _, c := range f.components {
+		across = max(across, c.across)
+		down = max(down, c.down)
+	}
+	return across, down
+}
+
+// scan decodes the first scan, which must have all components. That of a progressive file has only the high bits of the DC coefficients.
+func (f *frame) scan(header, coded []byte) bool {
+	n := len(f.components)
+	if len(header) != 4+2*n || int(header[0]) != n || header[1+2*n] != 0 || header[3+2*n] > 3 {
+		return false
+	}
+	across, down := f.unit()
+	columns, rows := roundUp(f.size.X, BlockSide*across), roundUp(f.size.Y, BlockSide*down)
+	for k := range f.components {
+		c, tables := &f.components[k], header[2+2*k]
+		c.dc = f.tables[0][tables>>4&3]
+		c.ac = f.tables[1][tables&3]
+		if header[1+2*k] != c.id || c.dc == nil || c.ac == nil && !f.progressive || columns*rows > 8*len(coded) {
+			return false
+		}
+		c.stride = columns * c.across
+		c.means = make([]uint8, c.stride*rows*c.down)
+	}
+	return f.decodeUnits(newBits(coded), columns, rows, header[3+2*n])
+}
+
+// decodeUnits fills the means of all components. lowBits is the number of bits that the coefficients lack.
+func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
+	var last [3]int64
+	for unit := range columns * rows {
+		if f.interval > 0 && unit%f.interval == 0 {
+			in.align()
+			last = [3]int64{}
+		}
+		column, row := unit%columns, unit/columns
+		for k := range f.components {
+			c := &f.components[k]
+			for y := range c.down {
+				for x := range c.across {
+					last[k] += in.difference(c.dc)
+					if !f.progressive {
+						in.skipAC(c.ac)
+					}
+					doubled := (2*last[k]+1)<<lowBits - 1 // This is twice the middle of the values that the high bits leave open.
+					mean := 128 + (doubled*int64(f.quantizers[c.quantizer])+BlockSide)>>4
+					c.means[(row*c.down+y)*c.stride+column*c.across+x] = uint8(min(max(mean, 0), 255))
+				}
+			}
+		}
+		if in.failed() {
+			return false
+		}
+	}
+	return true
+}
+
+func (f *frame) pixels() *image.RGBA {
+	img := image.NewRGBA(image.Rect(0, 0, roundUp(f.size.X, BlockSide), roundUp(f.size.Y, BlockSide)))
+	across, down := f.unit()
+	out := img.Pix
+	for y := range img.Rect.Dy() {
+		for x := range img.Rect.Dx() {
+			values := [3]uint8{0, 128, 128}
+			for k := range f.components {
+				c := &f.components[k]
+				values[k] = c.means[(y*c.down>>(down-1))*c.stride+x*c.across>>(across-1)]
+			}
+			out[0], out[1], out[2] = color.YCbCrToRGB(values[0], values[1], values[2])
+			out[3] = 0xff
+			out = out[4:]
+		}
+	}
+	return img
+}
+
+// roundUp returns how many parts of a size cover a length.
+func roundUp(length, size int) int { return (length + size - 1) / size }

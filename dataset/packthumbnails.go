@@ -1,0 +1,71 @@
+package dataset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/thumbnail"
+)
+
+// appendThumbnails ends the images of a part with their thumbnails.
+func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumbnail) error {
+	bytes, err := packfile.WriteThumbnails(out, all)
+	x.Bytes += bytes
+	return err
+}
+
+// readThumbnails sets found to the thumbnails that the pack has of some of its images, and calls done for each.
+func (p *pack) readThumbnails(ctx context.Context, images pass, found []thumbnail.Thumbnail, done func()) error {
+	ends := slices.Clone(p.parts)
+	for k := 1; k < len(ends); k++ {
+		ends[k] += ends[k-1]
+	}
+	wanted := make([]map[packfile.ThumbnailKey][]int, len(ends)+1) // Without parts, all images are in the last one.
+	for k, im := range images {
+		stored := p.images[im.split.numbers[im.index]]
+		part, _ := slices.BinarySearch(ends, stored.Offset+1)
+		if wanted[part] == nil {
+			wanted[part] = map[packfile.ThumbnailKey][]int{}
+		}
+		key := packfile.KeyOf(stored.SHA256, im.image().Box)
+		wanted[part][key] = append(wanted[part][key], k)
+	}
+	return parallel.Each(ctx, hashers, len(wanted), func(part int) (err error) {
+		take := func(t *packfile.Thumbnail) {
+			for _, k := range wanted[part][t.Key] {
+				found[k] = t.Pixels
+				done()
+			}
+			delete(wanted[part], t.Key)
+		}
+		dir := images[0].split.Root
+		switch {
+		case wanted[part] == nil:
+		case part < len(ends):
+			err = packfile.ReadThumbnails(io.NewSectionReader(p, ends[part]-p.parts[part], p.parts[part]), take)
+		default:
+			err = readThumbnailsFile(dir, take)
+		}
+		if err != nil {
+			return fmt.Errorf("dataset: the thumbnails of the pack %s cannot be read: %w; if they are damaged, copy it again, or pack the files again", dir, err)
+		}
+		return nil
+	})
+}
+
+func readThumbnailsFile(dir string, take func(*packfile.Thumbnail)) error {
+	src, size, err := openSource(dir, packfile.ThumbnailsFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(packfile.ReadThumbnails(io.NewSectionReader(src, 0, size), take), src.Close())
+}

@@ -1,0 +1,99 @@
+package dataset
+
+import (
+	"context"
+	"image"
+	"runtime"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/internal/thumbnail"
+)
+
+// The thumbnail of an image follows from its file and its box alone. No Delivery changes it, and libjpeg-turbo has no part in it.
+
+// leastReduced is the shorter side from which the blocks of a JPEG file are fine enough for a thumbnail.
+const leastReduced = 256
+
+// thumbnailOf returns that of a file or of a box in it, upright. It is zero if the file cannot be decoded.
+func thumbnailOf(data []byte, box image.Rectangle) thumbnail.Thumbnail {
+	if blocks, region := reduce(data, box); blocks != nil {
+		return thumbnail.Of(blocks, codec.BlockSide, region)
+	}
+	plain := decoder{delivery: Delivery{ExifRotation: RotationOn}}
+	img, err := plain.decodeBox(data, box)
+	if err != nil {
+		return thumbnail.Thumbnail{}
+	}
+	return thumbnail.Of(img, 1, img.Rect)
+}
+
+// reduce returns the upright means of the blocks of a large JPEG file, and where the box lies among their pixels. Otherwise it returns nil.
+func reduce(data []byte, box image.Rectangle) (blocks *image.RGBA, region image.Rectangle) {
+	if !box.Empty() && min(box.Dx(), box.Dy()) < leastReduced {
+		return nil, region
+	}
+	blocks, size := codec.DecodeBlockMeans(data, leastReduced)
+	if blocks == nil {
+		return nil, region
+	}
+	orientation := codec.Orientation(data)
+	region = codec.UprightPart(size, blocks.Rect.Size().Mul(codec.BlockSide), orientation)
+	if !box.Empty() {
+		region = box.Add(region.Min).Intersect(region)
+	}
+	if region.Empty() {
+		return nil, region
+	}
+	return codec.Upright(blocks, orientation), region
+}
+
+// thumbnailWith is thumbnailOf for a caller to which d has given the pixels already. It uses them if they are the same.
+func (d *decoder) thumbnailWith(img *image.RGBA, data []byte, box image.Rectangle) thumbnail.Thumbnail {
+	if d.delivery.Store > 0 || codec.Sniff(data).Name == "JPEG" || d.delivery.ExifRotation != RotationOn && codec.Orientation(data) != 1 {
+		return thumbnailOf(data, box)
+	}
+	return thumbnail.Of(img, 1, img.Rect)
+}
+
+// Thumbnails returns those of some images, with which a split finds near-duplicates. It takes them from a pack that has them, and decodes
+// the others on all cores. A broken or missing image gets the zero value. done is called after each image.
+func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]thumbnail.Thumbnail, error) {
+	all := s.passOver(images)
+	found := make([]thumbnail.Thumbnail, len(all))
+	if p := s.pack(); p != nil {
+		if err := p.readThumbnails(ctx, all, found, done); err != nil {
+			return nil, err
+		}
+	}
+	missing := slices.DeleteFunc(span(len(all)), func(k int) bool { return found[k] != thumbnail.Thumbnail{} })
+	err := pass(pick(all, missing)).readEach(ctx, runtime.GOMAXPROCS(0), false, func(n int) error {
+		defer done()
+		k := missing[n]
+		err := Persistently(ctx, func() (err error) {
+			found[k], err = s.thumbnail(all[k].index)
+			return err
+		})
+		if Unusable(err) {
+			return nil
+		}
+		return err
+	})
+	return found, err
+}
+
+// thumbnail decodes that of image i. A raw pack has only its own pixels.
+func (s *Split) thumbnail(i int) (t thumbnail.Thumbnail, err error) {
+	if _, raw := s.origin.(pixelSource); raw {
+		img, _, err := s.decodeFile(i, nil)
+		if err != nil {
+			return t, err
+		}
+		return thumbnail.Of(img, 1, img.Rect), nil
+	}
+	data, err := s.source().read(s, i)
+	if err != nil {
+		return t, err
+	}
+	return thumbnailOf(data, s.Images[i].Box), nil
+}

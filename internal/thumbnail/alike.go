@@ -1,0 +1,68 @@
+package thumbnail
+
+// Two images are near-duplicates within three limits. The contrast of an image is the root mean square (RMS) of the differences between
+// neighbouring cells, and the lower of the two counts. Unlike the variance, it hardly grows with uneven lighting that both images share.
+// A blank image has none, and is like no other. bench/duplicates measures what these limits find.
+const (
+	mostBrighter = 8  // This many grey levels may lie between their mean brightnesses.
+	percent      = 15 // The RMS difference of their brightnesses, less those means, stays below this percentage of the contrast.
+	colourLeeway = 3  // The RMS difference of their chromas may be this many levels, or the same percentage of the chroma's contrast.
+)
+
+// measured is a thumbnail with what each comparison needs of it.
+type measured struct {
+	*Thumbnail
+	mean int64 // mean is the brightness above the least one, in parts of a level.
+	// These are the limits of the sums of squared differences.
+	patternLimit, colourLimit int64
+}
+
+func measure(t *Thumbnail) measured {
+	m := measured{Thumbnail: t}
+	for _, value := range t.luma() {
+		m.mean += int64(value)
+	}
+	m.mean = (m.mean*t.step() + cells/2) / cells
+	m.patternLimit = t.step() * t.step() * squaredContrast(t.luma()[:], side) * percent * percent / (100 * 100)
+	colour := squaredContrast(t.chroma()[:colourCells], side/2) + squaredContrast(t.chroma()[colourCells:], side/2)
+	m.colourLimit = max(2*colourCells*colourLeeway*colourLeeway, colour*percent*percent/(100*100))
+	return m
+}
+
+// squaredContrast returns the square of the contrast of n x n cells, times their number.
+func squaredContrast(plane []uint8, n int) (sum int64) {
+	for line := range n {
+		for k := 1; k < n; k++ {
+			across := int64(plane[line*n+k]) - int64(plane[line*n+k-1])
+			down := int64(plane[k*n+line]) - int64(plane[(k-1)*n+line])
+			sum += across*across + down*down
+		}
+	}
+	return sum * int64(n) / int64(2*(n-1))
+}
+
+// pattern returns the brightness of a cell less the mean.
+func (m *measured) pattern(cell int) int64 { return int64(m.luma()[cell])*m.step() - m.mean }
+
+// alike reports whether two images are near-duplicates.
+func alike(a, b *measured) bool {
+	brighter := a.least() + a.mean - b.least() - b.mean
+	if max(brighter, -brighter) > mostBrighter*level {
+		return false
+	}
+	left := min(a.patternLimit, b.patternLimit)
+	for k := 0; k < cells && left > 0; k++ {
+		cell := k * 103 % cells // This order soon reaches all parts of the image, so most comparisons end early.
+		d := a.pattern(cell) - b.pattern(cell)
+		left -= d * d
+	}
+	if left <= 0 {
+		return false
+	}
+	left = min(a.colourLimit, b.colourLimit)
+	for cell, value := range a.chroma() {
+		d := int64(value) - int64(b.chroma()[cell])
+		left -= d * d
+	}
+	return left >= 0
+}

@@ -1,0 +1,132 @@
+package thumbnail
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/numeric/unionfind"
+)
+
+// Many thumbnails are searched with a forest of random projection trees. A tree halves them again and again, along the line through two of
+// them, and compares all pairs within each leaf. Near-duplicates lie close together on every line, so some tree leaves them in one leaf.
+// The halves are equal however many images are alike, which bounds the comparisons of each image by trees x leafSize.
+const (
+	trees    = 8
+	leafSize = 64
+)
+
+// Join returns pairs of places that connect the near-duplicates among some thumbnails. Each pair has the first image of a group, and another.
+func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
+	images := make([]measured, len(all))
+	for i := range all {
+		images[i] = measure(&all[i])
+	}
+	forest, size := make([]tree, trees), leafSize
+	if len(all) <= trees*leafSize {
+		forest = forest[:1]
+		size = len(all)
+	}
+	err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(forest), func(k int) error {
+		forest[k] = tree{images: images, groups: unionfind.New(len(all)), draw: random.Of(0, random.ProjectionTree, uint64(k)), leafSize: size}
+		members := make([]member, len(all))
+		for place, image := range forest[k].draw.Perm(len(all)) {
+			members[place].image = image
+		}
+		forest[k].search(ctx, members)
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, err
+	}
+	groups := forest[0].groups
+	for _, t := range forest[1:] {
+		for i := range all {
+			groups.Join(i, int(t.groups.Root(i)))
+		}
+	}
+	for i := range all {
+		if first := int(groups.Root(i)); first != i {
+			pairs = append(pairs, [2]int{first, i})
+		}
+	}
+	return pairs, nil
+}
+
+type tree struct {
+	images   []measured
+	groups   unionfind.Sets
+	draw     *random.Rand
+	leafSize int
+}
+
+// member is an image of a node, with its place on the node's line. Images with the same place are ordered by chance.
+type member struct {
+	image     int
+	place     int64
+	tieBreaks uint64
+}
+
+// search joins the near-duplicates that the leaves below a node have.
+func (t *tree) search(ctx context.Context, members []member) {
+	if len(members) <= t.leafSize {
+		t.compareAll(members)
+		return
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	half := len(members) / 2
+	l := lineThrough(&t.images[members[t.draw.IntN(half)].image], &t.images[members[half+t.draw.IntN(half)].image])
+	for k := range members {
+		members[k].place = l.project(&t.images[members[k].image])
+		members[k].tieBreaks = t.draw.Uint64()
+	}
+	slices.SortFunc(members, func(a, b member) int {
+		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.tieBreaks, b.tieBreaks), a.image-b.image)
+	})
+	t.search(ctx, members[:half])
+	t.search(ctx, members[half:])
+}
+
+func (t *tree) compareAll(members []member) {
+	for k, a := range members {
+		for _, b := range members[:k] {
+			if t.groups.Root(a.image) != t.groups.Root(b.image) && alike(&t.images[a.image], &t.images[b.image]) {
+				t.groups.Join(a.image, b.image)
+			}
+		}
+	}
+}
+
+// line is a direction among the patterns and chromas of thumbnails.
+type line struct {
+	pattern [cells]int64
+	chroma  [2 * colourCells]int64
+	sum     int64 // sum is that of pattern.
+}
+
+func lineThrough(a, b *measured) (l line) {
+	for cell := range l.pattern {
+		l.pattern[cell] = a.pattern(cell) - b.pattern(cell)
+		l.sum += l.pattern[cell]
+	}
+	for cell := range l.chroma {
+		l.chroma[cell] = (int64(a.chroma()[cell]) - int64(b.chroma()[cell])) * level
+	}
+	return l
+}
+
+func (l *line) project(m *measured) int64 {
+	var luma, chroma int64
+	for cell, value := range m.luma() {
+		luma += l.pattern[cell] * int64(value)
+	}
+	for cell, value := range m.chroma() {
+		chroma += l.chroma[cell] * int64(value)
+	}
+	return luma*m.step() - l.sum*m.mean + chroma*level
+}

@@ -1,0 +1,124 @@
+// Package thumbnail finds near-duplicates: images that were saved again, resized or slightly brightened. It does not find crops or
+// mirror images.
+//
+// A Thumbnail has the brightness of an image at 16 x 16 cells and its colour at 8 x 8. Two images are near-duplicates if their thumbnails
+// differ by little against their contrast (alike.go). All arithmetic is in integers, so every machine finds the same ones.
+//
+// Join compares all pairs of a few thumbnails. Of many, it compares each with a bounded number of others (search.go).
+package thumbnail
+
+import (
+	"image"
+	"slices"
+)
+
+// Version is raised whenever a file would get another thumbnail. Stored thumbnails of another version are not used.
+const Version = 1
+
+const (
+	side        = 16
+	cells       = side * side
+	colourCells = cells / 4
+	level       = 16 // Brightness is computed in so many parts of a grey level, since pale textures have less contrast than one.
+)
+
+// Thumbnail is the same in memory and in a pack. Its zero value stands for an image that cannot be decoded, and is like no other.
+//
+//	1 byte     the step of the brightness, from 1 to level
+//	1 byte     the least brightness, in grey levels
+//	256 bytes  the brightness above that, in steps
+//	128 bytes  the chroma: Cb, then Cr
+type Thumbnail [2 + cells + 2*colourCells]uint8
+
+func (t *Thumbnail) step() int64                     { return int64(t[0]) }
+func (t *Thumbnail) least() int64                    { return int64(t[1]) * level }
+func (t *Thumbnail) luma() *[cells]uint8             { return (*[cells]uint8)(t[2:]) }
+func (t *Thumbnail) chroma() *[2 * colourCells]uint8 { return (*[2 * colourCells]uint8)(t[2+cells:]) }
+
+// Of returns the thumbnail of a region of an image, which must not be empty. img starts at (0, 0), and each of its pixels stands for
+// scale x scale of those in which the region is given.
+func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
+	var luma [cells]int64
+	var chroma [2 * colourCells]int64
+	for cell, rgb := range shrink(img, scale, region) {
+		r, g, b := rgb[0], rgb[1], rgb[2]
+		luma[cell] = (77*r + 150*g + 29*b + 128) >> 8
+		coarse := cell/(2*side)*(side/2) + cell%side/2
+		chroma[coarse] += 128*b - 43*r - 85*g
+		chroma[colourCells+coarse] += 128*r - 107*g - 21*b
+	}
+	t[1] = uint8(slices.Min(luma[:]) / level)
+	t[0] = uint8(max(1, (slices.Max(luma[:])-t.least()+254)/255))
+	for cell, value := range luma {
+		t.luma()[cell] = uint8((value - t.least() + t.step()/2) / t.step())
+	}
+	const unit = 4 * 256 * level
+	for cell, sum := range chroma {
+		t.chroma()[cell] = uint8(min((sum+128*unit+unit/2)/unit, 255))
+	}
+	return t
+}
+
+// shrink returns the red, green and blue of each cell, in parts of a level.
+func shrink(img *image.RGBA, scale int, region image.Rectangle) (out [cells][3]int64) {
+	columns := filters(region.Min.X, region.Max.X, scale)
+	left := region.Min.X / scale
+	row := make([]uint32, 4*((region.Max.X+scale-1)/scale-left))
+	for y, vertical := range filters(region.Min.Y, region.Max.Y, scale) {
+		clear(row)
+		for k, weight := range vertical.weights {
+			pixels := img.Pix[img.PixOffset(left, vertical.first+k):][:len(row)]
+			for i, value := range pixels {
+				row[i] += weight * uint32(value)
+			}
+		}
+		for x, horizontal := range columns {
+			var sums [3]int64
+			for k, weight := range horizontal.weights {
+				for c, value := range row[4*(horizontal.first+k-left):][:3] {
+					sums[c] += int64(weight) * int64(value)
+				}
+			}
+			total := vertical.total * horizontal.total
+			for c, sum := range sums {
+				out[y*side+x][c] = (sum*level + total/2) / total
+			}
+		}
+	}
+	return out
+}
+
+// filter has the weights of the pixels from first on.
+type filter struct {
+	first   int
+	weights []uint32
+	total   int64
+}
+
+// filters divides a range into cells. The filter of each is a triangle that reaches to the centres of its neighbours, and a pixel weighs
+// as much as the area above it. A box would make the cells depend on where the edges of the pixels fall, which resizing changes.
+func filters(start, end, scale int) (all [side]filter) {
+	const width = 1024 // This is the width of a cell in the units of place.
+	place := func(pixel int) int64 {
+		return int64(min(max(pixel*scale, start), end)-start) * side * width / int64(end-start)
+	}
+	area := func(offset int64) int64 { // The area lies to the left of an offset from the centre.
+		offset = min(max(offset, -width), width)
+		return width*width + 2*width*offset - offset*max(offset, -offset)
+	}
+	first := start / scale
+	for cell := range all {
+		centre := int64(cell*width + width/2)
+		for place(first+1) <= centre-width {
+			first++
+		}
+		f := filter{first: first}
+		for pixel := first; pixel*scale < end && place(pixel) < centre+width; pixel++ {
+			weight := area(place(pixel+1)-centre) - area(place(pixel)-centre)
+			f.weights = append(f.weights, uint32(weight))
+			f.total += weight
+		}
+		all[cell] = f
+	}
+	return all
+}
