@@ -41,6 +41,9 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if err != nil {
 		return nil, err
 	}
+	if n.HasNoRun() {
+		engines.UseDefaultPrecision(n.Recipe, "")
+	}
 	threads := runtime.GOMAXPROCS(0)
 	all, at, err := engines.OpenAll(n.Recipe, "auto", threads)
 	if err != nil {

@@ -298,8 +298,3 @@ func (s *resolution) onGPUs() bool {
 	gpus, _ := s.gpus()
 	return gpus
 }
-
-func (s *resolution) hasBF16(string) bool {
-	gpus, bf16 := s.gpus()
-	return gpus && bf16
-}

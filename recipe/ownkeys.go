@@ -32,6 +32,9 @@ func ownKeysIn(text []byte) []string {
 	return append([]string{}, strings.Fields(string(line))...)
 }
 
+// ListsOwnKey reports whether a line of OwnKeys has a key.
+func ListsOwnKey(line, key string) bool { return slices.Contains(ownKeysIn([]byte("\n"+line)), key) }
+
 // isOwn reports whether the user has stated a key, in a file, in an override or with --from.
 func (s *resolution) isOwn(key string) bool {
 	if s.facts.From != "" && namesInitialModel(key) {

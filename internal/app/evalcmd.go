@@ -149,7 +149,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if o.index != "" {
 		return o.measureIndex(ctx, cmd)
 	}
-	n, err := o.openNetwork(ctx, o.checkpoint)
+	n, err := o.openNetwork(ctx, o.checkpoint, nil)
 	if err != nil {
 		return err
 	}

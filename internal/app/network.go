@@ -22,11 +22,6 @@ import (
 
 // openNetwork opens what a user has named as the network to use: see trained.Open.
 func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
-	return new(encoding).openNetwork(ctx, name)
-}
-
-// openNetwork also gives the network the precision and the fit of the flags.
-func (o *encoding) openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	n, err := trained.Open(ctx, name, fetching())
 	if errors.Is(err, context.Canceled) {
 		return nil, cli.ErrInterrupted
@@ -34,24 +29,57 @@ func (o *encoding) openNetwork(ctx context.Context, name string) (*trained.Netwo
 	if result, unread := rundir.ReadResult(name); err == nil && unread == nil && result.Pending != "" {
 		fetching().Note(fmt.Sprintf("the %s of %s is pending, so this is the model from before it; metrix train with --resume continues the run", result.Pending, name))
 	}
-	if err == nil && o.precision != "" {
-		engines.UsePrecision(&n.Recipe.Engine, o.precision)
-	}
-	if err == nil && o.fit != "" {
-		err = n.SetFit(o.fit)
-	}
-	if err == nil && n.Recipe.KeepsFeatures() { // the feature cache is shared only with workers that use the same instructions
-		as := recipe.Engine{ISA: "auto", Precision: n.Recipe.Engine.Precision}
-		engines.FixISA(&as)
-		return n, engines.UseISA(as.ISA)
-	}
 	return n, cli.Usage(err)
 }
+
+// openNetwork also gives the network its fit and its precision. If its embeddings will be compared with those of an index, that is not nil.
+func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.Table) (*trained.Network, error) {
+	n, err := openNetwork(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if o.fit != "" {
+		if err := n.SetFit(o.fit); err != nil {
+			return nil, cli.Usage(err)
+		}
+	}
+	if index != nil {
+		if n.Published && o.fit == "" && index.Fit != "" { // also another pretrained model, which replaces the index
+			_ = n.SetFit(index.Fit) // only a run refuses it
+		}
+		n.PrepareAs(index.Network, index.Preprocessing)
+	}
+	o.choosePrecision(n, index)
+	if !n.Recipe.KeepsFeatures() {
+		return n, nil
+	}
+	as := recipe.Engine{ISA: "auto", Precision: n.Recipe.Engine.Precision}
+	engines.FixISA(&as)
+	return n, engines.UseISA(as.ISA) // The feature cache is shared only with workers that use the same instructions.
+}
+
+// choosePrecision takes that of the flag, or else that of the model's index, or else the model's default.
+func (o *encoding) choosePrecision(n *trained.Network, index *vectors.Table) {
+	network, _ := n.Identity()
+	switch e := &n.Recipe.Engine; {
+	case o.precision != "":
+		engines.UsePrecision(e, o.precision)
+	case index != nil && index.Network == network:
+		if slices.Contains(precisions(), index.Precision) && index.Precision != e.Precision {
+			engines.UsePrecision(e, index.Precision)
+		}
+	case n.HasNoRun():
+		engines.UseDefaultPrecision(n.Recipe, o.engine)
+	}
+}
+
+// precisions are the values of --precision.
+func precisions() []string { return []string{"f32", "tf32", "bf16"} }
 
 // encoding are the flags of commands that embed images.
 type encoding struct {
 	engine    string
-	precision string // empty for the model's
+	precision string // empty for the default
 	fit       string // of a pretrained model; empty for its own
 	threads   int
 	devices   engines.Count // 0 for the default of the command
@@ -61,12 +89,12 @@ type encoding struct {
 func (o *encoding) flags(f *pflag.FlagSet) {
 	o.threads = runtime.GOMAXPROCS(0)
 	f.StringVar(&o.engine, "engine", "auto", engines.Usage)
-	f.Func("precision", "`type` to compute in: f32, tf32 or bf16; f32 is used where another is unavailable or slower (default: the model's)", o.parsePrecision)
+	f.Func("precision", "`type` to compute in: f32, tf32 or bf16; f32 is used where another is unavailable or slower (default: the index's, or else the model's)", o.parsePrecision)
 	f.Func("threads", "`number` of cores to use, at most 1024 (default: all)", cli.Threads(&o.threads, 1))
 }
 
 func (o *encoding) parsePrecision(text string) error {
-	if !slices.Contains([]string{"f32", "tf32", "bf16"}, text) {
+	if !slices.Contains(precisions(), text) {
 		return errors.New("it must be f32, tf32 or bf16")
 	}
 	o.precision = text
@@ -108,15 +136,9 @@ func sayPlacement(cmd *cobra.Command, at engines.Placement) {
 
 // open opens a network for embedding. If its embeddings will be compared with those of an index, that is not nil.
 func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, index *vectors.Table) (*encoder.Encoder, error) {
-	n, err := o.openNetwork(ctx, name)
+	n, err := o.openNetwork(ctx, name, index)
 	if err != nil {
 		return nil, err
-	}
-	if index != nil {
-		if n.Published && o.fit == "" && index.Fit != "" { // also another pretrained model, which replaces the index
-			_ = n.SetFit(index.Fit) // only a run refuses it
-		}
-		n.PrepareAs(index.Network, index.Preprocessing)
 	}
 	e, err := o.newEncoder(n)
 	if err != nil {

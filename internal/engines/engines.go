@@ -189,6 +189,9 @@ func Check(r *recipe.Recipe) error {
 	if err != nil {
 		return err
 	}
+	if err := CheckBF16(r, ""); err != nil {
+		return usererror.Mark(err)
+	}
 	if cuda.Built && e.Name != "onednn" || Accelerated() && (e.Name == "xla" || e.Name == "auto") {
 		return nil
 	}

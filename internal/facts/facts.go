@@ -36,6 +36,8 @@ type All[R any] struct {
 	Turbo func() bool
 	// GPU reports whether the recipe runs on GPUs, and whether those have bf16.
 	GPU func(r *R) (gpus, bf16 bool)
+	// FastBF16 reports whether the engine onednn would compute the recipe with the instruction set avx512_core_bf16.
+	FastBF16 func(r *R) bool
 
 	// Chosen is no fact, and no rule sees it. It is told each key that the user's own files and overrides state, with that value.
 	Chosen func(key, value string)

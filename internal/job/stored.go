@@ -112,6 +112,9 @@ func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
 		was.Engine.Name = r.Recipe.Engine.Name
 		was.Engine.Precision = r.Recipe.Engine.Precision
 	}
+	if r.LeavesCPUPrecision() {
+		was.Engine.Precision = r.Recipe.Engine.Precision
+	}
 	if r.LeavesDecoder {
 		was.Data.Decoder = r.Recipe.Data.Decoder
 	}

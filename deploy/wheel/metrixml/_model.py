@@ -61,10 +61,11 @@ class Model:
         threads: int | None,
         progress: bool,
         fit: str | None = None,
+        precision: str | None = None,
     ) -> None:
         self._weights = source if isinstance(source, Weights) else Weights(os.fspath(source), False)
-        self._options = (engine, threads, progress, fit)
-        self._flags = flags(engine=engine, threads=threads, fit=fit)
+        self._options = (engine, threads, progress, fit, precision)
+        self._flags = flags(engine=engine, threads=threads, fit=fit, precision=precision)
         self._progress = progress
         self._lock = threading.RLock()
         self._closed = False
@@ -278,6 +279,7 @@ def load(
     threads: int | None = None,
     progress: bool = True,
     fit: str | None = None,
+    precision: str | None = None,
 ) -> Model:
     """Loads a model for inference. Use it in a `with` statement, or call `close`.
 
@@ -287,8 +289,9 @@ def load(
         threads: The number of cores; by default all.
         progress: Shows metrix's messages and progress bars.
         fit: "crop" or "squeeze", in place of a pretrained model's own. It holds for all methods but `export`.
+        precision: "f32", "tf32" or "bf16"; by default that of the index that was searched last, or else the model's.
 
     Raises:
         MetrixError: The model cannot be loaded.
     """
-    return Model(source, engine, threads, progress, fit)
+    return Model(source, engine, threads, progress, fit, precision)

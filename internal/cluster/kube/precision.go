@@ -8,8 +8,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The default of engine.precision depends on the GPU, which is known only in the pod. A recipe that has that default therefore goes to
-// the pods without the key, and the first worker decides, as metrix train does. So it does for data.decoder (job.Request.LeavesDecoder).
+// The default of engine.precision depends on the GPU or the processor, which is known only in the pod. A recipe that has that default
+// therefore goes to the pods without the key, and the first worker decides, as metrix train does. So it does for data.decoder
+// (job.Request.LeavesDecoder).
 
 // withoutBF16 returns the recipe that each run, by its folder, would have on GPUs without bf16. It is nil for an order without GPUs.
 func (o *Order) withoutBF16(ctx context.Context, q job.Request) (map[string]*recipe.Recipe, error) {
@@ -24,9 +25,13 @@ func (o *Order) withoutBF16(ctx context.Context, q job.Request) (map[string]*rec
 	})
 }
 
-// leavesPrecision reports whether the text of a recipe can leave the precision to the GPU. older is the recipe for a GPU without bf16.
-func leavesPrecision(r, older *recipe.Recipe) bool {
-	if older == nil || older.Engine.Precision == r.Engine.Precision {
+// leavesPrecision reports whether the text of a job's recipe can leave the precision to the pods. older is the recipe for a GPU without bf16.
+func leavesPrecision(j *job.Job, r, older *recipe.Recipe) bool {
+	switch {
+	case j.LeavesCPUPrecision():
+		older = new(*r)
+		older.Engine.Precision = "f32"
+	case older == nil || older.Engine.Precision == r.Engine.Precision:
 		return false
 	}
 	read, err := recipe.Parse(r.Name, []byte(Planned{AnyPrecision: true}.textOf(r)), nil)

@@ -55,8 +55,11 @@ func (j *Job) size() error {
 		j.Say("Note: fast GPUs may wait for the data loader, which needs an estimated %d cores for %d H100; a worker requests %s and may use %s. Raise --cpu%s",
 			needs.BusyCores, j.GPUs, j.CPU, j.CPULimit, needs.FasterLoader)
 	}
-	if j.AnyPrecision {
+	switch {
+	case j.AnyPrecision && j.GPUs > 0:
 		j.Say("precision   bf16 if the GPUs have it, and otherwise f32")
+	case j.AnyPrecision:
+		j.Say("precision   bf16 if the first pod's processor has avx512_bf16 and no AMX, and otherwise f32")
 	}
 
 	pack, rest := gib(j.Pack), gib(needs.Disk)

@@ -76,6 +76,9 @@ func Table(ctx context.Context, out string, runs []Planned, say func(format stri
 		if err != nil {
 			return nil, err
 		}
+		if p.AnyPrecision {
+			planned.Engine.Precision = r.Recipe.Engine.Precision
+		}
 		row.Keep(p.Row.Kept...)
 		row.Keep(job.DifferingKeys(r.Recipe, planned)...) // Only its pods may have seen the stored run.
 		if p.AnyPrecision && r.State == report.Finished {
@@ -84,7 +87,7 @@ func Table(ctx context.Context, out string, runs []Planned, say func(format stri
 	}
 	for _, row := range rows {
 		if len(precisions) > 1 {
-			row.Warn("the runs had GPUs of several kinds, so some trained in bf16 and others in f32")
+			row.Warn("the runs had GPUs or processors of several kinds, so some trained in bf16 and others in f32")
 		}
 	}
 	other, err := report.FindOtherTable(ctx, stored, out, rows)

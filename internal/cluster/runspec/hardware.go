@@ -14,6 +14,9 @@ import (
 
 // OtherHardware explains the refusal of a worker whose CPU, GPU or library rounds differently from those of the run. It is empty for other errors.
 func OtherHardware(err error) string {
+	if errors.As(err, new(*engines.NoBF16)) {
+		return err.Error()
+	}
 	var refusal *api.Error
 	if !errors.As(err, &refusal) || refusal.Code != api.CodeUnfit {
 		return ""

@@ -28,7 +28,10 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	if text := set.LeftOut(); text != "" {
 		p.log.Warn(text)
 	}
-	if err := engines.UseISA(r.Engine.ISA); err != nil {
+	if err := engines.CheckBF16(r, p.Engine); err != nil {
+		return nil, err
+	}
+	if err := p.useISA(r.Engine.ISA); err != nil {
 		return nil, err
 	}
 	demand, err := dryrun.GPUDemand(r, len(set.Train.Classes), p.Transport == cli.TransportNCCL)
@@ -53,6 +56,15 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 		Coordinator: client, Out: p.Out, Scratch: p.Scratch, Features: featurecache.Folder(), CheckpointEvery: p.CheckpointEvery,
 		ImageTimeout: cmp.Or(p.Timeout, math.MaxInt64),
 	}, nil
+}
+
+// useISA is engines.UseISA, unless engines.Check has started the libraries in this process. The limit would then only mislead the
+// program's later runs about its processor.
+func (p *Process) useISA(level string) error {
+	if p.inside && !engines.CanUseGPUs() {
+		return nil
+	}
+	return engines.UseISA(level)
 }
 
 // closeEngine gives back the GPU memory of a stage that has ended well. The next stage would find it taken.

@@ -209,6 +209,8 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	switch {
 	case waiting.Err() != nil:
 		return cli.ErrInterrupted
+	case runspec.OtherHardware(err) != "":
+		return p.misplaced(ctx, client, log, err)
 	case err != nil:
 		return err
 	}
@@ -255,7 +257,6 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within a sum
 		new(nccl.Warnings).CopyTo(log)
 	}
-	misplaced := runspec.OtherHardware(err)
 	switch {
 	case err == nil:
 		return p.delivered(ctx, client, result, log)
@@ -265,14 +266,21 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 		return stalled()
 	case errors.Is(err, worker.ErrStopped), errors.Is(err, multidevice.ErrHung) && waiting.Err() != nil:
 		return cli.ErrInterrupted
-	case misplaced != "" && p.supervised():
-		log.Error(misplaced, event.OtherHardware.Attr(""))
-		return cli.Usage(errors.New(misplaced))
-	case misplaced != "":
-		s, _ := p.status(ctx, client)
-		return runspec.Misplaced(misplaced, s)
+	case runspec.OtherHardware(err) != "":
+		return p.misplaced(ctx, client, log, err)
 	case errors.Is(err, worker.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):
 		return cli.Usage(err)
 	}
 	return p.refused(ctx, client, err)
+}
+
+// misplaced is the error of a worker whose hardware does not fit the run.
+func (p *Process) misplaced(ctx context.Context, client *api.Client, log *slog.Logger, refusal error) error {
+	text := runspec.OtherHardware(refusal)
+	if p.supervised() {
+		log.Error(text, event.OtherHardware.Attr(""))
+		return cli.Usage(errors.New(text))
+	}
+	s, _ := p.status(ctx, client) // Without it, the worker ends as if it were alone.
+	return runspec.Misplaced(text, s)
 }

@@ -24,6 +24,7 @@ func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.spl
 func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, error) {
 	set := source.Set
 	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit(), BlackGrounds: true}
+	t.Precision = e.Recipe.Engine.Precision
 	if address := e.Network.Address(); bucket.Is(address) {
 		t.CheckpointAddress = address
 	}

@@ -62,6 +62,8 @@ type Table struct {
 	CheckpointAddress string `json:"checkpoint_address,omitempty"`
 	// Fit is the fit that --fit has given a pretrained model in place of its own.
 	Fit string `json:"fit,omitempty"`
+	// Precision is the one that the model was asked to compute in. The files of earlier releases lack it, and have the model's own.
+	Precision string `json:"precision,omitempty"`
 	// BlackGrounds says that images which would be blank over white were laid over black. Up to release 0.7.0, they were blank.
 	BlackGrounds bool `json:"black_grounds,omitempty"`
 	// Plan identifies the model and the images of an index that tasks have written, so that a late task knows that its work is done.

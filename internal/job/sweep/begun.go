@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
@@ -13,8 +14,18 @@ import (
 )
 
 // A run that has begun keeps its stored recipe. If that differs from the one of a new run, as after a change of the defaults, the row's
-// new seeds copy it. A row without such a run is resolved as a new one. So what a command has trained before an interruption, or what
-// its other tasks have begun, changes no recipe.
+// new seeds copy it. A row without such a run is resolved as a new one, but for its precision. So what a command has trained before an
+// interruption, or what its other tasks have begun, changes no recipe.
+
+const precisionKey = "engine.precision"
+
+// hasBegunInF32 reports whether a row keeps f32 although a new run would not take it, as after an upgrade or on another machine. The new
+// rows then take f32 too, so that the rows differ only by the grid.
+func hasBegunInF32(rows []*report.Row) bool {
+	return slices.ContainsFunc(rows, func(row *report.Row) bool {
+		return slices.Contains(row.Kept, precisionKey) && row.Runs[0].Recipe.Engine.Precision == "f32"
+	})
+}
 
 // storedRecipe returns that of the run in a folder below Out, or nil.
 func (o Grid) storedRecipe(ctx context.Context, folder string, stored *rundir.Mirror) (*recipe.Recipe, error) {
@@ -92,6 +103,9 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 	defaults, err := o.withShards(ctx, q, point, stored)
 	if err != nil {
 		return job.Resolved{}, err
+	}
+	if o.keepsF32 && r.stored == nil && q.Chosen(ctx)[precisionKey] == "" {
+		defaults = append(slices.Clone(defaults), precisionKey+"=f32")
 	}
 	resolved, err := job.ResolveStored(ctx, q, defaults, r.stored, o.folderOf(r))
 	if err != nil {

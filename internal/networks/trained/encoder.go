@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/featurecache"
+	"github.com/metrixml/metrix/model"
 )
 
 // Encoder embeds pictures with several replicas of a network at once.
@@ -55,10 +56,18 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 		e.accelerated = len(engine.Accelerators(replica)) > 0
 		e.Embedders = append(e.Embedders, &evaluate.Embedder{
 			Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads,
-			Cache: featurecache.OpenRows(featurecache.Folder(), n.Recipe, network, blocks, eng),
+			Cache: n.openCache(network, blocks, eng),
 		})
 	}
 	return e, nil
+}
+
+// openCache returns the cached features of the backbone, or nil.
+func (n *Network) openCache(network *model.Network, blocks *engine.Blocks, eng engine.Engine) *featurecache.Rows {
+	if n.HasNoRun() {
+		return featurecache.JoinRows(featurecache.Folder(), n.Recipe, blocks, eng)
+	}
+	return featurecache.OpenRows(featurecache.Folder(), n.Recipe, network, blocks, eng)
 }
 
 // Close frees the replicas.

@@ -30,6 +30,9 @@ func (n *Network) Identity() (network, preprocessing string) {
 	return hashOf(parts...), preprocessing
 }
 
+// HasNoRun reports whether the network is a pretrained model that metrix has neither trained nor exported.
+func (n *Network) HasNoRun() bool { return n.Published && !n.FromExport }
+
 // LacksOrigin reports whether the network is an export that cannot tell which model it was exported from.
 func (n *Network) LacksOrigin() bool { return n.FromExport && n.origin == nil }
 

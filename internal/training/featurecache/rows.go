@@ -44,6 +44,30 @@ const (
 	revision = "rows 2"
 )
 
+// JoinRows is OpenRows for a pretrained model without a run. It is nil unless a run has cached features of that backbone.
+func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine) *Rows {
+	searched := *r
+	searched.Model.Features = "keep"
+	searched.Model.Head = "residual" // It also fits the features with inner blocks.
+	n, err := searched.NewNetwork()
+	if err != nil {
+		return nil
+	}
+	if rows := OpenRows(folder, &searched, n, b, e); rows.exists() {
+		return rows
+	}
+	return nil
+}
+
+// exists reports whether the cache or the wider one has a folder. c may be nil.
+func (c *Rows) exists() bool {
+	if c == nil {
+		return false
+	}
+	_, err := os.Stat(c.dir)
+	return err == nil || c.wider.exists()
+}
+
 // OpenRows returns the cache of a recipe's trunk in a folder. It is nil if the recipe has no cached features, or if the engine's bits for an
 // image can depend on the rest of its batch.
 func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Blocks, e engine.Engine) *Rows {

@@ -1,0 +1,56 @@
+package engines
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// FastBF16 reports whether this machine would compute a recipe with onednn at the level avx512_core_bf16, where bf16 is faster than f32.
+// A name that is not empty replaces engine.name. FastBF16 starts no library, so UseISA can follow.
+func FastBF16(r *recipe.Recipe, name string) bool {
+	level := isaForBF16()
+	atLevel := level == isaBF16 || level == isaAMX && r.Engine.ISA == isaBF16
+	limit := strings.ToLower(os.Getenv(isaOneDNN)) // oneDNN has more levels than FixISA knows.
+	allowed := slices.Contains([]string{"", "all", isaBF16, isaAMX}, limit)
+	return atLevel && allowed && mayTakeOneDNN(r, name) && onednn.Present()
+}
+
+// mayTakeOneDNN reports whether onednn is the first engine that this machine could use for a recipe.
+func mayTakeOneDNN(r *recipe.Recipe, name string) bool {
+	e, err := Of(r, name)
+	return err == nil && (e.Name == "onednn" || e.Name == "auto" && (!CanUseGPUs() || Visible() == 0))
+}
+
+// UseDefaultPrecision gives a pretrained model without a run the precision that a new run of it would have on this machine's CPU.
+func UseDefaultPrecision(r *recipe.Recipe, name string) {
+	if r.PrefersBF16OnCPUs() && FastBF16(r, name) {
+		UsePrecision(&r.Engine, "bf16")
+	}
+}
+
+// NoBF16 is the error of a machine that lacks the instructions with which a run multiplies in bf16.
+type NoBF16 struct {
+	Level string // the highest instruction set that the machine has
+}
+
+func (e *NoBF16) Error() string {
+	return fmt.Sprintf("the run computes in bf16 with the instruction set %s, and this machine has only %s. "+
+		"Use machines with avx512_bf16 (metrix job --node-selector), or start a new run with --set engine.isa=%[2]s, whose default precision is f32. "+
+		"A new run with --from keeps what this one has learned", isaBF16, e.Level)
+}
+
+// CheckBF16 returns a *NoBF16 if this machine's CPU cannot compute a run that was begun with avx512_bf16. name is as for FastBF16.
+func CheckBF16(r *recipe.Recipe, name string) error {
+	e, level := r.Engine, isaForBF16()
+	needs := e.Precision == "bf16" && e.ISA == isaBF16 && e.Kernels == pairedKernels
+	forCPUs := e.Used == "" || e.Used == "onednn"
+	if needs && forCPUs && level != isaBF16 && level != isaAMX && level != "auto" && mayTakeOneDNN(r, name) {
+		return &NoBF16{level}
+	}
+	return nil
+}
