@@ -77,11 +77,11 @@ func (p *Parent) resumesAs(now *Parent) bool {
 
 // MayHaveRecipe reports whether a resume can give the run a recipe.
 func (p *Parent) MayHaveRecipe(text string) bool {
-	was, err := recipe.Parse("the parent's recipe", []byte(p.Recipe), nil)
-	if err != nil { // only the program that has trained it can read it
+	was, err := recipe.ParseStored("the parent's recipe", []byte(p.Recipe))
+	if err != nil { // a newer release has written it
 		return true
 	}
-	is, err := recipe.Parse("the model's recipe", []byte(text), nil)
+	is, err := recipe.ParseStored("the model's recipe", []byte(text))
 	return err != nil || len(is.Hindrances(was)) == 0
 }
 

@@ -41,8 +41,14 @@ func findRun(name string) (*Network, error) {
 // readManifest verifies the files of a checkpoint, and sets Manifest and Recipe.
 func (n *Network) readManifest() (err error) {
 	_, n.Manifest, n.Recipe, err = rundir.Checkpoint(n.Path)
-	if err != nil || n.Recipe.Model.InnerBlocks != "auto" {
+	if err != nil {
 		return err
+	}
+	if err := n.Recipe.ValidateModel(); err != nil {
+		return fmt.Errorf("recipe in checkpoint %s: %w", n.Path, err)
+	}
+	if n.Recipe.Model.InnerBlocks != "auto" {
+		return nil
 	}
 	n.Recipe.Model.InnerBlocks = cmp.Or(n.Manifest.Extra[innerBlocksKey], "no")
 	n.Manifest.Recipe = string(n.Recipe.Canonical())

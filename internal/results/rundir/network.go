@@ -62,7 +62,7 @@ func firstOf(asked string, dirs []string, newest func(dir string) (string, []che
 	return "", fmt.Errorf("%s holds no checkpoint; give the folder of a run, of its checkpoints or of one checkpoint", asked)
 }
 
-// Checkpoint opens the checkpoint that a folder stands for, see FindCheckpoint, and verifies it.
+// Checkpoint opens the checkpoint that a folder stands for, see FindCheckpoint, and verifies it. Its recipe is read by recipe.ParseStored.
 func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Recipe, err error) {
 	if path, err = FindCheckpoint(folder); err != nil {
 		return "", m, nil, err
@@ -70,7 +70,7 @@ func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Re
 	if m, err = checkpoint.Verify(path); err != nil {
 		return "", m, nil, err
 	}
-	r, err = recipe.Parse("recipe in checkpoint "+path, []byte(m.Recipe), nil)
+	r, err = recipe.ParseStored("recipe in checkpoint "+path, []byte(m.Recipe))
 	return path, m, r, err
 }
 

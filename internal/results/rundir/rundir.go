@@ -64,20 +64,27 @@ func Holds(out string) bool {
 	return false
 }
 
-// ReadRecipe reads the recipe of a run.
-func ReadRecipe(out string) (*recipe.Recipe, error) {
+// ReadRecipe reads the recipe of a run, which another program may have trained: see recipe.ParseStored.
+func ReadRecipe(out string) (*recipe.Recipe, error) { return readRecipe(out, recipe.ParseStored) }
+
+// readTrainable reads the recipe of a run that this program must be able to train.
+func readTrainable(out string) (*recipe.Recipe, error) {
+	return readRecipe(out, func(file string, src []byte) (*recipe.Recipe, error) { return recipe.Parse(file, src, nil) })
+}
+
+func readRecipe(out string, parse func(file string, src []byte) (*recipe.Recipe, error)) (*recipe.Recipe, error) {
 	path := filepath.Join(out, recipeName)
 	src, err := os.ReadFile(disk.Fresh(path))
 	if err != nil {
 		return nil, err
 	}
-	return recipe.Parse(path, src, nil)
+	return parse(path, src)
 }
 
-// FetchRecipe is ReadRecipe of the run at an address, on a disk or in an object store.
+// FetchRecipe reads the recipe of a run that this program trains, on a disk or in an object store.
 func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err error) {
 	err = readAt(ctx, address, recipeName, func(out string) (err error) {
-		r, err = ReadRecipe(out)
+		r, err = readTrainable(out)
 		return err
 	})
 	return r, err
@@ -86,7 +93,7 @@ func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err err
 // Begun is ReadRecipe for who goes on with a run. It returns nil if there is no recipe, or one that a crash cut off: the
 // checkpoints have it as well. A whole recipe that this release cannot read is an error, so that nobody replaces it.
 func Begun(out string) (*recipe.Recipe, error) {
-	r, err := ReadRecipe(out)
+	r, err := readTrainable(out)
 	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("output folder: %w", err)
 	}
