@@ -8,12 +8,12 @@ PKG      ?= ./...
 # Programs, tests and checks share their compiled packages only if they are built with the same flags.
 # They compile faster without DWARF, which only debuggers need, and with fewer garbage collections.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
-build demo compile onnx-check workflow-check release: export GOGC = 400
+build demo compile onnx-check export-check workflow-check release: export GOGC = 400
 
-CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/released/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/networks/huggingface/code metrix/testdata step/testdata scripts/pgvector_check.py
+CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/released/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/app/testdata/export_guide.py internal/networks/huggingface/code metrix/testdata step/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
+.PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check export-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
 .PHONY: modules unrun-check release-libraries pgvector-check site workflow-check release-all arm-check release-check runner-space publish
 
 help: ## list the targets
@@ -138,10 +138,18 @@ onnx-check: bin/libmetrix_onednn.so ## run exported networks with onnxruntime, a
 	PYTHONDONTWRITEBYTECODE= METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python \
 		GO="$(GO)" scripts/gotest.sh -count=1 -run 'TestONNXRuntime|TestEveryModelInEveryConsumer' ./weights ./internal/app
 
-huggingface-check: ## load exported networks with timm, transformers and sentence-transformers from Python packages
-	@bin/timm/bin/python -c 'import timm, sentence_transformers' 2>/dev/null || \
-		{ python3 -m venv bin/timm && bin/timm/bin/pip install -q timm 'transformers>=5' 'sentence-transformers>=6.3'; }
-	METRIX_TIMM_PYTHON=$(CURDIR)/bin/timm/bin/python $(GO) test -count=1 -v -run TestExportToHuggingFace ./internal/app/
+export-check: bin/libmetrix_onednn.so bin/pytorch/installed ## run the code of the export guide and of model cards, with the oldest timm that they name; needs micromamba
+	PYTHONDONTWRITEBYTECODE= METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) METRIX_TIMM_PYTHON=$(CURDIR)/bin/pytorch/bin/python \
+		GO="$(GO)" scripts/gotest.sh -count=1 -run TestTheCodeOfTheExportGuide ./internal/app
+
+bin/pytorch/installed: scripts/pytorch-env.sh
+	$< $(CURDIR)/$(@D)
+	@touch $@
+
+huggingface-check: ## load exported networks of every architecture with the newest timm, transformers and sentence-transformers from Python packages
+	@bin/timm/bin/python -c 'import timm, sentence_transformers, onnxruntime' 2>/dev/null || \
+		{ python3 -m venv bin/timm && bin/timm/bin/pip install -q timm 'transformers>=5' 'sentence-transformers>=6.3' onnxruntime 'pillow<13'; }
+	METRIX_TIMM_PYTHON=$(CURDIR)/bin/timm/bin/python $(GO) test -count=1 -v -run 'TestExportToHuggingFace|TestTheCodeOfTheExportGuide' ./internal/app/
 
 tensorboard-check: ## read the events of a run with TensorBoard's Python package
 	@bin/tensorboard/bin/python -c 'import tensorboard' 2>/dev/null || \

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/networks/huggingface"
+	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/weights"
 )
 
@@ -77,12 +79,7 @@ func (o *exportOptions) export(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	var notes []string
-	if format == huggingface.Format {
-		notes, err = huggingface.Export(cmd.Context(), o.output, n, m, o.force)
-	} else {
-		err = weights.Export(o.output, format, m, o.force)
-	}
+	notes, err := o.write(cmd.Context(), format, n, m)
 	if errors.Is(err, weights.ErrExists) {
 		return cli.Usage(fmt.Errorf("%w; --force replaces it", err))
 	}
@@ -97,6 +94,19 @@ func (o *exportOptions) export(cmd *cobra.Command) error {
 		fmt.Fprintln(cmd.OutOrStdout(), "Note:", note)
 	}
 	return err
+}
+
+// write writes a model in a format, and returns notes on its use. m is what n.Exported has returned.
+func (o *exportOptions) write(ctx context.Context, format weights.Format, n *trained.Network, m weights.Model) (notes []string, err error) {
+	switch format {
+	case huggingface.Format:
+		return huggingface.Export(ctx, o.output, n, m, o.force)
+	case weights.Safetensors:
+		if m, notes, err = n.StateDict(m); err != nil {
+			return nil, err
+		}
+	}
+	return notes, weights.Export(o.output, format, m, o.force)
 }
 
 func (o *exportOptions) pickFormat() (weights.Format, error) {

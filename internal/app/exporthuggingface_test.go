@@ -56,7 +56,13 @@ func disturbed(t *testing.T, model, data string) string {
 	if !strings.Contains(data, "filter") {
 		data += ", filter: bicubic"
 	}
-	r, err := recipe.Parse("test", fmt.Appendf(nil, "{name: net, model: {%s}, data: {%s}, engine: {name: gorgonia}}", model, data), nil)
+	return disturbedOn(t, model, data, "name: gorgonia")
+}
+
+// disturbedOn is disturbed with the keys of an engine.
+func disturbedOn(t *testing.T, model, data, engine string) string {
+	t.Helper()
+	r, err := recipe.Parse("test", fmt.Appendf(nil, "{name: net, model: {%s}, data: {%s}, engine: {%s}}", model, data, engine), nil)
 	require.NoError(t, err)
 	n, err := r.NewNetwork()
 	require.NoError(t, err)
@@ -185,9 +191,10 @@ func TestTheFolderOfAnExport(t *testing.T) {
 	require.Contains(t, text, "BitImageProcessorPil")
 	card, err := os.ReadFile(filepath.Join(folder, "README.md"))
 	require.NoError(t, err)
-	for _, want := range []string{result.ParameterHash, result.Recipe, "trained on 12 classes", fmt.Sprintf("| %.1f |", 100*result.Final.RecallAt1()), "\n      arch: vit4\n"} {
+	for _, want := range []string{result.ParameterHash, result.Recipe, "trained on 12 classes", fmt.Sprintf("| %.1f |", 100*result.Final.RecallAt1()), "timm 1.0.16 or later"} {
 		require.Contains(t, string(card), want)
 	}
+	require.NotContains(t, string(card), "arch: vit4", "config.json has the recipe")
 	metadata := strings.Split(string(card), "---\n")[1]
 	require.NotRegexp(t, "pipeline_tag|transformers", metadata, "from these the Hub generates code that drops the head")
 	w.train(t, "--out", run+"-2", "--from", folder, "--workers=1", "--set=train.steps=1", "--set=model.arch=vit4", "--set=model.norm=layer")
@@ -196,12 +203,16 @@ func TestTheFolderOfAnExport(t *testing.T) {
 	_, err = export(other)
 	require.ErrorContains(t, err, "--force")
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "notes.txt"), nil, 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, "metrix.safetensors"), nil, 0o644), "as an export of format 1 has")
 	first, err := os.ReadFile(filepath.Join(folder, "model.safetensors"))
 	require.NoError(t, err)
 	_, err = export(other, "--force")
 	require.NoError(t, err)
 	require.FileExists(t, filepath.Join(folder, "notes.txt"))
 	require.NoFileExists(t, filepath.Join(folder, "preprocessor_config.json"))
+	beside, err := filepath.Glob(filepath.Join(folder, "*.safetensors"))
+	require.NoError(t, err)
+	require.Len(t, beside, 1, "timm before 1.0.29 fails on a second file")
 	for _, name := range []string{"modules.json", "sentence_bert_config.json", "1_Dense/config.json", "1_Dense/model.safetensors"} {
 		require.FileExists(t, filepath.Join(folder, name))
 	}

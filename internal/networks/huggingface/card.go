@@ -33,7 +33,7 @@ func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error)
 	pixels := r.Data
 	pixels.Store = 0
 	facts := map[string]any{
-		"Network": n, "Architecture": t.architecture, "Recipe": string(r.Canonical()), "Notes": differences(&r.Data),
+		"Network": n, "Architecture": t.architecture, "Timm": t.since, "Notes": differences(r),
 		"Processor": r.Data.Fit == dataset.FitCropDown, "Rotates": r.Data.ExifRotation != dataset.RotationOff, "Preprocessing": trained.Preprocessing(&pixels),
 		"Classes": len(trained.ClassesOf(n.Manifest)), "Base": "", "Threshold": 0.0,
 	}

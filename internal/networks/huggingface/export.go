@@ -78,7 +78,7 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 	if t.inner > 0 {
 		notes = notesOnCode(folder)
 	}
-	return append(notes, differences(&n.Recipe.Data)...), publish(temp, folder)
+	return append(notes, differences(n.Recipe)...), publish(temp, folder)
 }
 
 // write writes all files to an empty folder.
@@ -115,6 +115,9 @@ func write(ctx context.Context, folder string, n *trained.Network, own pretraine
 }
 
 func writeTensors(path string, tensors []checkpoint.Tensor) (hash string, err error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return "", err
+	}
 	sum := sha256.New()
 	err = disk.Rewrite(path, func(f *os.File) error {
 		sum.Reset()
@@ -133,17 +136,26 @@ func writeJSON(path string, v any) error {
 
 // publish moves the files to their folder, the configuration last, and removes those that only an earlier export had.
 func publish(temp, folder string) error {
-	if err := os.MkdirAll(filepath.Join(folder, denseFolder), 0o777); err != nil {
-		return err
-	}
-	for _, name := range []string{weightsFile, pretrained.OriginalsFile, processorFile, denseWeightsFile, denseConfigFile, transformerFile, modulesFile, timmCodeFile, wrapperCodeFile, cardFile, configFile} {
-		err := disk.Replace(filepath.Join(temp, name), filepath.Join(folder, name))
-		if errors.Is(err, fs.ErrNotExist) {
-			err = os.Remove(filepath.Join(folder, name))
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	names := slices.Concat([]string{weightsFile}, pretrained.OriginalsFiles(),
+		[]string{processorFile, denseWeightsFile, denseConfigFile, transformerFile, modulesFile, timmCodeFile, wrapperCodeFile, cardFile, configFile})
+	for _, name := range names {
+		if err := moveOrRemove(filepath.Join(temp, name), filepath.Join(folder, name)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// moveOrRemove moves a file to its place. If there is no such file, it removes what is in that place.
+func moveOrRemove(from, to string) error {
+	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(to); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(to), 0o777); err != nil {
+		return err
+	}
+	return disk.Replace(from, to)
 }

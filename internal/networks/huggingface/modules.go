@@ -2,7 +2,6 @@ package huggingface
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 
 	"github.com/metrixml/metrix/checkpoint"
@@ -22,9 +21,6 @@ const (
 func writeModules(folder string, t *timmModel) error {
 	weight, bias := t.tensors[t.index(t.classifier+".weight")], t.tensors[t.index(t.classifier+".bias")]
 	weight.Name, bias.Name = "linear.weight", "linear.bias"
-	if err := os.Mkdir(filepath.Join(folder, denseFolder), 0o777); err != nil {
-		return err
-	}
 	if _, err := writeTensors(filepath.Join(folder, denseWeightsFile), []checkpoint.Tensor{weight, bias}); err != nil {
 		return err
 	}

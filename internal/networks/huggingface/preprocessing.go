@@ -54,8 +54,9 @@ func processorConfig(d *recipe.Data) map[string]any {
 	}
 }
 
-// differences says what it takes for Python and metrix to get the same pixels.
-func differences(d *recipe.Data) (notes []string) {
+// differences says what it takes for Python and metrix to get the same embeddings.
+func differences(r *recipe.Recipe) (notes []string) {
+	d := &r.Data
 	if d.Fit == dataset.FitCropDown {
 		notes = append(notes, "Prepare images with BitImageProcessorPil of transformers, as the model card does: timm's transform and AutoImageProcessor can crop one pixel further right or down.")
 	}
@@ -72,6 +73,9 @@ func differences(d *recipe.Data) (notes []string) {
 	if len(own) > 0 {
 		notes = append(notes, fmt.Sprintf("The pixels of the run differ slightly from Pillow's (%s). For embeddings that match Python's, give metrix embed this folder, not the run; "+
 			"JPEG files then need libjpeg-turbo.", strings.Join(own, "; ")))
+	}
+	if precision := r.Engine.Precision; precision != "f32" {
+		notes = append(notes, fmt.Sprintf("metrix computes this model in %s, and Python in f32. For embeddings that match Python's to the last digits, give metrix --precision f32.", precision))
 	}
 	return notes
 }

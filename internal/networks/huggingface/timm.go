@@ -15,6 +15,7 @@ import (
 // timmModel is a network as timm.create_model builds it, with the embedding head as its classifier.
 type timmModel struct {
 	architecture string
+	since        string // the first version of timm that loads it
 	args         map[string]any
 	pool         string  // global_pool
 	poolScale    float64 // our pooled features are so many times timm's
@@ -31,7 +32,7 @@ type timmModel struct {
 
 // convert returns timm's form of a model without LoRA, or says why there is none.
 func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
-	t = &timmModel{args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
+	t = &timmModel{since: "1.0.16", args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
 	family, _, _ := strings.Cut(r.Arch, "_")
 	switch arch, _ := model.Find(r.Arch); {
 	case r.Pool == "gem" || r.Pool == "both":
@@ -125,6 +126,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		suffix, own, t.args["act_layer"] = "siglip_256", "map", "gelu_tanh"
 	case "dinov3": // timm's class Eva has other names
 		suffix, t.args["num_reg_tokens"] = "dinov3", r.Registers
+		t.since = "1.1.0" // With earlier versions, transformers leaves the rotary frequencies uninitialised.
 		delete(t.args, "reg_tokens")
 		delete(t.args, "fc_norm")
 		t.rename("ls1.gamma", "gamma_1")

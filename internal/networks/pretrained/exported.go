@@ -18,10 +18,17 @@ import (
 // What metrix export adds to a folder for timm. timm has one linear classifier where metrix may have a projection and a residual head, so
 // those tensors are converted. Their originals are kept beside the others, and metrix loads the same weights as before.
 const (
-	ExportKey     = "metrix" // in config.json, for an Export
-	OriginalsFile = "metrix.safetensors"
-	ExportFormat  = 1
+	ExportKey    = "metrix" // in config.json, for an Export
+	ExportFormat = 2
+
+	// OriginalsFile is in a subfolder, since timm before 1.0.29 fails on a folder with two safetensors files.
+	OriginalsFile = "metrix/originals.safetensors"
+	// FlatOriginalsFile takes its place in the folders of format 1.
+	FlatOriginalsFile = "metrix.safetensors"
 )
+
+// OriginalsFiles lists the names that the file of originals can have, relative to the folder of an export.
+func OriginalsFiles() []string { return []string{OriginalsFile, FlatOriginalsFile} }
 
 // Export is the description of a model that every export of metrix carries: in config.json of a folder, or in the metadata of a file.
 type Export struct {
@@ -33,10 +40,17 @@ type Export struct {
 	// Origin is nil in the exports of earlier releases.
 	Origin *Origin `json:"origin,omitempty"`
 
+	// Arithmetic says that the model is computed with the precision and the kernels of its recipe, and so gives the bits of its run.
+	Arithmetic bool `json:"arithmetic_of_recipe,omitempty"`
+	// Converted are the tensors that only other programs use. In a folder, those of OriginalsFile count in their place.
+	Converted []string `json:"converted"`
+
 	// These are of a folder.
-	Weights   string   `json:"weights_sha256"`
-	Originals string   `json:"originals_sha256"`
-	Converted []string `json:"converted"` // tensors of model.safetensors in whose place those of OriginalsFile count
+	Weights   string `json:"weights_sha256"`
+	Originals string `json:"originals_sha256"`
+
+	// Diagonal is of a file, and has the bits of float32 values: see FoldIdentity.
+	Diagonal []uint32 `json:"residual_diagonal,omitempty"`
 
 	recipe *recipe.Recipe
 	inFile bool // it comes from the metadata of the weights
@@ -65,12 +79,15 @@ func decodeExport(text []byte, place string) (*Export, error) {
 		return nil, fmt.Errorf("a newer metrix has exported it: it has format %d, and this version reads up to %d", e.Format, ExportFormat)
 	}
 	if err == nil {
-		e.recipe, err = recipe.Parse("its recipe", []byte(e.Recipe), nil)
+		e.recipe, err = recipe.ParseStored("its recipe", []byte(e.Recipe))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the key %s of %s cannot be read: %w; export the run again", ExportKey, place, err)
 	}
 	e.recipe.Model.LoRA = 0 // the adapters are merged
+	if err := e.recipe.ValidateModel(); err != nil {
+		return nil, err
+	}
 	return e, nil
 }
 
@@ -87,7 +104,11 @@ func (n *Network) Exported() *recipe.Recipe {
 
 // findOriginals makes sure that weights and originals are those that were exported together.
 func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
-	if path, err = n.file(ctx, OriginalsFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	name := OriginalsFile
+	if n.export.Format < 2 {
+		name = FlatOriginalsFile
+	}
+	if path, err = n.file(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
 	if err := n.fetch(ctx); err != nil {
@@ -95,19 +116,22 @@ func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 	}
 	if sum, _ := hash(path); n.SHA256 != n.export.Weights || sum != n.export.Originals {
 		return "", fmt.Errorf("the weights in %s have changed since metrix exported them, or %s is missing; export the run again, "+
-			"or remove the key %s from config.json to load the backbone without its head", n.Name, OriginalsFile, ExportKey)
+			"or remove the key %s from config.json to load the backbone without its head", n.Name, name, ExportKey)
 	}
 	return path, nil
 }
 
-// restore puts the originals in place of the tensors that were converted.
-func (n *Network) restore(tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
+// restore undoes what an export has converted for other programs.
+func (n *Network) restore(e *Export, tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
+	if err := e.unfoldIdentity(tensors); err != nil {
+		return nil, fmt.Errorf("%s: %w", n.Name, err)
+	}
 	var originals []checkpoint.Tensor
 	var err error
-	if n.export.Originals != "" {
+	if e.Originals != "" {
 		originals, err = weights.Load(n.originals)
 	}
-	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(n.export.Converted, t.Name) }), originals...), err
+	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(e.Converted, t.Name) }), originals...), err
 }
 
 // exportedRecipe is that of the pretrained model with its head. A folder has Pillow's pixels, so that all who load it agree.
@@ -120,6 +144,9 @@ func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 		}
 	}
 	settings := begun.Settings(slices.DeleteFunc(keys, func(key string) bool { return facts.RoleOf(key) != facts.Embedding })...)
+	if n.export.Arithmetic { // Cached features take other kernels, and features may be rounded at the cut.
+		settings = append(settings, begun.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
+	}
 	if !n.export.inFile {
 		settings = append(settings, "data.store=0", "data.decoder="+dataset.DecoderGo)
 	}

@@ -32,6 +32,11 @@ func (n *Network) fileExport(ctx context.Context) (*Export, error) {
 	if err != nil {
 		return nil, err
 	}
+	return n.exportIn(path)
+}
+
+// exportIn returns the Export in the metadata of a file of weights on this machine, or nil if it has none.
+func (n *Network) exportIn(path string) (*Export, error) {
 	f, _, err := disk.Open(path)
 	if err != nil {
 		return nil, err

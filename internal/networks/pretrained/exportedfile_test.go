@@ -16,7 +16,7 @@ func TestTheDescriptionInAFile(t *testing.T) {
 	export, err := parseFileExport(bytes.NewReader(withLength(`{"__metadata__": {"metrix": "{\"format\": 1, \"recipe\": \"seed: 7\"}"}}`)))
 	require.NoError(t, err)
 	require.EqualValues(t, 7, export.recipe.Seed)
-	_, err = parseFileExport(bytes.NewReader(withLength(`{"__metadata__": {"metrix": "{\"format\": 2}"}}`)))
+	_, err = parseFileExport(bytes.NewReader(withLength(`{"__metadata__": {"metrix": "{\"format\": 3}"}}`)))
 	require.ErrorContains(t, err, "a newer metrix")
 	export, err = parseFileExport(bytes.NewReader(withLength(`{"__metadata__": {"format": "pt"}}`)))
 	require.NoError(t, err)
@@ -28,7 +28,7 @@ func FuzzFileExport(f *testing.F) {
 	f.Add(withLength(`{"w": {"dtype": "F32"}}`))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		if export, err := parseFileExport(bytes.NewReader(file)); err == nil && export != nil {
-			require.NoError(t, export.recipe.Validate())
+			require.NoError(t, export.recipe.ValidateModel())
 		}
 	})
 }

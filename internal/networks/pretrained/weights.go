@@ -157,10 +157,16 @@ func (n *Network) Tensors(ctx context.Context, sha256 string) (all []checkpoint.
 		}
 		all = append(all, tensors...)
 	}
-	if err := n.look(ctx); n.export == nil { // others need no configuration here
-		return all, nil
-	} else if err != nil {
+	err = n.look(ctx)
+	export := n.export
+	if export == nil { // Others need no configuration here. But an exported file keeps its head beside a config.json that overrules it.
+		export, err = n.exportIn(n.shards[0])
+	}
+	if err != nil {
 		return nil, err
 	}
-	return n.restore(all)
+	if export == nil {
+		return all, nil
+	}
+	return n.restore(export, all)
 }
