@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,11 +14,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// errorsNote explains the errors in the table.
-const errorsNote = "± is the standard error over the queries of a run, or the standard deviation over seeds."
-
 func newCompare() *cobra.Command {
-	var page string
+	var page, out string
 	var asJSON, verbose bool
 	cmd := &cobra.Command{
 		Use:   "compare RUN...",
@@ -50,28 +46,31 @@ that is clustered by class.`,
 			}
 			t := report.Tabulate(report.GroupSeeds(runs))
 			t.AddErrors()
+			if out != "" {
+				if err := t.SaveDocuments(out); err != nil {
+					return cli.Usage(fmt.Errorf("%w; choose another folder with --out", err))
+				}
+			}
 			if text, err := json.Marshal(t); err == nil && cli.Announce("table", string(text)) { // printJSON reports the error
 				return nil
 			}
 			if asJSON {
 				return printJSON(cmd.OutOrStdout(), t)
 			}
-			return newPrinter(cmd, false).briefly(verbose).comparison(runs, t, page)
+			return newPrinter(cmd, false).briefly(verbose).comparison(runs, t, page, out)
 		},
 	}
 	cmd.Flags().StringVar(&page, "page", "compare.html", "file of the page")
+	cmd.Flags().StringVar(&out, "out", "", "write table.md, table.csv and table.tex to this `folder`")
+	cmd.Flag("out").Hidden = true
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the scores as one JSON object and write no page")
 	verboseFlag(cmd.Flags(), &verbose)
 	return cmd
 }
 
-// comparison writes the page of a table, and prints the table.
-func (p *printer) comparison(runs []report.Ran, t *report.Table, page string) error {
-	keys, table := report.Differences("recipe", runs), t.Cells()
-	table[0][1] = "steps"
-	for i, row := range t.Rows {
-		table[i+1][1] = fmt.Sprint(row.Steps)
-	}
+// comparison writes the page of a table, and prints the table. out is the folder of its files, or empty.
+func (p *printer) comparison(runs []report.Ran, t *report.Table, page, out string) error {
+	keys := report.Differences("recipe", runs)
 	if !p.brief && keys != nil {
 		if err := report.Print(p.out, keys); err != nil {
 			return err
@@ -79,21 +78,24 @@ func (p *printer) comparison(runs []report.Ran, t *report.Table, page string) er
 		p.line("")
 	}
 	if !p.brief {
-		if err := report.Print(p.out, table); err != nil {
+		if err := p.wholeTable(t); err != nil {
 			return err
 		}
 	}
-	notes := append([]string{errorsNote}, t.Notes()...)
-	lead := "Of the models that the runs deliver: " + t.Result + " The table is of their last steps. " + strings.Join(notes, " ")
-	if err := report.WritePage(page, "Comparison of runs", lead, table, report.NameKinds(runs)); err != nil {
+	if err := t.WritePage(page, runs); err != nil {
 		return fmt.Errorf("the page could not be written: %w; choose another file with --page", err)
+	}
+	files := [][2]string{{"page", page}}
+	if out != "" {
+		files = append(files, [2]string{"table", report.TableFile(out, "md") + alsoCSVAndLaTeX})
 	}
 	if p.brief {
 		p.differences(keys)
-		p.ranking(t, "page", page)
+		p.ranking(t, files...)
 	}
-	p.line("\n%s", strings.Join(notes, "\n"))
-	p.line("page        %s", page)
+	for _, file := range files {
+		p.line("%-12s%s", file[0], file[1])
+	}
 	p.logResult(t.Result)
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // stopped makes the output folder of a finished run that of one which was stopped after some of its steps.
@@ -38,8 +39,8 @@ func TestCompare(t *testing.T) {
 	require.NoError(t, err)
 	require.Regexp(t, `seed +1 +2 +3 +1\n`, out)
 	require.Regexp(t, `mix.level +embed +embed +none +embed\n`, out)
-	require.Regexp(t, `one, two +20 +\d+\.\d ± \d+\.\d`, out)
-	require.Regexp(t, `stopped +7 `, out)
+	require.Regexp(t, `one, two +2 of 2 +\d+\.\d ± \d+\.\d`, out)
+	require.Regexp(t, `stopped: the run is not finished; .* after 7 steps`, out)
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	for _, want := range []string{"<h2>plain</h2>", "Not finished: 7 steps were done", "Nearest neighbours", ">mix.level</td>", "data:image/jpeg;base64"} {
@@ -54,10 +55,15 @@ func TestCompare(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(out), &table))
 	require.NotNil(t, table.Rows[0].Recall[0].Deviation)
 
-	out, _, _, err = execute(NewMetrix(), "compare", path("one"), path("plain"), "--page", page)
+	out, _, _, err = execute(NewMetrix(), "compare", path("one"), path("plain"), "--page", page, "--out", path("tables"))
 	require.NoError(t, err)
-	require.Regexp(t, `plain +20 .* [-+]\d+\.\d +\d+\.\d +[-+]\d+\.\d +\d+\.\d\n`, out)
-	require.NoError(t, os.Remove(filepath.Join(path("plain"), "queries.json"))) // as in a run of an earlier release
+	for _, ext := range []string{"md", "csv", "tex"} {
+		require.FileExists(t, report.TableFile(path("tables"), ext))
+	}
+	require.Regexp(t, `plain +1 of 1 .* [-+]\d+\.\d +\d+\.\d +[-+]\d+\.\d +\d+\.\d\n`, out)
+	for _, name := range []string{rundir.EvaluatedQueries, rundir.TestedQueries, rundir.InitialQueries} { // A run of an earlier release has none.
+		require.NoError(t, os.RemoveAll(filepath.Join(path("plain"), name)))
+	}
 	out, _, _, err = execute(NewMetrix(), "compare", path("one"), path("plain"), "--page", page)
 	require.NoError(t, err)
 	require.Contains(t, out, "plain: no paired difference")
@@ -65,6 +71,7 @@ func TestCompare(t *testing.T) {
 	for want, args := range map[string][]string{
 		"is not the output folder of a run": {"compare", w.data},
 		"is given twice":                    {"compare", path("one"), path("one") + "/"},
+		"choose another folder with --out":  {"compare", path("one"), "--out", page},
 		"requires at least 1 arg":           {"compare"},
 		"choose another file with --page":   {"compare", path("one"), "--page", path("no/such/page.html")},
 	} {

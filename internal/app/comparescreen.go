@@ -5,12 +5,16 @@ import (
 
 	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/usertext"
 )
 
-// This file has what a brief printer shows of metrix compare, and of the table of a sweep.
+// This file has what a printer shows of metrix compare, and of the table of a sweep.
 
 // mostDifferences is how many keys of the recipes a screen lists.
 const mostDifferences = 8
+
+// alsoCSVAndLaTeX follows the path of table.md.
+const alsoCSVAndLaTeX = " (also as .csv and .tex)"
 
 // differences shows the first keys in which runs differ. keys has a header, or is nil.
 func (p *printer) differences(keys [][]string) {
@@ -25,17 +29,35 @@ func (p *printer) differences(keys [][]string) {
 	}
 }
 
-// ranking shows what needs attention, the file with the details, the scores of the delivered models, and last the result.
-func (p *printer) ranking(t *report.Table, label, file string) {
+// ranking shows what needs attention, the files with the details, the scores of the delivered models, and last the result. Each of
+// files is a label and a path.
+func (p *printer) ranking(t *report.Table, files ...[2]string) {
 	r := t.Ranking()
 	p.warnings(r.Warnings)
 	fmt.Fprintln(p.out)
-	p.field(label, file)
+	for _, file := range files {
+		p.field(file[0], file[1])
+	}
 	fmt.Fprintln(p.out)
 	if r.Models != nil {
 		p.console.Columns(console.Plain, "models", r.Models)
 		fmt.Fprintln(p.out)
 	}
 	p.console.Columns(console.Plain, "scores", r.Cells)
+	if r.Legend != "" {
+		p.console.Paragraph(console.Plain, "", r.Legend)
+	}
 	p.console.Paragraph(console.Plain, "result", r.Verdict)
+}
+
+// wholeTable prints the columns of table.md with their caption and their notes. It is for a printer that is not brief.
+func (p *printer) wholeTable(t *report.Table) error {
+	if err := report.Print(p.out, t.Cells()); err != nil {
+		return err
+	}
+	p.line("\n%s", t.Caption())
+	for _, note := range t.Notes() {
+		p.line("%s", usertext.Line(note))
+	}
+	return nil
 }

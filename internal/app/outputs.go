@@ -14,7 +14,7 @@ import (
 func localOutputs() map[string][]string {
 	return map[string][]string{
 		"certs":       {"DIR"},
-		"compare":     {"--page"},
+		"compare":     {"--page", "--out"},
 		"data synth":  {"DIR"},
 		"data table":  {"--out"},
 		"data verify": {"--out"},
@@ -55,7 +55,7 @@ func writers() map[string][]string {
 	return map[string][]string{
 		"audit":       nil,
 		"certs":       nil,
-		"compare":     {"page"},
+		"compare":     {"page", "out"},
 		"data pack":   nil,
 		"data synth":  nil,
 		"data table":  nil,

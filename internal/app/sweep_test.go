@@ -86,7 +86,7 @@ func TestSweep(t *testing.T) {
 	require.ErrorContains(t, err, "--out")
 }
 
-// requireSweepFiles checks the four forms of a table.
+// requireSweepFiles checks the forms of a table.
 func requireSweepFiles(t *testing.T, out string, want report.Table) {
 	t.Helper()
 	var stored report.Table
@@ -96,8 +96,13 @@ func requireSweepFiles(t *testing.T, out string, want report.Table) {
 	require.Equal(t, want, stored)
 	text, err := os.ReadFile(report.TableFile(out, "md"))
 	require.NoError(t, err)
-	for _, part := range []string{"| tiny mix.level=none | 2 of 2 |", "R@8", "MAP@R", " ± ", "images/s", "SE(ΔR@1)", "(table.svg)"} {
+	for _, part := range []string{"| tiny mix.level=none | 2 of 2 |", "R@2", "MAP@R", " ± ", "SE(ΔR@1)", "(table.svg)"} {
 		require.Contains(t, string(text), part)
+	}
+	for _, ext := range []string{"csv", "tex"} {
+		text, err := os.ReadFile(report.TableFile(out, ext))
+		require.NoError(t, err)
+		require.Contains(t, string(text), report.Percent(want.Rows[1].Delivered.MAPAtR.Mean), ext)
 	}
 	svg, err := os.ReadFile(report.TableFile(out, "svg"))
 	require.NoError(t, err)
@@ -205,7 +210,8 @@ func TestSweepOfThePaper(t *testing.T) {
 	require.NoError(t, os.Rename(files[0]+".away", files[0]))
 	table := answers[report.Table](t, paper...)
 	own, _ := table.Rows[0].Runs[0].Test.RecallAt(1)
-	require.Equal(t, []string{"sop_contrastive_baseline", fmt.Sprintf("%.1f", 100*own), "74.9", fmt.Sprintf("%+.1f", 100*own-74.9)}, table.PublishedCells()[1][:4])
+	require.Equal(t, []string{"sop_contrastive_baseline", "1 of 1", fmt.Sprintf("%.1f", 100*own)}, table.Cells()[1][:3])
+	require.Equal(t, "74.9", table.Cells()[1][slices.Index(table.Cells()[0], "published R@1")])
 	require.Zero(t, answers[sweep.Estimate](t, append(paper, "--dry-run")...).Total.Runs)
 }
 

@@ -104,5 +104,5 @@ func TestTutorialOfThePapersTable(t *testing.T) {
 	output := followTutorial(t, "paper.md", func() {
 		require.NoError(t, dataset.Synth(t.Context(), "sop", dataset.SynthConfig{Classes: 20, Images: 5, Side: 24, Seed: 1}))
 	}, "--set=train.steps=2")
-	require.Regexp(t, `(?s)all, 8 at a time.*verified.*sop_proxy_anchor_metrix_feature +[\d.]+ +81.3`, output)
+	require.Regexp(t, `(?s)all, 8 at a time.*verified.*sop_proxy_anchor_metrix_feature +1 of 1 +[\d.]+ +[\d.]+ +81.3`, output)
 }

@@ -1,7 +1,9 @@
 package app
 
 import (
+	"fmt"
 	"html"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,5 +40,6 @@ func TestAllOutputsHaveTheSameVerdict(t *testing.T) {
 	table := answers[report.Table](t, "compare", "run/plain", "run")
 	gain.Baseline.Name, gain.Candidate.Name = "plain", "run"
 	require.Equal(t, gain, table.Rows[1].Comparison)
-	everywhere(table.Comparison.Sentence(), "compare.html", "compare", "run/plain", "run")
+	require.Contains(t, table.Result, fmt.Sprintf("%.1f points", math.Abs(gain.Points())))
+	everywhere(table.Result, "compare.html", "compare", "run/plain", "run")
 }

@@ -18,17 +18,18 @@ func TestMethodsStandBesideTheirPublishedScores(t *testing.T) {
 	}
 	own := Percent(rows[0].Runs[0].Result.Test.Recall[0].Value)
 	table := Tabulate(rows)
-	require.Nil(t, table.PublishedCells())
-	require.Equal(t, [][]string{
-		{"", "backbone", "dimensions", "image size", "settings", "R@1", "published", "R@10", "published"},
-		{"a", "resnet50", "512", "224", "approximate", own, "79.55", "–", "92.0"},
-	}, table.ComparisonCells())
+	for title, want := range map[string][]string{
+		"backbone": {"resnet50", "–"}, "dimensions": {"512", "–"}, "image size": {"224", "–"}, "settings": {"approximate", "–"},
+		"R@1": {own, "70.0"}, "published R@1": {"79.55", "–"}, "R@10": nil, "published R@10": {"92.0", "–"},
+	} {
+		require.Equal(t, want, columnOf(table.Cells(), title), title)
+	}
 	require.Contains(t, table.Notes(), "a: the published scores are of other settings, since the sweep overrides train.steps")
-	require.Equal(t, []string{"79.55", "–"}, []string{table.Ranking().Cells[1][4], table.Ranking().Cells[2][4]})
+	require.Equal(t, []string{"79.55", "–"}, columnOf(table.Ranking().Cells, "paper"))
 
 	rows[0].OfTable, rows[1].OfTable = true, true
 	ranking := Tabulate(rows).Ranking()
-	require.Equal(t, []string{"a", own, "79.55", "–", "92.0"}, ranking.Cells[1])
+	require.Equal(t, []string{"79.55", "–"}, columnOf(ranking.Cells, "paper"))
 	require.Equal(t, []string{"b", "resnet50", "512", "224", "–"}, ranking.Models[2])
 }
 
@@ -36,8 +37,9 @@ func TestThePapersRowsKeepTheirGainsOnOtherData(t *testing.T) {
 	rows := []*Row{scoredRow(t, "plain", onTest, scores{4, 3, 4}), scoredRow(t, "mixup", onTest, scores{7, 3, 7})}
 	rows[0].OfTable, rows[1].OfTable, rows[1].Baseline = true, true, rows[0]
 	table := Tabulate(rows)
-	require.Nil(t, table.ComparisonCells())
-	require.Equal(t, []string{"mixup", points(table.Rows[1].Gain.Test.Mean), "–"}, table.PublishedCells()[1][:3])
+	require.Nil(t, columnOf(table.Cells(), "backbone"))
+	require.Nil(t, columnOf(table.Cells(), "published ΔR@1"))
+	require.Equal(t, []string{"–", "+30.0"}, columnOf(table.Cells(), "ΔR@1"))
 	require.Contains(t, table.Result, "Its mean gain")
 	require.NotContains(t, table.Result, "in the paper")
 }

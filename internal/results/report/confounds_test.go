@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,8 +22,8 @@ func TestTheTableAndItsVerdictNameWhatElseDiffers(t *testing.T) {
 	rows := []*Row{settledRow(t, "a", 0.1), settledRow(t, "b", 0.5, "model.batchnorm=live"), settledRow(t, "c", 0.6, "model.batchnorm=live", "mix.alpha=7")}
 	rows[2].Keep("mix.alpha", "model.batchnorm", "optimizer.lr")
 	table := Tabulate(rows)
-	require.Contains(t, string(table.markdown()), "- b: it also differs from a in batch norm (live instead of frozen)\n")
-	require.True(t, strings.HasSuffix(table.Result, " Note that c also differs from b in mix.alpha (7 instead of 2)."), table.Result)
+	require.Contains(t, string(table.markdown(true)), "- b: it also differs from a in batch norm (live instead of frozen)\n")
+	require.Contains(t, table.Result, " Note that c also differs from b in mix.alpha (7 instead of 2).")
 	require.Equal(t, []string{
 		"the row b also differs from a in batch norm (live instead of frozen)",
 		"the row c also differs from a in batch norm (live instead of frozen) and mix.alpha (7 instead of 2)",

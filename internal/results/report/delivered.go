@@ -2,139 +2,186 @@ package report
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
+	"github.com/metrixml/metrix/retrieval"
 )
 
-// delivered has the scores of the models that some runs of a row deliver: on the test images, if the runs have such scores.
+// delivered has the scores of the models that the runs of a row deliver, from before any refit. All forms of a table show these.
 type delivered struct {
-	row    *Row
-	images string // that they are scored on; empty if there are no scores
-	recall scoring.Contender
-	mapAtR float64
+	Runs                int            `json:"runs"`
+	Recall              []recallFigure `json:"recall"`
+	RecallError         float64        `json:"recall_at_1_standard_error"`
+	MAPAtR              *figure        `json:"map_at_r"`
+	MAP                 *figure        `json:"map,omitempty"`
+	ValidationRecallAt1 *figure        `json:"validation_recall_at_1,omitempty"` // It is absent unless all runs validate.
+	// MAPAtRComparison is to MAP@R what the row's Comparison is to Recall@1.
+	MAPAtRComparison *scoring.Comparison `json:"map_at_r_comparison,omitempty"`
 }
 
-func deliveredBy(row *Row, runs []*Run) delivered {
-	d := delivered{row: row, recall: scoring.Contender{Name: row.Name}}
-	var recalls, maps []float64
+// delivered returns the scores of the model that a run delivers, and which images they are of. They are nil if there are none.
+func (r *Run) delivered() (images string, e *scoring.Evaluation) {
+	if r.State != Finished {
+		return "", nil
+	}
+	images, e = summary.Delivered(r.Recipe, r.Result, r.Validates)
+	if e == nil { // A head search without test images can still have validated its head.
+		return onValidation, r.validation()
+	}
+	return images, e
+}
+
+// validation returns the validation scores of the model that a finished run delivers, or nil.
+func (r *Run) validation() *scoring.Evaluation {
+	e := cmp.Or(r.Result.Best, r.Result.Final)
+	switch {
+	case r.Recipe.Searches() && r.Result.Final != nil:
+		return validationOfHead(r.Result.Final.Chosen())
+	case e == nil || r.kind() != onValidation:
+		return nil
+	}
+	return e.Compared()
+}
+
+// validationOfHead returns the scores of a head over all of its validation queries, or nil if it has none.
+func validationOfHead(c *scoring.Candidate) *scoring.Evaluation {
+	if c == nil || c.Known.Queries+c.New.Queries == 0 {
+		return nil
+	}
+	queries := c.Known.Queries + c.New.Queries
+	mean := func(seen, unseen float64) float64 {
+		return (seen*float64(c.Known.Queries) + unseen*float64(c.New.Queries)) / float64(queries)
+	}
+	recall := []retrieval.RecallAt{{K: 1, Value: mean(c.Known.RecallAt1, c.New.RecallAt1)}}
+	return &scoring.Evaluation{Metrics: retrieval.Metrics{Recall: recall, MAPAtR: mean(c.Known.MAPAtR, c.New.MAPAtR), Queries: queries}}
+}
+
+// scoredOn returns the runs whose delivered models have scores on a kind of images.
+func scoredOn(images string, runs []*Run) []*Run {
+	return slices.DeleteFunc(slices.Clone(runs), func(r *Run) bool {
+		own, e := r.delivered()
+		return e == nil || own != images
+	})
+}
+
+// deliveredImages returns the test images, or else the best kind on which any row has scores. It is empty if none has any.
+func deliveredImages(rows ...*Row) string {
+	for _, images := range []string{onTest, onValidation, onTraining} {
+		if slices.ContainsFunc(rows, func(row *Row) bool { return len(scoredOn(images, row.Runs)) > 0 }) {
+			return images
+		}
+	}
+	return ""
+}
+
+// deliveredBy averages runs that scoredOn has returned. It is nil if there are none.
+func deliveredBy(runs []*Run) *delivered {
+	if len(runs) == 0 {
+		return nil
+	}
+	d := &delivered{Runs: len(runs)}
+	var all []retrieval.Metrics
+	var mapsAtR, maps, validation []float64
+	var ks []int
 	for _, r := range runs {
-		if r.State != Finished {
-			continue
+		_, e := r.delivered()
+		all = append(all, e.Metrics)
+		mapsAtR = append(mapsAtR, e.Metrics.MAPAtR)
+		if e.Metrics.MAP > 0 {
+			maps = append(maps, e.Metrics.MAP)
 		}
-		images, e := summary.Delivered(r.Recipe, r.Result, r.Validates)
-		if e == nil {
-			continue
+		if v := r.validation(); v != nil {
+			validation = append(validation, v.RecallAt1())
 		}
-		d.images = images
-		d.recall.StandardError = e.Metrics.StandardError()
-		recalls = append(recalls, e.RecallAt1())
-		maps = append(maps, e.Metrics.MAPAtR)
+		for _, recall := range e.Metrics.Recall {
+			ks = append(ks, recall.K)
+		}
+		d.RecallError = e.Metrics.StandardError()
 	}
-	if len(recalls) == 0 {
-		return d
+	for _, k := range slices.Compact(slices.Sorted(slices.Values(ks))) {
+		if values := recalls(all, k); len(values) == len(runs) {
+			d.Recall = append(d.Recall, recallFigure{k, *figureOf(values)})
+		}
 	}
-	recall := figureOf(recalls)
-	d.recall.Score = recall.Mean
-	d.mapAtR = figureOf(maps).Mean
-	if len(recalls) > 1 { // more seeds do not reduce the error of the queries
-		d.recall.StandardError = max(d.recall.StandardError, *recall.Deviation/math.Sqrt(float64(len(recalls))))
+	d.MAPAtR = figureOf(mapsAtR)
+	d.MAP = figureOf(maps)
+	if len(validation) == len(runs) {
+		d.ValidationRecallAt1 = figureOf(validation)
+	}
+	if deviation := d.recallAt1().Deviation; deviation != nil { // More seeds do not reduce the error of the queries.
+		d.RecallError = max(d.RecallError, *deviation/math.Sqrt(float64(len(runs))))
 	}
 	return d
 }
 
-// deliveredOnSameImages returns the scores of all rows on the test images, or else on the best kind that any row has.
-func deliveredOnSameImages(rows []*Row) (images string, all []delivered) {
-	for _, row := range rows {
-		all = append(all, deliveredBy(row, row.Runs))
-	}
-	images = onTest
-	for _, kind := range []string{onTraining, onValidation, onTest} {
-		if slices.ContainsFunc(all, func(d delivered) bool { return d.images == kind }) {
-			images = kind
-		}
-	}
-	for i, d := range all {
-		if d.images != images {
-			all[i] = delivered{row: d.row}
-		}
-	}
-	return images, all
-}
+func (d *delivered) recallAt1() *figure { return cmp.Or(recallAt(d.Recall, 1), new(figure)) }
 
 func (r *Run) deliveredQueries() *scoring.Queries {
-	_, e := summary.Delivered(r.Recipe, r.Result, r.Validates)
+	_, e := r.delivered()
 	return rundir.FindQueries(r.Out, e)
 }
 
-// compareRows compares the Recall@1 of the models that two rows deliver, over their common seeds if they have any. It is nil unless both
-// have scores of one kind of images, and of the same queries and gallery.
-func compareRows(base, row *Row) *scoring.Comparison {
+// contest compares the models that two rows deliver. mapAtR is nil without per-query scores.
+type contest struct{ recallAt1, mapAtR *scoring.Comparison }
+
+// compareRows compares the models that two rows deliver, over their common seeds if they have any. It is empty unless both have scores
+// of one kind of images, and of the same queries and gallery.
+func compareRows(base, row *Row) (c contest) {
+	images := deliveredImages(base, row)
 	var ofBase, ofRow []*Run
 	var queries [][2]*scoring.Queries
 	for _, pair := range pairs(base, row) {
+		if len(scoredOn(images, pair[:])) < 2 {
+			continue
+		}
+		if searchesDiffer(pair[0], pair[1]) {
+			return c
+		}
 		ofBase = append(ofBase, pair[0])
 		ofRow = append(ofRow, pair[1])
 		queries = append(queries, [2]*scoring.Queries{pair[0].deliveredQueries(), pair[1].deliveredQueries()})
 	}
 	if queries == nil {
-		ofBase, ofRow = base.Runs, row.Runs
+		ofBase = scoredOn(images, base.Runs)
+		ofRow = scoredOn(images, row.Runs)
+		if len(ofBase) == 0 || len(ofRow) == 0 || anySearchesDiffer(ofBase, ofRow) {
+			return c
+		}
 	}
-	a, b := deliveredBy(base, ofBase), deliveredBy(row, ofRow)
-	if a.images == "" || a.images != b.images || !sameSearches(base, row) {
-		return nil
+	a, b := deliveredBy(ofBase), deliveredBy(ofRow)
+	recallError, mapError := scoring.Paired(queries).Errors()
+	c.recallAt1 = scoring.Compare(
+		scoring.Contender{Name: base.Name, Score: a.recallAt1().Mean, StandardError: a.RecallError},
+		scoring.Contender{Name: row.Name, Score: b.recallAt1().Mean, StandardError: b.RecallError}, recallError)
+	if mapError != nil {
+		c.mapAtR = scoring.Compare(mapContender(base.Name, ofBase), mapContender(row.Name, ofRow), mapError)
 	}
-	pairedError, _ := scoring.Paired(queries).Errors()
-	return scoring.Compare(a.recall, b.recall, pairedError)
+	return c
 }
 
-// sameSearches reports whether the runs that compareRows compares were scored on the same queries in the same gallery.
-func sameSearches(base, row *Row) bool {
-	if common := pairs(base, row); common != nil {
-		return !slices.ContainsFunc(common, func(pair [2]*Run) bool { return searchesDiffer(pair[0], pair[1]) })
-	}
-	return !slices.ContainsFunc(base.Runs, func(a *Run) bool {
-		return slices.ContainsFunc(row.Runs, func(b *Run) bool { return searchesDiffer(a, b) })
+// mapContender is the mean MAP@R of some scored runs, with the standard error over the queries of the first.
+func mapContender(name string, runs []*Run) scoring.Contender {
+	_, e := runs[0].delivered()
+	return scoring.Contender{Name: name, Score: deliveredBy(runs).MAPAtR.Mean, StandardError: e.Metrics.MAPAtRError}
+}
+
+func anySearchesDiffer(some, others []*Run) bool {
+	return slices.ContainsFunc(some, func(a *Run) bool {
+		return slices.ContainsFunc(others, func(b *Run) bool { return searchesDiffer(a, b) })
 	})
 }
 
-// searchesDiffer reports whether two runs are known to have other queries or galleries. Without per-query scores, only the number of
-// queries tells.
+// searchesDiffer reports whether two scored runs are known to have other queries or galleries. Without per-query scores, only the
+// number of queries tells.
 func searchesDiffer(a, b *Run) bool {
-	if a.State != Finished || b.State != Finished {
-		return false
-	}
 	if x, y := a.deliveredQueries(), b.deliveredQueries(); x != nil && y != nil {
 		return x.Digest != y.Digest || !slices.Equal(x.Class, y.Class)
 	}
-	_, x := summary.Delivered(a.Recipe, a.Result, a.Validates)
-	_, y := summary.Delivered(b.Recipe, b.Result, b.Validates)
-	return x != nil && y != nil && x.Metrics.Queries != y.Metrics.Queries
-}
-
-// conclude compares the two best rows, and states the result. That of the paper's rows is its claim.
-func (t *Table) conclude(m *Memo) {
-	_, all := deliveredOnSameImages(t.from)
-	all = slices.DeleteFunc(all, func(d delivered) bool { return d.images == "" })
-	slices.SortStableFunc(all, func(a, b delivered) int { return cmp.Compare(b.recall.Score, a.recall.Score) })
-	if len(all) > 1 {
-		t.Comparison = m.compare(all[1].row, all[0].row)
-	}
-	switch claim := t.claim(); {
-	case claim != "":
-		t.Result = claim
-	case t.Comparison != nil:
-		t.Result = t.Comparison.Sentence() + verdictCaveat(all[1].row, all[0].row)
-	case len(all) > 1:
-		t.Result = fmt.Sprintf("%s and %s cannot be compared, since their queries or galleries differ. Score both on the same images with `metrix eval RUN IMAGES`.",
-			all[0].row.Name, all[1].row.Name)
-	case len(all) > 0:
-		t.Result = fmt.Sprintf("%s has a Recall@1 of %s %%.", all[0].row.Name, Percent(all[0].recall.Score))
-	default:
-		t.Result = "No run has scores yet."
-	}
+	_, x := a.delivered()
+	_, y := b.delivered()
+	return x.Metrics.Queries != y.Metrics.Queries
 }

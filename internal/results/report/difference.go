@@ -1,14 +1,9 @@
 package report
 
 import (
-	"fmt"
-
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
-
-// differenceNote explains the columns of the differences.
-const differenceNote = "Δ is the difference from the first row on the same queries, seed by seed; its SE is paired and clustered by class."
 
 // pairs returns the finished runs of two rows that are compared. Two single runs are a pair; otherwise, runs with the same seed are.
 func pairs(base, row *Row) (all [][2]*Run) {
@@ -42,17 +37,6 @@ func (r *Run) queries(scores view) *scoring.Queries {
 	if s.last == nil {
 		return nil
 	}
-	q, _ := rundir.ReadQueries(r.Out, s.file, s.last.Step) // Notes says that there is no difference
+	q, _ := rundir.ReadQueries(r.Out, s.file, s.last.Step) // A run without the file has no difference.
 	return q
 }
-
-// differenceCells are the last columns of a row.
-func differenceCells(d *scoring.Difference) []string {
-	if d == nil {
-		return []string{"–", "–", "–", "–"}
-	}
-	return []string{points(d.RecallAt1), Percent(d.RecallError), points(d.MAPAtR), Percent(d.MAPAtRError)}
-}
-
-// points writes a difference of two shares in percentage points.
-func points(x float64) string { return fmt.Sprintf("%+.1f", 100*x) }

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"os"
@@ -42,6 +43,9 @@ func writeQueries(t *testing.T, path, images string, step run.Step, hits int) {
 	require.NoError(t, os.WriteFile(path, text, 0o644))
 }
 
+// selecting is a recipe whose runs deliver their best checkpoint, also if they evaluate the test images.
+func selecting() *recipe.Recipe { return recipe.Default() }
+
 // scoredRow has a finished run for each of the scores. Its evaluations are of the images of a kind.
 func scoredRow(t *testing.T, name, kind string, seeds ...scores) *Row {
 	row := &Row{Name: name}
@@ -53,14 +57,17 @@ func scoredRow(t *testing.T, name, kind string, seeds ...scores) *Row {
 		out := t.TempDir()
 		writeQueries(t, filepath.Join(out, rundir.EvaluatedQueries), kind, 9, s.last)
 		writeQueries(t, filepath.Join(out, rundir.TestedQueries), onTest, 5, s.test)
-		row.Runs = append(row.Runs, &Run{Seed: uint64(i + 1), Recipe: recipe.Default(), Out: out, State: Finished, Result: result})
+		row.Runs = append(row.Runs, &Run{Seed: uint64(i + 1), Recipe: selecting(), Out: out, State: Finished, Result: result})
 	}
 	return row
 }
 
+// requireGolden compares the Markdown, the CSV and the LaTeX of some rows with a file that has the three.
 func requireGolden(t *testing.T, name string, rows ...*Row) {
 	t.Helper()
-	path, got := filepath.Join("testdata", name), Tabulate(rows).markdown()
+	files, err := Tabulate(rows).documents(true)
+	require.NoError(t, err)
+	path, got := filepath.Join("testdata", name), bytes.Join([][]byte{files["md"], files["csv"], files["tex"]}, []byte("\n"))
 	if *update {
 		require.NoError(t, os.WriteFile(path, got, 0o644))
 	}
@@ -85,7 +92,7 @@ func TestTheTableOfThePaper(t *testing.T) {
 	requireGolden(t, "paper.golden", rows...)
 }
 
-func TestATableOfValidationScores(t *testing.T) {
+func TestValidationChoosesTheBestRow(t *testing.T) {
 	requireGolden(t, "validation.golden", scoredRow(t, "a", onValidation, scores{5, 4, 7}), scoredRow(t, "b", onValidation, scores{8, 6, 4}))
 }
 
@@ -93,6 +100,7 @@ func TestValidationScoresDoNotStandBesideTestScores(t *testing.T) {
 	unfinished := scoredRow(t, "unfinished", onValidation, scores{9, 9, 0})
 	r := unfinished.Runs[0]
 	r.Result.Test, r.Result.Tested, r.Validates = nil, nil, true
+	r.Result.Finished, r.Result.Steps = false, 9
 	requireGolden(t, "mixed.golden", scoredRow(t, "tests", onTest, scores{5, 4, 5}), scoredRow(t, "validates", onValidation, scores{9, 8, 3}), unfinished)
 }
 
@@ -110,7 +118,7 @@ func TestOnlyOtherSeedsOnTheSameDataShareARow(t *testing.T) {
 }
 
 func TestOtherGalleriesGetNoVerdict(t *testing.T) {
-	whole, sampled := scoredRow(t, "whole", onValidation, scores{2, 2, 1}), scoredRow(t, "sampled", onValidation, scores{2, 2, 9})
+	whole, sampled := scoredRow(t, "whole", onValidation, scores{2, 2, 1}), scoredRow(t, "sampled", onValidation, scores{3, 2, 9})
 	require.Equal(t, scoring.Better, Tabulate([]*Row{whole, sampled}).Comparison.Verdict)
 
 	writeQueries(t, filepath.Join(sampled.Runs[0].Out, rundir.TestedQueries), "a sample", 5, 9)

@@ -30,7 +30,7 @@ func kinds(rows []*Row) (all []string) {
 	return all
 }
 
-// shown are the scores of a run that the columns of a table have. They are nil where the run has none of the table's kind.
+// shown are the scores of a run that the figures of a tableRow average. They are nil where the run has none of the table's kind.
 type shown struct {
 	last, best *scoring.Evaluation
 	file       string // with the per-query scores of last
@@ -64,20 +64,8 @@ func onlyTest(r *Run) shown {
 	return shown{}
 }
 
-// kindNote says what the columns show of a row that is not evaluated on the test images, in a table where the runs differ in that.
-func kindNote(row *Row) string {
-	at := slices.IndexFunc(row.Runs, func(r *Run) bool { return r.State == Finished && r.kind() != onTest })
-	switch {
-	case at < 0:
-		return ""
-	case onlyTest(row.Runs[at]).last == nil:
-		return "it has no test scores, and those of its " + row.Runs[at].kind() + " images cannot be compared with the other rows"
-	}
-	return "these are the test scores of its best models, as its validation scores cannot be compared with the other rows"
-}
-
-// NameKinds returns runs whose names say which images they evaluate, if they differ in that. It is for a page, whose curves share a chart.
-func NameKinds(runs []Ran) []Ran {
+// nameKinds returns runs whose names say which images they evaluate, if they differ in that. It is for a page, whose curves share a chart.
+func nameKinds(runs []Ran) []Ran {
 	if !slices.ContainsFunc(runs, func(r Ran) bool { return r.kind() != runs[0].kind() }) {
 		return runs
 	}

@@ -5,8 +5,8 @@ import "github.com/metrixml/metrix/internal/results/scoring"
 // Memo tabulates the rows of a sweep again and again. Comparing two rows reads the per-query scores of all their runs, so it does that
 // only if one of these has finished since. The zero value is ready for use.
 type Memo struct {
-	differences remembered[scoring.Difference]
-	comparisons remembered[scoring.Comparison]
+	differences remembered[*scoring.Difference]
+	comparisons remembered[contest]
 }
 
 // pairing is two rows, and the name of the view in which they are compared.
@@ -18,11 +18,11 @@ type pairing struct {
 type remembered[T any] map[pairing]outcome[T]
 
 type outcome[T any] struct {
-	value    *T
+	value    T
 	finished int // runs of both rows
 }
 
-func (r *remembered[T]) of(p pairing, compute func() *T) *T {
+func (r *remembered[T]) of(p pairing, compute func() T) T {
 	finished := p.base.finished() + p.row.finished()
 	known, ok := (*r)[p]
 	if ok && known.finished == finished {
@@ -51,6 +51,6 @@ func (m *Memo) difference(base, row *Row, name string, scores view) *scoring.Dif
 }
 
 // compare is compareRows.
-func (m *Memo) compare(base, row *Row) *scoring.Comparison {
-	return m.comparisons.of(pairing{base: base, row: row}, func() *scoring.Comparison { return compareRows(base, row) })
+func (m *Memo) compare(base, row *Row) contest {
+	return m.comparisons.of(pairing{base: base, row: row}, func() contest { return compareRows(base, row) })
 }

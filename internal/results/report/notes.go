@@ -3,31 +3,94 @@ package report
 import (
 	"fmt"
 	"slices"
+	"strings"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/usertext"
 )
+
+// Caption explains the columns of Cells.
+func (t *Table) Caption() string { return strings.Join(t.captionOf(inText), " ") }
+
+// captionOf returns the sentences that explain the columns of an output.
+func (t *Table) captionOf(in form) []string {
+	scores := usertext.Capital(t.images()) + " scores of the runs' final models"
+	if t.anyRun(refitted) {
+		scores += " before their refit"
+	}
+	all := []string{scores + ", in percent."}
+	switch seeds := t.commonSeeds(); {
+	case seeds > 1:
+		all = append(all, fmt.Sprintf("Mean ± standard deviation over %d seeds.", seeds))
+	case t.hasDeviations():
+		all = append(all, "Mean ± standard deviation over seeds.")
+	}
+	if t.hasSingleRuns() && in == inText {
+		all = append(all, "SE(R@1) is the standard error over the queries.")
+	}
+	switch t.images() {
+	case onTraining:
+		all = append(all, "These images were trained on.")
+	case onValidation:
+		all = append(all, "No run has test scores, and these images chose the models, so the scores are optimistic.")
+	}
+	return append(all, t.differenceCaption(in)...)
+}
+
+func (t *Table) differenceCaption(in form) (all []string) {
+	if !t.anyRow(func(r *tableRow) bool { return r.shownComparison() != nil }) {
+		return nil
+	}
+	base := "the first row"
+	if t.hasGains() {
+		base = "the baseline with the same loss and without mixup"
+	}
+	if t.hasGains() && t.anyRow(func(r *tableRow) bool { return !r.ofPaper }) {
+		base += ", or else from the first row"
+	}
+	standardError := "paired by query and seed, and clustered by class"
+	if t.anyRow((*tableRow).isUnpaired) {
+		standardError = "paired where the runs allow it"
+	}
+	all = append(all, fmt.Sprintf("Δ is the difference from %s. Its standard error (SE) is %s.", base, standardError))
+	if in == inText && t.anyRow(hasLastGain) {
+		all = append(all, "The column “last ΔR@1” is of the last step, which the test images did not select.")
+	}
+	return all
+}
+
+func (r *tableRow) isUnpaired() bool {
+	c := r.shownComparison()
+	return c != nil && !c.Paired
+}
+
+func (t *Table) hasDeviations() bool {
+	return t.anyRow(func(r *tableRow) bool { return r.scores().Runs > 1 })
+}
+
+func (t *Table) anyRun(is func(*Run) bool) bool {
+	return slices.ContainsFunc(t.from, func(row *Row) bool { return slices.ContainsFunc(row.Runs, is) })
+}
+
+// refitted reports whether a run delivers a model that was trained again after its scores were taken.
+func refitted(r *Run) bool {
+	if r.State != Finished {
+		return false
+	}
+	return r.Result.Refit != nil || r.Result.Pending != "" || r.Result.Tested != nil && r.Result.Tested.Refitted
+}
 
 // Notes are sentences about what is not in the figures. Warnings that hold for all rows come first.
 func (t *Table) Notes() []string {
 	var notes []string
 	common := t.commonWarnings()
-	for _, text := range common {
+	for _, text := range slices.Concat(t.spared, common) {
 		notes = append(notes, "Warning: "+text)
 	}
-	if t.paired() {
-		notes = append(notes, differenceNote)
-	}
 	for i, row := range t.Rows {
-		for _, text := range row.Warnings {
-			if !slices.Contains(common, text) {
+		for _, text := range append(slices.Clone(row.Warnings), t.differenceNote(i)) {
+			if text != "" && !slices.Contains(common, text) {
 				notes = append(notes, row.Name+": "+text)
 			}
-		}
-		if t.ScoresOf == onValidation && row.MAPAtR != nil {
-			notes = append(notes, row.validationNote())
-		}
-		if i > 0 && row.Difference == nil && row.MAPAtR != nil && t.Rows[0].MAPAtR != nil {
-			notes = append(notes, row.Name+": no paired difference from the first row; that takes the same queries, a common seed, and "+rundir.EvaluatedQueries+" in both runs")
 		}
 		for _, r := range row.Runs {
 			switch r.State {
@@ -38,10 +101,26 @@ func (t *Table) Notes() []string {
 			}
 		}
 	}
-	if t.ScoresOf == onTraining {
-		notes = append(notes, "These are scores of images that were trained on.")
-	}
 	return notes
+}
+
+// differenceNote is a clause that says why a row has no paired difference, or one that is not that of the means. It is empty otherwise.
+func (t *Table) differenceNote(i int) string {
+	row := &t.Rows[i]
+	base := &t.Rows[slices.Index(t.from, baseOf(t.from[i], t.from))]
+	switch c := row.shownComparison(); {
+	case base == row || row.Delivered == nil || base.Delivered == nil:
+		return ""
+	case row.Comparison == nil:
+		return "no difference from " + base.Name + ", since their queries or galleries differ"
+	case c == nil:
+		return ""
+	case !c.Paired:
+		return "no paired difference from " + base.Name + ", which takes a common seed and the per-query scores of both runs; its SE takes the scores as independent"
+	case len(pairs(baseOf(t.from[i], t.from), t.from[i])) < max(row.Delivered.Runs, base.Delivered.Runs):
+		return "its Δ is over the seeds that it shares with " + base.Name
+	}
+	return ""
 }
 
 // commonWarnings returns the warnings that every row has.
@@ -54,14 +133,24 @@ func (t *Table) commonWarnings() []string {
 	})
 }
 
-// validationNote gives the test score of a row whose columns have validation scores.
-func (r *tableRow) validationNote() string {
-	note := r.Name + ": these are validation scores"
-	if r.TestRecallAt1 != nil {
-		note += "; its best models have a test R@1 of " + r.TestRecallAt1.text(100, 1)
+// scoreWarnings are clauses about a row whose runs are not finished, or lack scores on the images of the table.
+func scoreWarnings(row *Row, images string) (all []string) {
+	for _, r := range row.Runs {
+		if r.State != Finished {
+			continue
+		}
+		if !r.Result.Ended() {
+			all = append(all, fmt.Sprintf("the run is not finished; its scores are those so far, after %s", count(int(r.Result.Steps), "step", "steps")))
+		}
+		own, e := r.delivered()
+		if e == nil || own == images {
+			continue
+		}
+		subject := "it"
+		if len(row.Runs) > 1 {
+			subject = fmt.Sprint("seed ", r.Seed)
+		}
+		all = append(all, fmt.Sprintf("%s has no %s scores, and those of its %s images cannot be compared with the other rows", subject, images, own))
 	}
-	if d := r.TestDifference; d != nil {
-		note += fmt.Sprintf(" (Δ %s, SE %s)", points(d.RecallAt1), Percent(d.RecallError))
-	}
-	return note
+	return all
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -40,7 +41,7 @@ func FindOtherTable(ctx context.Context, stored *rundir.Mirror, out string, rows
 		if text, err := os.ReadFile(file); err == nil { // writing the table says what is wrong with the folder
 			t.files[file] = text
 		}
-		if stored != nil { // or an outdated plot would be stored again
+		if stored != nil && !isSpared(out, file) { // or an outdated plot would be stored again
 			_ = os.Remove(file)
 		}
 	}
@@ -49,6 +50,11 @@ func FindOtherTable(ctx context.Context, stored *rundir.Mirror, out string, rows
 		return nil, nil
 	}
 	return t, nil
+}
+
+// isSpared reports whether Save leaves a file alone. The copy of a stored one must stay, so that Save finds it.
+func isSpared(out, file string) bool {
+	return slices.ContainsFunc(sparedForms, func(ext string) bool { return file == TableFile(out, ext) && isForeign(out, ext) })
 }
 
 // rowsLacking returns the names of the rows of a stored table that have a finished run which is not among those of some rows.

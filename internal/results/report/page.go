@@ -1,7 +1,6 @@
 package report
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -93,22 +91,6 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 		r.result = scoring.Amended(r.result, amendment)
 	}
 	return r, err
-}
-
-// WritePage writes the page of runs with a table of their scores, which the note explains.
-func WritePage(path, title, note string, table [][]string, runs []Ran) error {
-	p, err := newPage(runs)
-	if err != nil {
-		return err
-	}
-	p.Title = title
-	p.Note += " " + note
-	p.Table = Telling(table)
-	var b bytes.Buffer
-	if err := p.Write(&b); err != nil {
-		return err
-	}
-	return disk.WriteOutputFile(path, b.Bytes())
 }
 
 // newPage returns a page with the curves and the details of runs.

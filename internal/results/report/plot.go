@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"image/color"
-	"slices"
 
 	"gonum.org/v1/plot"
 	"gonum.org/v1/plot/plotter"
@@ -28,19 +27,30 @@ func (t *Table) draw(format string) (file []byte, err error) {
 			err = fmt.Errorf("%v", p)
 		}
 	}()
-	rows := slices.DeleteFunc(slices.Clone(t.Rows), func(r tableRow) bool { return r.recall(1) == nil })
+	var rows []int
+	for i, r := range t.Rows {
+		if r.Delivered != nil {
+			rows = append(rows, i)
+		}
+	}
 	p, grid := plot.New(), plotter.NewGrid()
-	p.Title.Text, p.X.Label.Text, grid.Horizontal.Color = "Recall@1: mean, standard deviation and runs", "percent", nil
+	p.Title.Text = usertext.Capital(t.images()) + " Recall@1: mean, standard deviation and runs"
+	p.X.Label.Text = "percent"
+	if t.SelectedOnTest {
+		p.X.Label.Text += "; the test images selected checkpoints"
+	}
+	grid.Horizontal.Color = nil
 	p.Add(grid)
 	names, longest, colours := make([]string, len(rows)), 0, map[string]color.RGBA{}
-	for i, r := range rows {
+	for i, at := range rows {
+		r := t.Rows[at]
 		if _, known := colours[r.Recipe]; !known {
 			colours[r.Recipe] = plotColours[len(colours)%len(plotColours)]
 		}
 		y := len(rows) - 1 - i
 		names[y] = usertext.Line(r.Name) // XML has no control characters.
 		longest = max(longest, len(names[y]))
-		if err := r.plot(p, float64(y), colours[r.Recipe]); err != nil {
+		if err := r.plot(p, scoredOn(t.DeliveredScoresOf, t.from[at].Runs), float64(y), colours[r.Recipe]); err != nil {
 			return nil, err
 		}
 	}
@@ -58,17 +68,15 @@ func (t *Table) draw(format string) (file []byte, err error) {
 }
 
 // plot adds the mean as a dot, the standard deviation as a bar, and the runs as rings above them.
-func (r tableRow) plot(p *plot.Plot, y float64, c color.Color) error {
-	m, deviation := r.recall(1), 0.0
+func (r tableRow) plot(p *plot.Plot, scored []*Run, y float64, c color.Color) error {
+	m, deviation := r.Delivered.recallAt1(), 0.0
 	if m.Deviation != nil {
 		deviation = 100 * *m.Deviation
 	}
 	mean, runs := plotter.XYs{{X: 100 * m.Mean, Y: y}}, plotter.XYs{}
-	for _, run := range r.Runs {
-		if run.Final != nil {
-			recall, _ := run.Final.RecallAt(1)
-			runs = append(runs, plotter.XY{X: 100 * recall, Y: y + 0.3})
-		}
+	for _, run := range scored {
+		_, e := run.delivered()
+		runs = append(runs, plotter.XY{X: 100 * e.RecallAt1(), Y: y + 0.3})
 	}
 	bar, err := plotter.NewXErrorBars(struct {
 		plotter.XYs

@@ -2,20 +2,35 @@ package report
 
 import (
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// PublishedCaption explains PublishedCells.
-const PublishedCaption = "Test scores of the best checkpoints, in percent, beside those of the paper. They are comparable only for unchanged recipes on the published dataset. " +
-	"The gain is that of mixup in R@1 over the baseline with the same loss, seed by seed: of the best checkpoints, in the paper, and after the last step with its paired standard error. SE(gain) is that of the best checkpoints."
-
 // publishedRecall is a Recall@K of the paper. Test is that of the best models of a row, absent until a run has finished.
 type publishedRecall struct {
 	retrieval.RecallAt
 	Test *figure `json:"test,omitempty"`
+}
+
+// published returns the published Recall@k of a row, or nil.
+func (r *tableRow) published(k int) *publishedRecall {
+	at := slices.IndexFunc(r.Published, func(p publishedRecall) bool { return p.K == k })
+	if at < 0 {
+		return nil
+	}
+	return &r.Published[at]
+}
+
+// cell writes a published score in percent, with a second decimal if its source has one. p may be nil.
+func (p *publishedRecall) cell() cell {
+	if p == nil {
+		return cell{}
+	}
+	return cell{value: strings.TrimSuffix(fmt.Sprintf("%.2f", math.Round(1e4*p.Value)/100), "0")}
 }
 
 // testScores are those of the best models of a row's finished runs.
@@ -71,18 +86,39 @@ func (m *Memo) gainOf(row *Row) *gain {
 	return g
 }
 
-// isOfPaper reports whether a row has a baseline, or is that of another.
-func (t *Table) isOfPaper(row tableRow) bool {
-	return row.Gain != nil || slices.ContainsFunc(t.Rows, func(other tableRow) bool { return other.Gain != nil && other.Gain.Baseline == row.Name })
+// markPapersRows finds the rows that have a baseline, or are that of another.
+func (t *Table) markPapersRows() {
+	isBaseline := map[*Row]bool{}
+	for _, row := range t.from {
+		isBaseline[row.Baseline] = true
+	}
+	for i, row := range t.from {
+		t.Rows[i].ofPaper = row.Baseline != nil || isBaseline[row]
+	}
 }
 
-// gainCells are the last columns of a row of the paper.
-func (r *tableRow) gainCells() []string {
-	if r.Gain == nil {
-		return []string{"–", "–", "–", "–", "–"}
-	}
-	paper, last := r.paperCells(), differenceCells(r.Gain.Last)
-	return []string{paper[1], paper[3], last[0], last[1], paper[2]}
+func (t *Table) hasGains() bool {
+	return t.anyRow(func(r *tableRow) bool { return r.Gain != nil })
+}
+
+// hasLastGain reports whether a row has a gain after the last step, beside one that the test images have selected.
+func hasLastGain(r *tableRow) bool { return r.SelectedOnTest && r.Gain != nil && r.Gain.Last != nil }
+
+// gainColumns have the published gain of the paper's rows, and the gain after the last step.
+func gainColumns() []column {
+	published := column{title: "published ΔR@1", terminal: "paper's gain", csv: "published delta R@1", in: everywhere, of: func(r *tableRow) cell {
+		if r.Gain == nil || r.Published == nil {
+			return cell{}
+		}
+		return cell{value: signed(100 * r.Gain.Published)}
+	}}
+	last := differencePair("last ΔR@1", "last step's delta R@1", inText|inCSV, func(r *tableRow) (difference, standardError cell) {
+		if !hasLastGain(r) {
+			return cell{}, cell{}
+		}
+		return cell{value: signed(100 * r.Gain.Last.RecallAt1)}, cell{value: Percent(r.Gain.Last.RecallError)}
+	})
+	return append([]column{published}, last...)
 }
 
 // claim says how the paper's rows with mixup stand to their baselines. It is empty if none can be compared yet.
@@ -106,33 +142,7 @@ func (t *Table) claim() string {
 	text := fmt.Sprintf("Metrix leads its baseline in %d of %d rows, is level in %d, and trails in %d. Its mean gain is %+.1f points of Recall@1",
 		verdicts[scoring.Better], len(gains), verdicts[scoring.Level], verdicts[scoring.Worse], figureOf(gains).Mean)
 	if published != nil {
-		text += fmt.Sprintf(", and %s in the paper", points(figureOf(published).Mean))
+		text += fmt.Sprintf(", and %s in the paper", signed(100*figureOf(published).Mean))
 	}
 	return text + "." + claimCaveat(compared)
-}
-
-// PublishedCells has each score of the paper's rows beside the measured one, with a header wherever the values of K change; nil if there are none.
-func (t *Table) PublishedCells() (cells [][]string) {
-	var last []string
-	for _, r := range t.Rows {
-		header, row := []string{""}, []string{r.Name}
-		for _, p := range r.Published {
-			difference := "–"
-			if p.Test != nil {
-				difference = points(p.Test.Mean - p.Value)
-			}
-			header = append(header, fmt.Sprint("R@", p.K), "paper", "Δ")
-			row = append(row, p.Test.text(100, 1), fmt.Sprintf("%.1f", 100*p.Value), difference)
-		}
-		header = append(header, "gain", "paper's gain", "last step's gain", "SE", "SE(gain)")
-		row = append(row, r.gainCells()...)
-		switch {
-		case !t.isOfPaper(r) || len(r.Published) == 0 && r.Gain == nil:
-		case slices.Equal(header, last):
-			cells = append(cells, row)
-		default:
-			cells, last = append(cells, header, row), header
-		}
-	}
-	return cells
 }

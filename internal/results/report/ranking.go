@@ -1,46 +1,33 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
 
-// Ranking is a comparison of runs on one screen. Its scores are those of the models that the runs deliver.
+// Ranking is a table on one screen, with its main columns.
 type Ranking struct {
 	Cells    [][]string // the header first
 	Models   [][]string // of the rows, in the same form, if they are a table of published methods
+	Legend   string     // It explains the deviations, and is empty without them.
 	Verdict  string     // Table.Result
 	Warnings []string
 }
 
-// Ranking lists the rows with the scores of the models that their runs deliver. The paper's rows have their gains from mixup.
+// Ranking returns what a terminal shows of the table.
 func (t *Table) Ranking() Ranking {
-	images, all := deliveredOnSameImages(t.from)
+	columns := t.columns(inTerminal)
+	for i, c := range columns {
+		columns[i].title = cmp.Or(c.terminal, c.title)
+	}
+	out := Ranking{Cells: t.cells(columns), Verdict: t.Result, Warnings: t.warnings()}
+	if t.hasDeviations() {
+		out.Legend = "± is the standard deviation over seeds."
+	}
 	if t.isComparison() {
-		return Ranking{Cells: t.scoreCells("paper"), Models: t.modelCells(), Verdict: t.Result, Warnings: t.warnings()}
-	}
-	ofPaper := slices.ContainsFunc(t.Rows, t.isOfPaper)
-	published := !ofPaper && images == onTest && slices.ContainsFunc(t.from, func(row *Row) bool { return row.Published != nil })
-	header := []string{images + " images, in %", "Recall@1", "standard error", "MAP@R"}
-	if ofPaper {
-		header = append(header[:2], "paper", "gain", "SE", "paper's gain")
-	}
-	if published {
-		header = append(header, "published")
-	}
-	out := Ranking{Cells: [][]string{header}, Verdict: t.Result, Warnings: t.warnings()}
-	for i, d := range all {
-		cells := []string{d.row.Name, "–", "–", "–"}
-		if d.images != "" {
-			cells = []string{d.row.Name, Percent(d.recall.Score), Percent(d.recall.StandardError), Percent(d.mapAtR)}
-		}
-		if ofPaper {
-			cells = append(cells[:2], t.Rows[i].paperCells()...)
-		}
-		if published {
-			cells = append(cells, t.Rows[i].publishedText(1))
-		}
-		out.Cells = append(out.Cells, cells)
+		out.Models = t.cells(append(columns[:1:1], t.methodColumns()...))
+		out.Models[0][0] = ""
 	}
 	return out
 }
@@ -55,26 +42,10 @@ func (t *Table) isComparison() bool {
 	return len(t.from) > 0
 }
 
-// paperCells are the published Recall@1 of a row, its gain from mixup with the standard error, and the published gain.
-func (r *tableRow) paperCells() []string {
-	cells := []string{r.publishedText(1), "–", "–", "–"}
-	if r.Gain == nil {
-		return cells
-	}
-	if c := r.Comparison; c != nil {
-		cells[1] = fmt.Sprintf("%+.1f", c.Points())
-		cells[2] = Percent(c.StandardError)
-	}
-	if r.Published != nil {
-		cells[3] = points(r.Gain.Published)
-	}
-	return cells
-}
-
 // warnings are the notes of a table that need attention.
 func (t *Table) warnings() []string {
 	common := t.commonWarnings()
-	all := slices.Concat(common, Confounds(t.from))
+	all := slices.Concat(t.spared, common, Confounds(t.from))
 	for i, row := range t.Rows {
 		said := slices.Concat(common, mismatchWarnings(t.from[i], t.from[0]))
 		for _, text := range row.Warnings {

@@ -1,33 +1,32 @@
 package report
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"gonum.org/v1/gonum/stat"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Table is what a sweep found out so far: the object that sweep --json prints.
+// Table is what a sweep found out so far: the object that sweep --json prints. Its other forms show the Delivered scores of its rows.
 type Table struct {
 	Seeds int `json:"seeds"`
-	// ScoresOf says which images the figures of all rows are of: test, validation or training. It is empty until a run has finished.
-	ScoresOf string     `json:"scores_of,omitempty"`
-	Rows     []tableRow `json:"rows"`
-	// Comparison is that of the two rows that deliver the best models.
+	// ScoresOf says which images the Recall and MAPAtR of all rows are of: test, validation or training. DeliveredScoresOf says that of
+	// their Delivered scores. Both are empty until a run has finished.
+	ScoresOf          string `json:"scores_of,omitempty"`
+	DeliveredScoresOf string `json:"delivered_scores_of,omitempty"`
+	// SelectedOnTest says that it holds for any row.
+	SelectedOnTest bool       `json:"selected_on_test"`
+	Rows           []tableRow `json:"rows"`
+	// Comparison is that of the best row with the second best. BestBy names the images whose Recall@1 has chosen these.
 	Comparison *scoring.Comparison `json:"comparison,omitempty"`
+	BestBy     string              `json:"best_by,omitempty"`
 	Result     string              `json:"result"` // in words
 
-	from []*Row
+	from   []*Row
+	spared []string // Save warns with these clauses of the files that it has not written.
 }
 
 // tableRow is a recipe at a point of the grid. Figures are over its finished runs, absent if there
@@ -45,6 +44,11 @@ type tableRow struct {
 	BestRecallAt1   *figure           `json:"best_recall_at_1,omitempty"`
 	TestRecallAt1   *figure           `json:"test_recall_at_1,omitempty"` // of the best models, if the other figures are of validation
 	ImagesPerSecond *figure           `json:"images_per_second,omitempty"`
+	// Delivered is absent if the row has no scores on the images of the table.
+	Delivered *delivered `json:"delivered,omitempty"`
+	// SelectedOnTest says that the test images have chosen the checkpoint of any of its runs, whose test scores are then optimistic.
+	SelectedOnTest bool `json:"selected_on_test"`
+	Best           bool `json:"best,omitempty"`
 	// Comparison is that of the delivered models with those of the first row, or of the paper's baseline with the same loss.
 	Comparison *scoring.Comparison `json:"comparison,omitempty"`
 	// Difference is that of the last evaluations from those of the first row, and TestDifference that of TestRecallAt1.
@@ -55,6 +59,8 @@ type tableRow struct {
 	Gain           *gain               `json:"gain,omitempty"`
 	Warnings       []string            `json:"warnings,omitempty"`
 	Runs           []tableRun          `json:"runs"`
+
+	ofPaper bool // The row has a baseline, or is that of another.
 }
 
 // figure is a mean over seeds. Deviation is the standard deviation with divisor n-1, absent for
@@ -88,7 +94,7 @@ func Tabulate(rows []*Row) *Table { return new(Memo).Tabulate(rows) }
 
 // Tabulate is the function of that name, for rows whose finished runs do not change.
 func (m *Memo) Tabulate(rows []*Row) *Table {
-	t := &Table{from: rows}
+	t := &Table{from: rows, DeliveredScoresOf: deliveredImages(rows...)}
 	scores, name := evaluations, "evaluations"
 	evaluated := kinds(rows)
 	mixed := len(evaluated) > 1
@@ -101,8 +107,17 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 	for i, row := range rows {
 		out := tabulateRow(row, scores)
 		out.Gain = m.gainOf(row)
-		if base := cmp.Or(row.Baseline, rows[0]); base != row {
-			out.Comparison = m.compare(base, row)
+		scored := scoredOn(t.DeliveredScoresOf, row.Runs)
+		out.Delivered = deliveredBy(scored)
+		out.SelectedOnTest = slices.ContainsFunc(scored, func(r *Run) bool { return r.Result.SelectedOnTest(r.Recipe) })
+		t.SelectedOnTest = t.SelectedOnTest || out.SelectedOnTest
+		var c contest
+		if base := baseOf(row, rows); base != row {
+			c = m.compare(base, row)
+		}
+		out.Comparison = c.recallAt1
+		if out.Delivered != nil {
+			out.Delivered.MAPAtRComparison = c.mapAtR
 		}
 		if i > 0 {
 			out.Difference = m.difference(rows[0], row, name, scores)
@@ -110,17 +125,19 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		if i > 0 && out.TestRecallAt1 != nil {
 			out.TestDifference = m.difference(rows[0], row, "best on test", bestOnTest)
 		}
-		if note := kindNote(row); mixed && note != "" {
-			out.Warnings = append(out.Warnings, note)
-		}
+		out.Warnings = append(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf)...)
 		out.Warnings = append(out.Warnings, mismatchWarnings(row, rows[0])...)
 		t.Seeds = len(row.Runs)
 		t.Rows = append(t.Rows, out)
 	}
+	t.markPapersRows()
 	t.addMethods()
 	t.conclude(m)
 	return t
 }
+
+// baseOf returns the row with which a row is compared: its baseline in the paper, or the first.
+func baseOf(row *Row, rows []*Row) *Row { return cmp.Or(row.Baseline, rows[0]) }
 
 func tabulateRow(row *Row, scores view) tableRow {
 	out := tableRow{
@@ -209,137 +226,10 @@ func (t *Table) Failed() (n int) {
 	return n
 }
 
-// recall returns a row's Recall@k; nil if it has none.
-func (r *tableRow) recall(k int) *figure { return recallAt(r.Recall, k) }
-
 func recallAt(all []recallFigure, k int) *figure {
 	for i := range all {
 		if all[i].K == k {
 			return &all[i].figure
-		}
-	}
-	return nil
-}
-
-// Cells is the table as text, its header first.
-func (t *Table) Cells() [][]string {
-	var ks []int
-	for _, r := range t.Rows {
-		for _, f := range r.Recall {
-			ks = append(ks, f.K)
-		}
-	}
-	slices.Sort(ks)
-	ks = slices.Compact(ks)
-	header := []string{"", "runs"}
-	for _, k := range ks {
-		header = append(header, fmt.Sprintf("R@%d", k))
-	}
-	rows := [][]string{append(header, "MAP@R", "best R@1", "images/s")}
-	if t.paired() {
-		rows[0] = append(rows[0], "ΔR@1", "SE(ΔR@1)", "ΔMAP@R", "SE(ΔMAP@R)")
-	}
-	for _, r := range t.Rows {
-		row := []string{r.Name, fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))}
-		for _, k := range ks {
-			row = append(row, r.recall(k).text(100, 1))
-		}
-		row = append(row, r.MAPAtR.text(100, 1), r.BestRecallAt1.text(100, 1), r.ImagesPerSecond.text(1, 0))
-		if t.paired() {
-			row = append(row, differenceCells(r.Difference)...)
-		}
-		rows = append(rows, row)
-	}
-	return rows
-}
-
-// paired reports whether any row has a difference from the first.
-func (t *Table) paired() bool {
-	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return r.Difference != nil })
-}
-
-// text writes mean ± deviation, both times scale; – where there is no figure.
-func (f *figure) text(scale float64, digits int) string {
-	switch {
-	case f == nil:
-		return "–"
-	case f.Deviation == nil:
-		return fmt.Sprintf("%.*f", digits, scale*f.Mean)
-	}
-	return fmt.Sprintf("%.*f ± %.*f", digits, scale*f.Mean, digits, scale**f.Deviation)
-}
-
-// Caption explains the columns.
-const Caption = "Mean ± standard deviation over seeds. Recall and MAP@R are in percent, after the last step; best R@1 is from the best evaluation of each run."
-
-func (t *Table) markdown() []byte {
-	var b bytes.Buffer
-	write := func(cells [][]string, caption string) {
-		for i, row := range cells {
-			b.WriteString("|")
-			for _, cell := range row {
-				b.WriteString(" " + markdownText(cell) + " |")
-			}
-			b.WriteString("\n")
-			if i == 0 {
-				b.WriteString("|:---|" + strings.Repeat("---:|", len(row)-1) + "\n")
-			}
-		}
-		b.WriteString("\n" + caption + "\n")
-	}
-	if cells := t.PublishedCells(); cells != nil {
-		write(cells, PublishedCaption+"\n")
-	}
-	if cells := t.ComparisonCells(); cells != nil {
-		write(cells, ComparisonCaption+"\n")
-	}
-	write(t.Cells(), Caption)
-	if t.comparable() {
-		b.WriteString("\n![Recall@1 of every row](table.svg)\n")
-	}
-	for i, note := range t.Notes() {
-		if i == 0 {
-			b.WriteString("\n")
-		}
-		b.WriteString("- " + markdownText(note) + "\n")
-	}
-	b.WriteString("\n" + markdownText(t.Result) + "\n")
-	return b.Bytes()
-}
-
-// comparable reports whether any row has a Recall@1 to be drawn.
-func (t *Table) comparable() bool {
-	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return r.recall(1) != nil })
-}
-
-func TableFile(out, ext string) string { return filepath.Join(out, "table."+ext) }
-
-// TableFiles are all files that Save may write.
-func TableFiles(out string) []string {
-	return []string{TableFile(out, "svg"), TableFile(out, "png"), TableFile(out, "json"), TableFile(out, "md")}
-}
-
-// Save writes the table in all its forms to a folder.
-func (t *Table) Save(out string) error {
-	object, err := json.MarshalIndent(t, "", "  ")
-	if err != nil {
-		return err
-	}
-	files := map[string][]byte{"md": t.markdown(), "json": append(object, '\n')}
-	if t.comparable() {
-		for _, format := range []string{"svg", "png"} {
-			if files[format], err = t.draw(format); err != nil { // the sweep continues without its plot
-				delete(files, format)
-				files["md"] = fmt.Appendf(files["md"], "\ntable.%s could not be drawn: %v\n", format, err)
-			}
-		}
-	}
-	if err := os.MkdirAll(out, 0o777); err != nil {
-		return fmt.Errorf("output folder: %w", err)
-	}
-	for ext, b := range files {
-		if err := disk.WriteFile(TableFile(out, ext), b); err != nil {
-			return fmt.Errorf("table of the sweep: %w", err)
 		}
 	}
 	return nil

@@ -154,7 +154,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 			status[b.find(group, string(run.Run))] = &run
 		}
 	}
-	p := &Page{Title: "Runs", Live: true, Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
+	p := &Page{Title: "Runs", Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
 	for _, group := range b.groups {
 		for _, text := range quorum.Warnings(known[group].Nodes) {
 			p.Warnings = append(p.Warnings, usertext.Sentence(text))

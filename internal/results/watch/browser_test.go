@@ -84,7 +84,7 @@ func TestAKilledCommandIsShownAsCutOffInABrowser(t *testing.T) {
 	command := `cd '/a  b' && metrix train '</pre></template><b>&amp;"' --out ` + strings.Repeat("long", 30) + " --resume"
 	var answers atomic.Bool
 	answers.Store(true)
-	tab := browser.NewTab(t, livePage(t, &Page{Live: true, Continuation: &Continuation{"Continue:", command}}, &answers))
+	tab := browser.NewTab(t, livePage(t, &Page{Continuation: &Continuation{"Continue:", command}}, &answers))
 	requireRunning := func() {
 		tab.AwaitText("body", "9m18s left")
 		require.Regexp(t, `(?s)Workers\s+Lost <i>worker-1 on h1, near step 2 .*worker-0`, tab.Text("#workers0"))
@@ -148,17 +148,13 @@ func TestNothingIsClippedInABrowser(t *testing.T) {
 	run := &Run{Name: long, History: *ran(long, 50), Neighbours: []Sample{{Neighbours: sample}}}
 	run.Status = &api.RunStatus{Phase: api.Running, Members: []api.MemberStatus{member}}
 	pages := map[string]*Page{
-		"/live": {Title: long, Live: true, Runs: []*Run{run}, Warnings: []string{long}},
-		"/compare": {
-			Runs: []*Run{run, run}, Keys: [][]string{{"key", long, long}, {"seed", long, long}},
-			Table: [][]string{slices.Repeat([]string{"MAP@R"}, 13), append([]string{long}, slices.Repeat([]string{"50.0 ± 1.0"}, 12)...)},
-		},
+		"/live": {Title: long, Runs: []*Run{run}, Warnings: []string{long}},
 	}
 	site := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p := pages[r.URL.Path]; p != nil {
 			assert.NoError(t, p.Write(w))
 		}
 	})
-	views := browser.RequireWhole(t, site, "", "/live", "/compare")
+	views := browser.RequireWhole(t, site, "", "/live")
 	require.Regexp(t, `(?s)Feature extraction.*1m2s left.*120 of 3000 images.*Warning.*Learning rate.*Workers.*Nearest neighbours`, views[0].Text)
 }

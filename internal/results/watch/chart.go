@@ -38,7 +38,7 @@ func figure(render func(b *strings.Builder)) (svg template.HTML) {
 }
 
 // draw returns the SVG element of a chart over the steps up to last, without NaN and infinite values. The script of the page reads the
-// axes from it, to show the values under the pointer.
+// vertical axis and the steps from it, to show the values under the pointer.
 func draw(title string, last int64, curves []curve) template.HTML {
 	return figure(func(b *strings.Builder) {
 		var values []float64
@@ -48,8 +48,8 @@ func draw(title string, last int64, curves []curve) template.HTML {
 		xAxis, yAxis := NewAxis([]float64{0, float64(max(last, 1))}), NewAxis(values)
 		x := func(v float64) float64 { return xAxis.at(v, leftEdge, rightEdge) }
 		y := func(v float64) float64 { return yAxis.at(v, bottomEdge, topEdge) }
-		fmt.Fprintf(b, `<svg viewBox="0 0 %d %d" role="img" aria-label="%s" data-x="%g %g" data-y="%g %g">`,
-			chartWidth, chartHeight, template.HTMLEscapeString(title), xAxis.Min, xAxis.Max, yAxis.Min, yAxis.Max)
+		fmt.Fprintf(b, `<svg viewBox="0 0 %d %d" role="img" aria-label="%s" data-y="%g %g">`,
+			chartWidth, chartHeight, template.HTMLEscapeString(title), yAxis.Min, yAxis.Max)
 		for _, t := range yAxis.Ticks() {
 			fmt.Fprintf(b, `<path class="grid" d="M%d %.1fH%d"/>`, leftEdge, y(t.Value), rightEdge)
 			fmt.Fprintf(b, axisText, leftEdge-5.0, y(t.Value)+4, "end", t.Label)
@@ -60,18 +60,19 @@ func draw(title string, last int64, curves []curve) template.HTML {
 			}
 		}
 		for _, c := range curves {
-			var points, dots strings.Builder
+			var points, steps, dots strings.Builder
 			for i, v := range c.y {
 				if !plottable(v) {
 					continue
 				}
 				fmt.Fprintf(&points, "%.1f,%.1f ", x(c.x[i]), y(v))
+				fmt.Fprintf(&steps, "%.0f ", c.x[i])
 				if len(c.y) <= marked {
 					fmt.Fprintf(&dots, `<circle class="c%d" cx="%.1f" cy="%.1f" r="2.5"/>`, c.run%colours, x(c.x[i]), y(v))
 				}
 			}
 			if points.Len() > 0 {
-				fmt.Fprintf(b, `<polyline class="c%d" data-run="%d" points="%s"/>%s`, c.run%colours, c.run, &points, &dots)
+				fmt.Fprintf(b, `<polyline class="c%d" data-run="%d" data-steps="%s" points="%s"/>%s`, c.run%colours, c.run, &steps, &points, &dots)
 			}
 		}
 	})

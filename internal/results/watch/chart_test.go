@@ -81,7 +81,7 @@ func TestAConstantLearningRateIsAFlatLine(t *testing.T) {
 
 func TestAFigureThatFailsLeavesThePage(t *testing.T) {
 	n := &history.Neighbours{Map: history.Map{Dots: []history.Dot{{Class: 3}}}} // a class that it does not name
-	p := Page{Table: [][]string{{"R@1"}, {"50.0"}}, Runs: []*Run{{History: *ran("a", 9), Neighbours: []Sample{{Neighbours: n}}}}}
+	p := Page{Earlier: [][]string{{"R@1"}, {"50.0"}}, Runs: []*Run{{History: *ran("a", 9), Neighbours: []Sample{{Neighbours: n}}}}}
 	var b strings.Builder
 	require.NoError(t, p.Write(&b))
 	for _, want := range []string{"could not be drawn", ">50.0</td>", "<polyline"} {

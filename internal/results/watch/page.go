@@ -1,5 +1,5 @@
-// Package watch draws the pages that show several runs: the dashboard, which coordinators and metrix train serve, and the comparison.
-// The report of a run shares their style and their parts. A page asks no other host.
+// Package watch draws the dashboard, which coordinators and metrix train serve. The report of a run and the comparison of runs share its
+// style and its parts. A page asks no other host.
 package watch
 
 import (
@@ -21,12 +21,10 @@ import (
 type Page struct {
 	Title string
 	Note  string     // below the title
-	Live  bool       // the page keeps itself up to date
-	Table [][]string // scores; the first row has the names of the columns
 	Keys  [][]string // recipe keys in which the runs differ, with their values
 	Runs  []*Run
 
-	Earlier  [][]string // a line for each run that is not in Runs, in the form of Table
+	Earlier  [][]string // a line for each run that is not in Runs, below the names of the columns
 	Warnings []string
 
 	Continuation *Continuation // is set on the dashboard of a command, whose runs end with it
@@ -59,7 +57,7 @@ type Sample struct {
 	URL string
 }
 
-// Write writes the page.
+// Write writes the page as the dashboard.
 func (p *Page) Write(w io.Writer) error {
 	t, err := Templates()
 	if err != nil {
@@ -176,14 +174,12 @@ type Section struct {
 	*Run
 }
 
-// Sections are the runs, on a live page the newest first.
+// Sections are the runs, the newest first.
 func (p *Page) Sections() (list []Section) {
 	for i, r := range p.Runs {
 		list = append(list, Section{i, r})
 	}
-	if p.Live {
-		slices.Reverse(list)
-	}
+	slices.Reverse(list)
 	return list
 }
 

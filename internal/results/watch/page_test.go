@@ -34,7 +34,7 @@ func ran(name string, steps int64) *history.Run {
 func TestPage(t *testing.T) {
 	n := &history.Neighbours{Step: 9, Sheet: []byte("jpeg"), Width: 280, Side: 40, Map: history.Map{Classes: []string{"cat <i>"}, Dots: []history.Dot{{X: 1, Y: 0.5}}}, Rows: []history.Query{{Class: "cat <i>", Worst: true, Near: []history.Match{{Class: "dog", Similarity: 0.875}}}}}
 	p := Page{
-		Title: "a & b", Table: [][]string{{"", "R@1"}, {"a", "50.0"}}, Keys: [][]string{{"", "a"}, {"seed", "1"}},
+		Title: "a & b", Earlier: [][]string{{"", "R@1"}, {"a", "50.0"}},
 		Runs: []*Run{
 			{Name: "a", History: *ran("a", 100), Phases: map[string]float64{"load": 1, "forward": 3}, Facts: []string{"100 steps"}, Recipe: "name: a", Neighbours: []Sample{{Neighbours: n}}},
 			{Name: "b", History: *ran("b", 1)},
@@ -45,7 +45,7 @@ func TestPage(t *testing.T) {
 	require.NoError(t, p.Write(&b))
 	text := b.String()
 	for _, want := range []string{
-		"a &amp; b", ">50.0</td>", "<td>seed</td>", "forward 75 %", "cat &lt;i&gt;", "The queries with the worst results", "0.88", "worker &lt;b&gt; joined",
+		"a &amp; b", ">50.0</td>", "forward 75 %", "cat &lt;i&gt;", "The queries with the worst results", "0.88", "worker &lt;b&gt; joined",
 		"Recall@1 50.0 %", "url(data:image/jpeg;base64,anBlZw==);--size:700%", "background-position:16.667% 0.000%", `cx="430.0" cy="110.0"`,
 	} {
 		require.Contains(t, text, want)
@@ -64,7 +64,7 @@ func TestPageOfARunThatDoesNotLearn(t *testing.T) {
 		c.Step(history.Point{Step: s, Loss: 1})
 	}
 	c.Score(history.Score{Step: 3, RecallAt1: 0.376})
-	p := Page{Live: true, Runs: []*Run{{Name: "a", History: c}}}
+	p := Page{Runs: []*Run{{Name: "a", History: c}}}
 	var b strings.Builder
 	require.NoError(t, p.Write(&b))
 	require.Contains(t, b.String(), "So far, the run keeps the initial model, with a Recall@1 of 89.0 %")
@@ -150,7 +150,7 @@ func TestRunningRun(t *testing.T) {
 		{"worker":"w0","rank":0,"shards":{"first":0,"count":8},"progress":{"step":3,"loss":1,"images_per_second":50,"phases":{"load":1},"waiting":7,"fault":"the disk is full"},"silence":3},
 		{"worker":"w1","rank":-1,"shards":{},"progress":{"step":0,"loss":0,"images_per_second":0},"silence":0}]}`), &s))
 	var b strings.Builder
-	require.NoError(t, (&Page{Live: true, Runs: []*Run{{Name: "demo", Status: &s}}}).Write(&b))
+	require.NoError(t, (&Page{Runs: []*Run{{Name: "demo", Status: &s}}}).Write(&b))
 	for _, want := range []string{">Training<", "step 3", "25.0 %", "8 of 8", "spare", "7 s", "silent for 3 s", "w0: the disk is full", "w2 on h2 may join again in 60 s: it has no &lt;images&gt;", "setTimeout(refresh"} {
 		require.Contains(t, b.String(), want)
 	}

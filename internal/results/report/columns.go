@@ -1,0 +1,286 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// This file decides the columns of a table, and writes each number once. The terminal, the page and the files only choose among them.
+
+// form is a set of outputs.
+type form int
+
+const (
+	inTerminal form = 1 << iota
+	inText          // table.md, the page and piped output
+	inLaTeX
+	inCSV
+	inFiles    = inText | inLaTeX | inCSV
+	everywhere = inTerminal | inFiles
+)
+
+// cell is a text or a number. Its value is empty if there is none, and its deviation for a single run.
+type cell struct{ value, deviation string }
+
+func (c cell) String() string {
+	if c.deviation != "" {
+		return c.value + " ± " + c.deviation
+	}
+	return cmp.Or(c.value, "–")
+}
+
+// column has a cell for each row of a table.
+type column struct {
+	title    string
+	terminal string // It replaces the title on a terminal, unless it is empty.
+	csv      string // It replaces the title in table.csv, unless it is empty.
+	in       form
+	isText   bool   // The cells are words, and no numbers.
+	isMean   bool   // The cells can have deviations.
+	ranks    string // The column has the Recall@1 on these images, which can choose the best row.
+	always   bool   // The column is shown even if all cells are empty.
+	of       func(r *tableRow) cell
+}
+
+// columns returns the columns of one output, without the empty ones.
+func (t *Table) columns(in form) []column {
+	all := slices.Concat(t.nameColumns(), t.methodColumns(), t.scoreColumns(), t.differenceColumns(), t.selectionColumns())
+	return slices.DeleteFunc(all, func(c column) bool {
+		return c.in&in == 0 || !c.always && !t.anyRow(func(r *tableRow) bool { return c.of(r).value != "" })
+	})
+}
+
+// cells writes some columns as text, the header first.
+func (t *Table) cells(columns []column) [][]string {
+	cells := make([][]string, 1+len(t.Rows))
+	for _, c := range columns {
+		cells[0] = append(cells[0], c.title)
+		for i := range t.Rows {
+			cells[1+i] = append(cells[1+i], c.of(&t.Rows[i]).String())
+		}
+	}
+	return cells
+}
+
+// Cells is the table as text, its header first.
+func (t *Table) Cells() [][]string { return t.cells(t.columns(inText)) }
+
+func (t *Table) anyRow(is func(r *tableRow) bool) bool {
+	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return is(&r) })
+}
+
+// images says which images the columns are of, or will be of once a run has finished.
+func (t *Table) images() string { return cmp.Or(t.DeliveredScoresOf, onTest) }
+
+func (t *Table) nameColumns() []column {
+	runs := column{title: "runs", in: inText, of: func(r *tableRow) cell { return cell{value: fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))} }}
+	seeds := column{title: "seeds", in: inCSV, of: func(r *tableRow) cell { return cell{value: strconv.Itoa(r.scores().Runs)} }}
+	if t.commonSeeds() == 0 {
+		seeds.in |= inLaTeX
+	}
+	name := column{
+		title: t.images() + " images, in %", csv: "name", in: everywhere, isText: true, always: true,
+		of: func(r *tableRow) cell { return cell{value: r.Name} },
+	}
+	return []column{name, runs, seeds}
+}
+
+// commonSeeds returns the number of runs that each scored row has, or 0 if they differ in that.
+func (t *Table) commonSeeds() (seeds int) {
+	for _, r := range t.Rows {
+		seeds = max(seeds, r.scores().Runs)
+	}
+	if t.anyRow(func(r *tableRow) bool { return r.Delivered != nil && r.Delivered.Runs != seeds }) {
+		return 0
+	}
+	return seeds
+}
+
+// scores is Delivered, but never nil.
+func (r *tableRow) scores() *delivered { return cmp.Or(r.Delivered, new(delivered)) }
+
+// scoreColumn is a mean over seeds on the images of the table.
+func (t *Table) scoreColumn(title string, in form, of func(*delivered) *figure) column {
+	return column{title: title, csv: t.images() + " " + title, in: in, isMean: true, of: func(r *tableRow) cell { return of(r.scores()).cell() }}
+}
+
+func (t *Table) scoreColumns() []column {
+	beside := everywhere // The paper's gains leave a terminal no room for other scores.
+	if t.hasGains() {
+		beside = inFiles
+	}
+	all := t.recallAt1Columns(beside)
+	for _, k := range t.laterKs() {
+		in := inFiles
+		if t.saturated(k) {
+			in = inCSV
+		}
+		all = append(all, t.recallColumns(k, in)...)
+	}
+	mapAtR := t.scoreColumn("MAP@R", beside, func(d *delivered) *figure { return d.MAPAtR })
+	mapAtR.always = true
+	all = append(all, t.scoreColumn("mAP", beside, func(d *delivered) *figure { return d.MAP }), mapAtR)
+	if t.images() == onValidation {
+		return all
+	}
+	return append(all, column{
+		title: "validation R@1", terminal: "val. R@1", in: everywhere, isMean: true, ranks: onValidation,
+		of: func(r *tableRow) cell { return r.scores().ValidationRecallAt1.cell() },
+	})
+}
+
+// recallAt1Columns are Recall@1, its standard error, and the published score. ofError are the outputs that have room for the error.
+func (t *Table) recallAt1Columns(ofError form) []column {
+	both := t.recallColumns(1, everywhere)
+	own, published := both[0], both[1]
+	own.always = true
+	own.ranks = t.images()
+	own.terminal = "Recall@1"
+	published.terminal = "paper"
+	standardError := column{title: "SE(R@1)", terminal: "SE", csv: own.csv + " SE", in: inCSV, of: func(r *tableRow) cell {
+		if r.Delivered == nil {
+			return cell{}
+		}
+		return cell{value: Percent(r.Delivered.RecallError)}
+	}}
+	if t.hasSingleRuns() { // Other rows show their deviation.
+		standardError.in = ofError &^ inLaTeX
+	}
+	gap := column{title: "R@1 − published", csv: "R@1 minus published", in: inText | inCSV, of: func(r *tableRow) cell {
+		p := r.published(1)
+		if p == nil || r.Delivered == nil || t.images() != onTest {
+			return cell{}
+		}
+		return cell{value: signed(scoring.Points(p.Value, r.Delivered.recallAt1().Mean))}
+	}}
+	return []column{own, standardError, published, gap}
+}
+
+func (t *Table) hasSingleRuns() bool {
+	return t.anyRow(func(r *tableRow) bool { return r.scores().Runs == 1 })
+}
+
+// recallColumns are the measured and the published Recall@k.
+func (t *Table) recallColumns(k int, in form) []column {
+	title := fmt.Sprint("R@", k)
+	return []column{
+		t.scoreColumn(title, in, func(d *delivered) *figure { return recallAt(d.Recall, k) }),
+		{title: "published " + title, in: in, of: func(r *tableRow) cell { return r.published(k).cell() }},
+	}
+}
+
+// laterKs are the values of K above 1 that any row has measured or published.
+func (t *Table) laterKs() (ks []int) {
+	for _, r := range t.Rows {
+		for _, f := range r.scores().Recall {
+			ks = append(ks, f.K)
+		}
+		for _, p := range r.Published {
+			ks = append(ks, p.K)
+		}
+	}
+	slices.Sort(ks)
+	return slices.DeleteFunc(slices.Compact(ks), func(k int) bool { return k == 1 })
+}
+
+// saturated reports whether Recall@k is 100 % wherever it was measured, as it is in a gallery of at most k images.
+func (t *Table) saturated(k int) bool {
+	var values []string
+	for _, r := range t.Rows {
+		if f := recallAt(r.scores().Recall, k); f != nil {
+			values = append(values, Percent(f.Mean))
+		}
+	}
+	return slices.Equal(slices.Compact(values), []string{Percent(1)})
+}
+
+// shownComparison returns the row's Comparison if the table shows it. The baselines of the paper are compared with nothing.
+func (r *tableRow) shownComparison() *scoring.Comparison {
+	if r.Delivered == nil || r.Gain == nil && r.ofPaper {
+		return nil
+	}
+	return r.Comparison
+}
+
+func (t *Table) differenceColumns() []column {
+	pair := func(metric string, in form, of func(*tableRow) *scoring.Comparison) []column {
+		cells := func(r *tableRow) (difference, standardError cell) {
+			if c := of(r); c != nil && r.shownComparison() != nil {
+				return cell{value: signed(c.Points())}, cell{value: Percent(c.StandardError)}
+			}
+			return cell{}, cell{}
+		}
+		return differencePair("Δ"+metric, "delta "+metric, in, cells)
+	}
+	recall := pair("R@1", everywhere, func(r *tableRow) *scoring.Comparison { return r.Comparison })
+	recall[1].terminal = "SE(Δ)"
+	if t.hasGains() {
+		recall[0].terminal = "gain"
+		recall[1].terminal = "SE"
+	}
+	base := column{title: "delta from", in: inCSV, isText: true, of: func(r *tableRow) cell {
+		return cell{value: cmp.Or(r.shownComparison(), new(scoring.Comparison)).Baseline.Name}
+	}}
+	mapAtR := pair("MAP@R", inText|inCSV, func(r *tableRow) *scoring.Comparison { return r.scores().MAPAtRComparison })
+	return slices.Concat(recall, gainColumns(), mapAtR, []column{base})
+}
+
+// differencePair returns the columns of a difference and of its standard error.
+func differencePair(title, csv string, in form, cells func(*tableRow) (difference, standardError cell)) []column {
+	return []column{
+		{title: title, csv: csv, in: in, of: func(r *tableRow) cell {
+			difference, _ := cells(r)
+			return difference
+		}},
+		{title: "SE(" + title + ")", csv: csv + " SE", in: in, of: func(r *tableRow) cell {
+			_, standardError := cells(r)
+			return standardError
+		}},
+	}
+}
+
+// selectionColumns tell a reader of table.csv what the other outputs say in their verdict.
+func (t *Table) selectionColumns() []column {
+	model := func(r *tableRow) cell {
+		switch {
+		case r.Delivered == nil:
+			return cell{}
+		case r.SelectedOnTest:
+			return cell{value: "selected on the test images"}
+		case r.Delivered.ValidationRecallAt1 != nil:
+			return cell{value: "selected on the validation images"}
+		}
+		return cell{value: "last"}
+	}
+	best := func(r *tableRow) cell {
+		if r.Best {
+			return cell{value: "1"}
+		}
+		return cell{value: "0"}
+	}
+	return []column{{title: "checkpoint", in: inCSV, isText: true, always: true, of: model}, {title: "best row", in: inCSV, of: best}}
+}
+
+// cell writes a figure in percent. f may be nil.
+func (f *figure) cell() (c cell) {
+	if f != nil {
+		c.value = Percent(f.Mean)
+	}
+	if f != nil && f.Deviation != nil {
+		c.deviation = Percent(*f.Deviation)
+	}
+	return c
+}
+
+// signed writes a difference in percentage points.
+func signed(points float64) string {
+	text := fmt.Sprintf("%+.1f", points)
+	if text == "-0.0" {
+		return "+0.0"
+	}
+	return text
+}

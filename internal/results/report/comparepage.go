@@ -1,0 +1,50 @@
+package report
+
+import (
+	"bytes"
+	_ "embed"
+	"fmt"
+	"html/template"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/results/watch"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+//go:embed compare.tmpl.html
+var compareTemplate string
+
+// comparisonPage is what compare.tmpl.html shows.
+type comparisonPage struct {
+	Verdict, Heading, Caption string
+	Scores                    *watch.Table
+	Notes                     []string
+	Page                      *watch.Page // It has the curves and the details.
+}
+
+// WritePage writes the page that compares the runs of a table.
+func (t *Table) WritePage(path string, runs []Ran) error {
+	page, err := newPage(nameKinds(runs))
+	if err != nil {
+		return err
+	}
+	c := comparisonPage{
+		Verdict: t.Result, Heading: fmt.Sprint(usertext.Capital(t.images()), " scores"), Caption: t.Caption(),
+		Scores: watch.NewTable(t.Cells()), Notes: t.Notes(), Page: page,
+	}
+	c.Scores.Marked = slices.IndexFunc(t.Rows, func(r tableRow) bool { return r.Best })
+	parts, err := watch.Templates()
+	if err != nil {
+		return err
+	}
+	whole, err := parts.New("compare").Funcs(template.FuncMap{"spans": spans}).Parse(compareTemplate)
+	if err != nil {
+		return err
+	}
+	var b bytes.Buffer
+	if err := whole.Execute(&b, c); err != nil {
+		return err
+	}
+	return disk.WriteOutputFile(path, b.Bytes())
+}

@@ -1,0 +1,32 @@
+package report
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// csv writes the table with one plain number in a cell, and nothing where there is none. A deviation has a column of its own.
+func (t *Table) csv() ([]byte, error) {
+	rows := make([][]string, 1+len(t.Rows))
+	for _, c := range t.columns(inCSV) {
+		title := cmp.Or(c.csv, c.title)
+		rows[0] = append(rows[0], title)
+		if c.isMean {
+			rows[0] = append(rows[0], title+" std")
+		}
+		for i := range t.Rows {
+			cell := c.of(&t.Rows[i])
+			text := strings.TrimPrefix(cell.value, "+")
+			if c.isText {
+				text = usertext.Line(cell.value)
+			}
+			rows[1+i] = append(rows[1+i], text)
+			if c.isMean {
+				rows[1+i] = append(rows[1+i], cell.deviation)
+			}
+		}
+	}
+	return usertext.CSV(rows)
+}

@@ -1,0 +1,107 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// conclude chooses the best row, compares it with the second best, and states the result. That of the paper's rows is its claim.
+func (t *Table) conclude(m *Memo) {
+	order, by := t.ranked()
+	if len(order) > 1 {
+		t.Comparison = m.compare(t.from[order[1]], t.from[order[0]]).recallAt1
+	}
+	if t.Comparison != nil {
+		t.Rows[order[0]].Best = true
+		t.BestBy = by
+	}
+	switch claim := t.claim(); {
+	case claim != "":
+		t.Result = claim
+	case t.Comparison != nil:
+		t.Result = t.verdict(order)
+	case len(order) > 1:
+		t.Result = fmt.Sprintf("%s and %s cannot be compared, since their queries or galleries differ. Score both on the same images with `metrix eval RUN IMAGES`.",
+			t.Rows[order[0]].Name, t.Rows[order[1]].Name)
+	case len(order) > 0:
+		only := t.Rows[order[0]]
+		t.Result = fmt.Sprintf("%s has a Recall@1 of %s %% on the %s images.", only.Name, Percent(only.Delivered.recallAt1().Mean), t.DeliveredScoresOf)
+	default:
+		t.Result = "No run has scores yet."
+	}
+	t.Result = strings.TrimSpace(t.Result + " " + t.selectionCaveat())
+}
+
+// ranked returns the indexes of the rows that have scores, the best first, and the images whose Recall@1 has ordered them.
+func (t *Table) ranked() (order []int, by string) {
+	for i, row := range t.Rows {
+		if row.Delivered != nil {
+			order = append(order, i)
+		}
+	}
+	by = t.DeliveredScoresOf
+	score := func(i int) float64 { return t.Rows[i].Delivered.recallAt1().Mean }
+	if by != onValidation && t.validateAlike(order) {
+		by = onValidation
+		score = func(i int) float64 { return t.Rows[i].Delivered.ValidationRecallAt1.Mean }
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(score(b), score(a)) })
+	return order, by
+}
+
+// validateAlike reports whether some scored rows all validate, and hold out their images in the same way. Otherwise the row with the
+// smallest validation gallery would have the best validation score.
+func (t *Table) validateAlike(rows []int) bool {
+	return !slices.ContainsFunc(rows, func(i int) bool {
+		first, r := t.from[rows[0]].Runs[0].Recipe, t.from[i].Runs[0].Recipe
+		alike := r.Searches() == first.Searches() && r.Data.Validation == first.Data.Validation
+		return !alike || t.Rows[i].Delivered.ValidationRecallAt1 == nil
+	})
+}
+
+// verdict words Comparison, which is that of the first two of the ranked rows.
+func (t *Table) verdict(order []int) string {
+	best, second := t.from[order[0]], t.from[order[1]]
+	c := t.Comparison
+	if own := t.Rows[order[1]].Comparison; c.Verdict == scoring.Level && own != nil && baseOf(second, t.from) == best {
+		c = own // This sentence has a sign, which must be that of the table.
+	}
+	text := c.Sentence()
+	if t.BestBy != t.DeliveredScoresOf || t.DeliveredScoresOf != onTest {
+		text = fmt.Sprintf("On the %s images, %s", t.DeliveredScoresOf, text)
+	}
+	switch {
+	case t.BestBy != t.DeliveredScoresOf && len(order) > 2:
+		text = fmt.Sprintf("%s has the best validation Recall@1, and %s the second best. %s", best.Name, second.Name, text)
+	case t.BestBy != t.DeliveredScoresOf:
+		text = fmt.Sprintf("%s has the best validation Recall@1. %s", best.Name, text)
+	case len(order) > 2:
+		text += " They are the two best rows."
+	}
+	return text + verdictCaveat(second, best)
+}
+
+// selectionCaveat is a sentence that names the rows whose checkpoints the test images have selected. It is empty if there are none.
+func (t *Table) selectionCaveat() string {
+	var selected []string
+	scored := 0
+	for _, row := range t.Rows {
+		if row.SelectedOnTest {
+			selected = append(selected, row.Name)
+		}
+		if row.Delivered != nil {
+			scored++
+		}
+	}
+	switch len(selected) {
+	case 0:
+		return ""
+	case scored:
+		return "The test images selected the checkpoints, so the scores are optimistic."
+	}
+	return fmt.Sprintf("The test images selected the checkpoints of %s, so those scores are optimistic.", enumerate(selected, "and"))
+}
