@@ -52,6 +52,7 @@ func TestOneDNNWithPairedKernels(t *testing.T) {
 	rectified := largeWeights(t)
 	testReference(t, e, rectified, tolerance{Output: 5e-2, Gradient: 0.6})
 	testVersion(t, e, rectified)
+	testVersion(t, e, smooth[0]) // Its weights are packed for inference.
 
 	networks := append(smooth[:3:3], rectified)
 	testBits(t, e, networks, 101) // several chains of the weight gradient, and several ranges of rows

@@ -17,7 +17,7 @@ const (
 type geometry struct {
 	direction, bf16, rows, in, height, width, out, outHeight, outWidth, kernelHeight, kernelWidth int64
 	stride, pad, plainInput, bias, relu, pointwise                                                int64
-	last, sum, gelu, wholeOut, paired                                                             int64
+	last, sum, gelu, wholeOut, paired, packed                                                     int64
 }
 
 // isProduct says whether the convolution is a product of matrices, whose rows are its pixels.
@@ -37,7 +37,7 @@ type convolution struct {
 	like  [3]uintptr         // fixes the layout of the weights
 	// bytes that the primitives need to run
 	scratch [3]int64
-	batched bool // it has neither primitives nor packed weights, see batchedOp
+	batched bool // it has no primitives, see batchedOp
 	matmul  bool // it is batched, by the kernels of shim/matmul.h
 
 	byVectors [3]map[int]bool // the numbers of rows for which the kernels of shim/vectors.h replace byRow
@@ -114,7 +114,7 @@ func (c *convolution) close() {
 // isFresh reports whether refresh has nothing to do.
 func (c *convolution) isFresh(net *network, directions int) bool {
 	for d := range directions {
-		needed := c.like[d] != 0 || d == forward && c.fold != nil
+		needed := c.like[d] != 0 || d == forward && c.derivesWeights()
 		if needed && (!c.fresh[d] || c.version[d] != *net.mem.Version) {
 			return false
 		}
@@ -131,14 +131,8 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 	if c.like[d] == 0 || c.fresh[d] && c.version[d] == *net.mem.Version {
 		return
 	}
-	if c.packed[d].Address == 0 {
-		bytes := c.lib.convWeights(c.like[d])
-		address, err := c.lib.take(bytes)
-		if err != nil {
-			w.err = err
-			return
-		}
-		c.packed[d] = lower.Piece{Address: address, Bytes: bytes}
+	if w.err = c.reserve(d, c.lib.convWeights(c.like[d])); w.err != nil {
+		return
 	}
 	x := floats(net.param(c.w))
 	if c.fold != nil {
@@ -151,6 +145,18 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 		return
 	}
 	c.fresh[d], c.version[d] = true, *net.mem.Version
+}
+
+// reserve takes the memory of the packed weights of direction d at the first call.
+func (c *convolution) reserve(d int, bytes int64) error {
+	if c.packed[d].Address != 0 {
+		return nil
+	}
+	address, err := c.lib.take(bytes)
+	if err == nil {
+		c.packed[d] = lower.Piece{Address: address, Bytes: bytes}
+	}
+	return err
 }
 
 // refold computes what a batch norm with running statistics or a layer scale makes of a convolution: factor times its

@@ -57,6 +57,7 @@ func (g *graph) geometry(x, y *value) geometry {
 }
 
 func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x, y *value) (err error) {
+	base = g.forInference(base)
 	c := g.lastConvolution(name, w, bias, fold, base, x)
 	y.last = c != nil
 	x = g.inLayout(x, y.last)

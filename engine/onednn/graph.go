@@ -256,12 +256,13 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 		return g.normalise(n, short, relu), nil
 	}
 	sum := g.like(y)
-	var add op = &joinOp{y, short, sum}
+	rectifies := relu && g.mode == engine.Eval && !y.last // With channels last, fuse gives both to a convolution.
+	var add op = &joinOp{a: y, b: short, y: sum, relu: rectifies}
 	if dropped {
 		add = &dropOp{at: l.DropAt, x: y, other: short, y: sum}
 	}
 	g.add(add, sum, nil, y, short)
-	if relu {
+	if relu && !rectifies {
 		return g.relu(sum), nil
 	}
 	return sum, nil

@@ -90,14 +90,17 @@ func (o *reluOp) backward(b *builder) {
 }
 
 // joinOp adds two values.
-type joinOp struct{ a, b, y *value }
+type joinOp struct {
+	a, b, y *value
+	relu    bool // A ReLU follows on the way. It has no backward pass.
+}
 
 func (o *joinOp) division(b *builder) division { return b.elementwise(o.y) }
 
 func (o *joinOp) forward(b *builder) {
 	left, right, y, join := b.read(o.a), b.read(o.b), b.write(o.y), b.kernel("join")
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
-		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, left, s, p), r.in(w, right, s, p)}, [8]int64{p.values * s.rows()})
+		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, left, s, p), r.in(w, right, s, p)}, [8]int64{p.values * s.rows(), int64(count(o.relu))})
 	})
 }
 

@@ -109,18 +109,24 @@ func TestSpareThreadsAreForAReplicaThatComputesAlone(t *testing.T) {
 
 // BenchmarkSingleImage is the latency of a backbone.
 func BenchmarkSingleImage(b *testing.B) {
-	blocked := available(b, engine.F32).(*opener)
-	for _, arch := range []string{"vit_s14", "resnet50"} {
-		m, err := model.Build(model.Spec{Arch: arch, Side: 224, Dim: 8})
-		require.NoError(b, err)
-		for layout, e := range []engine.Engine{blocked, blocked.ChannelsLast()} {
+	ways := map[string]func(b *testing.B) engine.Engine{
+		"blocked": func(b *testing.B) engine.Engine { return available(b, engine.F32) },
+		"last":    func(b *testing.B) engine.Engine { return available(b, engine.F32).(*opener).ChannelsLast() },
+		"paired":  func(b *testing.B) engine.Engine { return available(b, engine.BF16).(*opener).Paired() },
+	}
+	for _, arch := range []string{"vit_s14", "resnet50", "resnet18"} {
+		for way, open := range ways {
 			for _, threads := range []int{1, 2} {
-				b.Run(fmt.Sprintf("%s/%s/threads=%d", arch, []string{"blocked", "last"}[layout], threads), func(b *testing.B) {
-					net, x := opened(b, e, m, threads), noise(m.Input.Size())
+				b.Run(fmt.Sprintf("%s/%s/threads=%d", arch, way, threads), func(b *testing.B) {
+					m, err := model.Build(model.Spec{Arch: arch, Side: 224, Dim: 8})
+					require.NoError(b, err)
+					net, x := opened(b, open(b), m, threads), noise(m.Input.Size())
 					features(b, net, x)
+					start := cpuSeconds()
 					for b.Loop() {
 						features(b, net, x)
 					}
+					b.ReportMetric(1000*(cpuSeconds()-start)/float64(b.N), "cpu-ms/op")
 				})
 			}
 		}

@@ -191,15 +191,16 @@ static void NAME(relu)(void *const *p, const int64_t *n) {
     for (int64_t i = 0; i < n[0]; i += BLOCK) STORE(y + i, positive(LOAD(x + i)));
 }
 
-/* join: p[0] = p[1] [+ p[2]], where p[3] > 0 if it is given. n[0] values. */
+/* join: p[0] = p[1] [+ p[2]], where p[3] > 0 if it is given. n = values, ReLU. */
 static void NAME(join)(void *const *p, const int64_t *n) {
     T *d = p[0];
     const T *a = p[1], *b = p[2], *y = p[3];
+    const int relu = n[1];
     for (int64_t i = 0; i < n[0]; i += BLOCK) {
         V v = LOAD(a + i);
         if (b) v += LOAD(b + i);
         if (y) v = select(LOAD(y + i) > 0, v);
-        STORE(d + i, v);
+        STORE(d + i, relu ? positive(v) : v);
     }
 }
 
