@@ -1,10 +1,12 @@
-"""Times `metrix train finetune` with its defaults beside PyTorch, in alternating rounds. Prints the first table of docs/reference/performance.md.
+"""Times `metrix train finetune` with its defaults beside PyTorch's fastest mode, in alternating rounds.
 
-    python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--compile] [--bf16]
+    python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--eager] [--set KEY=VALUE]
 
 GROCERY is a clone of github.com/marcusklasson/GroceryStoreDataset. Run it in the checkout, after `make build`, on Linux. Its Python needs
 torch, timm and pytorch-metric-learning, and PyTorch gets tcmalloc (apt-get install libtcmalloc-minimal4).
-metrix decodes and augments JPEG files, while PyTorch loads nothing. Start-up and evaluations are not timed.
+PyTorch takes the faster of f32 and autocast, and is timed with and without torch.compile. Compiling takes minutes for each model.
+The output is the first table of docs/reference/performance.md. metrix decodes and augments JPEG files, while PyTorch loads nothing.
+Start-up and evaluations are not timed.
 """
 
 import argparse
@@ -34,10 +36,10 @@ class Work:
 
 
 WORKS = {
-    "resnet18-64": Work("timm/resnet18.a1_in1k", "resnet18", 64, 20),
-    "resnet18-224": Work("timm/resnet18.a1_in1k", "resnet18", 224, 3),
-    "resnet50-224": Work("timm/resnet50.a1_in1k", "resnet50", 224, 1),
-    "dinov2-224": Work("facebook/dinov2-small", "vit_small_patch14_dinov2", 224, 1),
+    "resnet18-64": Work("timm/resnet18.a1_in1k", "resnet18", 64, 30),
+    "resnet18-224": Work("timm/resnet18.a1_in1k", "resnet18", 224, 4),
+    "resnet50-224": Work("timm/resnet50.a1_in1k", "resnet50", 224, 2),
+    "dinov2-224": Work("facebook/dinov2-small", "vit_small_patch14_dinov2", 224, 2),
 }
 
 
@@ -89,12 +91,10 @@ def wait_for_step(train: "subprocess.Popen[bytes]", out: Path, least: int) -> in
     sys.exit(f"metrix has not reached step {least}")
 
 
-def ours(work: Work, table: Path, threads: int, bf16: bool) -> Speed:
+def ours(work: Work, table: Path, threads: int, further: list[str]) -> Speed:
     settings = [f"model.pretrained={work.pretrained}", f"data.size={work.pixels}", f"engine.threads={threads}"]
     settings.append("model.search=none")  # the initial whitening is part of the start-up
-    if bf16:
-        has_amx = "amx_bf16" in Path("/proc/cpuinfo").read_text()
-        settings += ["engine.precision=bf16", f"engine.layout={'channels_last' if has_amx else 'blocked'}"]
+    settings += further
     with tempfile.TemporaryDirectory() as folder:
         out = Path(folder) / "run"
         command = [METRIX, "train", "finetune", f"--data={table}", f"--out={out}", *(f"--set={s}" for s in settings)]
@@ -129,32 +129,41 @@ def best(rounds: list[Speed]) -> Speed:
     return Speed(max(s.per_second for s in rounds), max(s.per_cpu_second for s in rounds), min(s.mib for s in rounds))
 
 
+def fastest_flags(work: Work, threads: int) -> list[str]:
+    """Returns the flags of the precision in which eager PyTorch is faster."""
+    if "avx512_bf16" not in Path("/proc/cpuinfo").read_text():
+        return []
+    return max([[], ["--autocast"]], key=lambda flags: peer(work, threads, flags).per_second)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("grocery", type=Path)
     parser.add_argument("--rounds", type=int, default=2)
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS))
-    parser.add_argument("--compile", action="store_true", help="also try torch.compile, which takes minutes for each model")
-    parser.add_argument("--bf16", action="store_true", help="bf16 against autocast; with AMX, in channels last")
+    parser.add_argument("--eager", action="store_true", help="leave out torch.compile")
+    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="change a key of metrix's recipe")
     options = parser.parse_args()
-    modes = [[], ["--compile"]] if options.compile else [[]]
-    if options.bf16:
-        modes = [[*flags, "--autocast"] for flags in modes]
-    print("| work | metrix, images/s | PyTorch | ratio | metrix, images per CPU s | PyTorch | ratio | metrix, MiB | PyTorch |")
+    print("| work | PyTorch's mode | metrix, images/s | PyTorch | ratio | metrix, images per CPU s | PyTorch | ratio | metrix, MiB | PyTorch |")
     with tempfile.TemporaryDirectory() as folder:
         table = Path(folder) / "grocery.csv"
         write_table(options.grocery, table)
         for name in options.only:
+            work = WORKS[name]
+            eager = fastest_flags(work, options.threads)
+            modes = [eager] if options.eager else [eager, [*eager, "--compile"]]
             mine: list[Speed] = []
-            theirs: list[Speed] = []
+            theirs: list[list[Speed]] = [[] for _ in modes]
             for _ in range(options.rounds):
-                mine.append(ours(WORKS[name], table, options.threads, options.bf16))
-                theirs += [peer(WORKS[name], options.threads, flags) for flags in modes]
-            a, b = best(mine), best(theirs)
-            pairs = ((a.per_second, b.per_second), (a.per_cpu_second, b.per_cpu_second))
-            cells = " | ".join(f"{x:.1f} | {y:.1f} | {x / y:.2f}" for x, y in pairs)
-            print(f"| {name} | {cells} | {a.mib:.0f} | {b.mib:.0f} |", flush=True)
+                mine.append(ours(work, table, options.threads, options.set))
+                for flags, rounds in zip(modes, theirs):
+                    rounds.append(peer(work, options.threads, flags))
+            for flags, rounds in zip(modes, theirs):
+                a, b = best(mine), best(rounds)
+                pairs = ((a.per_second, b.per_second), (a.per_cpu_second, b.per_cpu_second))
+                cells = " | ".join(f"{x:.1f} | {y:.1f} | {x / y:.2f}" for x, y in pairs)
+                print(f"| {name} | {' '.join(flags) or 'f32'} | {cells} | {a.mib:.0f} | {b.mib:.0f} |", flush=True)
 
 
 if __name__ == "__main__":
