@@ -126,7 +126,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		suffix, own, t.args["act_layer"] = "siglip_256", "map", "gelu_tanh"
 	case "dinov3": // timm's class Eva has other names
 		suffix, t.args["num_reg_tokens"] = "dinov3", r.Registers
-		t.since = "1.1.0" // With earlier versions, transformers leaves the rotary frequencies uninitialised.
+		t.since = "1.0.23" // With earlier versions, transformers leaves the rotary frequencies uninitialised.
 		delete(t.args, "reg_tokens")
 		delete(t.args, "fc_norm")
 		t.rename("ls1.gamma", "gamma_1")
