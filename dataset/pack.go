@@ -146,13 +146,16 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	set := &Set{
 		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections,
 		warnings: x.Warnings, packedFolders: x.Folders, datasets: x.Datasets,
-		packedPrefixes: x.Prefixes(),
+		packedPrefixes: x.Prefixes(), pattern: x.Pattern,
 	}
 	if x.Untrainable {
 		set.refusal = fmt.Errorf("dataset: %s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
 	}
 	if x.Undrawable != "" {
 		set.undrawable = fmt.Errorf("dataset: when %s was packed: %s; then pack it again", path, x.Undrawable)
+		if x.TestRows {
+			set.undrawable = layouts.WithTestRows(set.undrawable)
+		}
 	}
 	if x.Columns != "" {
 		set.readCells = packedCells{path, x.Columns}.read

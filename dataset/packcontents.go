@@ -125,7 +125,7 @@ func (c packContents) header() packfile.Header {
 		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
 		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
 		Datasets: set.datasets, Parts: c.parts, Source: c.source, Rules: packfile.Rules, Warnings: set.warnings,
-		Undrawable: packfile.UndrawableText(set.undrawable),
+		Undrawable: packfile.UndrawableText(set.undrawable), TestRows: set.MarksTestRows(), Pattern: set.pattern,
 	}
 	if !c.Encoded {
 		d := c.of(x.Layout)

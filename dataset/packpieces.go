@@ -114,5 +114,5 @@ func (p *piecewisePack) decodePiece(r *record.Reader) (*Set, []int) {
 	}
 	decodeColumns(r, []*Split{&s})
 	s.lines = nil // The rows stay in the order of their images.
-	return &Set{Name: p.Name, Root: p.dir, Layout: LayoutPack, Halved: p.Halved, packedAs: p.Layout, Train: &empty, Test: &s}, places
+	return &Set{Name: p.Name, Root: p.dir, Layout: LayoutPack, Halved: p.Halved, packedAs: p.Layout, pattern: p.Pattern, Train: &empty, Test: &s}, places
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -265,24 +266,24 @@ type embeddingsReport struct {
 	Classes    int      `json:"classes"`
 	Dim        int      `json:"dim"`
 	Normalised []string `json:"normalised,omitempty"` // files whose rows were not unit
+	Note       string   `json:"note,omitempty"`       // on the choice of the rows
 	scores
 }
 
 // measureEmbeddings evaluates embeddings that were stored, by whatever made them.
 func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command) error {
-	queries, gallery, notes, err := evalset.Read(o.embeddings, o.gallery, o.split)
+	queries, gallery, notes, err := evalset.Read(ctx, o.embeddings, o.gallery, o.split, o.threads)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	warn(cmd, notes.Part)
-	warn(cmd, notes.Seen)
-	warn(cmd, notes.Unscored)
-	warn(cmd, notes.Copies)
-	warn(cmd, notes.Similar)
+	for _, text := range notes.Remarks {
+		warn(cmd, text)
+	}
 	o.mAP = o.mAP || notes.Cameras
 	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}
+	report.Note = strings.Join(notes.Remarks, "\n")
 	rows := scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
-	n := notes.Model(ctx)
+	n := notes.Network
 	if n != nil {
 		rows.rule = n.Recipe.Eval.Prediction
 	}

@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,6 +38,13 @@ func TestEvalScoresOnlyWhatTheModelWasNotFittedOn(t *testing.T) {
 	require.Equal(t, [2]int{6, 18}, [2]int{e.Metrics.Queries, e.Images})
 	require.Contains(t, e.Note, "fitted on 12 of the 18 queries")
 	require.NotContains(t, e.Note, "before the refit")
+
+	says(t, "embed", "run", "some", "--out=some.npy")
+	stored := answers[embeddingsReport](t, "eval", "--embeddings=some.npy", "--recall=1")
+	require.Equal(t, e.Metrics.MAPAtR, stored.Metrics.MAPAtR)
+	require.Contains(t, stored.Note, "fitted on 12 of the 18 queries")
+	require.Equal(t, 6, answers[indexReport](t, "eval", "run", "some", "--index=some.npy").Metrics.Queries)
+	require.Equal(t, 18, answers[indexReport](t, "eval", "run", "some", "--index=some.npy", "--split=all").Metrics.Queries)
 }
 
 func TestIdenticalFilesCountInNoScore(t *testing.T) {
@@ -62,6 +70,7 @@ func TestIdenticalFilesCountInNoScore(t *testing.T) {
 	}
 	says(t, "embed", "head", "photos", "--out=all.npy")
 	require.Equal(t, 12, answers[embeddingsReport](t, "eval", "--embeddings=all.npy").Metrics.Queries)
+	require.Contains(t, answers[indexReport](t, "eval", "head", "photos", "--index=all.npy").Note, want)
 }
 
 func TestEvalAndAnIndexAgreeOnCamerasGroupsAndRefusals(t *testing.T) {
@@ -84,6 +93,7 @@ func TestEvalAndAnIndexAgreeOnCamerasGroupsAndRefusals(t *testing.T) {
 		e := answers[evalReport](t, "eval", "run", file, "--recall=1")
 		require.Equal(t, 12, e.Metrics.Queries, "the first class has one %s", column)
 		require.Equal(t, e.Metrics, answers[embeddingsReport](t, "eval", "--embeddings", file+".npy", "--recall=1").Metrics)
+		require.Equal(t, e.Metrics.MAPAtR, answers[indexReport](t, "eval", "run", file, "--index", file+".npy").Metrics.MAPAtR)
 	}
 	part := func(number int) string { return []string{"query", "gallery"}[min(number, 1)] }
 	for want, cells := range map[string]func(class, number int) string{
@@ -100,4 +110,27 @@ func TestEvalAndAnIndexAgreeOnCamerasGroupsAndRefusals(t *testing.T) {
 	tiled(t, "own/query/c%02d/%d.png", 20, 24, 3, 4)
 	tiled(t, "own/gallery/c%02d/%d.png", 20, 24, 4, 6)
 	require.Contains(t, answers[evalReport](t, "eval", "run", "own").Gallery, "the 8 gallery images")
+}
+
+func TestAPackKeepsItsGroupsForAnIndex(t *testing.T) {
+	inFolder(t)
+	tiled(t, "photos/c%02d/%d.png", 0, 6, 0, 6)
+	searchedHead(t, "photos", "run")
+	tiled(t, "new/c%02d/a%d.png", 20, 24, 0, 2)
+	tiled(t, "new/c%02d/b%d.png", 20, 22, 2, 4)
+	says(t, "data", "pack", "new", "named", `--pattern=^(?P<group>(?P<label>[^/]+)/[ab])`)
+	text := "file_name,label,group\n"
+	files, err := filepath.Glob("new/*/*")
+	require.NoError(t, err)
+	for _, file := range files {
+		text += file[len("new/"):] + "," + file[len("new/"):len("new/c20")] + "," + file[:len("new/c20/a")] + "\n"
+	}
+	require.NoError(t, os.WriteFile("new/metadata.csv", []byte(text), 0o666))
+	says(t, "data", "pack", "new", "listed")
+	for _, pack := range []string{"named", "listed"} {
+		says(t, "embed", "run", pack, "--out", pack+".npy")
+		for _, args := range [][]string{{"run", pack}, {"--embeddings", pack + ".npy"}, {"run", pack, "--index", pack + ".npy", "--split=all"}} {
+			require.Equal(t, 8, answers[scores](t, append([]string{"eval"}, args...)...).Metrics.Queries, "two classes have a single group: %v", args)
+		}
+	}
 }

@@ -87,11 +87,12 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if err != nil {
 		return err
 	}
-	rows := scored{rule: n.Recipe.Eval.Prediction, inIndex: true}
-	rows.queries, rows.gallery, rows.indexed = q.Rows(embedded, index)
-	if rows.indexed == rows.queries.Len() && countClasses(rows.gallery) < 2 {
-		return cli.Usage(errors.New("there is nothing to score: the index and the queries have a single class; add images of other classes"))
+	search, err := q.Search(ctx, embedded, index, o.threads)
+	if err != nil {
+		return cli.Usage(err)
 	}
+	o.mAP = o.mAP || search.Cameras
+	rows := scored{queries: search.Queries, gallery: search.Gallery, indexed: search.Known, rule: n.Recipe.Eval.Prediction, inIndex: true}
 	r := indexReport{Strangers: rows.queries.Len() - rows.indexed, evalReport: evalReport{
 		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries), Note: q.Note,
 	}}

@@ -5,12 +5,10 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // A drawn split keeps identical files on one side. A given one may have them anywhere, so a query with an identical training file is not
-// scored, and an identical file in the gallery is no match. A published benchmark is scored as it is, and so is a run that starts without
-// the sums of its files.
+// scored, and an identical file in the gallery is no match. A published benchmark is scored as it is.
 
 // Pictures returns what identifies the images of a split, given the sums of their files. The boxes of one file are different images.
 func Pictures(s *dataset.Split, sums []uint64) []uint64 {
@@ -35,18 +33,52 @@ func Identical(images []dataset.Image, pictures []uint64) []int {
 	if !slices.ContainsFunc(pairs, func(pair [2]int) bool { return images[pair[0]] != images[pair[1]] }) { // A query may be in its own gallery.
 		return nil
 	}
-	first := span(0, len(images))
+	return firstOfPairs(len(images), pairs)
+}
+
+// IdenticalInAnyClass is Identical for images that do not find their own files, whatever labels these have.
+func IdenticalInAnyClass(pictures []uint64) []int {
+	return firstOfPairs(len(pictures), Equal(len(pictures), func(i int) (uint64, bool) { return pictures[i], pictures[i] != 0 }))
+}
+
+func firstOfPairs(images int, pairs [][2]int) []int {
+	first := span(0, images)
 	for _, pair := range pairs {
 		first[pair[1]] = pair[0]
 	}
 	return first
 }
 
-// minds reports whether identical files would change the scores of a new run with the plan.
-func (p *Plan) minds() bool {
-	r := p.recipe
-	return p.Given && !p.Unscored() && !p.set.IsPublished() && !Halves(r) && (r.Searches() || r.Data.Protocol != recipe.ProtocolTrain)
+// Exposure is what a model was given. Its zero value is nothing.
+type Exposure struct {
+	Fitted Seen // Fitted has the files that the model was fitted on, in any dataset.
+	Files  Seen // Files has those of the training split of the scored dataset.
+	Images Seen // Images has the Pictures of that split.
 }
+
+// Unseen returns a fold without the queries that have an identical training image, which it counts in Copied, and without the others that
+// the model was fitted on. The fold's images are places in sums and in pictures.
+func (e Exposure) Unseen(f Fold, sums, pictures []uint64) (_ Fold, fitted int) {
+	queries, known := f.Queries, f.Known
+	f.Queries, f.Known = nil, 0
+	for k, q := range queries {
+		switch {
+		case e.Images.Among(pictures[q:q+1]) > 0:
+			f.Copied++
+		case e.Fitted.Among(sums[q:q+1]) > e.Files.Among(sums[q:q+1]): // The dataset's own split may divide the boxes of a file.
+			fitted++
+		default:
+			f.Queries = append(f.Queries, q)
+			if k < known {
+				f.Known++
+			}
+		}
+	}
+	return f, fitted
+}
+
+// minds reports whether identical files would change the scores of a new run with the plan.
+func (p *Plan) minds() bool { return p.Given && !p.Unscored() && !p.set.IsPublished() }
 
 // withoutCopies returns the plan in which identical files do not count. It needs the sums.
 func (p Plan) withoutCopies() (*Plan, error) {
@@ -54,7 +86,13 @@ func (p Plan) withoutCopies() (*Plan, error) {
 		return &p, nil
 	}
 	p.pictures = Pictures(p.Pool, p.Sums)
-	return &p, p.draw()
+	if err := p.draw(); err != nil {
+		return nil, err
+	}
+	if len(p.Test.Queries) == 0 { // The draw checks no halves.
+		return nil, p.scorable(p.Test, "test split of "+p.set.Root, nil)
+	}
+	return &p, nil
 }
 
 // unseen returns a given fold without the queries that have an identical training file.
@@ -62,13 +100,7 @@ func (p *Plan) unseen(f Fold) Fold {
 	if p.pictures == nil {
 		return f
 	}
-	trained := SeenIn(p.pictures, f.Train)
-	isCopy := func(q int) bool { return trained.Among(p.pictures[q:q+1]) > 0 }
-	known := slices.DeleteFunc(slices.Clone(f.Queries[:f.Known]), isCopy)
-	queries := slices.Concat(known, slices.DeleteFunc(slices.Clone(f.Queries[f.Known:]), isCopy))
-	f.Copied = len(f.Queries) - len(queries)
-	f.Queries = queries
-	f.Known = len(known)
+	f, _ = Exposure{Images: SeenIn(p.pictures, f.Train)}.Unseen(f, p.Sums, p.pictures)
 	return f
 }
 

@@ -80,6 +80,9 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 		if found.own == nil || f.Identifies(set) && splitfile.AnnotationsOf(set) != f.Annotations {
 			found = o.findAsDetected(ctx, f, path, r, found)
 		}
+		if Halves(r) && found.own != nil && !f.Identifies(found.set) && countImages(found.own) == countImages(found.set) { // See halvedAsParent.
+			found.set = found.own
+		}
 	}
 	if found.set == nil {
 		return found, err

@@ -26,6 +26,7 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 	x := Header{Version: RecordsVersion, Name: m.Name, Layout: m.Layout, Resampling: StoreVersion, Source: m.finished.Source, Rules: Rules}
 	x.Parts = m.PartBytes()
 	x.Undrawable = UndrawableText(m.Undrawable)
+	x.TestRows = layouts.MarksTestRows(m.Undrawable)
 	for _, r := range m.runs {
 		if r.older && !m.Samples {
 			m.Notes.Add("parts that an earlier release has written keep its texts of dates, UUIDs and lists; if the files have such columns, pack them into another folder")

@@ -78,6 +78,8 @@ type Header struct {
 	Raw         bool      `json:",omitempty"` // of RecordsVersion; the others say it by their number
 	Untrainable bool      `json:",omitempty"` // only OpenImages opens it
 	Undrawable  string    `json:",omitempty"` // see Set.CheckDraw
+	TestRows    bool      `json:",omitempty"` // see Set.MarksTestRows
+	Pattern     string    `json:",omitempty"` // see Set.Origin
 	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: ImagesFile has them
 	Datasets    []string  `json:",omitempty"` // the names of those that it combines
 	Source      string    `json:",omitempty"` // of a pack in parts: identifies the data and the options

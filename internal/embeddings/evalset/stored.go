@@ -32,16 +32,20 @@ const unitTolerance = 1e-5
 type Notes struct {
 	Normalised []string // files whose rows had to be
 	Cameras    bool     // the rows have cameras
-	Seen       string   // says so if the model was trained on queries
-	Part       string   // says so if only some rows of the file are scored
-	Copies     string   // says so if queries have identical files in the gallery
-	Unscored   string   // says so if queries have identical training files
-	Similar    string   // Similar names the labels that may be typing errors.
 	Gallery    string   // says what the queries are searched in
+	// Remarks say which rows are not scored, and why the scores may be too high.
+	Remarks []string
+	// Network has made the embeddings. It is nil if that is unknown, not on this machine, or no longer the same.
+	Network *trained.Network
 
 	Names evaluate.Names // of the rows; those of tensors have their numbers as paths
+}
 
-	made *origin // of the gallery, or else of the queries; nil if neither says
+// remark adds a remark, unless it is empty.
+func (n *Notes) remark(text string) {
+	if text != "" {
+		n.Remarks = append(n.Remarks, text)
+	}
 }
 
 // origin is the model that made a file of metrix embed.
@@ -50,76 +54,88 @@ type origin struct {
 	checkpoint string
 }
 
-// Model opens the model that made the embeddings. It returns nil if that is unknown, not on this machine, or no longer the same.
-func (n Notes) Model(ctx context.Context) *trained.Network {
-	if n.made == nil || !filepath.IsAbs(n.made.checkpoint) && !bucket.Is(n.made.checkpoint) {
+// open returns Notes.Network. o may be nil.
+func (o *origin) open(ctx context.Context) *trained.Network {
+	if o == nil || !filepath.IsAbs(o.checkpoint) && !bucket.Is(o.checkpoint) {
 		return nil
 	}
-	model, err := trained.Open(ctx, n.made.checkpoint, nil)
+	model, err := trained.Open(ctx, o.checkpoint, nil)
 	if err != nil {
 		return nil
 	}
-	if network, _ := model.Identity(); network != n.made.Network {
+	if network, _ := model.Identity(); network != o.Network {
 		return nil
 	}
 	return model
 }
 
 // Read reads queries and what they are searched in: the other file, if there is one, or each other.
-func Read(file, other, which string) (queries, gallery retrieval.Rows, notes Notes, err error) {
+func Read(ctx context.Context, file, other, which string, threads int) (queries, gallery retrieval.Rows, notes Notes, err error) {
 	if file == other {
 		return queries, gallery, notes, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
 	}
 	classes := classNumbers{}
-	read := func(path string) (s savedRows, err error) {
-		scaled := false
-		if s, err = readStored(path, which, classes); err == nil {
-			scaled, err = normaliseRows(s.rows)
-		}
-		if scaled {
-			notes.Normalised = append(notes.Normalised, path)
-		}
-		notes.Similar = dataset.SimilarLabels(slices.Collect(maps.Keys(classes)))
-		if err != nil {
-			err = fmt.Errorf("%s: %w", path, err)
-		}
-		return s, err
-	}
-	s, err := read(file)
+	s, err := notes.read(file, which, classes)
 	if err != nil {
 		return queries, gallery, notes, err
 	}
-	notes.Seen, notes.made = s.seen, s.maker
-	if s.rows.Len() < s.stored {
-		notes.Part = fmt.Sprintf("%d of the file's %d rows are scored; the others have no label, have yes in left_out, or are of another split than --split selects.",
-			s.rows.Len(), s.stored)
+	if s.rows.Len() < s.table.Len() {
+		notes.remark(fmt.Sprintf("%d of the file's %d rows are scored; the others have no label, have yes in left_out, or are of another split than --split selects.",
+			s.rows.Len(), s.table.Len()))
 	}
+	search := storedSearch{name: "file " + file, unseen: asksForUnseen(which), threads: threads}
 	if other == "" {
-		q, g := s.divide()
-		notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", len(g.at))
-		if len(g.at) < s.rows.Len() {
-			notes.Gallery = fmt.Sprintf("the %d rows of the file's split gallery", len(g.at))
+		search.queries, search.gallery = s.divide()
+		notes.Gallery = fmt.Sprintf("the %d rows of the file's split gallery", len(search.gallery.at))
+		if len(search.gallery.at) == s.rows.Len() {
+			notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", s.rows.Len())
 		}
-		queries, gallery, err = notes.arrange(q, g, len(classes), "file "+file)
-		return queries, gallery, notes, err
-	}
-	g, err := read(other)
-	if err == nil && s.maker != nil && g.maker != nil {
-		if err = s.maker.Check(other, g.maker.Maker); err != nil {
-			err = fmt.Errorf("%s cannot be searched in its gallery: %w", file, err)
+	} else {
+		g, err := notes.read(other, which, classes)
+		if err == nil {
+			err = s.checkGallery(file, g, other)
 		}
+		if err != nil {
+			return queries, gallery, notes, err
+		}
+		search.queries, search.gallery = s.all(), g.all()
+		search.name = "search of " + file + " in " + other
+		notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.table.Len()), other)
 	}
-	if err == nil && s.rows.Dim != g.rows.Dim {
-		err = fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model",
-			file, s.rows.Dim, other, g.rows.Dim)
-	}
-	if err != nil {
-		return queries, gallery, notes, err
-	}
-	notes.made = cmp.Or(g.maker, s.maker)
-	notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.stored), other)
-	queries, gallery, err = notes.arrange(s.all(), g.all(), len(classes), "search of "+file+" in "+other)
+	search.classes = len(classes)
+	notes.Network = cmp.Or(search.gallery.maker, s.maker).open(ctx)
+	queries, gallery, err = notes.arrange(ctx, search)
+	notes.remark(dataset.SimilarLabels(slices.Collect(maps.Keys(classes))))
 	return queries, gallery, notes, err
+}
+
+// read is readStored with rows of unit length.
+func (n *Notes) read(path, which string, classes classNumbers) (*savedRows, error) {
+	s, err := readStored(path, which, classes)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	scaled, err := normaliseRows(s.rows)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if scaled {
+		n.Normalised = append(n.Normalised, path)
+	}
+	return &s, nil
+}
+
+// checkGallery refuses to search the rows of a file in those of another model.
+func (s *savedRows) checkGallery(file string, gallery *savedRows, other string) error {
+	if s.maker != nil && gallery.maker != nil {
+		if err := s.maker.Check(other, gallery.maker.Maker); err != nil {
+			return fmt.Errorf("%s cannot be searched in its gallery: %w", file, err)
+		}
+	}
+	if s.rows.Dim != gallery.rows.Dim {
+		return fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model", file, s.rows.Dim, other, gallery.rows.Dim)
+	}
+	return nil
 }
 
 // normaliseRows gives all rows unit length if one has not, and says so.
@@ -152,17 +168,17 @@ const (
 
 // savedRows are embeddings from a file, by whatever made them.
 type savedRows struct {
-	restricted bool // see vectors.Table
-	seen       string
-	rows       retrieval.Rows
-	names      []evaluate.Name // of each row
-	parts      []string        // of each row, such as query or gallery; nil: the file says nothing
-	stored     int             // rows of a file of metrix embed, of which rows are some
-	maker      *origin         // nil likewise
-	sums       []uint64        // of the contents of each row's image; nil likewise
-	relations  []relation      // of each row; nil likewise
-	trained    split.Seen      // are the file's training images, if its test split is scored
-	published  bool            // see dataset.IsPublished
+	rows  retrieval.Rows
+	names []evaluate.Name // of each row
+
+	// These are only set for a file of metrix embed.
+	table     vectors.Table
+	chosen    []int      // chosen has the place of each row in table.
+	parts     []string   // of each row, such as query or gallery
+	maker     *origin    // maker is the model.
+	sums      []uint64   // of the contents of each row's image
+	relations []relation // of each row
+	trained   split.Seen // trained has the file's training images, if other rows are scored.
 }
 
 // readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
@@ -206,23 +222,19 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 	case which != "" && which != SplitAll:
 		return s, checkSplit(which)
 	}
-	s.rows.Dim, s.stored = set.Dim, set.Len()
+	s.rows.Dim, s.table = set.Dim, set.Table
 	s.maker = &origin{set.Maker, cmp.Or(set.CheckpointAddress, set.Checkpoint)}
-	var queries, chosen []int
 	var forTraining []uint64
 	for _, i := range rows {
 		name := set.Labels[i]
 		trains := set.Splits[i] == splitTrain || set.Splits[i] == splitVal
-		if name != "" && trains && asksForUnseen(which) && !wanted(set.Splits[i]) && len(set.Contents) > 0 {
+		if name != "" && trains && !wanted(set.Splits[i]) && len(set.Contents) > 0 {
 			forTraining = append(forTraining, contentSum(&set.Table, i))
 		}
 		if name == "" || !wanted(set.Splits[i]) {
 			continue
 		}
-		chosen = append(chosen, i)
-		if set.Splits[i] != "gallery" {
-			queries = append(queries, i)
-		}
+		s.chosen = append(s.chosen, i)
 		s.rows.X = append(s.rows.X, set.X[i*set.Dim:(i+1)*set.Dim]...)
 		s.rows.Labels, s.parts = append(s.rows.Labels, classes.of(name)), append(s.parts, set.Splits[i])
 		s.names = append(s.names, nameOf(&set.Table, i))
@@ -233,10 +245,14 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 	if len(s.parts) == 0 {
 		return s, errors.New("it has no such image with a class, so nothing can be scored; embed a folder with one folder per class")
 	}
-	s.seen = seenVectors(&set.Table, queries)
 	s.trained = s.trained.With(forTraining)
-	err = s.readRelations(&set.Table, chosen)
-	return s, err
+	relations, lost := relationsOf(&set.Table)
+	if lost {
+		return s, errors.New("its images have cameras, groups or episodes that it does not hold, so its scores would be too high; " +
+			"score the images with metrix eval MODEL DATA")
+	}
+	s.relations = pick(relations, s.chosen)
+	return s, nil
 }
 
 // withoutLeftOut deletes from some rows of an index those that are marked in the column left_out.

@@ -2,7 +2,7 @@ package evalset
 
 import (
 	"cmp"
-	"errors"
+	"context"
 	"slices"
 	"strconv"
 
@@ -18,24 +18,32 @@ import (
 // relation names the camera and the group of a row. Both may be empty.
 type relation struct{ camera, group string }
 
-// readRelations gives s the cameras and groups of some rows of an index, from its columns and its paths.
-func (s *savedRows) readRelations(t *vectors.Table, rows []int) error {
-	made := cmp.Or(t.Reading, new(vectors.Reading))
-	relations := dataset.Reading{Pattern: made.Pattern, Label: made.Label}.Relations(t.ColumnNames(), t.Restricted)
-	of := func(i int) (r relation) {
-		r.camera, r.group = relations.Of(t.Paths[i], t.Labels[i], func(column string) string { return t.Columns[column][i] })
-		return r
+// sourceOf returns how the files of an index were read, also if they were packed before they were embedded.
+func sourceOf(t *vectors.Table) vectors.Reading {
+	source := *cmp.Or(t.Reading, new(vectors.Reading))
+	if t.Packed != nil {
+		source.Found = t.Packed.Found
+		source.Pattern = cmp.Or(t.Packed.Pattern, source.Pattern)
 	}
-	for _, i := range rows {
-		s.relations = append(s.relations, of(i))
+	return source
+}
+
+// relationsOf returns the camera and the group of each row of an index, from its columns and its paths. They are nil if no row has any.
+// lost says that the images had some all the same.
+func relationsOf(t *vectors.Table) (all []relation, lost bool) {
+	source := sourceOf(t)
+	relations := dataset.Reading{Pattern: source.Pattern, Label: source.Label}.Relations(t.ColumnNames(), t.Restricted)
+	for i := range t.Len() {
+		camera, group := relations.Of(t.Paths[i], t.Labels[i], func(column string) string { return t.Columns[column][i] })
+		if camera+group == "" {
+			continue
+		}
+		if all == nil {
+			all = make([]relation, t.Len())
+		}
+		all[i] = relation{camera, group}
 	}
-	s.restricted = t.Restricted
-	s.published = dataset.IsPublished(made.Found)
-	if t.Restricted && !slices.ContainsFunc(places(0, t.Len()), func(i int) bool { return of(i) != relation{} }) {
-		return errors.New("its images have cameras, groups or episodes that it does not hold, so its scores would be too high; " +
-			"score the images with metrix eval MODEL DATA")
-	}
-	return nil
+	return all, all == nil && t.Restricted
 }
 
 // selection is some rows of a file, in ascending order.
@@ -56,15 +64,6 @@ func (s selection) embeddings() retrieval.Rows {
 		rows = append(rows, int32(i))
 	}
 	return all.Select(rows)
-}
-
-// leaveOutCopies takes the rows with an identical training file from some queries, and counts them.
-func (s *selection) leaveOutCopies() int {
-	all := len(s.at)
-	if s.sums != nil && !s.published {
-		s.at = slices.DeleteFunc(slices.Clone(s.at), func(i int) bool { return s.trained.Among(s.sums[i:i+1]) > 0 })
-	}
-	return all - len(s.at)
 }
 
 // testOf returns the split of some queries and their gallery, whose labels are among so many classes, and the sums of its rows.
@@ -99,32 +98,62 @@ func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) 
 			sums = append(sums, sum)
 		}
 	}
-	if len(cameras) == 2 && !queries.restricted && !gallery.restricted { // A dataset drops a camera that all its images have.
+	if len(cameras) == 2 && !queries.table.Restricted && !gallery.table.Restricted { // A dataset drops a camera that all its images have.
 		for i := range test.Images {
 			test.Images[i].Camera = 0
 		}
 	}
-	if !queries.published {
-		test.Identical = split.Identical(test.Images, sums)
-	}
 	return test, sums
 }
 
-// arrange returns the rows of some queries and of their gallery, with the IDs by which related rows do not find each other.
-func (n *Notes) arrange(q, g selection, classes int, name string) (queries, gallery retrieval.Rows, err error) {
-	copied := q.leaveOutCopies()
-	if len(q.at) == 0 {
-		return queries, gallery, nothingToScore(split.Flaw(nil, split.Fold{Copied: copied}, name, nil))
+// storedSearch is a search among stored embeddings.
+type storedSearch struct {
+	queries, gallery selection
+	classes          int    // The labels are among so many classes.
+	name             string // name is what errors call it.
+	unseen           bool   // unseen says that the rows which the model was fitted on are no queries.
+	threads          int
+}
+
+// arrange returns the rows of the queries that count and of their gallery, with the IDs by which related rows do not find each other.
+func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery retrieval.Rows, err error) {
+	q, g := s.queries, s.gallery
+	published := dataset.IsPublished(sourceOf(&q.table).Found)
+	exposure := split.Exposure{Images: q.trained}
+	if s.unseen && n.Network != nil {
+		record, err := recordOf(n.Network)
+		if err != nil {
+			return queries, gallery, err
+		}
+		exposure.Fitted = record.SeenWith("")
 	}
-	test, sums := testOf(q, g, classes)
-	n.Unscored = sentence(evaluate.Unscored(copied, len(q.at)))
-	n.Copies = sentence(evaluate.CopiesIn(test, sums))
+	kept := candidates{split.Fold{Queries: q.at}, q.sums, q.sums, published}.unseenOrFitted(exposure)
+	if err := kept.check(s.name); err != nil {
+		return queries, gallery, err
+	}
+	q.at = kept.Queries
+	test, sums := testOf(q, g, s.classes)
+	if !published {
+		test.Identical = split.Identical(test.Images, sums)
+	}
+	n.remark(kept.String())
+	n.remark(seenVectors(&q.table, pick(q.chosen, q.at)))
+	n.remark(sentence(evaluate.CopiesIn(test, sums)))
 	n.Cameras = test.HasCameras()
 	n.Names = evaluate.Names{Queries: pick(q.names, q.at), Gallery: pick(g.names, g.at)}
+	queries, gallery = withIDs(test, q.embeddings(), g.embeddings())
+	if err := checkScorable(test, s.name); err != nil || published || q.maker == nil {
+		return queries, gallery, err
+	}
+	near, err := nearCopies(ctx, n.Network, test, queries, gallery, s.threads)
+	n.remark(near)
+	return queries, gallery, err
+}
+
+// withIDs gives the queries and the gallery of a test their IDs.
+func withIDs(test *dataset.Split, queries, gallery retrieval.Rows) (_, _ retrieval.Rows) {
 	ids := evaluate.IDsOf(test)
-	queries = q.embeddings()
 	queries.IDs = ids[:test.Queries()]
-	gallery = g.embeddings()
 	gallery.IDs = ids[test.Gallery():]
-	return queries, gallery, checkScorable(test, name)
+	return queries, gallery
 }

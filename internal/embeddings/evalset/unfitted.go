@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
@@ -23,17 +24,18 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	}
 	images.Network = c.network
 	images.published = c.set.IsPublished()
-	sums, ofSet, err := c.hash(ctx, images)
+	sums, exposure, err := c.hash(ctx, images)
 	if err != nil {
 		return Images{}, err
 	}
 	if asksForUnseen(which) {
-		if sums, err = c.leaveOutFitted(&images, sums, ofSet); err != nil {
-			return Images{}, err
-		}
+		exposure.Fitted = c.record.SeenWith("")
+	}
+	if sums, err = images.leaveOutSeen(exposure, sums); err != nil {
+		return Images{}, err
 	}
 	pictures := split.Pictures(images.Split, sums)
-	if !images.published && !c.halves {
+	if !images.published {
 		images.Split = new(*images.Split)
 		images.Identical = split.Identical(images.Images, pictures)
 	}
@@ -74,71 +76,47 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 	return c, images, err
 }
 
-// hash returns the sums of some images. If these are a dataset's own test, whose training files matter, it also returns those of its pool.
-func (c choice) hash(ctx context.Context, images Images) (sums, ofSet []uint64, err error) {
-	if !images.given || images.published || c.halves {
-		sums, err = split.Hash(ctx, &dataset.Set{Train: images.Split, Test: images.Select(nil)})
-		return sums, nil, err
+// hash returns the sums of some images, and the training files that count against them. It reads no file twice.
+func (c choice) hash(ctx context.Context, images Images) (sums []uint64, exposure split.Exposure, err error) {
+	if images.training == nil || images.published {
+		sums, err = hashSplit(ctx, images.Split)
+		return sums, exposure, err
 	}
-	if ofSet, err = split.Hash(ctx, c.set); err != nil {
-		return nil, nil, err
+	ofSet, err := split.Hash(ctx, c.set)
+	if err != nil {
+		return nil, exposure, err
 	}
-	for i := range images.Images {
-		sums = append(sums, ofSet[c.set.Place(images.Split, i)])
+	sumsOf := func(s *dataset.Split) (sums []uint64) {
+		for i := range s.Images {
+			sums = append(sums, ofSet[c.set.Place(s, i)])
+		}
+		return sums
 	}
-	return sums, ofSet, nil
+	return sumsOf(images.Split), exposureTo(images.training, sumsOf(images.training)), nil
 }
 
-// leaveOutFitted takes from the queries those with an identical file among the set's training images, and those that the model was fitted
-// on. They stay in the gallery. It returns the sums of the new split.
-func (c choice) leaveOutFitted(images *Images, sums, ofSet []uint64) ([]uint64, error) {
-	var fitted, files, trained split.Seen
-	if c.record != nil {
-		fitted = c.record.Seen
+func hashSplit(ctx context.Context, s *dataset.Split) ([]uint64, error) {
+	return split.Hash(ctx, &dataset.Set{Train: s, Test: s.Select(nil)})
+}
+
+// exposureTo returns that to a training split, given its sums.
+func exposureTo(training *dataset.Split, sums []uint64) split.Exposure {
+	return split.Exposure{Files: split.Seen{}.With(sums), Images: split.Seen{}.With(split.Pictures(training, sums))}
+}
+
+// leaveOutSeen takes from the queries those that the model was given. They stay in the gallery. It returns the sums of the new split.
+func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64, error) {
+	all := candidates{split.Fold{Queries: places(0, c.Queries()), Known: c.Known}, sums, split.Pictures(c.Split, sums), c.published}
+	kept := all.unseen(exposure)
+	if err := kept.check(c.describe()); err != nil || len(kept.Queries) == c.Queries() {
+		return sums, err
 	}
-	all := images.Queries()
-	if images.published && 2*fitted.Among(sums[:all]) <= all { // A benchmark has a few copies of its own.
-		return sums, nil
-	}
-	if ofSet != nil {
-		own := ofSet[:len(c.set.Train.Images)]
-		files = files.With(own)
-		trained = trained.With(split.Pictures(c.set.Train, own))
-	}
-	pictures := split.Pictures(images.Split, sums)
-	var kept []int
-	var copied, seen, known int
-	for q := range all {
-		switch {
-		case trained.Among(pictures[q:q+1]) > 0:
-			copied++
-		case fitted.Among(sums[q:q+1]) > files.Among(sums[q:q+1]): // The dataset's own split may divide the boxes of a file.
-			seen++
-		default:
-			kept = append(kept, q)
-			if q < images.Known {
-				known++
-			}
-		}
-	}
-	switch {
-	case len(kept) == all:
-		return sums, nil
-	case len(kept) == 0 && seen == 0:
-		flaw, remedy := split.Flaw(nil, split.Fold{Copied: copied}, images.describe(), nil)
-		return nil, nothingToScore(flaw, remedy)
-	case len(kept) == 0:
-		return nil, nothingToScore("the model was fitted on every query of the "+images.describe(), "give new images, or score these anyway with --split all")
-	}
-	images.note(sentence(evaluate.Unscored(copied, all-copied)))
-	if seen > 0 {
-		images.note(fmt.Sprintf("The model was fitted on %d of the %d queries, and these are not scored; --split all scores all images.", seen, all))
-	}
-	order := slices.Concat(kept, places(images.Gallery(), len(images.Images)))
-	images.amongGallery = images.Gallery() == 0
-	images.Split = images.Select(order)
-	images.QueryImages = len(kept)
-	images.Known = known
+	c.note(kept.String())
+	order := slices.Concat(kept.Queries, places(c.Gallery(), len(c.Images)))
+	c.amongGallery = c.Gallery() == 0
+	c.Split = c.Select(order)
+	c.QueryImages = len(kept.Queries)
+	c.Known = kept.Known
 	return pick(sums, order), nil
 }
 
@@ -155,15 +133,23 @@ func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, thread
 	if c.published || c.drawn || c.Name == splitTrain {
 		return nil
 	}
+	queries, gallery := evaluate.Queries(c.Split, rows)
+	text, err := nearCopies(ctx, c.Network, c.Split, queries, gallery, threads)
+	c.note(text)
+	return err
+}
+
+// nearCopies warns of the queries of a test that have a near-identical image in the gallery. n has made the embeddings, and may be nil.
+func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, queries, gallery retrieval.Rows, threads int) (string, error) {
 	limit := float32(evaluate.NearInEmbeddings)
-	if c.Network.Published && !c.Network.FromExport {
+	if n != nil && n.Published && !n.FromExport {
 		limit = evaluate.NearInFeatures
 	}
-	related, err := evaluate.FindRelated(ctx, c.Split, rows, limit, threads)
-	if clause := evaluate.NearCopies(c.Split, related.Pairs); clause != "" {
-		c.note("Warning: " + sentence(clause))
+	pairs, err := evaluate.FindNear(ctx, test, queries, gallery, limit, threads)
+	if len(pairs) == 0 {
+		return "", err
 	}
-	return err
+	return "Warning: " + sentence(evaluate.NearCopies(test, pairs)), nil
 }
 
 // checkScorable refuses a test on which every model scores the same, as a run does. Each dataset of a combined pack must give a score.

@@ -36,6 +36,7 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 	t.Root, err = absolute(set.Root)
 	if set.Layout == dataset.LayoutPack { // An update must find the rows of earlier releases.
 		t.Root, err = filepath.Abs(set.Root)
+		t.Packed = &vectors.Reading{Found: set.Origin().Layout, Pattern: set.Origin().Pattern}
 	}
 	if err != nil {
 		return nil, t, err

@@ -58,6 +58,8 @@ type Table struct {
 	Root       string   `json:"root"`                 // folder that paths start from
 	Restricted bool     `json:"restricted,omitempty"` // cameras, episodes or the groups of a pattern in a pack restrict what a query is compared with
 	Reading    *Reading `json:"reading,omitempty"`    // nil in the files of earlier releases
+	// Packed has the layout and the pattern of the files of a pack. It is nil for other data, and in the files of earlier releases.
+	Packed *Reading `json:"packed,omitempty"`
 	// CheckpointAddress is that of Checkpoint in a bucket, of which Checkpoint is then a copy.
 	CheckpointAddress string `json:"checkpoint_address,omitempty"`
 	// Fit is the fit that --fit has given a pretrained model in place of its own.

@@ -17,10 +17,12 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Test takes the scores of the best evaluation where that was of the test split, and has nothing to add for new classes.
+// Test takes the scores of the best evaluation where that was of the test split, and has nothing to add for the new classes of a benchmark.
+// Any other test is embedded again, so that its near-duplicates are counted.
 func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
 	found := &evaluate.Findings{Validated: f.Data.HeldOut}
-	if !found.Validated && f.Plan.Test.Known == 0 {
+	source, _ := f.Plan.Source()
+	if !found.Validated && f.Plan.Test.Known == 0 && source.IsPublished() {
 		return found, nil
 	}
 	if f.testSplit == nil {

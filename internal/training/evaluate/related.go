@@ -33,42 +33,101 @@ func (r Related) Sequences() bool {
 	return r.Of > 0 && r.Consecutive-r.Chance > max(0.15, 4*math.Sqrt(r.Chance*(1-r.Chance)/float64(r.Of)))
 }
 
-// FindRelated compares the images of each class with each other. rows are those of RowsOf.
-func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, nearDuplicate float32, threads int) (r Related, err error) {
-	const neighbours, window = 8, 2
-	classes, widest := make([][]int32, len(split.Classes)), make([]float32, len(split.Classes))
-	row := func(i int32) []float32 { return rows.X[int(i)*rows.Dim:][:rows.Dim] }
+// classOfImages has the readable images of a class in the order of their names, and the distance below which two are near-duplicates.
+type classOfImages struct {
+	images []int32
+	limit  float32
+}
+
+// nearLimits returns the classes of a split, or nil if none has two unrelated images. embedding returns that of an image, with its ID.
+func nearLimits(split *dataset.Split, embedding func(i int32) ([]float32, int64), nearDuplicate float32) []classOfImages {
+	classes, widest := make([]classOfImages, len(split.Classes)), make([]float32, len(split.Classes))
 	for i, im := range split.Images {
-		if !IsZero(row(int32(i))) {
-			classes[im.Class] = append(classes[im.Class], int32(i))
+		if x, _ := embedding(int32(i)); !IsZero(x) {
+			classes[im.Class].images = append(classes[im.Class].images, int32(i))
 		}
 	}
 	var usual []float32 // distances of images that are half their class apart
-	for c, own := range classes {
+	for c, class := range classes {
+		own := class.images
 		slices.SortStableFunc(own, func(a, b int32) int {
 			return naturally(path.Base(split.Images[a].Path), path.Base(split.Images[b].Path))
 		})
 		for k, i := range own {
-			if other := own[(k+len(own)/2)%len(own)]; rows.IDs[i] != rows.IDs[other] {
-				d := float32(1)
-				for k, v := range row(i) {
-					d -= float32(v * row(other)[k])
-				}
-				usual, widest[c] = append(usual, d), max(widest[c], d)
+			x, id := embedding(i)
+			y, otherID := embedding(own[(k+len(own)/2)%len(own)])
+			if id == otherID {
+				continue
 			}
+			d := float32(1)
+			for k, v := range x {
+				d -= float32(v * y[k])
+			}
+			usual = append(usual, d)
+			widest[c] = max(widest[c], d)
 		}
 	}
 	if len(usual) == 0 {
-		return r, nil
+		return nil
 	}
 	slices.Sort(usual)
-	for c, own := range classes {
-		if len(own) < 2 {
+	for c := range classes {
+		classes[c].limit = nearDuplicate * usual[len(usual)/2]
+		if len(classes[c].images) > 3 { // enough to show that the class is tighter than others
+			classes[c].limit = min(classes[c].limit, nearDuplicate*widest[c])
+		}
+	}
+	return classes
+}
+
+func embeddingOf(rows retrieval.Rows, i int32) ([]float32, int64) {
+	return rows.X[int(i)*rows.Dim:][:rows.Dim], rows.IDs[i]
+}
+
+// FindNear pairs each query of a test with a near-duplicate in the gallery, if it has one. Unlike FindRelated, it searches only for queries.
+func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retrieval.Rows, nearDuplicate float32, threads int) (pairs [][2]int, err error) {
+	first := int32(test.Gallery())
+	embedding := func(i int32) ([]float32, int64) {
+		if i < first {
+			return embeddingOf(queries, i)
+		}
+		return embeddingOf(gallery, i-first)
+	}
+	queries.Episodes, gallery.Episodes = nil, nil
+	for _, class := range nearLimits(test, embedding, nearDuplicate) {
+		var asked, searched []int32
+		for _, i := range class.images {
+			if int(i) < test.Queries() {
+				asked = append(asked, i)
+			}
+			if i >= first {
+				searched = append(searched, i-first)
+			}
+		}
+		if len(asked) == 0 || len(searched) == 0 {
 			continue
 		}
-		limit := nearDuplicate * usual[len(usual)/2]
-		if len(own) > 3 { // enough to show that the class is tighter than others
-			limit = min(limit, nearDuplicate*widest[c])
+		found, err := retrieval.Search(ctx, queries.Select(asked), gallery.Select(searched), 0, len(asked), 1, retrieval.Options{Threads: threads})
+		if err != nil {
+			return nil, err
+		}
+		for k, near := range found {
+			if len(near) > 0 && 1-near[0].Score < class.limit {
+				pairs = append(pairs, [2]int{int(asked[k]), int(first + searched[near[0].Index])})
+			}
+		}
+	}
+	return pairs, nil
+}
+
+// FindRelated compares the images of each class with each other. rows are those of RowsOf.
+func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, nearDuplicate float32, threads int) (r Related, err error) {
+	const neighbours, window = 8, 2
+	embedding := func(i int32) ([]float32, int64) { return embeddingOf(rows, i) }
+	for _, c := range nearLimits(split, embedding, nearDuplicate) {
+		own, limit := c.images, c.limit
+		if len(own) < 2 {
+			continue
 		}
 		class := rows.Select(own)
 		class.Episodes = nil

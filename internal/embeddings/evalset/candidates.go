@@ -1,0 +1,61 @@
+package evalset
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/training/evaluate"
+)
+
+// candidates are the queries of a dataset, of a search in an index or of stored embeddings, before those that the model was given are left out.
+type candidates struct {
+	split.Fold
+	sums, pictures []uint64 // The queries are places in these.
+	published      bool     // published says that they are those of a benchmark.
+}
+
+// unseenQueries are the candidates that are scored.
+type unseenQueries struct {
+	split.Fold
+	fitted int // fitted counts those that are left out because the model was fitted on them.
+}
+
+// unseen leaves out the candidates that a model was given. A benchmark has a few copies of its own, and keeps them.
+func (c candidates) unseen(e split.Exposure) unseenQueries {
+	if c.sums == nil || c.published && 2*e.Fitted.Among(pick(c.sums, c.Queries)) <= len(c.Queries) {
+		return unseenQueries{Fold: c.Fold}
+	}
+	fold, fitted := e.Unseen(c.Fold, c.sums, c.pictures)
+	return unseenQueries{fold, fitted}
+}
+
+// unseenOrFitted is unseen for the queries of an index. If the model was fitted on all of them, the user has asked for those.
+func (c candidates) unseenOrFitted(e split.Exposure) unseenQueries {
+	if kept := c.unseen(e); len(kept.Queries) > 0 {
+		return kept
+	}
+	e.Fitted = nil
+	return c.unseen(e)
+}
+
+// check fails if no query is left. name is what the candidates are called.
+func (u unseenQueries) check(name string) error {
+	switch {
+	case len(u.Queries) > 0:
+		return nil
+	case u.fitted == 0:
+		return nothingToScore(split.Flaw(nil, u.Fold, name, nil))
+	}
+	return nothingToScore("the model was fitted on every query of the "+name, "give new images, or score these anyway with --split all")
+}
+
+// String counts the candidates that are left out, in a line for each reason.
+func (u unseenQueries) String() string {
+	text := sentence(evaluate.Unscored(u.Copied, len(u.Queries)+u.fitted))
+	if u.fitted > 0 {
+		text += fmt.Sprintf("\nThe model was fitted on %d of the %d queries, and these are not scored; --split all scores all images.",
+			u.fitted, len(u.Queries)+u.Copied+u.fitted)
+	}
+	return strings.TrimSpace(text)
+}

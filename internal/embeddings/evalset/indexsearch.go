@@ -1,0 +1,141 @@
+package evalset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// Queries are searched in an index as stored embeddings are in a gallery. Each dataset numbers its own cameras and groups, so these are
+// compared by their names.
+
+// Search has the queries that can be read, and the labelled images of an index, with the same numbers for their classes.
+// No query finds its own file, its group, or an image of its class from its camera.
+type Search struct {
+	Queries, Gallery retrieval.Rows
+	Known            int // The first so many queries are of classes that the index has.
+	Cameras          bool
+}
+
+// Search returns the search of the queries in an index, given their embeddings. The vectors of the index are overwritten.
+func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *vectors.Set, threads int) (s Search, err error) {
+	classes := classNumbers{}
+	gallery := q.labelledRows(index, classes)
+	queries, known := q.readableRows(embedded, classes)
+	if queries.rows.Len() == 0 {
+		return s, nothingToScore("no query can be read", "`metrix data verify` lists broken images")
+	}
+	test, sums := testOf(queries.all(), gallery.all(), len(classes))
+	test.Identical = split.IdenticalInAnyClass(sums)
+	s = Search{Known: known, Cameras: q.ofIndex != nil && test.HasCameras()}
+	s.Queries, s.Gallery = withIDs(test, queries.rows, gallery.rows)
+	if known == queries.rows.Len() { // Impostors are scored even without a match.
+		err = checkScorable(test, "search in the index")
+	}
+	if err != nil || q.published {
+		return s, err
+	}
+	near, err := nearCopies(ctx, q.Network, test, s.Queries, s.Gallery, threads)
+	q.note(near)
+	return s, err
+}
+
+// labelledRows returns those of an index, in its memory.
+func (q *Queries) labelledRows(index *vectors.Set, classes classNumbers) *savedRows {
+	s := &savedRows{rows: retrieval.Rows{X: index.X[:0], Dim: index.Dim}, table: index.Table}
+	for row, label := range index.Labels {
+		if label == "" {
+			continue
+		}
+		s.chosen = append(s.chosen, row)
+		s.rows.X = append(s.rows.X, index.X[row*index.Dim:][:index.Dim]...)
+		s.rows.Labels = append(s.rows.Labels, classes.of(label))
+		if len(index.Contents) > 0 {
+			s.sums = append(s.sums, contentSum(&index.Table, row))
+		}
+	}
+	s.relations = pick(q.ofIndex, s.chosen)
+	return s
+}
+
+// readableRows returns the queries that are not broken, and Known without the others.
+func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s *savedRows, known int) {
+	s = &savedRows{rows: retrieval.Rows{Dim: embedded.Dim}}
+	for i, im := range q.Split.Images {
+		if q.Lost(i) != nil {
+			continue
+		}
+		if i < q.Known {
+			known++
+		}
+		s.chosen = append(s.chosen, i)
+		s.rows.X = append(s.rows.X, embedded.X[i*embedded.Dim:][:embedded.Dim]...)
+		s.rows.Labels = append(s.rows.Labels, classes.of(disk.Text(q.Classes[im.Class])))
+	}
+	s.sums = pick(q.sums, s.chosen)
+	s.relations = pick(q.relations, s.chosen)
+	return s, known
+}
+
+// readRelations finds the cameras and groups of an index, and if it has any, those of the queries at a path.
+func (q *Queries) readRelations(ctx context.Context, data string, index *vectors.Table) error {
+	ofIndex, lost := relationsOf(index)
+	if ofIndex == nil && !lost {
+		return nil
+	}
+	set := q.Set
+	if q.recorded || q.Name == splitVal { // The set of a run has no columns.
+		all, err := openScorable(ctx, q.reading, data)
+		if err != nil {
+			return err
+		}
+		defer all.Close()
+		set = all
+	}
+	t, keys := tableOf(set)
+	t.Reading = &vectors.Reading{Label: q.reading.Label, Pattern: cmp.Or(set.Origin().Pattern, sourceOf(index).Pattern)}
+	t.Restricted = index.Restricted
+	ofSet, _ := relationsOf(t)
+	if lost && (ofSet != nil || q.HasCameras()) {
+		return errors.New("the images of the index have cameras or groups that it does not hold, so the scores would be too high; " +
+			"embed their folder or their table")
+	}
+	byKey := map[string]relation{}
+	for row, r := range ofSet {
+		byKey[keys[row]] = r
+	}
+	for i := range q.Split.Images {
+		q.relations = append(q.relations, byKey[keyOf(set, q.Split, i)])
+	}
+	q.ofIndex = ofIndex
+	return nil
+}
+
+// tableOf describes the images of a set as an index does, and returns the key of each.
+func tableOf(set *dataset.Set) (t *vectors.Table, keys []string) {
+	t = new(vectors.Table)
+	for _, s := range []*dataset.Split{set.Train, set.Test, cmp.Or(set.Rest, new(dataset.Split))} {
+		for i, im := range s.Images {
+			t.Append(vectors.Row{Path: filepath.ToSlash(s.File(i)), Label: s.Classes[im.Class], Columns: s.Columns(i)})
+			keys = append(keys, keyOf(set, s, i))
+		}
+	}
+	return t, keys
+}
+
+// keyOf identifies an image in every view of a set. Those of a pack put different folders before its paths.
+func keyOf(set *dataset.Set, s *dataset.Split, i int) string {
+	if set.Layout != dataset.LayoutPack {
+		return rundir.Absolute(s.File(i)) + s.Images[i].Box.String()
+	}
+	stamp, _ := s.Stamp(i) // A broken image is not scored.
+	return filepath.Base(s.File(i)) + stamp
+}
