@@ -30,6 +30,7 @@ func TestEveryModelInEveryConsumer(t *testing.T) {
 	elongated, files := patterned(t)
 	backbone := disturbed(t, "arch: vit4, width: 16, head: none, pretrained: elsewhere", "size: 16, resize: 18, fit: crop_down")
 	const plain = "--set=model.inner_blocks=no"
+	const f32 = "--set=engine.precision=f32" // in which exports compute
 
 	for _, kind := range []struct {
 		name, recipe, data string
@@ -44,7 +45,7 @@ func TestEveryModelInEveryConsumer(t *testing.T) {
 	} {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
-			train := []string{"train", kind.recipe, "--data", kind.data, "--out", "run", "--workers=1", "--set=train.steps=3", "--set=model.pretrained=" + backbone}
+			train := []string{"train", kind.recipe, "--data", kind.data, "--out", "run", "--workers=1", "--set=train.steps=3", "--set=model.pretrained=" + backbone, f32}
 			run := answers[trainReport](t, append(train, kind.flags...)...)
 			require.Positive(t, run.Best.Step)
 			if kind.data == catalogue {
@@ -62,7 +63,7 @@ func TestEveryModelInEveryConsumer(t *testing.T) {
 			says(t, "export", "run", "--out", "model.safetensors")
 			notes := says(t, "export", "run", "--out", "folder", "--format", "huggingface")
 			require.Equal(t, kind.name == "inner blocks", strings.Contains(notes, "trust_remote_code"))
-			says(t, "train", kind.data, "--from", "run", "--out", "kept", "--workers=1", "--set=train.steps=1", "--set=optimizer.lr=1e-30", "--set=model.search=none", "--set=data.refit=no")
+			says(t, "train", kind.data, "--from", "run", "--out", "kept", "--workers=1", "--set=train.steps=1", "--set=optimizer.lr=1e-30", "--set=model.search=none", "--set=data.refit=no", f32)
 			for _, model := range []string{"run", "model.safetensors", "folder", "kept"} {
 				require.InDeltaSlice(t, want, embedded(model, model+".npy"), 1e-5, model)
 				hit := answers[serve.Results](t, "search", model, "--index", "index.npy", files[1]).Results[0].Hits[0]
