@@ -141,7 +141,7 @@ func (r *record) commit(cmd Command) *api.Error {
 // score keeps the last evaluation and the best; the earlier of two equal ones.
 func (r *record) score(cmd Command) {
 	r.Last = cmd.Score
-	if r.Best == nil || r.Last.RecallAt1 > r.Best.RecallAt1 {
+	if r.Best == nil || r.Last.Replaces || r.Last.RecallAt1 > r.Best.RecallAt1 {
 		r.Best = r.Last
 	}
 }

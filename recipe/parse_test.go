@@ -91,7 +91,7 @@ engine: {name: onednn, precision: bf16, layout: channels_last, kernels: plain, a
 		Optimizer: Optimizer{"sgd", 6e-4, 0, "auto", 0, 0.8, []float64{0.8, 0.99}, 1e-6, 0.1, 1, 10, 0, 1, 0},
 		Schedule:  Schedule{"cosine", 0.5, 20, 0.5, 0, 1e-6, 7, 1.5, 0.25, [16]float64{}, [16]int64{}, "running"},
 		Train:     Train{3, 20, 0, 5, 7, 0, 2, "short", "yes"},
-		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, 20000, 100000, "local_mean"},
+		Eval:      Eval{[]int{1, 2, 4, 8}, 0, "yes", 0, 20000, 100000, "local_mean", "no"},
 		Compare:   "without_mixing",
 		Workers:   3,
 		Engine:    Engine{"onednn", "bf16", "channels_last", "plain", "cudnn", "avx512_core", 2, "onednn"},

@@ -23,4 +23,4 @@ batch: {classes: 96, images: 6, super_classes: 3, micro: 48}
 optimizer: {name: adam, lr: 1e-5, trunk_lr_scale: 1, weight_decay: 0, clip_value: 0}
 schedule: {name: constant, warmup_epochs: 0}
 train: {epochs: 100, eval_every_epochs: 1, patience: 10}
-eval: {recall: [1, 2, 4, 8]}
+eval: {recall: [1, 2, 4, 8], select_on_test: "yes"}

@@ -28,4 +28,4 @@ batch: {classes: 1000, images: 4, micro: 40}
 optimizer: {name: adam, lr: 2e-4, trunk_lr_scale: 1, weight_decay: 4e-4, clip_value: 0}
 schedule: {name: step, every_epochs: 25, factor: 0.3, warmup_epochs: 0}
 train: {epochs: 55, eval_every_epochs: 5}
-eval: {recall: [1, 2, 4, 8]}
+eval: {recall: [1, 2, 4, 8], select_on_test: "yes"}

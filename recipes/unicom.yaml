@@ -25,4 +25,4 @@ optimizer:
   {name: adamw, lr: 1e-5, trunk_lr_scale: 1, weight_decay: 0, proxy_lr_scale: 10, clip_value: 0}
 schedule: {name: cosine, warmup_epochs: 6.4}
 train: {epochs: 64, eval_every_epochs: 1}
-eval: {recall: [1, 2, 4, 8]}
+eval: {recall: [1, 2, 4, 8], select_on_test: "yes"}

@@ -47,7 +47,7 @@ mix: {level: embed}
 batch: {classes: 8, images: 3, shards: 4}
 optimizer: {name: adamw, lr: 1e-3}
 train: {steps: 20, eval_every_epochs: 0}
-eval: {recall: [1, 2, 4]}
+eval: {recall: [1, 2, 4], select_on_test: "yes"}
 `
 
 var testImages struct {

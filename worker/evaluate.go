@@ -97,7 +97,9 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 		}
 		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
 		sampled = scoring.NewEvaluation(t.step, some, sample, knownChosen, r.Eval.Recall)
-		if sampled.Metrics.SampledFrom = all; !t.endsWith(sampled) {
+		sampled.Metrics.SampledFrom = all
+		sampled.Images = t.training.Evaluated
+		if !t.endsWith(sampled) {
 			results := make([]retrieval.Result, all)
 			for i, query := range chosen {
 				results[query] = some[i]

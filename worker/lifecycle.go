@@ -55,11 +55,12 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	if err := t.deliver(g); err != nil || g.Rank != 0 {
 		return err
 	}
-	metrics, err := json.Marshal(scoring.Reported{Metrics: e.Metrics, Images: e.Images})
+	onTest := t.cfg.Recipe.SelectsOnTest(t.cfg.Data.HeldOut)
+	metrics, err := json.Marshal(scoring.Reported{Metrics: e.Metrics, Images: e.Images, SelectedOnTest: onTest})
 	if err != nil {
 		return err
 	}
-	score := api.Score{Step: t.step, RecallAt1: recall, Metrics: metrics}
+	score := api.Score{Step: t.step, RecallAt1: recall, Metrics: metrics, Replaces: !e.Selects(t.cfg.Recipe)}
 	t.out.notes.add("score", func(ctx context.Context) error { return t.cfg.Coordinator.Score(ctx, t.cfg.Run, score) })
 	return nil
 }

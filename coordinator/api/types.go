@@ -121,6 +121,8 @@ type Score struct {
 	Step      run.Step        `json:"step"`
 	RecallAt1 float64         `json:"recall_at_1"`       // finite
 	Metrics   json.RawMessage `json:"metrics,omitempty"` // any JSON, at most MaxMetrics bytes
+	// Replaces says that the run delivers its latest model whatever it scores, so this result also takes the place of the best.
+	Replaces bool `json:"replaces,omitempty"`
 }
 
 // Progress is what a worker tells with every beat. It stays in the leader's memory.

@@ -60,7 +60,8 @@ func TestTheAnalysisIsOfTheBestCheckpoint(t *testing.T) {
 	trains(t)
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "run")
-	run := answers[trainReport](t, "train", w.recipe, "--data", w.data, "--out", out, "--workers=1", "--set=train.eval_every_steps=1", "--set=optimizer.lr=0.3", "--set=schedule.name=constant")
+	run := answers[trainReport](t, "train", w.recipe, "--data", w.data, "--out", out, "--workers=1", "--set=train.eval_every_steps=1", "--set=optimizer.lr=0.3", "--set=schedule.name=constant",
+		"--set=eval.select_on_test=yes")
 	a, err := rundir.ReadAnalysis(out)
 	require.NoError(t, err)
 	require.EqualValues(t, run.Best.Step, a.Step, "of %d steps", run.Steps)

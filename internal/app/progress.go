@@ -144,11 +144,22 @@ func (d *download) Note(text string) {
 	d.say.Tell(e)
 }
 
+// rankOf says why a run's status shows a score: it is the best, or the last of a run that selects none.
+func rankOf(s *api.Score) string {
+	if s.Replaces {
+		return "last"
+	}
+	return "best"
+}
+
 // onImages says which images a score is of, after a space. It is empty for the score of an earlier release.
 func onImages(s *api.Score) string {
 	var m scoring.Reported
 	if json.Unmarshal(s.Metrics, &m) != nil || m.Images == "" {
 		return ""
+	}
+	if m.SelectedOnTest {
+		return " on test images, which select the model"
 	}
 	return " on " + usertext.Line(m.Images) + " images"
 }

@@ -113,6 +113,9 @@ func printRuns(out io.Writer, runs []api.RunStatus) error {
 		best := "-"
 		if r.Best != nil {
 			best = fmt.Sprintf("%.2f%%%s", 100*r.Best.RecallAt1, onImages(r.Best))
+			if r.Best.Replaces {
+				best += " (last)"
+			}
 		}
 		step := r.Step
 		if r.Checkpoint != nil {

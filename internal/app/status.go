@@ -87,7 +87,7 @@ func printStatus(out io.Writer, s api.Status) error {
 		}
 		fmt.Fprintln(out, strings.Join(append([]string{fmt.Sprint("  step ", r.Step)}, stepFigures(&r)...), ", "))
 		if r.Best != nil {
-			fmt.Fprintf(out, "  best Recall@1 %.2f%% at step %d%s\n", 100*r.Best.RecallAt1, r.Best.Step, onImages(r.Best))
+			fmt.Fprintf(out, "  %s Recall@1 %.2f%% at step %d%s\n", rankOf(r.Best), 100*r.Best.RecallAt1, r.Best.Step, onImages(r.Best))
 		}
 		if r.Checkpoint != nil {
 			fmt.Fprintf(out, "  checkpoint of step %d: %s\n", r.Checkpoint.Step, r.Checkpoint.Path)

@@ -48,7 +48,7 @@ func (p *printer) runStatus(r *api.RunStatus) {
 		field("step", strings.Join(append([]string{fmt.Sprint(r.Step)}, stepFigures(r)...), ", "))
 	}
 	if r.Best != nil {
-		field("best", fmt.Sprintf("Recall@1 %.1f %% at step %d%s", 100*r.Best.RecallAt1, r.Best.Step, onImages(r.Best)))
+		field(rankOf(r.Best), fmt.Sprintf("Recall@1 %.1f %% at step %d%s", 100*r.Best.RecallAt1, r.Best.Step, onImages(r.Best)))
 	}
 	if r.Checkpoint != nil {
 		field("saved", fmt.Sprint("step ", r.Checkpoint.Step))

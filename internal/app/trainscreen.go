@@ -36,7 +36,7 @@ func (p *printer) introduce(j *job.Job) {
 	case plan.Guessed > 0:
 		data += fmt.Sprintf(": %d for training, %d test queries; and %d unlabelled ones", len(plan.Test.Train), len(plan.Test.Queries), plan.Guessed)
 	case r.Data.Protocol != recipe.ProtocolAll:
-		data += fmt.Sprintf(": %d for training and validation, %d test queries", len(plan.Test.Train), len(plan.Test.Queries))
+		data += fmt.Sprintf(": %d for %s, %d test queries", len(plan.Test.Train), plan.UseOfTrain(), len(plan.Test.Queries))
 	}
 	p.Tell(event.About("data", data))
 
@@ -128,6 +128,12 @@ func selection(own job.Run, s *summary.Run) string {
 		return ""
 	}
 	text := fmt.Sprintf("%s of %d", s.Model, own.Result.Steps)
+	switch {
+	case s.SelectedOnTest:
+		text += " on the test images"
+	case !own.Result.Selects(own.Recipe):
+		text += ", since it is the last"
+	}
 	if int64(own.Result.Steps) < own.Steps {
 		text += " (early stopping)"
 	}

@@ -219,6 +219,7 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		return err
 	}
 	source, best, final := sourceOf(own), own.Result.Best, own.Result.Final
+	selects := own.Result.Selects(own.Recipe)
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
 		p.line("\nThese scores are on training images.")
@@ -227,6 +228,8 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 		p.line("That model is not trained on any images or classes that you have added since. Search still finds them once they are in its index.")
 	case source.KeepsInitial():
 		p.line("\nTraining did not help: no evaluation was clearly better than that of the initial model, which is kept as the best.")
+	case !source.Helped() && !selects:
+		p.line("\nTraining did not help: the last checkpoint is no better than the initial model.")
 	case !source.Helped():
 		p.line("\nTraining did not help: no evaluation was better than that of the initial model.")
 	}
@@ -234,6 +237,8 @@ func (p *printer) trained(own job.Run, table, test [][]string) error {
 	stoppedEarly := int64(own.Result.Steps) < own.Steps
 	switch {
 	case best == nil || final == nil || best.Step == 0:
+	case !selects:
+		p.line("\nThe final model is the last checkpoint; no evaluation has selected it.")
 	case whitensLast && best.Step == own.Result.Steps:
 		p.line("\nThe best model is that of the last step, which replaces the trained head by within-class whitening.")
 	case whitensLast && best.Step == own.Result.Steps-1 && !stoppedEarly:

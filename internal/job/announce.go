@@ -43,6 +43,7 @@ func (p *preparation) announce(ctx context.Context) error {
 	p.tellOfData()
 	if !r.Searches() {
 		p.each("schedule   ", p.Needs.Schedule())
+		p.each("delivers   ", p.Needs.Delivers())
 	}
 	p.tellInitialModel(ctx)
 	if err := p.sayStart(); err != nil {

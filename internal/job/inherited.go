@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/metrixml/metrix/checkpoint"
@@ -30,7 +31,30 @@ func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 	forgetting.Lasting = true
 	leak := forgetting
 	leak.Remedy = "Score images that it has not seen, with `metrix eval RUN IMAGES`."
-	return slices.Concat(leak.Each(seenByParent(r, p.Split, start, head)...), leak.Each(p.seenByExport(initial)), forgetting.Each(p.missingClasses(initial)...))
+	leaks := append(seenByParent(r, p.Split, start, head), p.seenByExport(initial), p.selectedByTest(ctx, initial))
+	return slices.Concat(leak.Each(leaks...), forgetting.Each(p.missingClasses(initial)...))
+}
+
+// selectedByTest warns if the test images of the run have chosen its initial model, in an earlier run on the same dataset.
+func (p *preparation) selectedByTest(ctx context.Context, initial *trained.Network) string {
+	folder := filepath.Dir(initial.Path)
+	out := filepath.Dir(folder)
+	if folder != rundir.Best(out) || !p.Split.Given {
+		return ""
+	}
+	result, err := rundir.ResultSoFar(out)
+	if err != nil || !result.SelectedOnTest(initial.Recipe) {
+		return ""
+	}
+	images, _ := split.ReadInventory(ctx, out) // A damaged one cannot say whether the dataset is the same.
+	if images == nil {
+		return ""
+	}
+	changes, err := p.Datasets.Compare(ctx, images, p.Data, initial.Recipe, split.Names)
+	if err != nil || images.AllGone(changes) {
+		return ""
+	}
+	return "the initial model was selected on the test images, so their scores are optimistic"
 }
 
 // mayStartFromOwnModel reports whether the initial model can be a run or an export. No model is downloaded to find that out.

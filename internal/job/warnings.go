@@ -43,7 +43,7 @@ func (p *preparation) planWarnings(ctx context.Context) {
 // warningsBesidePlan are those that need more than the recipe and the counts of the images.
 func (p *preparation) warningsBesidePlan(ctx context.Context) []event.Event {
 	r := p.Recipe
-	all := event.Warn("").Each(p.highTrunkRate()...)
+	all := event.Warn("").Each(slices.Concat(p.highTrunkRate(), p.idlePatience())...)
 	if p.Images != nil && p.Split.Guessed == 0 { // a catalogue has no batches
 		repeated := event.Advice("")
 		repeated.Remedy = "Lower batch.images."

@@ -51,8 +51,16 @@ func (p *Plan) String() string {
 	if f.wholeGallery > len(f.Gallery) {
 		gallery += fmt.Sprint(", sampled from ", f.wholeGallery)
 	}
-	return fmt.Sprintf("%s, %s, in %s; %d images of %d classes for training and validation",
-		strings.Join(kinds, " and "), from, gallery, len(f.Train), classes(f.Train))
+	return fmt.Sprintf("%s, %s, in %s; %d images of %d classes for %s",
+		strings.Join(kinds, " and "), from, gallery, len(f.Train), classes(f.Train), p.UseOfTrain())
+}
+
+// UseOfTrain says what the images of Test.Train are for.
+func (p *Plan) UseOfTrain() string {
+	if len(p.Validation) == 0 {
+		return "training"
+	}
+	return "training and validation"
 }
 
 // Sampled says what the bounds of the recipe have changed, each as a clause with its key. It is empty for a small dataset.

@@ -30,3 +30,4 @@ optimizer:
   clip_value: 10
 schedule: {name: step, warmup_epochs: 0, head_only_statistics: batch}
 train: {eval_every_epochs: 5, keep: 3}
+eval: {select_on_test: "yes"}

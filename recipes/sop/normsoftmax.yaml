@@ -12,7 +12,6 @@
 # - It resets the momentum after the first epoch, and is evaluated after epochs 1, 6, 11 and so on.
 # - It also applies weight decay to norms.
 # - It computes in float32, and metrix on GPUs in bfloat16 unless engine.precision is set.
-# - metrix keeps the model with the best sum of R@1 and MAP@R on the test classes.
 name: sop_normsoftmax
 seed: 1
 data: # train_classification.py

@@ -16,7 +16,6 @@
 # - It does not clip the gradients of the proxies.
 # - It computes in float16, and metrix on GPUs in bfloat16.
 # - While the backbone is frozen, its batch norm uses batch statistics, and metrix's running ones.
-# - metrix keeps the model with the best sum of R@1 and MAP@R on the test classes.
 name: sop_proxy_nca_pp
 seed: 0 # README.md
 data: # dataset/config.json, dataset/utils.py

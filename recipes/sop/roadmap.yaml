@@ -44,4 +44,4 @@ schedule: # optimizer/sop.yaml; after 30 and 70 of its epochs, which have 660 st
   {name: multistep, milestone_steps: [19800, 46200], factor: 0.3, warmup_epochs: 0}
 train: # README.md, experience/default.yaml
   {steps: 66000, eval_every_epochs: 0, eval_every_steps: 3300, checkpoint_every_steps: 660}
-eval: {recall: [1, 10, 100, 1000]}
+eval: {recall: [1, 10, 100, 1000], select_on_test: "yes"}

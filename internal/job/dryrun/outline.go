@@ -22,6 +22,7 @@ func (d *Plan) Outline() (fields [][2]string) {
 		add("batch", "%d classes x %d images, in %d shard(s)", b.Classes, b.Images, b.Shards)
 		add("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
 		add("schedule", "%s", strings.Replace(d.Schedule(), "trunk", "backbone", 1))
+		add("delivers", "%s", d.Delivers())
 	}
 	if d.gpu == nil {
 		add("memory", "about %s for a worker", BytesText(d.MemoryBytes))

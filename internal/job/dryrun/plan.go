@@ -41,6 +41,7 @@ type Plan struct {
 	Advice      []string        `json:"advice,omitempty"`  // settings with which the run is worse than it could be
 	Origins     []recipe.Origin `json:"origins,omitempty"` // of all keys, if they were asked for
 	sizes
+	Selection
 
 	// Warnings are those of Advice that concern the run's result. A run that trains tells them too.
 	Warnings []event.Event `json:"-"`
@@ -125,6 +126,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Proxies = form.NumProxies(len(train.Classes)) * network.Dim
 	d.sampled = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
 	d.Loss = sumText(r)
+	d.Selection = selectionOf(r, data)
 	d.Steps = r.Steps(d.PerEpoch)
 	d.Rates, d.whitened = d.rates(r), len(headsearch.WhiteningSample(train.ByClass()))
 	if headsearch.StartsAtClassMeans(r) {
@@ -216,6 +218,7 @@ func (d *Plan) Print(out io.Writer) error {
 		line("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
 		line("schedule", "%s", d.Schedule())
 		line("evaluations", "%d%s", d.Evaluations, d.firstEvaluation)
+		line("delivers", "%s", d.Delivers())
 	}
 	if d.Data.validated.Images > 0 {
 		line("search", "for validation, %v", d.Search)

@@ -83,6 +83,8 @@ func AllScores(runs []Ran) (rows [][]string, of []string) {
 		return rows, []string{"These are scores of test images, which had no part in choosing the head."}
 	case tested == nil && own.kind() == onValidation:
 		return rows, []string{"These are scores of the validation images, with which the run chose its best checkpoint, so they are optimistic."}
+	case tested == nil && !own.result.SelectedOnTest(own.Recipe):
+		return rows, []string{"These are scores of " + own.kind() + " images, which had no part in choosing the model."}
 	case tested == nil:
 		return rows, []string{"These are scores of the images with which the run chose its best checkpoint, so they are optimistic."}
 	case tested.Validated:
@@ -95,7 +97,11 @@ func AllScores(runs []Ran) (rows [][]string, of []string) {
 		test[i][0] = "test: " + test[i][0]
 		rows = append(rows, test[i])
 	}
-	return rows, append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
+	of = append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
+	if own.result.SelectedOnTest(own.Recipe) && !own.result.WarnsOfSelection() {
+		of = append(of, "Warning: "+scoring.SelectedOnTestClause+".")
+	}
+	return rows, of
 }
 
 // Rows are the scores of an evaluation: one row, or one for known classes and one for new ones.

@@ -142,12 +142,15 @@ func TestConcurrentWritersLoseNoLine(t *testing.T) {
 }
 
 func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {
-	out, r := t.TempDir(), recipe.Default()
-	r.Model.Pretrained = "published"
-	require.NoError(t, WriteRecipe(out, r))
-	const line = `{"step":%d,"evaluation":{"step":%[1]d,"metrics":{"recall":[{"k":1,"value":%g}]}}}` + "\n"
-	require.NoError(t, os.WriteFile(JournalFile(out), []byte(fmt.Sprintf(line, 0, 0.5)+fmt.Sprintf(line, 10, 0.4)), 0o644))
-	result, err := ResultSoFar(out)
-	require.NoError(t, err)
-	require.Zero(t, result.Best.Step)
+	for onTest, kept := range map[string]int{"yes": 0, "no": 10} {
+		out, r := t.TempDir(), recipe.Default()
+		r.Model.Pretrained = "published"
+		r.Eval.SelectOnTest = onTest
+		require.NoError(t, WriteRecipe(out, r))
+		const line = `{"step":%d,"evaluation":{"step":%[1]d,"metrics":{"recall":[{"k":1,"value":%g}]}}}` + "\n"
+		require.NoError(t, os.WriteFile(JournalFile(out), []byte(fmt.Sprintf(line, 0, 0.5)+fmt.Sprintf(line, 10, 0.4)), 0o644))
+		result, err := ResultSoFar(out)
+		require.NoError(t, err)
+		require.EqualValues(t, kept, result.Best.Step)
+	}
 }

@@ -18,7 +18,7 @@ func TestCheckpointsAreSelectedByRecallAndMAPAtR(t *testing.T) {
 		s := Selection{Best: -1}
 		for step, score := range scores {
 			m := retrieval.Metrics{Queries: 100, MAPAtR: score[1], Recall: []retrieval.RecallAt{{K: 1, Value: score[0]}}}
-			s.Offer(r, &Evaluation{Step: run.Step(step), Metrics: m})
+			s.Offer(r, &Evaluation{Step: run.Step(step), Images: OnValidation, Metrics: m})
 		}
 		return s.BestAt
 	}

@@ -62,6 +62,8 @@ type Evaluation struct {
 type Reported struct {
 	retrieval.Metrics
 	Images string `json:"images,omitempty"` // see Evaluation
+	// SelectedOnTest says that these test images also choose the run's model.
+	SelectedOnTest bool `json:"selected_on_test,omitempty"`
 }
 
 // Jobs returns the scores of known classes and of new ones; zeros unless there are both.

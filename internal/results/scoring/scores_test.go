@@ -34,7 +34,7 @@ func TestAModelOfAnEarlierRunIsReplacedOnlyByABetterOne(t *testing.T) {
 	r := recipe.Default()
 	r.Model.Pretrained = "earlier"
 	scored := func(step run.Step, recall, mapAtR float64) *Evaluation {
-		return &Evaluation{Step: step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, MAPAtR: mapAtR, Queries: 400}}
+		return &Evaluation{Step: step, Images: OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, MAPAtR: mapAtR, Queries: 400}}
 	}
 	s, first := Selection{Best: -1}, scored(0, 0.6, 0.5)
 	first.Margin = 0.03
@@ -50,7 +50,7 @@ func TestRandomWeightsVetoNoModel(t *testing.T) {
 		of := func(recall float64) *retrieval.Metrics {
 			return &retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}
 		}
-		return &Evaluation{Step: step, Metrics: *of((known + fresh) / 2), Known: of(known), New: of(fresh)}
+		return &Evaluation{Step: step, Images: OnValidation, Metrics: *of((known + fresh) / 2), Known: of(known), New: of(fresh)}
 	}
 	s, r := Selection{Best: -1}, recipe.Default()
 	require.False(t, s.Offer(r, scored(0, 0.13, 0.28)))
@@ -59,7 +59,7 @@ func TestRandomWeightsVetoNoModel(t *testing.T) {
 
 func TestASelectionThatWasStoredWithoutItsMeritKeepsItsBestModel(t *testing.T) {
 	scored := func(step run.Step, recall float64) *Evaluation {
-		return &Evaluation{Step: step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}}
+		return &Evaluation{Step: step, Images: OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: recall}}, Queries: 100}}
 	}
 	s := Selection{Best: 0.8, BestAt: 10}
 	s.RestoreMerit([]StepRecord{{Step: 10, Evaluation: scored(10, 0.8)}})

@@ -24,6 +24,7 @@ func TestAResultOfAnyReleaseSaysWhetherTheTestImagesSelected(t *testing.T) {
 		"nothing speaks of validation": {result: Result{Final: &Evaluation{}}, want: true},
 	} {
 		r := recipe.Default()
+		r.Eval.SelectOnTest = "yes"
 		r.Data.Protocol = c.protocol
 		r.Data.Validation = c.validation
 		require.Equal(t, c.want, c.result.SelectedOnTest(r), name)

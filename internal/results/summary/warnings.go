@@ -60,6 +60,9 @@ func (s Source) noGain() Warning {
 		return warn("no_validation", "There are too few images to validate a head.", "Add images to each class.")
 	case c != nil:
 		return warn("no_gain", "No head beat the pretrained model in validation.", "Add images, or fine-tune all layers with --from.")
+	case !s.Result.Selects(s.Recipe):
+		return warn("no_gain", "The last checkpoint is no better than the initial model.",
+			"Try another learning rate, or let validation select the checkpoint: "+scoring.ValidationSetting)
 	case e.Margin > 0:
 		return warn("no_gain", "No checkpoint clearly beat the earlier run, whose model has not seen any images added since.",
 			"Add those to its index, or train for more steps.")
@@ -92,8 +95,10 @@ func (s Source) testWarnings() (all []Warning) {
 	case after == nil:
 	case images == scoring.OnTraining:
 		all = append(all, warn("training_scores", "These are scores of images that were trained on.", scoreOthers))
-	case t == nil && !s.Recipe.Searches() && after.Step > 0:
-		all = append(all, warn("selected_on_scored", "These images also selected the best checkpoint, so the scores are optimistic.", scoreOthers))
+	case t == nil && images == scoring.OnValidation && after.Step > 0:
+		all = append(all, warn(scoring.SelectedOnScored, "These images also selected the best checkpoint, so the scores are optimistic.", scoreOthers))
+	case s.Result.SelectedOnTest(s.Recipe) && !s.Result.WarnsOfSelection():
+		all = append(all, warn(scoring.SelectedOnScored, usertext.Sentence(scoring.SelectedOnTestClause), scoring.SelectedOnTestRemedy))
 	}
 	if t == nil {
 		return all

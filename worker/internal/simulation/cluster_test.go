@@ -32,7 +32,7 @@ mix: {level: embed}
 batch: {classes: 4, images: 2, shards: 4}
 optimizer: {name: adamw, lr: 0.05}
 train: {steps: 24, eval_every_epochs: 0}
-eval: {recall: [1]}
+eval: {recall: [1], select_on_test: "yes"}
 `
 
 // setup describes a cluster.
