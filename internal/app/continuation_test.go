@@ -69,3 +69,30 @@ func TestTheDashboardContinuesAKilledRunInABrowser(t *testing.T) {
 	tab.AwaitText("body", "The run stopped after step")
 	_ = shell.Wait() // An interrupted command does not exit with 0.
 }
+
+func TestACoordinatorsDashboardFollowsKilledWorkersInABrowser(t *testing.T) {
+	browser := browsertest.Find(t)
+	w := newWorkspace(t)
+	address := freeAddresses(t, 1)[0]
+	c := startGroup(t, w, 1, func(args ...string) *exec.Cmd { return program(t, "coordinator", append(args, "--http", address)...) })
+	out := filepath.Join(w.dir, "run")
+	flags := []string{"--set", endless, "--set", "train.eval_every_steps=10", "--min-workers", "2"}
+	first, second := c.worker("w0", out, flags...), c.worker("w1", out, flags...)
+	waitForStep(t, out, 1)
+	tab := browser.NewTab(t, "http://"+address)
+	tab.AwaitText("body", "So far, the run keeps the model of step")
+
+	require.NoError(t, second.Process.Kill())
+	tab.AwaitText("#workers0", "Lost w1")
+	require.NoError(t, first.Process.Kill())
+	tab.AwaitText("#stages", "Cut off")
+	require.NotContains(t, tab.Text("#stages .spread"), "left")
+	tab.RequireWhole()
+
+	c.worker("w2", out, flags...)
+	tab.AwaitText("#workers0 table", "w2")
+	require.NotContains(t, tab.Text("#stages"), "Cut off")
+
+	require.NoError(t, c.coordinators["c0"].Process.Kill())
+	tab.AwaitText("#gone", "The coordinator that serves this page does not answer.")
+}
