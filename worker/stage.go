@@ -33,15 +33,15 @@ func (a *activity) stepped(step run.Step) {
 	}
 }
 
-// describe returns the stage after so many steps. refits says that a second run of at most as many steps follows.
-func (a *activity) describe(step, total run.Step, refits bool) api.Stage {
+// describe returns the stage after so many steps. Any step may become the best, so the time left counts the longest refit.
+func (a *activity) describe(step, total run.Step, refit refitLength) api.Stage {
 	s := a.phase
 	if a.stage == phase.Training && s.Finished() {
 		s = phase.Status{What: phase.Steps, Done: int(step), Total: int(total), Estimate: a.timeFor(step, total-step)}
 	}
 	ahead := total - step
-	if refits {
-		ahead += total
+	if refit != nil {
+		ahead += run.Step(refit(int64(total)))
 	}
 	whole := a.timeFor(step, ahead)
 	if whole > 0 {

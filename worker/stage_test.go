@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	phase "github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/split"
 )
 
 func TestHeartbeatsHaveTheStageAndTheTimeLeft(t *testing.T) {
@@ -38,8 +39,8 @@ func TestHeartbeatsHaveTheStageAndTheTimeLeft(t *testing.T) {
 
 		tr.enter(phase.Evaluation)
 		require.Equal(t, api.Stage{Name: phase.Evaluation, RunSecondsLeft: 16}, told)
-		tr.times.refits = true
+		tr.times.refits = (&split.Plan{Final: make([]int, 30), Test: split.Fold{Train: make([]int, 10)}}).RefitSteps
 		tr.report()
-		require.Equal(t, 216., told.RunSecondsLeft)
+		require.Equal(t, 2.*(8+300), told.RunSecondsLeft, "the refit has three times the images")
 	})
 }

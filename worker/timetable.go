@@ -10,16 +10,20 @@ import (
 // timetable says after which steps something is due.
 type timetable struct {
 	train        recipe.Train
-	epoch, total run.Step // steps of an epoch, and of the whole run
-	twoHeads     bool     // the last step replaces the head, and model selection compares the two
-	refits       bool     // a second run follows
+	epoch, total run.Step    // steps of an epoch, and of the whole run
+	twoHeads     bool        // the last step replaces the head, and model selection compares the two
+	refits       refitLength // is nil unless a second run follows
 }
 
+// refitLength returns the steps of the refit of a model that was trained for so many.
+type refitLength func(steps int64) int64
+
 func newTimetable(t *method.Training) timetable {
-	return timetable{
-		train: t.Recipe.Train, epoch: run.Step(t.Sampler.StepsPerEpoch()), total: t.Total, twoHeads: t.EvaluatesBeforeLast,
-		refits: split.HasStage(split.RefitStage, t.Recipe, t.Plan),
+	times := timetable{train: t.Recipe.Train, epoch: run.Step(t.Sampler.StepsPerEpoch()), total: t.Total, twoHeads: t.EvaluatesBeforeLast}
+	if split.HasRefitRun(t.Recipe, t.Plan) {
+		times.refits = t.Plan.RefitSteps
 	}
+	return times
 }
 
 // evaluates reports whether the state after so many steps is evaluated.
