@@ -71,7 +71,7 @@ engine: {name: onednn, precision: bf16, layout: channels_last, kernels: plain, a
 	want := &Recipe{
 		Version: 12, Name: "all", Seed: 1<<64 - 1,
 		Data: Data{
-			Layout: "sop", Path: "/data/a b", Protocol: "auto", Refit: "auto", Decoder: "turbo", Store: 128, ExifRotation: "on", Broken: "replace", Synth: Synth{"products", 120, 0, 9, 64, 2}, Size: 48, Resize: 56, Fit: "squeeze", Filter: "lanczos",
+			Layout: "sop", Path: "/data/a b", Protocol: "auto", Refit: "auto", Decoder: "turbo", Store: 128, ExifRotation: "on", NearDuplicates: "group", Broken: "replace", Synth: Synth{"products", 120, 0, 9, 64, 2}, Size: 48, Resize: 56, Fit: "squeeze", Filter: "lanczos",
 			Augment: Augment{[]float64{0.3, 1}, []float64{0.5, 2}, 0.25, 0.2, 0, 9, 0, "resized", 0},
 			Mean:    []float64{0.5, 0.4, 0.3}, Std: []float64{0.2, 0.3, 0.4},
 		},

@@ -21,7 +21,7 @@ func RoleOf(key string) Role {
 	section, name, _ := strings.Cut(key, ".")
 	name, _, _ = strings.Cut(name, ".")
 	ofRun := map[string][]string{
-		"data":  {"layout", "path", "pattern", "label", "protocol", "refit", "validation", "broken", "synth"},
+		"data":  {"layout", "path", "pattern", "label", "protocol", "refit", "validation", "near_duplicates", "broken", "synth"},
 		"model": {"features", "search", "search_images", "frozen", "head_init", "cut", "pretrained", "parent"},
 	}
 	training := []string{"augment", "positions", "lora", "drop_path", "batchnorm"}

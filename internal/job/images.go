@@ -86,7 +86,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	}
 	ofImages := facts.All[recipe.Recipe]{Images: p.facts(ctx).Images}
 	if r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages); err == nil { // useless images are refused before a model is fetched
-		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path}, r); err != nil && ctx.Err() == nil {
+		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path, Estimated: true}, r); err != nil && ctx.Err() == nil {
 			return withoutTraining(p.Datasets.WithListings(ctx), err, path)
 		}
 	}

@@ -30,7 +30,13 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 		return resolveOwn(ctx, q, defaults)
 	}
 	held, sayFresh := q.holdingNotes()
+	held.OnlyChecks = true // Near-duplicates seldom change a recipe, so a resume first does without them.
 	fresh, failed := resolveOwn(ctx, held, defaults)
+	if stored.GroupsNearDuplicates() && (failed != nil || !fresh.isThatOf(stored)) {
+		held, sayFresh = q.holdingNotes()
+		fresh, failed = resolveOwn(ctx, held, defaults)
+	}
+	fresh.OnlyChecks = q.OnlyChecks
 	fresh.Say, fresh.Tell = q.Say, q.Tell
 	name := q.namedModel(ctx) // A resume would ignore it.
 	namesOtherModel := name != "" && (failed != nil || !fresh.mayBeginLike(stored)) && !q.keepsModel(ctx, name, stored, out)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/numeric/unionfind"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -45,14 +46,14 @@ func (p *Plan) units(f Fold) (known, fresh [][]int) {
 	n := len(f.Queries)
 	sameGroup := Equal(n, func(q int) (int32, bool) { return p.Groups[f.Queries[q]], true })
 	sameNewClass := Equal(n, func(q int) (int, bool) { return p.Pool.Images[f.Queries[q]].Class, q >= f.Known })
-	connected := singletons(n)
+	connected := unionfind.New(n)
 	for _, pair := range slices.Concat(sameGroup, sameNewClass) {
-		connected.join(pair[0], pair[1])
+		connected.Join(pair[0], pair[1])
 	}
 	members := make([][]int, n)
 	isNew := make([]bool, n)
 	for q, image := range f.Queries {
-		root := connected.root(q)
+		root := connected.Root(q)
 		members[root] = append(members[root], image)
 		isNew[root] = q >= f.Known // the queries of new classes come last
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/earlier"
+	"github.com/metrixml/metrix/internal/numeric/unionfind"
 	"github.com/metrixml/metrix/internal/split/splitfile"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -198,7 +199,7 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, how ear
 	case groups != nil:
 		p.Grouped, p.Ungrouped = f.Grouped, f.Ungrouped
 	case how.Ungrouped:
-		groups, p.Grouped, p.Ungrouped = singletons(len(p.Groups)), nil, nil
+		groups, p.Grouped, p.Ungrouped = unionfind.New(len(p.Groups)), nil, nil
 	default:
 		groups = p.Groups
 	}

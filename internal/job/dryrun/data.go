@@ -43,6 +43,9 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 		test = plan.Pool.Select(plan.Test.Queries)
 	}
 	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: plan.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
+	if plan.BeforeGrouping {
+		data.Protocol += "; the counts are before near-duplicates are grouped"
+	}
 	data.plan = plan
 	data.pooled = len(plan.Pool.Images)
 	data.chosen = len(plan.Featured)

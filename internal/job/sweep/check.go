@@ -55,19 +55,20 @@ func (o Grid) prepareNew(ctx context.Context, row *report.Row) (*job.Job, error)
 }
 
 // prepareRow is prepareNew, or else prepares the row's first run that has begun. That run keeps its own reading and split, also of a
-// dataset that new runs are refused on. Those then fail one by one.
+// dataset that new runs are refused on. Those then fail one by one. Its split also saves the search for near-duplicates.
 func (o Grid) prepareRow(ctx context.Context, row *report.Row) (*job.Job, error) {
-	j, refusal := o.prepareNew(ctx, row)
 	at := slices.IndexFunc(row.Runs, func(r *report.Run) bool { return job.HasBegun(r.Out) })
-	if refusal == nil || at < 0 {
+	o.OnlyChecks = at >= 0
+	j, refusal := o.prepareNew(ctx, row)
+	if at < 0 || refusal == nil && (j.Split == nil || !j.Split.BeforeGrouping) {
 		return j, refusal
 	}
 	o.Resume = true
-	j, err := o.Prepare(ctx, row, row.Runs[at])
+	begun, err := o.Prepare(ctx, row, row.Runs[at])
 	if err != nil {
-		return nil, refusal
+		return j, refusal
 	}
-	return j, j.Close(ctx)
+	return begun, begun.Close(ctx)
 }
 
 // warnOfReading says if a run that has begun has other images or labels than a new run finds in the same files.

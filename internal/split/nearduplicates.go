@@ -1,0 +1,298 @@
+package split
+
+import (
+	"context"
+	"runtime"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/thumbnail"
+)
+
+// A run first draws its split without regard to near-duplicates, and then compares the thumbnails within each class that has a held-out
+// image. If there are none, that split stays. Otherwise it is drawn again, which needs the thumbnails of all classes. Where that would more
+// than double the cost, the split stays too, and only the near-duplicates change sides.
+//
+// A head search finds near-duplicates by its features instead, unless it computes only those of a sample.
+
+const (
+	byThumbnails   = "near-duplicates" // This is what Plan.Grouped calls them.
+	thumbnailPhase = "images checked for near-duplicates"
+)
+
+// thumbnailsAtOnce bounds the memory, except for that of a larger class.
+const thumbnailsAtOnce = 1 << 19
+
+// finder returns the pairs of thumbnail.Join within each of some lists of images.
+type finder func(classes [][]int) ([][2]int, error)
+
+// keepTogether returns the plan of a new run, in which near-duplicates are on one side. parent is nil unless its split may be inherited.
+func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, from Source) (*Plan, error) {
+	r, plan := drawn.recipe, drawn
+	var err error
+	if parent != nil {
+		plan, err = parent.Apply(drawn, r)
+	}
+	if err == nil {
+		err = plan.chooseDivision()
+	}
+	if err != nil || !plan.usesThumbnails() {
+		return plan, err
+	}
+	if from.Estimated {
+		plan.BeforeGrouping = true
+		return plan, nil
+	}
+	set, err := o.Whole(ctx, from.Data, r)
+	if err != nil {
+		return nil, err
+	}
+	find := o.finder(ctx, set, plan.Pool)
+	if !plan.Inherited {
+		return plan.withThumbnails(find)
+	}
+	pairs, err := plan.duplicatesOfAdded(find, parent)
+	if err != nil || len(pairs) == 0 {
+		return plan, err
+	}
+	return parent.Apply(drawn.WithRelated(byThumbnails, pairs), r)
+}
+
+// usesThumbnails reports whether the plan scores images whose side has just been drawn, and whose near-duplicates no features will show.
+func (p *Plan) usesThumbnails() bool {
+	r := p.recipe
+	switch {
+	case !r.GroupsNearDuplicates():
+		return false
+	case p.Inherited:
+		return !p.OwnValidation && p.SinceParent.Added.Images > 0
+	case r.Searches() && p.Featured == nil:
+		return false
+	}
+	return p.drawsValidation() || !p.Given && (r.Searches() || !r.DeliversLast())
+}
+
+// duplicatesOfAdded returns the pairs of those classes of an inherited plan that have both a held-out image and one that the parent lacks.
+func (p *Plan) duplicatesOfAdded(find finder, parent *Record) ([][2]int, error) {
+	roles, was := p.Roles(), parent.find(p)
+	held, _ := p.comparable(func(i int) bool { return roles[i] != Trains })
+	pairs, err := find(slices.DeleteFunc(held, func(class []int) bool {
+		return !slices.ContainsFunc(class, func(i int) bool { return was[i] == nil })
+	}))
+	return p.unrelated(pairs), err
+}
+
+// unrelated returns those pairs of a finder that would change the groups. As in a head search, near-duplicates stay apart if the set declares
+// the groups of them all.
+func (p *Plan) unrelated(pairs [][2]int) [][2]int {
+	undeclared := map[int]bool{} // Its keys are the first images.
+	for _, pair := range pairs {
+		if p.Pool.Images[pair[0]].Group == 0 || p.Pool.Images[pair[1]].Group == 0 {
+			undeclared[pair[0]] = true
+		}
+	}
+	return slices.DeleteFunc(pairs, func(pair [2]int) bool { return !undeclared[pair[0]] || p.Groups[pair[0]] == p.Groups[pair[1]] })
+}
+
+func (p *Plan) drawsValidation() bool { return len(p.Validation) > 0 && !p.OwnValidation }
+
+// withThumbnails returns a plan in which no held-out image has a near-duplicate on another side. The plan must have its division.
+func (p *Plan) withThumbnails(find finder) (*Plan, error) {
+	roles := p.Roles()
+	held, others := p.comparable(func(i int) bool { return roles[i] != Trains })
+	pairs, err := find(held)
+	pairs = p.unrelated(pairs)
+	if err != nil || len(pairs) == 0 {
+		return p, err
+	}
+	if p.division == byClasses { // The groups do not decide which classes these are, unless they leave them no match.
+		kept := *p
+		if kept.join(byThumbnails, pairs) && kept.givesScore(kept.Validation[0]) {
+			return &kept, nil
+		}
+		p.indexGroups = true
+	} else if countAll(others) > countAll(held) {
+		if moved := p.withMoved(pairs, roles); moved != nil {
+			return moved, nil
+		}
+	}
+	more, err := find(others)
+	if err != nil {
+		return nil, err
+	}
+	next := p.WithRelated(byThumbnails, slices.Concat(pairs, p.unrelated(more)))
+	if slices.Equal(next.Groups, p.Groups) {
+		return next, nil
+	}
+	next.Featured, next.fitted = nil, nil
+	if err := next.checkOthers(); err != nil {
+		return nil, err
+	}
+	return next, next.chooseDivision()
+}
+
+// comparable returns the readable images that the run divides, by class: of the classes with a wanted image, and of the others. It leaves
+// out the classes in which thumbnails could join nothing.
+func (p *Plan) comparable(wanted func(image int) bool) (classes, others [][]int) {
+	byClass := make([][]int, len(p.Pool.Classes))
+	for _, i := range p.Final {
+		if class := p.Pool.Images[i].Class; p.Sums[i] != 0 {
+			byClass[class] = append(byClass[class], i)
+		}
+	}
+	for _, own := range byClass {
+		switch {
+		case len(own) < 2, !slices.ContainsFunc(own, func(i int) bool { return p.Pool.Images[i].Group == 0 }):
+		case slices.ContainsFunc(own, wanted):
+			classes = append(classes, own)
+		default:
+			others = append(others, own)
+		}
+	}
+	return classes, others
+}
+
+func countAll(classes [][]int) (images int) {
+	for _, own := range classes {
+		images += len(own)
+	}
+	return images
+}
+
+// withMoved returns the plan in which each group that some pairs make has the role of its first image, or nil if that gives no score.
+func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
+	if !p.join(byThumbnails, pairs) {
+		return nil
+	}
+	roles = p.unite(pairs, roles)
+	if protocol := p.Protocol; !p.Given {
+		p.Test = p.drawnFold(p.Final, having(roles, Tests, p.Final))
+		if p.Test.Protocol() != protocol || !p.givesScore(p.Test) {
+			return nil
+		}
+	}
+	if p.drawsValidation() {
+		p.validateOn(roles)
+		if len(p.Validation) == 0 || !p.givesScore(p.Validation[0]) {
+			return nil
+		}
+	}
+	if p.Featured != nil {
+		p.Featured, p.fitted = nil, nil
+		p.sampleForSearch()
+	}
+	return &p
+}
+
+func (p *Plan) givesScore(f Fold) bool {
+	return p.scorable(f, "", func(a, b int) bool { return p.Groups[a] == p.Groups[b] }) == nil
+}
+
+// unite returns the roles in which each of some pairs is on one side. A group that has to move trains if it has several classes, since
+// some of these may have had no thumbnails. As in a draw, a class that is trained on keeps a group, and a new class needs two.
+func (p *Plan) unite(pairs [][2]int, before []Role) []Role {
+	moves, touched := map[int32]Role{}, map[int]bool{}
+	for _, pair := range pairs {
+		touched[p.Pool.Images[pair[0]].Class] = true
+		if group := p.Groups[pair[0]]; before[pair[0]] != before[pair[1]] {
+			moves[group] = before[group]
+		}
+	}
+	for i, group := range p.Groups {
+		if _, moved := moves[group]; moved && p.Pool.Images[i].Class != p.Pool.Images[group].Class {
+			moves[group] = Trains
+		}
+	}
+	after := func(i int) Role {
+		if role, moved := moves[p.Groups[i]]; moved {
+			return role
+		}
+		return before[i]
+	}
+	for class, groups := range p.groupsByClass(p.Groups, p.Final) {
+		if !touched[class] {
+			continue
+		}
+		least := slices.MinFunc(groups, func(a, b []int) int { return int(after(a[0])) - int(after(b[0])) })[0]
+		others := slices.ContainsFunc(groups, func(group []int) bool { return group[0] != least && after(group[0]) == after(least) })
+		if !others || len(having(before, Trains, slices.Concat(groups...))) > 0 {
+			moves[p.Groups[least]] = Trains
+		}
+	}
+	roles := slices.Clone(before)
+	for _, i := range p.Final {
+		roles[i] = after(i)
+	}
+	return roles
+}
+
+// comparison identifies the images of a class of an open dataset that were compared.
+type comparison struct {
+	set          *dataset.Set
+	first, count int
+}
+
+// finder returns that of the pool of a set. It compares each class once, for all plans and seeds.
+func (o *Opener) finder(ctx context.Context, set *dataset.Set, pool *dataset.Split) finder {
+	key := func(class []int) comparison { return comparison{set, class[0], len(class)} }
+	return func(classes [][]int) (pairs [][2]int, err error) {
+		o.comparing.Lock()
+		defer o.comparing.Unlock()
+		if o.compared == nil {
+			o.compared = map[comparison][][2]int{}
+		}
+		unknown := slices.DeleteFunc(slices.Clone(classes), func(class []int) bool {
+			_, known := o.compared[key(class)]
+			return known
+		})
+		found, err := compareWithin(ctx, pool, unknown)
+		if err != nil {
+			return nil, err
+		}
+		for k, class := range unknown {
+			o.compared[key(class)] = found[k]
+		}
+		for _, class := range classes {
+			pairs = append(pairs, o.compared[key(class)]...)
+		}
+		return pairs, nil
+	}
+}
+
+// compareWithin returns the pairs of each class.
+func compareWithin(ctx context.Context, pool *dataset.Split, classes [][]int) (pairs [][][2]int, err error) {
+	if len(classes) == 0 {
+		return nil, nil
+	}
+	compared := progress.Begin(ctx, thumbnailPhase, countAll(classes))
+	pairs = make([][][2]int, len(classes))
+	for first := 0; first < len(classes); {
+		var images, starts []int
+		for _, class := range classes[first:] {
+			if len(images) >= thumbnailsAtOnce {
+				break
+			}
+			starts = append(starts, len(images))
+			images = append(images, class...)
+		}
+		thumbnails, err := pool.Thumbnails(ctx, images, func() { compared(1) })
+		if err != nil {
+			return nil, err
+		}
+		err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(starts), func(k int) error {
+			class := classes[first+k]
+			found, err := thumbnail.Join(ctx, thumbnails[starts[k]:][:len(class)])
+			for _, pair := range found {
+				pairs[first+k] = append(pairs[first+k], [2]int{class[pair[0]], class[pair[1]]})
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		first += len(starts)
+	}
+	return pairs, nil
+}
