@@ -74,7 +74,7 @@ func job(t *testing.T, flags ...string) []byte {
 	var out bytes.Buffer
 	cmd := app.NewMetrix()
 	cmd.SetOut(&out)
-	cmd.SetArgs(append([]string{"job", "../../recipes/demo.yaml", "--out=s3://bucket/runs", "--set=name=worker", "--set=compare=none", "--image=metrix-worker:dev"}, flags...))
+	cmd.SetArgs(append([]string{"job", "../../recipes/demo.yaml", "--out=s3://bucket/runs", "--set=name=worker", "--set=compare=none", "--image=metrix-worker:dev", "--control-plane=yes"}, flags...))
 	require.NoError(t, cmd.Execute())
 	return out.Bytes()
 }

@@ -27,11 +27,11 @@ func flagGroups() map[string][]cli.FlagGroup {
 			group("Fault tolerance", "checkpoint-every max-restarts timeout"),
 		},
 		"job": {
-			usual("wait image data out model epochs set from"),
+			usual("wait dry-run image data out model epochs set from"),
 			group("Resources", "workers gpu devices cpu memory disk transport"),
 			group("Storage", "storage-class volume"),
 			group("Sweeps", "grid seeds"), split,
-			group("Scheduling", "namespace node-selector place queue more patch any-user timeout"),
+			group("Scheduling", "namespace control-plane node-selector place queue more patch any-user timeout"),
 		},
 		"worker": {
 			usual("recipe run data out set min-workers"),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/kube"
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 )
 
@@ -41,8 +42,11 @@ metrix sweep becomes a Job.
 
 If the namespace has the control plane of deploy/k8s, and no file is on this machine, the workers use its coordinators.
 A recipe with compare: without_mixing then becomes two Jobs, which write to the folders NAME and NAME/plain.
+Other Jobs bring their own coordinator, or say that they need the control plane. --control-plane selects either kind,
+and a manifest is then printed without asking the cluster, so that it is the same on every machine.
 All flags but --transport can also be set by environment variables: --image is METRIX_IMAGE.`,
 		Example: `  metrix job photos --image IMAGE --wait
+  metrix job photos --devices 4 --dry-run
   metrix job finetune --data photos --image IMAGE --workers 2 --devices 4 --cpu 40 --set batch.gpus=8 --storage-class nfs --wait
   metrix job paper/sop --data DOWNLOAD --image IMAGE --gpu --wait
   metrix job demo --out s3://BUCKET/runs | kubectl apply -f -
@@ -93,6 +97,8 @@ All flags but --transport can also be set by environment variables: --image is M
 	f.StringVar(&o.Namespace, "namespace", "", "namespace of the Jobs "+namespaceDefault)
 	f.StringVar(&o.Place, "place", "spread", "spread the workers of a run over many nodes, or pack them on few")
 	f.BoolVar(&o.Wait, "wait", false, "make the Jobs with kubectl, and wait for them to end")
+	f.BoolVar(&o.DryRun, "dry-run", false, "print the plan for the pods, and what the command would create and copy; it changes nothing, and needs no cluster")
+	f.Func("control-plane", "`yes` for Jobs that use the control plane, no for those that bring their own coordinator (default: auto, by what is installed)", o.ControlPlane.Parse)
 	f.DurationVar(&o.Timeout, "timeout", podTimeout, "how long to wait while no pod runs; the Jobs remain. 0 is no limit, and the default with --queue is a week")
 	f.Func("volume", "mount a PersistentVolumeClaim, `CLAIM:PATH`, so that paths below PATH can take the place of URLs; may be repeated", o.Mount)
 	f.StringVar(&o.StorageClass, "storage-class", "", "storage `class` of the claim for files of this machine; if it offers ReadWriteMany, pods can run on several nodes (default: the cluster's, on one node)")
@@ -104,7 +110,7 @@ All flags but --transport can also be set by environment variables: --image is M
 	return cmd
 }
 
-// submit prints the Jobs, or makes and follows them.
+// submit previews or prints the Jobs, or makes and follows them.
 func (o *jobOptions) submit(cmd *cobra.Command) error {
 	pinned, err := o.Begin(kube.ShowPrompts(cmd.Context(), cmd.ErrOrStderr()))
 	if err != nil {
@@ -121,6 +127,9 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 	}
 	if err != nil {
 		return cli.Usage(err)
+	}
+	if o.DryRun {
+		return cli.Usage(o.preview(cmd))
 	}
 	if !o.Wait {
 		manifests, err := kube.Manifests(o.Jobs)
@@ -148,17 +157,27 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 
 // planHere completes the recipes on this machine.
 func (o *jobOptions) planHere(cmd *cobra.Command) ([]kube.Planned, error) {
-	if o.Order.ReadsSmallStore() {
-		stop, err := reachSmallStore(cmd, o.Namespace, kube.SmallStore)
-		if err != nil {
-			return nil, err
-		}
-		defer stop()
+	stop, err := o.reachInputs(cmd)
+	if err != nil {
+		return nil, err
 	}
-	q := job.Request{Fetching: fetching(), Say: o.Say}
+	defer stop()
 	say := newPrinter(cmd, true).briefly(o.verbose)
-	if say.brief {
-		q.Tell = say.Tell
+	tell := func(e event.Event) {
+		o.Told = append(o.Told, e.Line())
+		if say.brief {
+			say.Tell(e)
+		} else {
+			o.Say("%s", e.Line())
+		}
 	}
-	return o.Order.Plan(watching(cmd), q)
+	return o.Order.Plan(watching(cmd), o.Request(job.Request{Fetching: fetching(), Say: o.Say, Tell: tell}))
+}
+
+// reachInputs lets this process read the dataset and the model until stop is called.
+func (o *jobOptions) reachInputs(cmd *cobra.Command) (stop func(), err error) {
+	if !o.Order.ReadsSmallStore() {
+		return func() {}, nil
+	}
+	return reachSmallStore(cmd, o.Namespace, kube.SmallStore)
 }

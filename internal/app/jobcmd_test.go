@@ -37,7 +37,7 @@ func TestEachRunIsAJob(t *testing.T) {
 			[]string{"demo-mix-weight-0-1-s1", "demo-mix-weight-0-1-s2", "demo-mix-weight-0-2-s1", "demo-mix-weight-0-2-s2"},
 			[]string{"demo-mix.weight=0.1-s1", "demo-mix.weight=0.1-s2", "demo-mix.weight=0.2-s1", "demo-mix.weight=0.2-s2"}},
 	} {
-		text, err := printJobs(append(test.flags, "--out=s3://b/runs/")...)
+		text, err := printJobs(append(test.flags, "--out=s3://b/runs/", "--control-plane=yes")...)
 		require.NoError(t, err)
 		documents := strings.Split(text, "---\n")[1:]
 		require.Len(t, documents, len(test.jobs))
@@ -72,7 +72,10 @@ func TestJobsThatCannotBeMade(t *testing.T) {
 		"in a folder of its own":                         {"--out=/tmp", "--volume=data:/tmp"},
 		"or a path on a --volume":                        {"--out=/data/../runs", "--volume=data:/data"},
 		"--place is \"near\"":                            {"--out=s3://b/runs", "--place=near"},
-		"two runs would be the Job demo-plain":           {"--out=s3://b/runs", "../../recipes/demo.yaml"},
+		"two runs would be the Job demo-plain":           {"--out=s3://b/runs", "--control-plane=yes", "../../recipes/demo.yaml"},
+		"it must be yes, no or auto":                     {"--out=s3://b/runs", "--control-plane=perhaps"},
+		"a bucket cannot be that":                        {"--out=s3://b/runs", "--control-plane=no", "--workers=2"},
+		"cannot use files of this machine":               {"--control-plane=yes", "--dry-run"},
 	} {
 		text, err := printJobs(flags...)
 		require.ErrorContains(t, err, message)

@@ -39,7 +39,8 @@ func (s *Submission) bookmarkFile() string {
 }
 
 // Begin identifies the command, and returns the context for the other methods. That is pinned to kubectl's current cluster, unless the
-// same command has left objects in another cluster or namespace.
+// same command has left objects in another cluster or namespace. Manifests of a chosen kind are printed without asking any cluster, so
+// that they are the same on every machine.
 func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	o := &s.Order
 	if err := o.grid(job.Request{Data: o.Data}).CheckSize(o.Paths); err != nil {
@@ -47,11 +48,22 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	}
 	s.named = s.Namespace != ""
 	s.Identify(o.Paths, o.Set, o.Grid, o.Seeds, o.Data, o.From, o.Out, s.More, s.Namespace)
-	ctx = Pin(ctx)
+	if s.DryRun && (s.isLocal(o.Out) || s.namesLocalInput()) { // so its plan is that of the command that can do it
+		s.Wait = true
+	}
+	if s.ControlPlane != "" && !s.Wait {
+		ctx = offline(ctx)
+	} else {
+		ctx = Pin(ctx)
+	}
 	if !s.named {
 		s.Namespace = FindNamespace(ctx)
 	}
-	if !s.Wait {
+	if s.DryRun && Configured(ctx) && controlPlane(ctx, s.Namespace) == unknown {
+		s.Say("Note: kubectl cannot look at the namespace %s, so this plan is made without the cluster.", s.Namespace)
+		return offline(ctx), nil
+	}
+	if !s.Wait || s.DryRun && !Configured(ctx) {
 		return ctx, nil
 	}
 	begun, err := s.followBookmark(ctx)

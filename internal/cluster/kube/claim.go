@@ -108,7 +108,7 @@ func (s *Submission) removeClaim(ctx context.Context) error {
 	return nil
 }
 
-// claimSize is room for the inputs, and for what the runs, their twins and their refits write.
+// claimSize packs the inputs, and returns the size of a claim for them.
 func (s *Submission) claimSize(ctx context.Context) (string, error) {
 	var bytes int64
 	for _, in := range s.inputs {
@@ -121,12 +121,25 @@ func (s *Submission) claimSize(ctx context.Context) (string, error) {
 		}
 		bytes += size
 	}
+	return s.sizeFor(bytes), nil
+}
+
+// sizeFor is room for inputs of so many bytes, and for what the runs, their twins and their refits write.
+func (s *Submission) sizeFor(bytes int64) string {
 	for _, r := range s.Runs {
 		if s.fetches && !r.Finished {
 			bytes += 2 * r.Needs.Disk
 		}
 	}
-	return fmt.Sprint(gib(bytes*5/4)+1, "Gi"), nil
+	return fmt.Sprint(gib(bytes*5/4)+1, "Gi")
+}
+
+// accessMode is that of the command's own claim.
+func (s *Submission) accessMode() string {
+	if s.volumeOf(ownMount).OneNode {
+		return "ReadWriteOnce"
+	}
+	return "ReadWriteMany"
 }
 
 // createClaim makes the command's own claim, with the access mode of its Volume.
@@ -135,10 +148,7 @@ func (s *Submission) createClaim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	mode := "ReadWriteMany"
-	if s.volumeOf(ownMount).OneNode {
-		mode = "ReadWriteOnce"
-	}
+	mode := s.accessMode()
 	spec := fields{"accessModes": []string{mode}, "resources": fields{"requests": fields{"storage": size}}}
 	if s.StorageClass != "" {
 		spec["storageClassName"] = s.StorageClass

@@ -22,6 +22,11 @@ func Pin(ctx context.Context) context.Context {
 	return context.WithValue(ctx, contextKey{}, strings.TrimSpace(name))
 }
 
+type offlineKey struct{}
+
+// offline returns a context in which kubectl counts as having no cluster.
+func offline(ctx context.Context) context.Context { return context.WithValue(ctx, offlineKey{}, true) }
+
 // pinned is the name of kubectl's context, or empty if none is pinned.
 func pinned(ctx context.Context) string {
 	name, _ := ctx.Value(contextKey{}).(string)

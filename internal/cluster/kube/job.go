@@ -29,7 +29,7 @@ var quantity = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)(m|k|M|G|T|Ki|Mi|Gi|Ti)
 
 // Pods says where and with what the workers of Jobs run.
 type Pods struct {
-	Namespace          string
+	Namespace          string // empty in a manifest that leaves it to kubectl
 	CPU, Memory, Image string
 	Disk               int // GiB of ephemeral storage; 0 for the default
 	GPUs               int // of a worker
@@ -167,7 +167,7 @@ func Manifests(jobs []*Job) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		fmt.Fprintf(&all, "---\n%s", text)
+		fmt.Fprintf(&all, "---\n%s%s", job.needs(), text)
 	}
 	return all.String(), nil
 }

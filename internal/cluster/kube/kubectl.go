@@ -73,6 +73,9 @@ func command(ctx context.Context, limit *time.Timer, namespace string, args ...s
 
 // Configured reports whether there is a kubectl that knows a cluster.
 func Configured(ctx context.Context) bool {
+	if ctx.Value(offlineKey{}) != nil {
+		return false
+	}
 	if pinned(ctx) != "" {
 		return true
 	}
@@ -92,7 +95,7 @@ func (p *Pods) FindImage(ctx context.Context) {
 	p.Image = cmp.Or(p.Image, cli.Image(name))
 	if p.Image == "" {
 		p.Image = name + ":dev"
-		p.Say("Note: kubectl finds no image for workers in the namespace %s, so they get %s, which nodes cannot pull; --image names another", p.Namespace, p.Image)
+		p.Say("Note: no image for workers is known, so they get %s, which nodes cannot pull; --image names another", p.Image)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -18,6 +19,7 @@ func (o *Order) withoutBF16(ctx context.Context, q job.Request) (map[string]*rec
 		return nil, nil
 	}
 	q.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return true, false }
+	q.Tell = func(event.Event) {} // The warnings are those of the recipes that the pods get.
 	recipes := map[string]*recipe.Recipe{}
 	return recipes, o.eachRun(ctx, q, func(_ *job.Job, r job.Run, _ *Row) error {
 		recipes[r.Out] = r.Recipe

@@ -2,46 +2,11 @@ package kube
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
-
-// chooseKind decides whether the Jobs are self-contained, or their workers use the control plane. local says that files of this machine
-// are involved. Where kubectl cannot tell, a control plane is assumed.
-func (s *Submission) chooseKind(ctx context.Context, local bool) error {
-	ownNATS := strings.Contains(fmt.Sprint(s.Patch.Spec), "METRIX_NATS")
-	if !local && (s.plane != absent || ownNATS) {
-		return nil
-	}
-	small := slices.ContainsFunc(s.Runs, Planned.usesSmallStore) && s.plane == absent && !bucket.HasEndpoint(ctx)
-	var why error
-	switch {
-	case small:
-		why = fmt.Errorf("s3://metrix belongs to the chart, which is not installed in the namespace %s; give the chart's --namespace, or use local folders or your own bucket", s.Namespace)
-	case bucket.Is(s.Order.Out) && (s.Order.Workers > 1 || s.More != ""):
-		why = errors.New("without a control plane, or with files of this machine, the pods of a run find each other in their output folder, and a bucket cannot be that; " +
-			"give --workers 1 (--devices gives it several GPUs), or an --out on this machine or on a --volume, or install the chart and keep all files in the bucket")
-	case s.fetches && s.More != "":
-		why = errors.New("--more does not go with an --out on this machine; repeat the command with another --workers")
-	}
-	if why != nil && s.Wait {
-		return why
-	}
-	if why != nil { // the manifests may be for a control plane that is installed later
-		if !s.named && len(s.Volumes) == 0 {
-			s.Namespace = DefaultNamespace
-		}
-		s.Say("Warning: these Jobs wait for a control plane in the namespace %s, which has none.", s.Namespace)
-		return nil
-	}
-	s.SelfContained = true
-	s.Say("namespace   %s; each Job brings its own coordinator", s.Namespace)
-	return nil
-}
 
 // share makes sure that the pods of some runs can share their storage, and says where that limits them.
 func (s *Submission) share(runs []Planned) error {

@@ -1,0 +1,154 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/usertext"
+)
+
+// PlaneChoice is the value of --control-plane. If it is empty, the cluster and the runs decide the kind of the Jobs.
+type PlaneChoice string
+
+// The choices.
+const (
+	WithPlane    PlaneChoice = "yes"
+	WithoutPlane PlaneChoice = "no"
+)
+
+// Parse reads the flag.
+func (c *PlaneChoice) Parse(text string) error {
+	switch choice := PlaneChoice(text); choice {
+	case WithPlane, WithoutPlane:
+		*c = choice
+	case "auto":
+		*c = ""
+	default:
+		return errors.New("it must be yes, no or auto")
+	}
+	return nil
+}
+
+// planeGuide is the page that says how to install the control plane.
+const planeGuide = "metrix help docs/guides/control-plane.md"
+
+// chooseKind decides whether the Jobs are self-contained, or their workers use the control plane. local says that files of this machine
+// are involved.
+func (s *Submission) chooseKind(ctx context.Context, local bool) error {
+	obstacle := s.obstacleToSelfContained(ctx)
+	switch {
+	case s.ControlPlane == WithPlane && local:
+		return errors.New("Jobs on the control plane cannot use files of this machine; keep the dataset, the model and --out in a bucket or on a --volume, or leave out --control-plane=yes")
+	case s.ControlPlane == WithPlane && s.Wait && s.plane == absent && !s.hasOwnNATS():
+		return fmt.Errorf("the namespace %s has no control plane; install it (%s), give its --namespace, or leave out --control-plane=yes", s.Namespace, planeGuide)
+	case s.ControlPlane == WithPlane:
+		s.usePlane("--control-plane=yes asks for it")
+	case s.ControlPlane == WithoutPlane && s.hasOwnNATS():
+		return errors.New("the patch sets METRIX_NATS, but a Job without the control plane starts its own NATS server; leave out that variable, or --control-plane=no")
+	case s.ControlPlane == "" && !local && s.reasonForPlane() != "":
+		s.usePlane(s.reasonForPlane())
+	case obstacle == nil:
+		s.useOwnCoordinator()
+	case s.ControlPlane == WithoutPlane || local || s.Wait && s.plane == absent:
+		return obstacle
+	default: // the manifests may be for a control plane that is installed later
+		if !s.named && len(s.Volumes) == 0 {
+			s.Namespace = DefaultNamespace
+		}
+		s.usePlane(s.needOfRuns())
+	}
+	return nil
+}
+
+// hasOwnNATS reports whether the patch leads the workers to a NATS server.
+func (s *Submission) hasOwnNATS() bool {
+	return strings.Contains(fmt.Sprint(s.Patch.Spec), "METRIX_NATS")
+}
+
+func (s *Submission) usesSmallStore() bool {
+	return slices.ContainsFunc(s.Runs, Planned.usesSmallStore)
+}
+
+// severalPodsInBucket is why the pods of a run need the control plane.
+const severalPodsInBucket = "several pods cannot find each other in a bucket; one pod, or an --out on a shared --volume, needs none"
+
+// needOfRuns says why the runs cannot do without the control plane, given that they cannot.
+func (s *Submission) needOfRuns() string {
+	if s.usesSmallStore() {
+		return "s3://metrix is its object store"
+	}
+	return severalPodsInBucket
+}
+
+// reasonForPlane says why Jobs without files of this machine use the control plane, or is empty if only an obstacle would make them.
+func (s *Submission) reasonForPlane() string {
+	choseSeveral := func(r Planned) bool { return r.Workers > 1 && slices.Contains(strings.Fields(r.OwnKeys), "workers") }
+	switch {
+	case s.plane == installed:
+		return "it is installed"
+	case s.hasOwnNATS():
+		return "the patch sets METRIX_NATS"
+	case s.plane == absent:
+		return ""
+	case s.usesSmallStore(), bucket.Is(s.Order.Out) && slices.ContainsFunc(s.Runs, choseSeveral):
+		return s.needOfRuns()
+	case s.Wait && s.configured: // A team's role may not allow it to look.
+		return "kubectl cannot tell whether it is installed; --control-plane=no does without it"
+	}
+	return ""
+}
+
+// obstacleToSelfContained says why the Jobs cannot be self-contained, or is nil.
+func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
+	switch {
+	case s.usesSmallStore() && s.plane == absent && !bucket.HasEndpoint(ctx):
+		return fmt.Errorf("s3://metrix belongs to the chart, which is not installed in the namespace %s; give the chart's --namespace, or use local folders or your own bucket", s.Namespace)
+	case bucket.Is(s.Order.Out) && (s.Order.Workers > 1 || s.More != ""):
+		return errors.New("without a control plane, or with files of this machine, the pods of a run find each other in their output folder, and a bucket cannot be that; " +
+			"give --workers 1 (--devices gives it several GPUs), or an --out on this machine or on a --volume, or use the control plane and keep all files in the bucket")
+	case s.fetches && s.More != "":
+		return errors.New("--more does not go with an --out on this machine; repeat the command with another --workers")
+	}
+	return nil
+}
+
+// usePlane says that the Jobs need the control plane for a reason, unless it is known to be there.
+func (s *Submission) usePlane(reason string) {
+	switch {
+	case s.plane == installed && s.DryRun:
+		s.Say("namespace   %s; the Jobs use its control plane", s.Namespace)
+	case s.plane == installed:
+	case s.plane == absent && !s.hasOwnNATS():
+		s.Say("Warning: these Jobs wait for a control plane in the namespace %s, which has none (%s). They need it, since %s.", s.Namespace, planeGuide, reason)
+	default:
+		s.Say("Note: these Jobs need the control plane in the namespace %s (%s), since %s.", s.Namespace, planeGuide, reason)
+	}
+}
+
+// useOwnCoordinator makes the Jobs self-contained. Without a cluster to ask, they name only a namespace that the user or the small
+// object store has chosen, since no other is known to exist.
+func (s *Submission) useOwnCoordinator() {
+	s.SelfContained = true
+	if s.configured || s.named || s.usesSmallStore() {
+		s.Say("namespace   %s; each Job brings its own coordinator", s.Namespace)
+		return
+	}
+	s.Namespace = ""
+	s.Say("namespace   that of kubectl's context; each Job brings its own coordinator")
+}
+
+// needs is the comment of a manifest on what must be installed for its Job, or is empty.
+func (j *Job) needs() string {
+	namespace := usertext.Line(j.Namespace)
+	switch {
+	case !j.SelfContained:
+		return fmt.Sprintf("# This Job needs the control plane in the namespace %s: NATS, the coordinators and the Secret worker-tls (%s).\n", namespace, planeGuide)
+	case j.SmallKey:
+		return fmt.Sprintf("# This Job needs the object store of the control plane in the namespace %s (%s).\n", namespace, planeGuide)
+	}
+	return ""
+}

@@ -1,0 +1,165 @@
+package kube
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// Preview is what a dry run shows.
+type Preview struct {
+	Runs  []RunPlan   // one for each recipe, or for each row of a sweep
+	Steps [][2]string // what the command would do in the cluster, each as a label and a text
+}
+
+// RunPlan is the plan of metrix train --dry-run for the pods of a run.
+type RunPlan struct {
+	Name   string
+	Recipe *recipe.Recipe
+	Plan   *dryrun.Plan // nil if the size of the dataset is unknown
+}
+
+// Request completes that with which this machine plans the runs.
+func (s *Submission) Request(q job.Request) job.Request {
+	if s.DryRun {
+		q.Previews = true
+		q.IsUnread = s.isUnread
+		q.Planned.GPUs = s.GPUs
+	}
+	return q
+}
+
+// isUnread reports whether only a pod can read a path.
+func (s *Submission) isUnread(path string) bool {
+	_, missing := os.Stat(path)
+	return s.Mounted(path) && missing != nil
+}
+
+// sayUnread names the inputs that a dry run must plan without.
+func (s *Submission) sayUnread() {
+	for _, path := range slices.Concat(s.Order.inputs(), s.Order.Paths) {
+		if s.isUnread(path) {
+			s.Say("Note: a dry run starts no pod, so it cannot read %s, and plans without it.", path)
+		}
+	}
+}
+
+// Preview plans the runs for their pods, and lists what Execute would do. It follows Prepare, and changes nothing.
+func (s *Submission) Preview(ctx context.Context, q job.Request) (p Preview, err error) {
+	if s.fetches {
+		if err := rundir.CheckWritable(s.Order.Out); err != nil {
+			return p, err
+		}
+	}
+	if p.Steps, err = s.steps(ctx); err != nil {
+		return p, err
+	}
+	p.Runs, err = s.plans(ctx, s.Request(q))
+	return p, err
+}
+
+// plans prepares the runs again, now that their pods are known.
+func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, err error) {
+	q = s.Order.request(q)
+	defer q.Datasets.Close()
+	err = s.Order.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
+		if r.Out == rundir.Twin(j.Out) || row != nil && row.Seed > 1 { // The plan of the run has its twin, and all seeds have the same.
+			return nil
+		}
+		pods := s.all[slices.IndexFunc(s.all, func(own *Job) bool { return own.Folder == r.Out })]
+		plan, err := j.PlanForPods(ctx, pods.Workers, amount(pods.CPU), row == nil)
+		name := r.Recipe.Name
+		if row != nil {
+			name = row.Name
+		}
+		all = append(all, RunPlan{name, r.Recipe, plan})
+		return err
+	})
+	return all, err
+}
+
+// steps lists what the command would create, copy and delete.
+func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
+	add := func(label, format string, args ...any) {
+		steps = append(steps, [2]string{label, fmt.Sprintf(format, args...)})
+	}
+	attached, stale, err := s.compareJobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s.readsVolumes {
+		add("creates", "a temporary pod that reads the volumes")
+	}
+	if !attached || len(stale) > 0 {
+		copies, err := s.copySteps(ctx)
+		if err != nil {
+			return nil, err
+		}
+		steps = append(steps, copies...)
+	}
+	for _, j := range s.Jobs {
+		what := fmt.Sprintf("the Job %s, with %d pod(s) of %s core(s), %s of memory and %d GPU(s), which writes %s", j.Name, j.Workers, j.CPU, j.Memory, j.GPUs, j.Out)
+		switch {
+		case !s.Wait:
+			add("prints", "%s", what)
+		case slices.Contains(stale, j.Name):
+			add("replaces", "%s", what)
+		case s.existingJob(j) != nil:
+			add("follows", "%s", what)
+		default:
+			add("creates", "%s", what)
+		}
+	}
+	if len(s.Jobs) == 0 {
+		add("creates", "nothing, since no run is left")
+		return steps, nil
+	}
+	if s.fetches {
+		add("fetches", "%d run(s) to %s", len(s.Jobs), s.Order.Out)
+	}
+	if s.claim != "" {
+		add("deletes", "the Job(s) and the claim, once all runs have finished")
+	}
+	return steps, nil
+}
+
+// copySteps are the steps of copyIn.
+func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err error) {
+	var total int64
+	for _, in := range s.inputs {
+		bytes, err := in.expectedBytes(ctx)
+		if err != nil {
+			return nil, err
+		}
+		total += bytes
+		steps = append(steps, [2]string{"copies", fmt.Sprintf("%s, about %s, to %s through a temporary pod, unless it is there", in.source, dryrun.BytesText(bytes), s.inputFolder())})
+	}
+	switch {
+	case s.claimed:
+		steps = slices.Insert(steps, 0, [2]string{"uses", fmt.Sprintf("the claim %s of an earlier command; its runs continue with their own recipes", s.claim)})
+	case s.claim != "":
+		class := cmp.Or(s.StorageClass, "default")
+		steps = slices.Insert(steps, 0, [2]string{"creates", fmt.Sprintf("the claim %s, about %s, %s, of the %s storage class", s.claim, s.sizeFor(total), s.accessMode(), class)})
+	}
+	return steps, nil
+}
+
+// expectedBytes is the size of an input's copy. It packs no dataset.
+func (in *input) expectedBytes(ctx context.Context) (int64, error) {
+	if in.files.root != "" {
+		return in.files.bytes()
+	}
+	set, err := in.reading.OpenContext(ctx, in.source)
+	if err != nil {
+		return 0, err
+	}
+	defer set.Close()
+	return set.StoredBytes(), nil
+}
