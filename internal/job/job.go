@@ -35,7 +35,7 @@ type Job struct {
 	// Images has what is trained on and evaluated meanwhile. Both are nil if the job is only planned, and its dataset is not at hand.
 	Images *dataset.Set
 	Split  *split.Plan
-	Needs  *dryrun.Plan // what --dry-run prints; nil for Work, and for Submit if the number of images is unknown
+	Needs  *dryrun.Plan // what --dry-run prints; nil for a supervised worker, and for Submit if the number of images is unknown
 	Fault  error        // why the run of a dry run would not begin here
 
 	WorkerPerGPU bool // the tasks of Joining must start a worker for each GPU after all
@@ -140,7 +140,7 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	return j.Stored.Pull(ctx)
 }
 
-// discardOtherRefit deletes the refit of a shorter run, which has been resumed. Standalone workers leave no recipe, only a result.
+// discardOtherRefit deletes the refit of a shorter run, which has been resumed. Standalone workers leave no recipe there, only a result.
 func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
 	out := rundir.Refit(j.Out)
 	old, _ := rundir.Begun(out)
