@@ -74,7 +74,11 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 		all = append(all, j.unaskedGPUs(max(here, j.Workers), asked, visible))
 	}
 	busy = min(busy, cmp.Or(visible, busy), r.Batch.Shards)
-	return append(all, dryrun.LoaderAdvice(cmp.Or(on.Cores, runtime.GOMAXPROCS(0)), j.TimedLoading(ctx).Demand(r, here, busy))...)
+	cores := cmp.Or(on.Cores, runtime.GOMAXPROCS(0))
+	if j.Purpose == DryRun && visible == 0 { // the plan is for another machine
+		cores = dryrun.UnknownCores
+	}
+	return append(all, dryrun.LoaderAdvice(cores, j.TimedLoading(ctx).Demand(r, here, busy))...)
 }
 
 // AdviceForTasks is the rest of the Advice for a job of several tasks, once it is known that they take so many GPUs.

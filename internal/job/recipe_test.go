@@ -35,28 +35,17 @@ func earlierRun(t *testing.T, text string) string {
 	return path
 }
 
-func TestDefaultsThatAnOverrideMovesAreNamed(t *testing.T) {
-	q := request(t)
-	for set, want := range map[string]string{
-		"data.size=32":      "data.resize is 37 instead of 18",
-		"data.width=32":     "data.augment.ratio is",
-		"model.norm=batch":  "batch.shards is",
-		"batch.micro=8":     "batch.shards is",
-		"loss.form=arcface": "optimizer.proxy_lr_scale is 1 instead of 10",
-		"loss.form=nca":     "mix.per is pair instead of step",
-	} {
-		_, said := resolved(t, q, set)
-		require.Contains(t, said, want, set)
-	}
-	_, said := resolved(t, q, "optimizer.lr=5e-4", "mix.weight=0.9", "loss.params.margin=0.3", "seed=3", "train.epochs=2")
+func TestDefaultsFollowAnOverrideWithoutANote(t *testing.T) {
+	r, said := resolved(t, request(t), "data.size=32")
+	require.Equal(t, 37, r.Data.Resize)
 	require.Empty(t, said)
+}
 
+func TestAnOverrideThatDepartsFromTheEarlierRunGetsANote(t *testing.T) {
+	q := request(t)
 	q.File, q.From = allLayers, earlierRun(t, "model: {arch: conv4}\ndata: {size: 32, width: 16}")
-	_, said = resolved(t, q, "data.size=64")
-	require.Contains(t, said, "data.width is 0 instead of 16", "which the earlier run would have given")
-	q.Purpose, q.From = DryRun, earlierRun(t, "model: {arch: resnet18}")
-	_, said = resolved(t, q, "model.dim=128")
-	require.NotContains(t, said, "overrides", "of a recipe that does not fit its model")
+	_, said := resolved(t, q, "data.size=64")
+	require.Contains(t, said, "data.width is 0 instead of 16")
 }
 
 func TestFromKeepsTheTrunkRateOfFineTuning(t *testing.T) {

@@ -29,6 +29,11 @@ func TestAdviceForGPUs(t *testing.T) {
 	limited := *r
 	limited.Engine.Threads = 3
 	require.Contains(t, LoaderAdvice(100, slow.Demand(&limited, 2, 2))[0], "has 6;")
+	require.Contains(t, LoaderAdvice(UnknownCores, slow.Demand(&limited, 2, 2))[0], "has 6;", "the key limits any machine")
+	require.Regexp(t, "needs about 114 cores for the GPUs; .* --side 0", LoaderAdvice(UnknownCores, slow.Demand(r, 1, 2))[0])
+	fast := slow
+	fast.Image = 10 * time.Microsecond
+	require.Empty(t, LoaderAdvice(UnknownCores, fast.Demand(r, 1, 2)), "one core loads all images")
 
 	other := slow
 	other.Pack.Delivery.Store = 256

@@ -117,8 +117,11 @@ func (d Demand) Later() Demand { return Demand{loading: d.loading} }
 // Cores is how many meet the demand. One of them launches the programs of each GPU.
 func (d Demand) Cores() float64 { return float64(d.gpus) + d.images*d.loading.Image.Seconds() }
 
+// UnknownCores stands for the cores of a machine that is not at hand.
+const UnknownCores = math.MaxInt32
+
 // LoaderAdvice says so if the cores cannot load the images of some runs that train at the same time. It names what would be faster, if
-// that is the same for all of them.
+// that is the same for all of them. With UnknownCores, it says how many are needed, unless a single core loads all images.
 func LoaderAdvice(cores int, runs ...Demand) []string {
 	var needed, images, gpus float64
 	var threads int
@@ -136,11 +139,17 @@ func LoaderAdvice(cores int, runs ...Demand) []string {
 		threads += cmp.Or(d.threads, cores)
 	}
 	cores = min(cores, threads)
-	if needed <= float64(cores) {
+	enough := float64(cores)
+	where := fmt.Sprintf(" here, and has %d", cores)
+	if cores == UnknownCores {
+		enough = gpus + 1
+		where = ""
+	}
+	if needed <= enough {
 		return nil
 	}
-	text := fmt.Sprintf("the data loader takes %.1f ms of a core for an image, and an H100 trains on an estimated %.0f a second: it needs about %.0f cores for the GPUs here, and has %d",
-		1e3*(needed-gpus)/images, images/gpus, math.Ceil(needed), cores)
+	text := fmt.Sprintf("the data loader takes %.2f ms of a core for an image, and an H100 trains on an estimated %.0f a second: it needs about %.0f cores for the GPUs%s",
+		1e3*(needed-gpus)/images, images/gpus, math.Ceil(needed), where)
 	for remedy := range remedies {
 		if len(remedies) == 1 && remedy != "" {
 			text += "; " + remedy
