@@ -138,8 +138,8 @@ var abouts = map[string]about{
 		},
 	},
 	"smooth_ap": {
-		paper: "Brown et al., ECCV 2020", formula: "1 - mean over p of r+_p / r_p,    r_p = 1 + SUM_{x != p} sigmoid((s_x - s_p)/T),    r+_p the same among the positives",
-		note: "The anchor counts among its positives, as in the authors' code.", parameters: map[string]string{"temperature": "temperature T |"},
+		paper: "Brown et al., ECCV 2020", pml: "`SmoothAPLoss`", formula: "1 - mean over p of r+_p / r_p,    r_p = 1 + SUM_{x != p} sigmoid((s_x - s_p)/T),    r+_p the same among the positives",
+		note: "The anchor counts among its positives, as in the authors' code.", parameters: map[string]string{"temperature": temperature},
 	},
 }
 
@@ -147,7 +147,7 @@ const lossesHead = `# Losses
 
 A recipe chooses a loss and its hyperparameters as in ~loss: {form: supcon, params: {temperature: 0.05}}~. Each formula is the loss of one anchor: s_p and s_n
 are its cosine similarities with positives and negatives, s_x with all candidates, d = sqrt(2 - 2s) is the Euclidean distance of normalised
-embeddings, and [x]+ is max(x, 0). A switch is 0 or 1. Names under "PML" are those of pytorch-metric-learning 2.8.1.
+embeddings, and [x]+ is max(x, 0). A switch is 0 or 1. Names under "PML" are those of pytorch-metric-learning 2.9.
 
 The defaults are those of recipes. Where ~metrix.NewForm~ has others, a table has the column "default in Go". A recipe that sets every key, but omits a parameter, gets that value too.
 
