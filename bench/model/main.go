@@ -1,5 +1,5 @@
 // Command model estimates how busy H100s are on two and four nodes, and with fine-tuning on one. It prints the tables of
-// docs/reference/performance.md and docs/guides/scaling.md. README.md says where each input is from. The model itself is package throughput.
+// docs/reference/performance.md and of README.md, which also says where each input is from. The model itself is package throughput.
 package main
 
 import (

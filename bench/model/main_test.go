@@ -14,13 +14,15 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }
 
-func TestTheManualHasTheEstimatesOfTheModel(t *testing.T) {
+func TestTheDocumentsHaveEachEstimateOfTheModelOnce(t *testing.T) {
 	performance, err := os.ReadFile("../../docs/reference/performance.md")
+	require.NoError(t, err)
+	readme, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	for _, print := range tables() {
 		var table strings.Builder
 		print(&table)
-		require.Contains(t, string(performance), table.String(), "go run ./bench/model prints the tables")
+		require.Equal(t, 1, strings.Count(string(performance)+string(readme), table.String()), "go run ./bench/model prints this table:\n%s", table.String())
 	}
 }
 
