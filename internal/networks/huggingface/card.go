@@ -121,6 +121,8 @@ func scored(r *recipe.Recipe) string {
 		return "These are scores of images that were trained on."
 	case r.Searches():
 		return "These are scores of test images, which had no part in choosing the head."
+	case !r.SelectsOnTest(false):
+		return "These are scores of the images that the run evaluated while it trained. If those were for validation, the scores are optimistic."
 	}
 	return "These are scores of the images with which the run chose its best checkpoint, so they are optimistic."
 }
