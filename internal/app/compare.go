@@ -23,19 +23,20 @@ func newCompare() *cobra.Command {
 		Long: `compare prints the recipe keys in which runs differ and their scores, and writes a page that adds their curves and
 sample neighbours. RUN is the output folder of a finished or unfinished run.
 
-A terminal shows the scores of each run's final model, on the test images if it has such scores. --verbose,
-piped output and --json have more metrics, of the last step. All have the same result, for which a winner needs two
-standard errors.
+The scores are those of each run's final model on the test images, from before any refit. Without test scores, they are
+validation scores. Where the runs validate, their validation Recall@1 chooses the best row. A winner needs two standard errors.
+A terminal shows the main columns. --verbose, piped output and the page have all of them, and --out writes them as
+Markdown, CSV and LaTeX.
 
 Finished runs on the same data that differ only in their seed share a row, with the mean and standard deviation over the
 seeds. A single run shows the standard error over its queries, which does not include the variance between seeds.
-If the data differs, a note says which images were added, removed or relabelled. If only some of the runs evaluate
-validation images, the table has the test scores of all.
+If the data differs, a note says which images were added, removed or relabelled.
 
 Rows that were scored on the same queries as the first one show their difference from it, with a paired standard error
 that is clustered by class.`,
-		Example: "  metrix compare runs/photos runs/photos-2 --page photos.html",
-		Args:    cobra.MinimumNArgs(1),
+		Example: `  metrix compare runs/photos runs/photos-2 --page photos.html
+  metrix compare runs/photos runs/photos-2 --out tables`,
+		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			runs, err := report.ReadAll(cmd.Context(), args)
 			if err != nil {
@@ -62,7 +63,6 @@ that is clustered by class.`,
 	}
 	cmd.Flags().StringVar(&page, "page", "compare.html", "file of the page")
 	cmd.Flags().StringVar(&out, "out", "", "write table.md, table.csv and table.tex to this `folder`")
-	cmd.Flag("out").Hidden = true
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the scores as one JSON object and write no page")
 	verboseFlag(cmd.Flags(), &verbose)
 	return cmd

@@ -38,7 +38,8 @@ func newSweep() *cobra.Command {
 		Short: "Run a grid search over recipes, hyperparameters and seeds",
 		Long: `sweep runs a hyperparameter grid search: every recipe with every combination of the --grid values and the seeds
 1 to N. Each run has its own folder below --out, and --parallel trains several at once. After each run, it updates a table with
-the mean and standard deviation over seeds: table.md, table.json, table.svg and table.png.
+the test scores of the final models, as mean and standard deviation over seeds: table.md, table.csv, table.tex (LaTeX),
+table.json, table.svg and table.png. Where the runs validate, the validation Recall@1 chooses the best row.
 
 paper/sop, paper/cub, paper/cars and paper/inshop each stand for the 12 recipes of a table of the Metrix paper, and
 published/sop for ten published methods on Stanford Online Products. These built-in sweeps verify the images first.
