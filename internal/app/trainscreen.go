@@ -54,7 +54,7 @@ func (p *printer) introduce(j *job.Job) {
 // outcome shows what needs attention, the files, the next commands, and last the result. page is the report, if there is one.
 func (p *printer) outcome(ctx context.Context, j *job.Job, own job.Run, s *summary.Run, page string) {
 	if p.inSweep {
-		p.console.Paragraph(console.Plain, "done", j.Stored.Address(own.Out)+": "+s.Verdict)
+		p.console.Paragraph(console.Plain, "done", j.Stored.Address(own.Out)+": "+scoreLine(s))
 		return
 	}
 	next := p.nextCommands(ctx, j, own)

@@ -44,7 +44,11 @@ func writeQueries(t *testing.T, path, images string, step run.Step, hits int) {
 }
 
 // selecting is a recipe whose runs deliver their best checkpoint, also if they evaluate the test images.
-func selecting() *recipe.Recipe { return recipe.Default() }
+func selecting() *recipe.Recipe {
+	r := recipe.Default()
+	r.Eval.SelectOnTest = "yes"
+	return r
+}
 
 // scoredRow has a finished run for each of the scores. Its evaluations are of the images of a kind.
 func scoredRow(t *testing.T, name, kind string, seeds ...scores) *Row {
