@@ -92,13 +92,44 @@ func TestAnIndexOfAPretrainedModelKeepsItsPrecision(t *testing.T) {
 		computesIn(t, precision, hasBF16, "search", "net", "--index", index, "photos/0/0.png")
 		computesIn(t, precision, hasBF16, "embed", "net", "photos", "--out", index, "--update")
 		computesIn(t, "f32", onlyAVX2, "embed", "net", "photos", "--out", index, "--update")
-		set, err := vectors.Read(index)
-		require.NoError(t, err)
-		require.Equal(t, precision, set.Precision)
+		computesIn(t, "f32", hasBF16, "embed", "net", "photos", "--out", index, "--update", "--precision", "f32")
+		computesIn(t, precision, hasBF16, "search", "net", "--index", index, "photos/0/0.png")
 	}
 	output, err := onProcessor(t, hasBF16, "eval", "net", "photos", "--engine", "gorgonia")
 	require.NoError(t, err, output)
 	require.NotContains(t, output, "bf16")
+}
+
+func TestAnUnfinishedIndexNeverMixesPrecisions(t *testing.T) {
+	withBF16(t)
+	read := func(index string) *vectors.Set {
+		set, err := vectors.Read(index)
+		require.NoError(t, err)
+		return set
+	}
+	computesIn(t, "f32", hasBF16, "embed", "net", "photos", "--out", "whole.npy", "--precision", "f32")
+	want := read("whole.npy")
+	interrupt := func(index, precision string, firstRow []float32) {
+		partial, err := vectors.Begin(index, want.Maker, want.Dim, precision)
+		require.NoError(t, err)
+		require.NoError(t, partial.Add(want.Contents[:1], firstRow))
+		require.NoError(t, partial.Close())
+	}
+	marked := slices.Clone(want.X)
+	marked[0]++
+	interrupt("kept.npy", "f32", marked[:want.Dim])
+	computesIn(t, "f32", hasBF16, "embed", "net", "photos", "--out", "kept.npy")
+	require.Equal(t, marked, read("kept.npy").X)
+
+	interrupt("anew.npy", "bf16", marked[:want.Dim])
+	computesIn(t, "f32", hasBF16, "embed", "net", "photos", "--out", "anew.npy", "--precision", "f32")
+	require.Equal(t, want.X, read("anew.npy").X)
+
+	require.NoError(t, os.Mkdir("parts.parquet", 0o777))
+	computesIn(t, "f32", hasBF16, "embed", "net", "photos", "--out", "parts.parquet", "--precision", "f32")
+	require.NoError(t, os.Remove(filepath.Join("parts.parquet", parts.ManifestName)))
+	computesIn(t, "f32", hasBF16, "embed", "net", "photos", "--out", "parts.parquet")
+	require.Equal(t, want.X, read("parts.parquet").X)
 }
 
 func TestAPretrainedModelSharesTheFeaturesOfARunInBF16(t *testing.T) {

@@ -87,7 +87,7 @@ func TestEmbedUpdates(t *testing.T) {
 	require.FileExists(t, s.File(2))
 
 	other := filepath.Join(t.TempDir(), "other.npy")
-	e, err := vectors.Begin(other, vectors.Maker{Network: "another"}, 1)
+	e, err := vectors.Begin(other, vectors.Maker{Network: "another"}, 1, "f32")
 	require.NoError(t, err)
 	require.NoError(t, e.Add(s.Contents[:1], []float32{1}))
 	_, err = e.Finish(vectors.Table{Maker: vectors.Maker{Network: "another"}, Paths: s.Paths[:1], Labels: s.Labels[:1], Splits: s.Splits[:1], Contents: s.Contents[:1]})
@@ -128,7 +128,7 @@ func TestEmbedGoesOn(t *testing.T) {
 	set, err := dataset.OpenImages(w.data, "auto")
 	require.NoError(t, err)
 	whole, rest := filepath.Join(w.dir, "whole.npy"), filepath.Join(w.dir, "rest.npy")
-	p, err := vectors.Begin(rest, e.Maker, e.Dim)
+	p, err := vectors.Begin(rest, e.Maker, e.Dim, "f32")
 	require.NoError(t, err)
 	mark := make([]float32, 2*e.Dim)
 	mark[0], mark[e.Dim] = 1, 1

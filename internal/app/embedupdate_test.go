@@ -115,7 +115,7 @@ func TestEvalRefusesAGalleryOfAnotherNetwork(t *testing.T) {
 	} {
 		gallery, table := filepath.Join(t.TempDir(), "gallery.npy"), s.Table
 		table.Maker = maker
-		p, err := vectors.Begin(gallery, maker, s.Dim)
+		p, err := vectors.Begin(gallery, maker, s.Dim, "f32")
 		require.NoError(t, err)
 		require.NoError(t, p.Add(s.Contents, s.X))
 		_, err = p.Finish(table)

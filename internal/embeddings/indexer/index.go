@@ -81,6 +81,9 @@ func (w *indexing) take(source Source) (err error) {
 	plan := w.table.Plan
 	w.images, w.table, err = listImages(w.encoder, source)
 	w.table.Plan = plan
+	if w.update.hasOld() && w.update.keepsVectors() { // The old rows stay as they are, whichever precision the new ones have.
+		w.table.Precision = w.update.Old.Precision
+	}
 	w.set = source.Set
 	w.remote = bucket.Is(source.Data) && source.Layout == dataset.LayoutPack
 	_, w.raw = source.Packed()
@@ -143,7 +146,7 @@ func (w *indexing) tellLeftOut() {
 // writeFile writes a file on a disk, beside which its partial file waits if the command is interrupted.
 func (w *indexing) writeFile(ctx context.Context) (err error) {
 	w.table.Plan = ""
-	w.partial, err = vectors.Begin(w.target.Address, w.encoder.Maker, w.encoder.Dim)
+	w.partial, err = vectors.Begin(w.target.Address, w.encoder.Maker, w.encoder.Dim, w.encoder.Recipe.Engine.Precision)
 	if err != nil {
 		return usererror.Mark(err)
 	}

@@ -34,7 +34,7 @@ func (s *shop) stock(e *encoder.Encoder, prefix string, images int, columns map[
 			table.Columns[name] = append(table.Columns[name], values[i%len(values)])
 		}
 	}
-	p, err := vectors.Begin(filepath.Join(s.dir, "index.npy"), e.Maker, e.Dim)
+	p, err := vectors.Begin(filepath.Join(s.dir, "index.npy"), e.Maker, e.Dim, "f32")
 	require.NoError(s, err)
 	require.NoError(s, p.Add(table.Contents, slices.Repeat(x, images)))
 	_, err = p.Finish(table)

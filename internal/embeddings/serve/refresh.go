@@ -107,7 +107,7 @@ func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
 		return err
 	}
 	oldMismatch := s.match(old.model.Encoder, set)
-	if oldMismatch == nil && seen.model == old.from.model {
+	if oldMismatch == nil && seen.model == old.from.model && (s.origin.Pinned || old.hasPrecisionOf(set)) {
 		return s.put(old.model, set, seen)
 	}
 	if s.origin.Pinned {
@@ -118,6 +118,11 @@ func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
 		return cmp.Or(s.put(old.model, set, versions{old.from.model, seen.index}), err)
 	}
 	return err
+}
+
+// hasPrecisionOf reports whether a new index, which may be nil, needs no other precision than the pair's model was opened for.
+func (p *pair) hasPrecisionOf(set *vectors.Set) bool {
+	return set == nil || set.Precision == p.index.Precision
 }
 
 // loadModel makes the origin's model live, if it has made the index.
@@ -179,7 +184,7 @@ func (s *Shelf) glance(ctx context.Context) {
 	}
 	s.glanced = seen
 	set, err := vectors.Fetch(ctx, s.origin.Index)
-	if err == nil && s.match(old.model.Encoder, set) == nil {
+	if err == nil && s.match(old.model.Encoder, set) == nil && old.hasPrecisionOf(set) {
 		_ = s.put(old.model, set, versions{old.from.model, seen}) // refresh meets the same error, and reports it
 	}
 }

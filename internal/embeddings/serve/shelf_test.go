@@ -39,6 +39,8 @@ type shop struct {
 	step    int64
 	server  *Server
 	shelf   *Shelf
+
+	precision string // that the next index records
 }
 
 func newShop(t *testing.T) *shop {
@@ -85,7 +87,8 @@ func (s *shop) index(e *encoder.Encoder, label string) {
 	x := make([]float32, e.Dim)
 	require.NoError(s, e.Embed(s.Context(), x, 1, func(_ context.Context, pixels []float32, _ int) error { return e.Prepare(pixels, s.picture) }))
 	table := vectors.Table{Maker: e.Maker, Paths: []string{"a.png"}, Labels: []string{label}, Splits: []string{""}, Contents: []vectors.Key{{1}}}
-	p, err := vectors.Begin(filepath.Join(s.dir, "index.npy"), e.Maker, e.Dim)
+	table.Precision = s.precision
+	p, err := vectors.Begin(filepath.Join(s.dir, "index.npy"), e.Maker, e.Dim, "f32")
 	require.NoError(s, err)
 	require.NoError(s, p.Add(table.Contents, x))
 	_, err = p.Finish(table)
@@ -232,6 +235,30 @@ func TestAModelStaysWithoutAnIndexAndWhenPinned(t *testing.T) {
 	require.Equal(t, first, s.refreshed().ID)
 }
 
+func TestTheModelFollowsThePrecisionOfANewIndex(t *testing.T) {
+	s := newShop(t)
+	var openedFor []string
+	s.serve(s.dir, func(o *Origin) {
+		open := o.Open
+		o.Open = func(ctx context.Context, index *vectors.Table) (*encoder.Encoder, error) {
+			openedFor = append(openedFor, index.Precision)
+			return open(ctx, index)
+		}
+	})
+	e, err := openEncoder(t.Context(), filepath.Join(s.dir, "run"))
+	require.NoError(t, err)
+	defer e.Close()
+	s.precision = "bf16"
+	for _, label := range []string{"rebuilt", "updated again"} {
+		s.index(e, label)
+		s.search() // A request may load a small index by itself.
+		s.refreshed()
+		_, found := s.search()
+		require.Equal(t, label, found)
+	}
+	require.Equal(t, []string{"", "bf16"}, openedFor)
+}
+
 func TestARequestForAnotherModelIsRefused(t *testing.T) {
 	s := newShop(t)
 	s.serve(s.dir, nil)
@@ -261,7 +288,7 @@ func TestASmallIndexIsLoadedByTheNextRequestAndTheOldOneFreed(t *testing.T) {
 
 	const rows, dim = 256, smallIndex / 4 / 256
 	table := vectors.Table{Maker: e.Maker, Paths: slices.Repeat([]string{"a.png"}, rows), Labels: make([]string, rows), Splits: make([]string, rows), Contents: slices.Repeat([]vectors.Key{{1}}, rows)}
-	p, err := vectors.Begin(shelf.origin.Index, table.Maker, dim)
+	p, err := vectors.Begin(shelf.origin.Index, table.Maker, dim, "f32")
 	require.NoError(t, err)
 	require.NoError(t, p.Add(table.Contents[:1], make([]float32, dim)))
 	_, err = p.Finish(table)

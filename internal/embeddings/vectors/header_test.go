@@ -17,7 +17,7 @@ func fileWithPlan(t testing.TB, ext string) string {
 	table := Table{Maker: maker, Plan: trickyPlan}
 	table.Append(Row{Path: "a.jpg"})
 	table.Contents = []Key{{1}}
-	p, err := Begin(file, maker, 1)
+	p, err := Begin(file, maker, 1, "f32")
 	require.NoError(t, err)
 	require.NoError(t, p.Add(table.Contents, []float32{1}))
 	_, err = p.Finish(table)

@@ -43,9 +43,9 @@ type Partial struct {
 	next int // number of the next row; two processes can have left a key twice
 }
 
-// Begin makes the partial file of path, or goes on with the one that is there if it is of the same network.
-func Begin(path string, m Maker, dim int) (*Partial, error) {
-	p, err := newPartial(path, m, dim)
+// Begin makes the partial file of path, or goes on with the one that is there if it is of the same network and precision.
+func Begin(path string, m Maker, dim int, precision string) (*Partial, error) {
+	p, err := newPartial(path, m, dim, precision)
 	if err != nil {
 		return nil, err
 	}
@@ -78,12 +78,27 @@ func (p *Partial) open() (err error) {
 	return nil
 }
 
-func newPartial(path string, m Maker, dim int) (*Partial, error) {
-	kind, err := formatOf(path)
-	id := partialID(m, dim, "black grounds")
-	return &Partial{path: path, own: workName(path, ".partial"), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
+// CanResume reports whether Begin would go on with the partial file of path.
+func CanResume(path string, m Maker, dim int, precision string) bool {
+	file, _, err := disk.Open(workName(path, partialSuffix))
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	var id [sha256.Size]byte
+	_, err = io.ReadFull(file, id[:])
+	return err == nil && (id == partialID(m, dim, precision) || id == partialID(m, dim))
 }
 
+const partialSuffix = ".partial"
+
+func newPartial(path string, m Maker, dim int, precision string) (*Partial, error) {
+	kind, err := formatOf(path)
+	id := partialID(m, dim, precision)
+	return &Partial{path: path, own: workName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
+}
+
+// partialID hashes what decides the vectors. Releases without Table.BlackGrounds have left out the precision.
 func partialID(about ...any) [sha256.Size]byte {
 	return sha256.Sum256(fmt.Appendln(nil, append([]any{"metrix partial", Format}, about...)...))
 }

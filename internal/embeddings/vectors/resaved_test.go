@@ -35,7 +35,7 @@ func TestAnIndexThatWasSavedAgainIsRead(t *testing.T) {
 		content, err := os.ReadFile(file)
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(path, content, 0o644))
-		p, err := Begin(path, all.Maker, 2)
+		p, err := Begin(path, all.Maker, 2, "f32")
 		require.NoError(t, err)
 		require.NoError(t, p.AddOld(t.Context(), func(int) {}))
 		_, err = p.Finish(all)

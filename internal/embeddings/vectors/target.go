@@ -176,7 +176,7 @@ func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; choose another file with --out", err)
 	}
-	p, err := newPartial(t.Address, m, dim)
+	p, err := newPartial(t.Address, m, dim, "")
 	if err = errors.Join(err, os.Remove(file.Name())); err == nil {
 		p.file = file
 		p.nameless = true

@@ -13,7 +13,7 @@ import (
 func TestEachUserContinuesAPartialFileOfTheirOwn(t *testing.T) {
 	path := filepath.Join(testenv.TeamFolder(t), "index.npy")
 	interrupted := func(key byte, before int) {
-		p, err := Begin(path, Maker{}, 1)
+		p, err := Begin(path, Maker{}, 1, "f32")
 		require.NoError(t, err)
 		require.Equal(t, before, p.Len())
 		require.NoError(t, p.Add([]Key{{key}}, []float32{1}))

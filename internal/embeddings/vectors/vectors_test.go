@@ -21,7 +21,7 @@ func sample() Table {
 // write makes a file of the sample with the given vectors of two values, nil for an image that has none.
 func write(t testing.TB, path string, rows ...[]float32) (missing []string) {
 	t.Helper()
-	p, err := Begin(path, sample().Maker, 2)
+	p, err := Begin(path, sample().Maker, 2, "f32")
 	require.NoError(t, err)
 	for i := range rows { // the order does not matter
 		i = len(rows) - 1 - i
@@ -69,13 +69,13 @@ func TestNumPyHeader(t *testing.T) {
 // An interrupted program goes on with all rows that were written whole, but not with those of another network.
 func TestBeginGoesOn(t *testing.T) {
 	path, m := filepath.Join(t.TempDir(), "v.npy"), sample().Maker
-	p, err := Begin(path, m, 2)
+	p, err := Begin(path, m, 2, "f32")
 	require.NoError(t, err)
 	require.NoError(t, p.Add([]Key{{1}, {2}, {1}, {3}}, []float32{1, 0, 0, 1, 9, 9, 0.6, 0.8}), "the second time, an image is known")
 	require.NoError(t, p.Close())
 	require.NoFileExists(t, path)
 	require.NoError(t, os.Truncate(path+".partial", p.offset(2)+11)) // the machine stopped inside a row
-	p, err = Begin(path, m, 2)
+	p, err = Begin(path, m, 2, "f32")
 	require.NoError(t, err)
 	require.Equal(t, 2, p.Len())
 	require.True(t, p.Has(Key{2}))
@@ -87,11 +87,11 @@ func TestBeginGoesOn(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []float32{1, 0, 0, 1, 0.6, 0.8}, got.X)
 
-	p, err = Begin(path, m, 2)
+	p, err = Begin(path, m, 2, "f32")
 	require.NoError(t, err)
 	require.NoError(t, p.Add([]Key{{1}}, x))
 	require.NoError(t, p.Close())
-	p, err = Begin(path, Maker{"a2", m.Preprocessing}, 2)
+	p, err = Begin(path, Maker{"a2", m.Preprocessing}, 2, "f32")
 	require.NoError(t, err)
 	require.Zero(t, p.Len())
 	require.NoError(t, p.Close())
@@ -105,9 +105,9 @@ func TestOverwrittenRowsAreNoticed(t *testing.T) {
 		keys  []Key
 	}{"other order": {all.Maker, []Key{{3}, {2}, {1}}}, "other network": {Maker{"a2", "b2"}, all.Contents}} {
 		path := filepath.Join(t.TempDir(), "v.npy")
-		first, err := Begin(path, all.Maker, 2)
+		first, err := Begin(path, all.Maker, 2, "f32")
 		require.NoError(t, err)
-		second, err := Begin(path, other.maker, 2)
+		second, err := Begin(path, other.maker, 2, "f32")
 		require.NoError(t, err)
 		require.NoError(t, first.Add(all.Contents, make([]float32, 6)))
 		require.NoError(t, second.Add(other.keys, make([]float32, 6)))
@@ -121,7 +121,7 @@ func TestOverwrittenRowsAreNoticed(t *testing.T) {
 // What two processes have left can have a key twice, and is still worth going on with.
 func TestBeginGoesOnAfterARepeatedKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "v.npy")
-	p, err := Begin(path, sample().Maker, 2)
+	p, err := Begin(path, sample().Maker, 2, "f32")
 	require.NoError(t, err)
 	require.NoError(t, p.Add([]Key{{1}}, x))
 	clear(p.rows)
