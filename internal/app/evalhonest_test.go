@@ -59,7 +59,8 @@ func TestIdenticalFilesCountInNoScore(t *testing.T) {
 	const want = "2 of the 18 queries have an identical training file"
 	require.Contains(t, searchedHead(t, "photos", "head"), want)
 	require.Contains(t, says(t, "train", w.recipe, "--data=photos", "--set=train.steps=1", "--workers=2", "--set=data.validation=0.25", "--out=full"), want)
-	for _, run := range []string{"head", "full"} {
+	require.Contains(t, says(t, "train", w.recipe, "--data=photos", "--set=train.steps=1", "--workers=2", "--out=plain"), want)
+	for _, run := range []string{"head", "full", "plain"} {
 		result, err := rundir.ReadResult(run)
 		require.NoError(t, err)
 		require.Equal(t, 12, result.Test.Queries, run)

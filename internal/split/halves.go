@@ -1,9 +1,13 @@
 package split
 
 import (
+	"context"
 	"regexp"
+	"slices"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // belowRun matches what the address of a checkpoint, or of a folder of them, adds to that of its run.
@@ -12,4 +16,50 @@ var belowRun = regexp.MustCompile(`/(best|checkpoints)(/step-[^/]+)?/?$`)
 // RunOf returns the output folder of the run that has a model, and not that of its refit.
 func RunOf(model string) string {
 	return belowRun.ReplaceAllString(rundir.Absolute(rundir.BeforeRefit(model)), "")
+}
+
+// halvedAsParent returns a set whose classes are in the halves that they had in the run from which a recipe starts. A class that has
+// come or gone since would move the middle, and the test would have a class that the initial model was trained on.
+func (o *Opener) halvedAsParent(ctx context.Context, set *dataset.Set, data string, r *recipe.Recipe) *dataset.Set {
+	if !Halves(r) || !set.Halved || set.Layout == dataset.LayoutPack || r.Model.Pretrained == "" {
+		return set
+	}
+	_, _, parent, err := rundir.Checkpoint(r.Model.Pretrained)
+	if err != nil || !Halves(parent) { // A published model is no run.
+		return set
+	}
+	stored, _ := storedSplit(ctx, RunOf(r.Model.Pretrained), parent) // A checkpoint may be without its run.
+	if stored == nil {
+		return set
+	}
+	found, _ := o.find(ctx, stored, data, parent) // The run may have had another dataset.
+	if found.own == nil {
+		return set
+	}
+	return withHalvesOf(set, found.own)
+}
+
+// withHalvesOf moves the classes of a halved set to the halves that they have in another, unless that leaves a half empty.
+func withHalvesOf(set, other *dataset.Set) *dataset.Set {
+	trains := map[string]bool{}
+	for _, halved := range []*dataset.Set{set, other} {
+		for _, half := range []*dataset.Split{halved.Train, halved.Test} {
+			for _, class := range half.Classes {
+				trains[dataset.CanonicalLabel(class)] = half == halved.Train
+			}
+		}
+	}
+	pool := set.Pool()
+	var first, second []int
+	for i, im := range pool.Images {
+		if trains[dataset.CanonicalLabel(pool.Classes[im.Class])] {
+			first = append(first, i)
+		} else {
+			second = append(second, i)
+		}
+	}
+	if first == nil || second == nil || slices.Equal(first, span(0, len(set.Train.Images))) {
+		return set
+	}
+	return set.WithSplits(pool.Select(first), pool.Select(second), 0)
 }
