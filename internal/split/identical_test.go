@@ -21,6 +21,12 @@ func TestARunWithoutValidationScoresNoIdenticalFile(t *testing.T) {
 		require.NoError(t, os.Link(filepath.Join(dir, "train/a/ax0x.jpg"), filepath.Join(dir, "test/x/trained.jpg")))
 		require.NoError(t, os.Link(filepath.Join(dir, "test/y/yx0x.jpg"), filepath.Join(dir, "test/y/again.jpg")))
 
+		for _, unread := range []Source{{Data: dir, Estimated: true}, {Data: dir, ForTraining: true}} {
+			set, plan := open(t, unread, r)
+			require.Nil(t, plan.Sums, protocol)
+			require.Len(t, set.Train.Images, 6, protocol)
+		}
+
 		set, plan := open(t, Source{Data: dir}, r)
 		require.Equal(t, [3]int{6, 7, 1}, [3]int{len(set.Train.Images), set.Test.Queries(), plan.Test.Copied}, protocol)
 		require.NotNil(t, set.Test.Identical, protocol)
