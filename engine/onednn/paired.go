@@ -13,6 +13,9 @@ func (e *opener) Paired() engine.Engine {
 	return &paired
 }
 
+// HasOneSetOfKernels reports whether a backbone has the same bits with and without model.Network.BatchedKernels.
+func (e *opener) HasOneSetOfKernels() bool { return e.paired }
+
 // paired is 1 if the products of this graph are paired, and otherwise 0.
 func (g *graph) paired() int64 { return int64(count(g.net.paired) * g.net.precision(g.stage)) }
 

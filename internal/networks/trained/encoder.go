@@ -31,7 +31,11 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	if err != nil {
 		return nil, err
 	}
-	network, err := n.Recipe.NewNetwork()
+	r := *n.Recipe
+	if n.joinsCache(engines[0]) { // The cut moves the pooling to the backbone's precision, so it must not depend on what is cached.
+		r.Model.Cut = model.AfterPooling
+	}
+	network, err := r.NewNetwork()
 	if err != nil {
 		return nil, err
 	}
@@ -62,9 +66,14 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	return e, nil
 }
 
+// joinsCache reports whether the network has no run, and uses the pooled features that runs have cached.
+func (n *Network) joinsCache(eng engine.Engine) bool {
+	return n.HasNoRun() && featurecache.CanJoin(eng)
+}
+
 // openCache returns the cached features of the backbone, or nil.
 func (n *Network) openCache(network *model.Network, blocks *engine.Blocks, eng engine.Engine) *featurecache.Rows {
-	if n.HasNoRun() {
+	if n.joinsCache(eng) {
 		return featurecache.JoinRows(featurecache.Folder(), n.Recipe, blocks, eng)
 	}
 	return featurecache.OpenRows(featurecache.Folder(), n.Recipe, network, blocks, eng)

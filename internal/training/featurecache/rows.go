@@ -44,7 +44,15 @@ const (
 	revision = "rows 2"
 )
 
-// JoinRows is OpenRows for a pretrained model without a run. It is nil unless a run has cached features of that backbone.
+// CanJoin reports whether a pretrained model without a run can have the bits of cached features on an engine. Otherwise it takes faster
+// kernels than a run that caches them.
+func CanJoin(e engine.Engine) bool {
+	kernels, ok := e.(interface{ HasOneSetOfKernels() bool })
+	return ok && kernels.HasOneSetOfKernels()
+}
+
+// JoinRows is OpenRows for a pretrained model without a run, whose network is cut after the pooling, on an engine for which CanJoin holds.
+// It is nil unless a run has cached features of that backbone.
 func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine) *Rows {
 	searched := *r
 	searched.Model.Features = "keep"
