@@ -243,6 +243,7 @@ func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out str
 		return nil, err
 	}
 	defer log.Close()
+	engines.FixISA(&t.Recipe.Engine) // A resume on another processor needs it in the stored recipe.
 	if err := errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx)); err != nil {
 		return nil, err
 	}
