@@ -1,4 +1,4 @@
-"""Trains the runs on thousands of products, and prints their tables of docs/reference/results.md.
+"""Trains the runs on thousands of products, and prints their tables of docs/reference/results.md and README.md.
 
     python bench/real/products.py TABLES MARKET OUT [--jobs 2] [--only TEXT] [--recorded] [--plot accuracy.png]
 

@@ -1,4 +1,4 @@
-"""Measures accuracy against batch size, with and without Metrix. Prints the figures and draws the plot of docs/reference/results.md.
+"""Measures accuracy against batch size, with and without Metrix. Prints figures of docs/reference/results.md, and draws the plot of README.md.
 
     python3 bench/real/scaling.py OMNIGLOT GROCERY MARKET [--out bench/out/scaling] [--jobs 2]
 

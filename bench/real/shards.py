@@ -1,4 +1,4 @@
-"""Compares a batch in several shards with the same batch in one, and prints the tables of docs/reference/results.md on that.
+"""Compares a batch in several shards with the same batch in one, and prints the tables of docs/reference/results.md and README.md on that.
 
     python3 bench/real/shards.py PRODUCTS GROCERY MARKET CARS [--only NAME] [--out bench/out/shards] [--jobs 2]
 

@@ -32,8 +32,9 @@ func newExport() *cobra.Command {
 onnx         the whole model with head and L2 normalisation. The input is a batch of images (N x 3 x height x width,
              float32, RGB, normalised), the output their embeddings (N x dim; the dot product is the cosine
              similarity). The file's metadata describe the preprocessing.
-safetensors  the state dict: parameters and running statistics by name. ResNets use torchvision's names. The
-             file's metadata describe the model, so metrix reads it back with its head.
+safetensors  the state dict: parameters and running statistics by name. ResNets use torchvision's names.
+             embedding.weight and embedding.bias are the whole head, a linear map of the pooled features. For any
+             other head, such as one on inner blocks, export says so; use ONNX then. metrix reads the file back.
 huggingface  a model folder that timm, transformers, sentence-transformers and metrix load, with preprocessing and a
              model card. The head is the classifier, so the normalised logits are the embeddings. A head on
              inner blocks comes with model code; train with --set model.inner_blocks=no to avoid that.
