@@ -46,7 +46,7 @@ Other Jobs bring their own coordinator, or say that they need the control plane.
 and a manifest is then printed without asking the cluster, so that it is the same on every machine.
 All flags but --transport can also be set by environment variables: --image is METRIX_IMAGE.`,
 		Example: `  metrix job photos --image IMAGE --wait
-  metrix job photos --devices 4 --dry-run
+  metrix job finetune --data photos --devices 4 --set batch.gpus=4 --dry-run
   metrix job finetune --data photos --image IMAGE --workers 2 --devices 4 --cpu 40 --set batch.gpus=8 --storage-class nfs --wait
   metrix job paper/sop --data DOWNLOAD --image IMAGE --gpu --wait
   metrix job demo --out s3://BUCKET/runs | kubectl apply -f -
