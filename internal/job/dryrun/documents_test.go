@@ -121,7 +121,8 @@ func TestExamplesOnSeveralNodesAskForCoresAndGain(t *testing.T) {
 // planCommand makes the plan of a line of a page, with the advice on its GPUs.
 func planCommand(t *testing.T, page, line string, gpus int) (*Plan, *recipe.Recipe) {
 	words := trainCommand.FindStringSubmatch(line)
-	name, folder := words[1], words[2]
+	name := words[1]
+	folder := strings.TrimPrefix(words[2], "/shared/") // the tutorial's volume has a copy of its dataset
 	if filepath.Ext(name) == ".yaml" {
 		name = filepath.Join(t.TempDir(), name)
 		require.NoError(t, os.WriteFile(name, []byte(ownRecipe.FindStringSubmatch(page)[1]), 0o644))
