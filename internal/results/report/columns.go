@@ -249,6 +249,8 @@ func (t *Table) selectionColumns() []column {
 		switch {
 		case r.Delivered == nil:
 			return cell{}
+		case r.unfinished:
+			return cell{value: "of an unfinished run"}
 		case r.SelectedOnTest:
 			return cell{value: "selected on the test images"}
 		case r.Delivered.ValidationRecallAt1 != nil:

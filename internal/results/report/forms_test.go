@@ -61,11 +61,40 @@ func TestAllFormsShowTheTestScoresOfTheDeliveredModels(t *testing.T) {
 }
 
 func TestOtherValidationSetsDoNotChoose(t *testing.T) {
-	small, large := scoredRow(t, "small", onValidation, scores{9, 9, 1}), scoredRow(t, "large", onValidation, scores{5, 5, 9})
-	large.Runs[0].Recipe.Data.Validation = 0.4
-	table := Tabulate([]*Row{small, large})
-	require.Equal(t, onTest, table.BestBy)
-	require.True(t, table.Rows[1].Best)
+	for name, change := range map[string]func(*recipe.Recipe){
+		"fraction": func(r *recipe.Recipe) { r.Data.Validation = 0.4 },
+		"dataset":  func(r *recipe.Recipe) { r.Data.Path = "more" },
+		"protocol": func(r *recipe.Recipe) { r.Data.Protocol = recipe.ProtocolNew },
+		"images":   func(r *recipe.Recipe) { r.Eval.HeldOut = 0 },
+		"gallery":  func(r *recipe.Recipe) { r.Eval.Gallery = 0 },
+	} {
+		small, large := scoredRow(t, "small", onValidation, scores{9, 9, 1}), scoredRow(t, "large", onValidation, scores{5, 5, 9})
+		change(large.Runs[0].Recipe)
+		table := Tabulate([]*Row{small, large})
+		require.Equal(t, onTest, table.BestBy, name)
+		require.True(t, table.Rows[1].Best, name)
+	}
+}
+
+func TestValidationChoosesOnlyAmongRunsOnOneDataset(t *testing.T) {
+	ran := func(name, data string, s scores) Ran {
+		r := scoredRow(t, name, onValidation, s).Runs[0]
+		r.Recipe.Data.Path = name
+		return Ran{Name: name, Data: data, Recipe: r.Recipe, result: r.Result, out: r.Out}
+	}
+	for data, want := range map[string]string{"#1": onValidation, "#2": onTest} {
+		rows := GroupSeeds([]Ran{ran("small", "#1", scores{9, 9, 1}), ran("large", data, scores{5, 5, 9})})
+		require.Equal(t, want, Tabulate(rows).BestBy)
+	}
+}
+
+func TestTheCSVAndTheLaTeXMarkUnfinishedRuns(t *testing.T) {
+	rows := []*Row{scoredRow(t, "whole", onValidation, scores{5, 4, 5}), scoredRow(t, "cut", onTest, scores{5, 4, 5})}
+	require.NotContains(t, Tabulate(rows).latexCaption(), "Unfinished")
+	rows[1].Runs[0].Result.Finished = false
+	table := Tabulate(rows)
+	require.Contains(t, table.latexCaption(), "Unfinished runs have their scores so far.")
+	require.Equal(t, []string{"selected on the validation images", "of an unfinished run"}, columnOf(csvOf(t, table), "checkpoint"))
 }
 
 func TestWithoutTestScoresATableNamesItsValidationScores(t *testing.T) {

@@ -24,6 +24,9 @@ func (t *Table) captionOf(in form) []string {
 	case t.hasDeviations():
 		all = append(all, "Mean ± standard deviation over seeds.")
 	}
+	if t.anyRow(func(r *tableRow) bool { return r.unfinished }) {
+		all = append(all, "Unfinished runs have their scores so far.")
+	}
 	if t.hasSingleRuns() && in == inText {
 		all = append(all, "SE(R@1) is the standard error over the queries.")
 	}

@@ -60,7 +60,8 @@ type tableRow struct {
 	Warnings       []string            `json:"warnings,omitempty"`
 	Runs           []tableRun          `json:"runs"`
 
-	ofPaper bool // The row has a baseline, or is that of another.
+	ofPaper    bool // The row has a baseline, or is that of another.
+	unfinished bool // Delivered has the scores so far of a run.
 }
 
 // figure is a mean over seeds. Deviation is the standard deviation with divisor n-1, absent for
@@ -110,6 +111,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		scored := scoredOn(t.DeliveredScoresOf, row.Runs)
 		out.Delivered = deliveredBy(scored)
 		out.SelectedOnTest = slices.ContainsFunc(scored, func(r *Run) bool { return r.Result.SelectedOnTest(r.Recipe) })
+		out.unfinished = slices.ContainsFunc(scored, func(r *Run) bool { return !r.Result.Ended() })
 		t.SelectedOnTest = t.SelectedOnTest || out.SelectedOnTest
 		var c contest
 		if base := baseOf(row, rows); base != row {

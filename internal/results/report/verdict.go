@@ -57,10 +57,25 @@ func (t *Table) ranked() (order []int, by string) {
 // smallest validation gallery would have the best validation score.
 func (t *Table) validateAlike(rows []int) bool {
 	return !slices.ContainsFunc(rows, func(i int) bool {
-		first, r := t.from[rows[0]].Runs[0].Recipe, t.from[i].Runs[0].Recipe
-		alike := r.Searches() == first.Searches() && r.Data.Validation == first.Data.Validation
-		return !alike || t.Rows[i].Delivered.ValidationRecallAt1 == nil
+		return t.from[i].holdout() != t.from[rows[0]].holdout() || t.Rows[i].Delivered.ValidationRecallAt1 == nil
 	})
+}
+
+// holdout has what decides the size of a validation set.
+type holdout struct {
+	data, protocol  string
+	fraction        float64
+	images, gallery int
+	searches        bool
+}
+
+func (row *Row) holdout() holdout {
+	r := row.Runs[0].Recipe
+	data := row.Data
+	if !row.ofRuns { // The path of a stored run does not identify its dataset, which may have been moved or changed.
+		data = cmp.Or(data, r.Data.Path)
+	}
+	return holdout{data, r.Data.Protocol, r.Data.Validation, r.Eval.HeldOut, r.Eval.Gallery, r.Searches()}
 }
 
 // verdict words Comparison, which is that of the first two of the ranked rows.
