@@ -1,6 +1,8 @@
 package serve
 
 import (
+	"cmp"
+	"crypto/sha256"
 	_ "embed"
 	"encoding/json"
 	"fmt"
@@ -67,7 +69,7 @@ func (x *Index) pageFields() []field {
 
 // overview is what the page knows of the pair that answers.
 type overview struct {
-	Version  string  `json:"version"` // changes with the index, the model and Stale
+	Version  string  `json:"version"` // changes with the index, the model and Stale, and is the same on all replicas
 	Size     string  `json:"size"`
 	Fields   []field `json:"fields"`
 	Examples []Hit   `json:"examples"`
@@ -87,8 +89,29 @@ func (s *Server) overview(r *http.Request) overview {
 	if reason := s.shelf.stale.Load(); reason != nil {
 		o.Stale = *reason
 	}
-	o.Version = fmt.Sprintf("%x", vectors.KeyOf(fmt.Append(nil, p.from, o.Stale)))
+	threshold := cmp.Or(p.model.Threshold, new(float64))
+	o.Version = fmt.Sprintf("%x", vectors.KeyOf(fmt.Appendln(nil, index.digest(), p.model.Name, *threshold, o.Stale)))
 	return o
+}
+
+// rowsDigest identifies the rows of an index. Unlike the version of its file, it is the same for a copy.
+func (x *Index) rowsDigest() []byte {
+	hash := sha256.New()
+	columns := [][]string{{x.Root}, x.Paths, x.Labels, x.Splits}
+	for _, name := range slices.Sorted(maps.Keys(x.Columns)) {
+		columns = append(columns, []string{name}, x.Columns[name])
+	}
+	var line []byte
+	for _, column := range columns {
+		for _, text := range column {
+			line = append(append(line[:0], text...), 0)
+			hash.Write(line)
+		}
+	}
+	for i := range x.Contents { // A key covers the box, too.
+		hash.Write(x.Contents[i][:])
+	}
+	return hash.Sum(nil)
 }
 
 // examples returns rows that meet the conditions of a plan. They are evenly spaced, so their classes differ.

@@ -78,12 +78,16 @@ function uploaded() {
   return uploads.get(upload);
 }
 
-// render shows the search of the current history entry.
-async function render() {
+// render shows the search of the current history entry, and looks for a new index.
+function render() {
+  showSearch();
+  follow();
+}
+
+async function showSearch() {
   const mine = ++latest;
   search = readAddress();
   showControls();
-  follow();
   const query = search.row ?? uploaded();
   showQuery(query);
   try {
@@ -108,7 +112,7 @@ async function follow() {
   if (next.version === overview.version) return;
   overview = next;
   showOverview();
-  render();
+  showSearch(); // It must not look again, since replicas take turns, and differ during a release.
 }
 
 // read returns the JSON of a response, or throws its error.

@@ -29,6 +29,7 @@ type collection struct {
 	*Index
 	pictures *Pictures
 	fields   func() []field // that the page offers
+	digest   func() []byte  // see Index.rowsDigest
 }
 
 func newCollection(set *vectors.Set, e *encoder.Encoder) (*collection, error) {
@@ -37,7 +38,7 @@ func newCollection(set *vectors.Set, e *encoder.Encoder) (*collection, error) {
 		return nil, err
 	}
 	index := NewIndex(set, e.Recipe.Eval.Prediction)
-	return &collection{index, pictures, sync.OnceValue(index.pageFields)}, nil
+	return &collection{index, pictures, sync.OnceValue(index.pageFields), sync.OnceValue(index.rowsDigest)}, nil
 }
 
 // versions are those of a model and an index.
