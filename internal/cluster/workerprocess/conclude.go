@@ -12,6 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/results/summary"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // Standalone workers have no leading process, so they do what metrix train does at the beginning and at the end of a run: they tell its
@@ -86,11 +88,7 @@ func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Res
 			p.log.Warn(event.Event{Text: w.Text, Remedy: w.Remedy}.Sentence())
 		}
 	}
-	about := []any{"run", result.Run, "selected", outcome.Model}
-	if len(outcome.Scores) > 0 {
-		scores := outcome.Scores[0].After
-		about = append(about, "images", outcome.ScoresOf, "Recall@1", rounded(scores.RecallAt1), "MAP@R", rounded(scores.MAPAtR))
-	}
+	about := append([]any{"run", result.Run, "selected", outcome.Model}, loggedScores(runs[len(runs)-1].Recipe, result)...)
 	p.log.Info("the run is finished: "+outcome.Verdict, append(about, "result", stored.Address(rundir.ResultFile(out)), "report", stored.Address(rundir.ReportFile(out)))...)
 	return nil
 }
@@ -115,6 +113,15 @@ func (p *Process) writeFiles(ctx context.Context, stored *rundir.Mirror, folders
 		return err
 	}
 	return stored.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, event.FileName), page)
+}
+
+// loggedScores are the attributes with the scores of a finished run. As in a table, they are over the queries of seen and unseen classes.
+func loggedScores(r *recipe.Recipe, result *scoring.Result) []any {
+	images, e := summary.Delivered(r, result, r.Data.Validation > 0)
+	if e == nil {
+		return nil
+	}
+	return []any{"images", images, "Recall@1", rounded(e.RecallAt1()), "MAP@R", rounded(e.Metrics.MAPAtR)}
 }
 
 // rounded is a score as the log of an evaluation has it.
