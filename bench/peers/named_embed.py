@@ -2,7 +2,7 @@
 """Compares the embeddings of published networks with what timm and transformers make of the same pictures.
 
     python3 -m venv ~/hub && ~/hub/bin/pip install torch torchvision timm transformers
-    metrix embed facebook/dinov2-small photos --out photos.npy
+    metrix embed facebook/dinov2-small photos --out photos.npy --precision f32
     ~/hub/bin/python bench/peers/named_embed.py facebook/dinov2-small photos photos.npy
 
 Each package prepares the pictures itself, as its files say. Prints the largest differences of a value of an embedding and

@@ -3,7 +3,7 @@
 
     python3 bench/peers/onnx_embed.py FOLDER [ROUNDS]
 
-FOLDER holds a few hundred photographs. Both use DINOv2 ViT-S/14 and two threads. Needs onnxruntime and numpy.
+FOLDER holds a few hundred photographs. Both use DINOv2 ViT-S/14, f32 and two threads. Needs onnxruntime and numpy.
 """
 
 import os
@@ -17,16 +17,18 @@ import numpy as np
 import onnxruntime
 
 METRIX = os.environ.get("METRIX", str(Path(__file__).resolve().parents[2] / "bin/metrix"))
+HF_HOME = os.environ.get("HF_HOME", os.path.join(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "huggingface"))
 MODEL = "facebook/dinov2-small"
 THREADS = 2
 
 
 def metrix(folder: str, work: Path) -> float:
-    """Returns the images per second of the whole command. Published models have no feature cache."""
+    """Returns the images per second of the whole command. A new cache keeps it from reading the features of a run."""
     out = work / "vectors.npy"
-    command = [METRIX, "embed", MODEL, folder, f"--out={out}", "--force", f"--threads={THREADS}"]
+    command = [METRIX, "embed", MODEL, folder, f"--out={out}", "--force", "--precision=f32", f"--threads={THREADS}"]
+    environment = {**os.environ, "HF_HOME": HF_HOME, "XDG_CACHE_HOME": str(work / "cache")}
     began = time.monotonic()
-    subprocess.run(command, check=True, capture_output=True)
+    subprocess.run(command, check=True, capture_output=True, env=environment)
     return len(np.load(out)) / (time.monotonic() - began)
 
 

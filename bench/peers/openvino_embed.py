@@ -26,6 +26,7 @@ import numpy as np
 import openvino
 
 METRIX = os.environ.get("METRIX", str(Path(__file__).resolve().parents[2] / "bin/metrix"))
+HF_HOME = os.environ.get("HF_HOME", os.path.join(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "huggingface"))
 QUERIES, IMAGES, PATIENCE_SECONDS = 20, 64, 60
 SHAPE = (1, 3, 224, 224)
 
@@ -58,9 +59,10 @@ def serving(flags: list[str], photo: Path) -> Iterator[Callable[[], object]]:
 
 
 def our_throughput(flags: list[str], folder: Path, out: Path) -> float:
-    """Returns the images per second of the whole command. Published models have no feature cache."""
+    """Returns the images per second of the whole command. A new cache keeps it from reading the features of a run."""
+    environment = {**os.environ, "HF_HOME": HF_HOME, "XDG_CACHE_HOME": str(out.parent / "cache")}
     began = time.perf_counter()
-    subprocess.run([METRIX, "embed", *flags, str(folder), f"--out={out}", "--force"], check=True, capture_output=True)
+    subprocess.run([METRIX, "embed", *flags, str(folder), f"--out={out}", "--force"], check=True, capture_output=True, env=environment)
     return len(np.load(out)) / (time.perf_counter() - began)
 
 
