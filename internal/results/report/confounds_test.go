@@ -13,7 +13,7 @@ import (
 func settledRow(t *testing.T, name string, recall float64, set ...string) *Row {
 	row := madeUp(name, recall)
 	var err error
-	row.Runs[0].Recipe, err = recipe.Parse(name, []byte("model: {norm: batch, batchnorm: frozen}\nbatch: {classes: 12, shards: 1}"), set)
+	row.Runs[0].Recipe, err = recipe.Parse(name, []byte("model: {norm: batch, batchnorm: frozen}\nbatch: {classes: 12, shards: 1}\nmix: {level: embed}"), set)
 	require.NoError(t, err)
 	return row
 }
@@ -31,6 +31,15 @@ func TestTheTableAndItsVerdictNameWhatElseDiffers(t *testing.T) {
 
 	rows[2].Chosen = map[string]string{"mix.alpha": "7"}
 	require.NotContains(t, Tabulate(rows).Result, "also")
+}
+
+func TestAKeyWithoutEffectIsNoDifference(t *testing.T) {
+	for precision, differences := range map[string]int{"f32": 0, "bf16": 1} {
+		set := "engine.precision=" + precision
+		rows := []*Row{settledRow(t, "earlier", 0.1, set, "engine.kernels=plain"), settledRow(t, "new", 0.5, set)}
+		rows[0].Keep("engine.kernels")
+		require.Len(t, Confounds(rows), differences, precision)
+	}
 }
 
 func TestAGainIsComparedWithItsOwnBaseline(t *testing.T) {
@@ -60,6 +69,7 @@ func TestRunsThatDifferOnlyInAConfoundAreComparedForIt(t *testing.T) {
 
 func TestSeedsWithOtherValuesAreNamed(t *testing.T) {
 	row := madeUp("a", 0.1, 0.2, 0.3)
+	row.Runs[0].Recipe.Mix.Level = "embed"
 	row.Runs[2].Recipe = new(*row.Runs[2].Recipe)
 	row.Runs[2].Recipe.Mix.Alpha = 7
 	row.Keep("mix.alpha")

@@ -8,8 +8,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// keptDifferences returns those of some keys in which a recipe differs from a base, each with a text such as "no instead of yes".
+// keptDifferences returns those of some keys in which a recipe differs from a base, each with a text such as "no instead of yes". It leaves
+// out those that neither recipe uses.
 func keptDifferences(keys []string, base, r *recipe.Recipe) (names, values []string) {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return base.Ignores(key) && r.Ignores(key) })
 	if len(keys) == 0 {
 		return nil, nil
 	}
