@@ -43,6 +43,7 @@ func TestEvalScoresOnlyWhatTheModelWasNotFittedOn(t *testing.T) {
 	stored := answers[embeddingsReport](t, "eval", "--embeddings=some.npy", "--recall=1")
 	require.Equal(t, e.Metrics.MAPAtR, stored.Metrics.MAPAtR)
 	require.Contains(t, stored.Note, "fitted on 12 of the 18 queries")
+	require.NotContains(t, stored.Note, "too high")
 	require.Equal(t, 6, answers[indexReport](t, "eval", "run", "some", "--index=some.npy").Metrics.Queries)
 	require.Equal(t, 18, answers[indexReport](t, "eval", "run", "some", "--index=some.npy", "--split=all").Metrics.Queries)
 }
@@ -72,6 +73,21 @@ func TestIdenticalFilesCountInNoScore(t *testing.T) {
 	says(t, "embed", "head", "photos", "--out=all.npy")
 	require.Equal(t, 12, answers[embeddingsReport](t, "eval", "--embeddings=all.npy").Metrics.Queries)
 	require.Contains(t, answers[indexReport](t, "eval", "head", "photos", "--index=all.npy").Note, want)
+}
+
+func TestNearCopiesOfTrainingImagesAreCountedBesideAGallery(t *testing.T) {
+	w := newWorkspace(t)
+	inFolder(t)
+	tiled(t, "photos/train/c%02d/%d.png", 0, 16, 0, 4)
+	tiled(t, "photos/query/c%02d/%d.png", 0, 16, 4, 5)
+	tiled(t, "photos/gallery/c%02d/%d.png", 0, 16, 5, 7)
+	original, err := os.ReadFile("photos/train/c03/0.png")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile("photos/query/c03/identical.png", original, 0o666))
+	require.NoError(t, os.WriteFile("photos/query/c03/saved.png", append(original, 0), 0o666))
+	const want = "1 of the 17 test queries have a near-identical or related training image"
+	require.Contains(t, says(t, "train", w.recipe, "--data=photos", "--set=train.steps=1", "--workers=2", "--out=run"), want)
+	require.Contains(t, answers[evalReport](t, "eval", "run", "photos").Note, want)
 }
 
 func TestEvalAndAnIndexAgreeOnCamerasGroupsAndRefusals(t *testing.T) {

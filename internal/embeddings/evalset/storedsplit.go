@@ -137,7 +137,9 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 		test.Identical = split.Identical(test.Images, sums)
 	}
 	n.remark(kept.String())
-	n.remark(seenVectors(&q.table, pick(q.chosen, q.at)))
+	if kept.fitted == 0 { // Otherwise the model's record has recognised its images, and none of them is left.
+		n.remark(seenVectors(&q.table, pick(q.chosen, q.at)))
+	}
 	n.remark(sentence(evaluate.CopiesIn(test, sums)))
 	n.Cameras = test.HasCameras()
 	n.Names = evaluate.Names{Queries: pick(q.names, q.at), Gallery: pick(g.names, g.at)}

@@ -117,6 +117,7 @@ func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64,
 	c.Split = c.Select(order)
 	c.QueryImages = len(kept.Queries)
 	c.Known = kept.Known
+	c.fold.Queries = pick(c.fold.Queries, kept.Queries)
 	return pick(sums, order), nil
 }
 
@@ -128,7 +129,7 @@ func (c *Images) describe() string {
 	return c.Name + " split of " + c.Root
 }
 
-// NoteNearCopies counts the queries with a near-identical image in the gallery, given the embeddings.
+// NoteNearCopies counts the queries with a near-identical image in the gallery, given the embeddings, and those with one in training.
 func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, threads int) error {
 	if c.published || c.drawn || c.Name == splitTrain {
 		return nil
@@ -136,6 +137,13 @@ func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, thread
 	queries, gallery := evaluate.Queries(c.Split, rows)
 	text, err := nearCopies(ctx, c.Network, c.Split, queries, gallery, threads)
 	c.note(text)
+	if err != nil || c.pool == nil {
+		return err
+	}
+	near, err := split.NearTraining(ctx, c.pool, c.fold)
+	if len(near) > 0 {
+		c.note("Warning: " + sentence(evaluate.NearTraining(len(near), c.Queries())))
+	}
 	return err
 }
 

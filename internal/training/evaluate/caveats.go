@@ -35,7 +35,7 @@ func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 	if t.Related > 0 {
 		all = append(all, caveat{
 			code:   "related_images",
-			clause: fmt.Sprintf("%d of the %d test queries have a near-identical or related training image, so new images will score lower", t.Related, len(plan.Test.Queries)),
+			clause: NearTraining(t.Related, len(plan.Test.Queries)),
 			remedy: "Find them with `metrix audit`, and keep them in one split.",
 		})
 	}

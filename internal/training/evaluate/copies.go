@@ -70,6 +70,11 @@ func NearCopies(test *dataset.Split, pairs [][2]int) string {
 	return fmt.Sprintf("%d of the %d queries have a near-identical or related image in the gallery, so new images will score lower", n, test.Queries())
 }
 
+// NearTraining counts in a clause the queries that have a near-identical or related training image.
+func NearTraining(near, queries int) string {
+	return fmt.Sprintf("%d of the %d test queries have a near-identical or related training image, so new images will score lower", near, queries)
+}
+
 // pairsWithin pairs each query with an image of the gallery that has its key and its class, and with which it is compared.
 func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
 	ids := IDsOf(test)
