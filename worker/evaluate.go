@@ -70,7 +70,11 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 	if g.Rank != 0 {
 		return nil
 	}
-	err = t.addQueries(rundir.TestedQueries, rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results))
+	tested := rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results)
+	if t.training.Evaluated == scoring.OnTest && !t.cfg.Recipe.Searches() {
+		tested.Alias = rundir.SearchDigest(t.cfg.Data.Test)
+	}
+	err = t.addQueries(rundir.TestedQueries, tested)
 	if err == nil && f.InitialResults != nil {
 		err = t.addQueries(rundir.InitialQueries, rundir.NewQueries(0, test.Split, test.Rows, f.InitialResults))
 	}

@@ -90,6 +90,21 @@ func TestNearCopiesOfTrainingImagesAreCountedBesideAGallery(t *testing.T) {
 	require.Contains(t, answers[evalReport](t, "eval", "run", "photos").Note, want)
 }
 
+func TestTheTestOfNewClassesIsPairedWithTheRunsEvaluations(t *testing.T) {
+	w := newWorkspace(t)
+	inFolder(t)
+	tiled(t, "photos/train/c%02d/%d.png", 0, 16, 0, 4)
+	tiled(t, "photos/test/c%02d/%d.png", 16, 20, 0, 3)
+	says(t, "train", w.recipe, "--data=photos", "--set=train.steps=1", "--workers=1", "--out=run")
+	evaluated, err := rundir.ReadQueries("run", rundir.EvaluatedQueries, 1)
+	require.NoError(t, err)
+	tested, err := rundir.ReadQueries("run", rundir.TestedQueries, 1)
+	require.NoError(t, err)
+	require.True(t, tested.SameSearch(evaluated))
+	evaluated.Digest = "of other images"
+	require.False(t, tested.SameSearch(evaluated))
+}
+
 func TestEvalAndAnIndexAgreeOnCamerasGroupsAndRefusals(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/c%02d/%d.png", 0, 6, 0, 6)

@@ -179,7 +179,7 @@ func anySearchesDiffer(some, others []*Run) bool {
 // number of queries tells.
 func searchesDiffer(a, b *Run) bool {
 	if x, y := a.deliveredQueries(), b.deliveredQueries(); x != nil && y != nil {
-		return x.Digest != y.Digest || !slices.Equal(x.Class, y.Class)
+		return !x.SameSearch(y)
 	}
 	_, x := a.delivered()
 	_, y := b.delivered()

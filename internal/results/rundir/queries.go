@@ -21,8 +21,7 @@ const (
 
 // NewQueries keeps the valid results of the queries of a split.
 func NewQueries(step run.Step, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result) *scoring.Queries {
-	index := dataset.Set{Train: new(dataset.Split), Test: split}
-	q := &scoring.Queries{Format: queriesFormat, Step: step, Digest: index.Digest() + split.ClassDigest()}
+	q := &scoring.Queries{Format: queriesFormat, Step: step, Digest: SearchDigest(split)}
 	for i, r := range results {
 		if o := scoring.Observe(rows, i).Is(r.FirstHit == 1); r.Valid {
 			q.Class = append(q.Class, int32(crc32.ChecksumIEEE([]byte(split.Classes[split.Images[i].Class]))))
@@ -30,6 +29,12 @@ func NewQueries(step run.Step, split *dataset.Split, rows retrieval.Rows, result
 		}
 	}
 	return q
+}
+
+// SearchDigest identifies the queries and the gallery of a split.
+func SearchDigest(split *dataset.Split) string {
+	index := dataset.Set{Train: new(dataset.Split), Test: split}
+	return index.Digest() + split.ClassDigest()
 }
 
 // QueriesFile returns one of the files with per-query scores.

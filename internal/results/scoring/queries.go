@@ -1,6 +1,7 @@
 package scoring
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -18,6 +19,15 @@ type Queries struct {
 	Group  []int64   `json:"group"`
 	Hit    []float32 `json:"recall_at_1"`
 	AP     []float32 `json:"map_at_r"`
+
+	// Alias is the Digest that the same images have in the run's evaluations, whose paths may begin at another folder. It may be empty.
+	Alias string `json:"alias,omitempty"`
+}
+
+// SameSearch reports whether two evaluations have the same queries and gallery.
+func (q *Queries) SameSearch(other *Queries) bool {
+	names := []string{q.Digest, cmp.Or(q.Alias, q.Digest)}
+	return (slices.Contains(names, other.Digest) || slices.Contains(names, cmp.Or(other.Alias, other.Digest))) && slices.Equal(q.Class, other.Class)
 }
 
 // Slice returns the queries from lo up to hi, or nil if they are not there.
@@ -25,7 +35,7 @@ func (q *Queries) Slice(lo, hi int) *Queries {
 	if q == nil || lo < 0 || lo >= hi || hi > len(q.Class) {
 		return nil
 	}
-	return &Queries{q.Format, q.Step, q.Digest, q.Class[lo:hi], q.Group[lo:hi], q.Hit[lo:hi], q.AP[lo:hi]}
+	return &Queries{q.Format, q.Step, q.Digest, q.Class[lo:hi], q.Group[lo:hi], q.Hit[lo:hi], q.AP[lo:hi], q.Alias}
 }
 
 // AreOf reports whether they add up to the scores of an evaluation.
@@ -62,7 +72,7 @@ func (d *Difference) Errors() (recallAt1, mapAtR *float64) {
 // between them.
 func Paired(pairs [][2]*Queries) *Difference {
 	if len(pairs) == 0 || slices.ContainsFunc(pairs, func(p [2]*Queries) bool {
-		return p[0] == nil || p[1] == nil || p[0].Digest != p[1].Digest || !slices.Equal(p[0].Class, p[1].Class) || !slices.Equal(p[0].Group, p[1].Group)
+		return p[0] == nil || p[1] == nil || !p[0].SameSearch(p[1]) || !slices.Equal(p[0].Group, p[1].Group)
 	}) {
 		return nil
 	}
