@@ -59,8 +59,8 @@ func TestEveryCommandNoticesChangedData(t *testing.T) {
 				return string(text), err
 			}
 			plan := func(data string) ([]kube.Planned, error) {
-				order := kube.Order{Paths: []string{w.recipe}, Data: data, Out: "jobs"}
-				return order.Plan(t.Context(), job.Request{Set: []string{"train.steps=2", "data.refit=no", "workers=1"}, Say: t.Logf})
+				order := kube.Order{Paths: []string{w.recipe}, Data: data, Out: "jobs", Set: []string{"train.steps=2", "data.refit=no"}}
+				return order.Plan(t.Context(), job.Request{Say: t.Logf})
 			}
 
 			require.NotContains(t, says(t, sweep("photos")...), "Nothing was trained")
