@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -164,5 +165,17 @@ func TestAPackKeepsItsGroupsForAnIndex(t *testing.T) {
 		for _, args := range [][]string{{"run", pack}, {"--embeddings", pack + ".npy"}, {"run", pack, "--index", pack + ".npy", "--split=all"}} {
 			require.Equal(t, 8, answers[scores](t, append([]string{"eval"}, args...)...).Metrics.Queries, "two classes have a single group: %v", args)
 		}
+	}
+}
+
+func TestEvalSaysIfTheTestImagesSelectedTheCheckpoint(t *testing.T) {
+	w := newWorkspace(t)
+	inFolder(t)
+	tiled(t, "photos/train/c%02d/%d.png", 0, 16, 0, 6)
+	tiled(t, "photos/test/c%02d/%d.png", 16, 20, 0, 4)
+	for key, selects := range map[string]bool{"yes": true, "no": false} {
+		says(t, "train", w.recipe, "--data=photos", "--out", key, "--workers=1", "--set=train.steps=2", "--set=eval.select_on_test="+key)
+		note := answers[evalReport](t, "eval", key, "photos").Note
+		require.Equal(t, selects, strings.Contains(note, "test images selected"), note)
 	}
 }
