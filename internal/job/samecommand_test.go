@@ -85,7 +85,7 @@ func TestEveryFactIsVariedOrKnown(t *testing.T) {
 		"From": "the command's", "Settled": "follows from a name", "Chosen": "no rule sees it", "Moved": "only for a resume",
 		"Begun": "only for a resume", "Earlier": "the run itself", "ClassSizes": "otherRuns", "Supers": "otherRuns", "Parent": "otherRuns",
 		"Model": "otherModels", "WeightScale": "otherModels", "Turbo": "otherMachines", "GPU": "otherMachines",
-		"Images": "checkReadable", "AspectRatios": "isUnknown",
+		"FastBF16": "otherMachines", "Images": "checkReadable", "AspectRatios": "isUnknown",
 	}
 	for field := range reflect.TypeFor[facts.All[recipe.Recipe]]().Fields() {
 		require.Contains(t, handled, field.Name)
@@ -205,7 +205,7 @@ func TestEachKindOfMachineMayHaveBegunARun(t *testing.T) {
 	// Only the precision depends on bf16 so far, so no recipe shows that a GPU without it is tried.
 	p := newPreparation(q)
 	p.Begun = recipe.Default()
-	var tried []machine
+	var tried, processors []machine
 	for _, change := range p.otherMachines() {
 		var s scenario
 		change(&s)
@@ -213,8 +213,12 @@ func TestEachKindOfMachineMayHaveBegunARun(t *testing.T) {
 			gpus, bf16 := s.facts.GPU(nil)
 			tried = append(tried, machine{gpus, bf16})
 		}
+		if s.facts.FastBF16 != nil {
+			processors = append(processors, machine{bf16: s.facts.FastBF16(nil)})
+		}
 	}
-	require.Equal(t, machines, tried)
+	require.Equal(t, machines[1:], tried)
+	require.Equal(t, []machine{{false, false}, {false, true}}, processors)
 }
 
 func TestWhatGPUsWouldChooseIsAChoiceInARunOnCPUs(t *testing.T) {
