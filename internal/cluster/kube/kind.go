@@ -42,7 +42,7 @@ func (s *Submission) chooseKind(ctx context.Context, local bool) error {
 	obstacle := s.obstacleToSelfContained(ctx)
 	switch {
 	case s.ControlPlane == WithPlane && local:
-		return errors.New("Jobs on the control plane cannot use files of this machine; keep the dataset, the model and --out in a bucket or on a --volume, or leave out --control-plane=yes")
+		return errors.New("a Job on the control plane cannot use files of this machine; keep the dataset, the model and --out in a bucket or on a --volume, or leave out --control-plane=yes")
 	case s.ControlPlane == WithPlane && s.Wait && s.plane == absent && !s.hasOwnNATS():
 		return fmt.Errorf("the namespace %s has no control plane; install it (%s), give its --namespace, or leave out --control-plane=yes", s.Namespace, planeGuide)
 	case s.ControlPlane == WithPlane:
