@@ -158,7 +158,7 @@ func TestTheBestIsTheFirstOfEquals(t *testing.T) {
 		best   bool
 	}{{5, 0.5, true}, {10, 0.4, false}, {15, 0.5, false}, {20, 0.6, true}, {20, 0.6, true}, {25, 0.6, false}} {
 		tr.step = c.step
-		require.Equal(t, c.best, tr.best.Offer(tr.cfg.Recipe, &Evaluation{Step: c.step, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: c.recall}}}}), "step %d", c.step)
+		require.Equal(t, c.best, tr.best.Offer(tr.cfg.Recipe, &Evaluation{Step: c.step, Images: scoring.OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: c.recall}}}}), "step %d", c.step)
 	}
 	require.EqualValues(t, 20, tr.best.BestAt)
 }

@@ -63,7 +63,8 @@ func TestEveryModelInEveryConsumer(t *testing.T) {
 			says(t, "export", "run", "--out", "model.safetensors")
 			notes := says(t, "export", "run", "--out", "folder", "--format", "huggingface")
 			require.Equal(t, kind.name == "inner blocks", strings.Contains(notes, "trust_remote_code"))
-			says(t, "train", kind.data, "--from", "run", "--out", "kept", "--workers=1", "--set=train.steps=1", "--set=optimizer.lr=1e-30", "--set=model.search=none", "--set=data.refit=no", f32)
+			says(t, "train", kind.data, "--from", "run", "--out", "kept", "--workers=1", "--set=train.steps=1", "--set=optimizer.lr=1e-30", "--set=model.search=none", "--set=data.refit=no",
+				"--set=eval.select_on_test=yes", f32) // The run then keeps its initial model.
 			for _, model := range []string{"run", "model.safetensors", "folder", "kept"} {
 				require.InDeltaSlice(t, want, embedded(model, model+".npy"), 1e-5, model)
 				hit := answers[serve.Results](t, "search", model, "--index", "index.npy", files[1]).Results[0].Hits[0]

@@ -96,7 +96,7 @@ func (s *Submission) reasonForPlane() string {
 		return ""
 	case s.usesSmallStore(), bucket.Is(s.Order.Out) && slices.ContainsFunc(s.Runs, choseSeveral):
 		return s.needOfRuns()
-	case s.Wait && s.configured: // A team's role may not allow it to look.
+	case s.Wait: // A team's role may not allow it to look.
 		return "kubectl cannot tell whether it is installed; --control-plane=no does without it"
 	}
 	return ""
