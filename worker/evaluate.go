@@ -71,7 +71,7 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 		return nil
 	}
 	tested := rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results)
-	if t.training.Evaluated == scoring.OnTest && !t.cfg.Recipe.Searches() {
+	if t.training.Evaluated == scoring.OnTest && !t.training.EvaluatesPlan {
 		tested.Alias = rundir.SearchDigest(t.cfg.Data.Test)
 	}
 	err = t.addQueries(rundir.TestedQueries, tested)
