@@ -79,7 +79,7 @@ func TestTutorialFromImagesToASearchPage(t *testing.T) {
 		tiles(t, "query.jpg", 3, 99)
 		tiles(t, "banana.jpg", 50, 0)
 	}, tinyTrunk...)
-	require.Regexp(t, `(?s)Test, on held-out images.*query.jpg.*c03/.*banana.jpg.*accuracy of the predicted class.*http://127.0.0.1.*tuned.npy.*accuracy of the predicted class`, output)
+	require.Regexp(t, `(?s)Test, on held-out images.*accuracy of the predicted class.*query.jpg.*c03/.*banana.jpg.*http://127.0.0.1.*tuned.npy.*accuracy of the predicted class`, output)
 }
 
 func TestTutorialFromOneMachineToSeveral(t *testing.T) {

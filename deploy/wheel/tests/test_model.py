@@ -107,7 +107,7 @@ def test_a_calibrated_threshold_reaches_searches_and_copies(run):
     with metrixml.load("copy") as model:
         index = model.index("photos", "all.npy")
         scores = model.evaluate("photos", index, calibrate=True, threshold=0.875)
-        assert scores["accuracy"]["of"] == 40
+        assert scores["accuracy"]["of"] == 20  # The model was fitted on the other half.
         threshold = scores["errors"]["threshold"]
         assert model.search("photos/café 3/a.jpg", index).prediction["threshold"] == threshold
         shutil.rmtree("copy")
