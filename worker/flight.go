@@ -46,6 +46,7 @@ func (o *output) launch(writes outbox.Writes) error {
 	f := &flight{step: s.step, saves: writes.Has(outbox.Checkpoint), staged: make(chan struct{}), done: make(chan struct{})}
 	if s.best.Best >= 0 {
 		b.BestAt = int64(s.best.BestAt)
+		b.DefersBest = s.defersBest()
 	}
 	if writes.Has(outbox.Scores) {
 		b.Files = s.files

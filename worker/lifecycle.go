@@ -43,7 +43,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	}
 	t.show(g, rec, sample)
 	t.evaluated = true
-	if best {
+	if best && !t.defersBest() {
 		if err := t.holdBest(e); err != nil {
 			return err
 		}
@@ -190,7 +190,10 @@ func (t *trainer) result() *Result {
 	if s := t.trainTime.Seconds(); s > 0 {
 		r.ImagesPerSecond = round3(float64(t.trained) * float64(t.sampler.Rows()) / s)
 	}
-	best := t.cfg.folder.Address(rundir.Best(t.cfg.Out))
+	var best string
+	if !t.defersBest() {
+		best = t.cfg.folder.Address(rundir.Best(t.cfg.Out))
+	}
 	records := t.wholeLog().Notable()
 	scoring.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
 	for _, rec := range records { // a run that resumed after its last step has computed no loss

@@ -6,8 +6,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/run"
 )
+
+func TestARunThatSelectsNothingStoresOnlyItsLastModelAsBest(t *testing.T) {
+	t.Parallel()
+	s := &state{cfg: &Config{Recipe: parse(t, "eval.select_on_test=no")}, training: &method.Training{Total: 6, Evaluated: scoring.OnTest}}
+	for step, defers := range map[run.Step]bool{2: true, 6: false} {
+		s.best.BestAt = step
+		require.Equal(t, defers, s.defersBest(), step)
+	}
+	s.best.BestAt = 2
+	s.training.Evaluated = scoring.OnValidation
+	require.False(t, s.defersBest(), "validation may select this model")
+}
 
 // The learning rate changes nothing, so all evaluations are equal, and the test images would select the first.
 func TestTheTestImagesSelectOnlyIfTheRecipeAsks(t *testing.T) {

@@ -44,6 +44,11 @@ func cloned(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	return tensors
 }
 
+// defersBest reports whether the run delivers its last model, and has yet to evaluate that. Until then its newest checkpoint stands for it.
+func (s *state) defersBest() bool {
+	return s.best.IsInterim(s.cfg.Recipe, s.training.Evaluated, s.training.Total)
+}
+
 // holdBest holds the network at hand as that of the best evaluation. All ranks do until it is written: whoever is rank 0 by then has it.
 func (s *state) holdBest(e *Evaluation) error {
 	now, err := s.steps.State()

@@ -27,6 +27,7 @@ type Batch struct {
 	Progress
 	Files      []File
 	BestAt     int64 // the step of the state's best model; negative if there is none
+	DefersBest bool  // the run stores no best model before its end, so other commands must take its newest checkpoint
 	Best       *Contents
 	Checkpoint *Contents
 	Keep       int  // how many checkpoints stay
@@ -36,6 +37,14 @@ type Batch struct {
 
 	// Staged, if not nil, is called before the first request to an object store. The tensors are no longer needed then.
 	Staged func()
+}
+
+// supersedes reports whether the best model of a step is obsolete once the batch's checkpoint is stored.
+func (b *Batch) supersedes(step int64) bool {
+	if b.DefersBest { // The model is that of a finished run which has been extended.
+		return step < int64(b.Step)
+	}
+	return step < b.BestAt
 }
 
 // Receipt says how far a batch has come, also after an error.
@@ -143,7 +152,7 @@ func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return path, w.dropBest(before(b.BestAt))
+	return path, w.dropBest(b.supersedes)
 }
 
 // storeModels puts the best model into the output, and then the checkpoint that names it.
@@ -155,8 +164,10 @@ func (w *Writer) storeModels(b *Batch, r *Receipt) (err error) {
 	if b.Checkpoint == nil {
 		return nil
 	}
-	if err := w.keepBest(b.BestAt, r); err != nil {
-		return err
+	if !b.DefersBest {
+		if err := w.keepBest(b.BestAt, r); err != nil {
+			return err
+		}
 	}
 	r.Checkpoint, err = w.storeCheckpoint(b)
 	return err
@@ -177,7 +188,7 @@ func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
 	if err := k.publish(checkpointsName, int64(b.Step), b.Keep); err != nil {
 		return "", err
 	}
-	return k.Folder.Address(stepName(checkpointsName, int64(b.Step))), k.dropBest(before(b.BestAt))
+	return k.Folder.Address(stepName(checkpointsName, int64(b.Step))), k.dropBest(b.supersedes)
 }
 
 // deliver makes sure of the best model, and writes the result. Only the model that the result reports stays.

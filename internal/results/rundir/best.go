@@ -21,7 +21,7 @@ import (
 )
 
 // Other commands take the newest model in the folder "best". Wherever a run stops, the folder has the model that the newest checkpoint
-// names. Once there is a result, it has only the model that the result reports.
+// names. Once there is a result, it has only the model that the result reports. A run that selects no model has none there before its end.
 
 // ErrBestLost says that a run cannot deliver the model that it would report.
 var ErrBestLost = errors.New("the run cannot deliver its best model")
@@ -153,9 +153,6 @@ func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error
 	}
 	return nil
 }
-
-// before selects the steps before one.
-func before(step int64) func(int64) bool { return func(other int64) bool { return other < step } }
 
 // dropBest deletes the best models of some steps from the folder of this machine.
 func (w *Writer) dropBest(selects func(step int64) bool) error {

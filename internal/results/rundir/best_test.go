@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/run"
 )
 
 // A run that was killed before its first checkpoint may be resumed with other images, and then has another model of the same step.
@@ -19,5 +20,24 @@ func TestABestModelReplacesThatOfAnEarlierAttempt(t *testing.T) {
 		_, stored, err := checkpoint.Load(path)
 		require.NoError(t, err)
 		require.Equal(t, files, stored)
+	}
+}
+
+// A finished run that selects no model is extended. Its earlier model must not hide the checkpoints, and none is missed in its place.
+func TestACheckpointStandsForADeferredBestModel(t *testing.T) {
+	out := t.TempDir()
+	w := NewWriter(t.Context(), out, nil, "")
+	files := map[string][]checkpoint.Tensor{ModelFile: {{Name: "w", Shape: []int{1}, Data: []float32{1}}}}
+	require.NoError(t, w.saveBest(&Contents{checkpoint.Manifest{Step: 5}, files}))
+	for i, bestAt := range []int64{5, 7} {
+		step := int64(6 + i)
+		b := Batch{Progress: Progress{Step: run.Step(step)}, BestAt: bestAt, DefersBest: true, Keep: 1}
+		b.Checkpoint = &Contents{checkpoint.Manifest{Step: step, Extra: map[string]string{}}, files}
+		var receipt Receipt
+		require.NoError(t, w.storeModels(&b, &receipt))
+		require.NoError(t, receipt.Warning)
+		found, err := FindCheckpoint(out)
+		require.NoError(t, err)
+		require.Equal(t, stepFolders(Checkpoints(out))[step], found)
 	}
 }
