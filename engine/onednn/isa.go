@@ -5,6 +5,15 @@ import (
 	"runtime"
 )
 
+// ISA returns the level of instructions with which oneDNN computes in this process, or "" without oneDNN. It starts the library.
+func ISA() string {
+	lib, err := found()
+	if err != nil {
+		return ""
+	}
+	return lib.isa
+}
+
 // isaName is what oneDNN calls a level of processor instructions in ONEDNN_MAX_CPU_ISA, in small letters. Other
 // architectures use the same numbers for their own levels.
 func isaName(level int32) string {

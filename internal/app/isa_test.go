@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,6 +76,36 @@ func TestDifferentProcessorsTrainOneRun(t *testing.T) {
 		}
 		require.NotEqual(t, want, hash("wide", first, refused))
 	}
+}
+
+// The library trains with the instructions of its recipe as the command does. It refuses if its process already computes with others.
+func TestTheLibraryKeepsToTheInstructionSet(t *testing.T) {
+	testenv.Long(t)
+	set := []string{"engine.name=onednn", "engine.isa=sse41", "train.steps=2", "data.refit=no", "workers=1"}
+	train := func(dir, out string) error {
+		_, err := Library{Recipe: filepath.Join(dir, "tiny.yaml"), Data: filepath.Join(dir, "data"), Out: filepath.Join(dir, out), Set: set}.Train(t.Context())
+		return err
+	}
+	if flag.Arg(0) == "inside" {
+		require.NoError(t, train(flag.Arg(1), "library"))
+		return
+	}
+	if !strings.HasPrefix(onednn.ISA(), "avx") {
+		t.Skip("this needs oneDNN and a processor with AVX2")
+	}
+	w := newWorkspace(t)
+	said, err := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "inside", w.dir).CombinedOutput()
+	require.NoError(t, err, string(said))
+	args := []string{"train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "command")}
+	for _, setting := range set {
+		args = append(args, "--set", setting)
+	}
+	says(t, args...)
+	requireSameParameters(t, filepath.Join(w.dir, "command"), filepath.Join(w.dir, "library"))
+
+	limit := os.Getenv("ONEDNN_MAX_CPU_ISA")
+	require.ErrorContains(t, train(w.dir, "late"), "start the program with ONEDNN_MAX_CPU_ISA=SSE41")
+	require.Equal(t, limit, os.Getenv("ONEDNN_MAX_CPU_ISA"))
 }
 
 // The first pod of a self-contained Job trains without waiting for others. One on an older processor ends alone, and says why.

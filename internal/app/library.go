@@ -34,6 +34,7 @@ func (l Library) Train(ctx context.Context) (*scoring.Result, error) {
 	}
 	o := trainOptions{Request: job.Request{File: l.Recipe, Data: l.Data, Set: l.Set, Workers: 1, From: l.From, Out: l.Out, Resume: l.Resume}}
 	o.InProcess, o.Timeout, o.CheckpointEvery = true, launch.Timeout, launch.CheckpointEvery
+	o.TrainsHere = true
 	if l.Recipe == "" {
 		o.File, o.Data = l.Data, ""
 	}

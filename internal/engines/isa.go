@@ -1,12 +1,17 @@
 package engines
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/cpu"
 
+	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -74,4 +79,31 @@ func UseISA(level string) error {
 		}
 	}
 	return nil
+}
+
+// UseISAInProgram is UseISA for a run in another program, which may have started the libraries already. If oneDNN then computes at
+// another level, it refuses the run, and leaves the environment as it was.
+func UseISAInProgram(r *recipe.Recipe, level string) error {
+	own := recipe.Engine{ISA: "auto", Precision: r.Engine.Precision}
+	FixISA(&own)
+	if level == own.ISA || !slices.ContainsFunc(isaLevels(), func(l isaLevel) bool { return l.name == level && l.here }) {
+		return nil
+	}
+	before := map[string]string{isaOneDNN: os.Getenv(isaOneDNN), isaOpenBLAS: os.Getenv(isaOpenBLAS)}
+	if err := UseISA(level); err != nil || !mayTakeOneDNN(r, "") {
+		return err
+	}
+	started := onednn.ISA()
+	sameInF32 := own.Precision != "bf16" && strings.HasPrefix(started, "avx512") && strings.HasPrefix(level, "avx512")
+	if started == "" || started == level || sameInF32 {
+		return nil
+	}
+	err := fmt.Errorf("the run computes with the instruction set %s, but this process already uses %s; start the program with %s=%s, "+
+		"or train the run in a process of its own", level, started, isaOneDNN, strings.ToUpper(level))
+	for variable, value := range before {
+		if value == "" {
+			err = errors.Join(err, os.Unsetenv(variable))
+		}
+	}
+	return usererror.Mark(err)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
@@ -85,6 +86,18 @@ func (p *preparation) sayStart() error {
 	}
 	p.Say("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
 	return nil
+}
+
+// useISA holds the libraries of a process that trains to the instructions of its run, before a later step starts them.
+func (p *preparation) useISA(context.Context) error {
+	if !p.TrainsHere {
+		return nil
+	}
+	level := p.Recipe.Engine.ISA
+	if begun, _ := rundir.Begun(p.Out); begun != nil && level == "auto" { // chooseOutput has refused a damaged recipe.
+		level = begun.Engine.ISA
+	}
+	return engines.UseISAInProgram(p.Recipe, level)
 }
 
 // checkEngine refuses an engine that this machine lacks, unless the plan is for GPUs elsewhere.

@@ -55,7 +55,7 @@ type Job struct {
 // The job must be closed.
 func Prepare(ctx context.Context, q Request) (*Job, error) {
 	p := newPreparation(q)
-	for _, step := range []func(context.Context) error{p.openOutput, p.resolve, p.chooseOutput, p.findData, p.split, p.keepValidation, p.recall, p.estimate, p.keepWire, p.tryImages, p.announce, p.tryOutput} {
+	for _, step := range []func(context.Context) error{p.openOutput, p.resolve, p.chooseOutput, p.useISA, p.findData, p.split, p.keepValidation, p.recall, p.estimate, p.keepWire, p.tryImages, p.announce, p.tryOutput} {
 		if err := cmp.Or(step(ctx), ctx.Err()); err != nil {
 			return nil, errors.Join(err, p.Close(ctx))
 		}
