@@ -50,8 +50,13 @@ func reduce(data []byte, box image.Rectangle) (blocks *image.RGBA, region image.
 
 // thumbnailWith is thumbnailOf for a caller to which d has given the pixels already. It uses them if they are the same.
 func (d *decoder) thumbnailWith(img *image.RGBA, data []byte, box image.Rectangle) thumbnail.Thumbnail {
-	if d.delivery.Store > 0 || codec.Sniff(data).Name == "JPEG" || d.delivery.ExifRotation != RotationOn && codec.Orientation(data) != 1 {
+	resized := d.delivery.Store > 0 && min(img.Rect.Dx(), img.Rect.Dy()) >= d.delivery.Store
+	byTurbo := d.turbo != nil && codec.Sniff(data).Name == "JPEG"
+	if resized || byTurbo || d.delivery.ExifRotation != RotationOn && codec.Orientation(data) != 1 {
 		return thumbnailOf(data, box)
+	}
+	if blocks, region := reduce(data, box); blocks != nil {
+		return thumbnail.Of(blocks, codec.BlockSide, region)
 	}
 	return thumbnail.Of(img, 1, img.Rect)
 }

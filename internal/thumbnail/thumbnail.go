@@ -8,6 +8,7 @@
 package thumbnail
 
 import (
+	"encoding/binary"
 	"image"
 	"slices"
 )
@@ -63,21 +64,24 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 func shrink(img *image.RGBA, scale int, region image.Rectangle) (out [cells][3]int64) {
 	columns := filters(region.Min.X, region.Max.X, scale)
 	left := region.Min.X / scale
-	row := make([]uint32, 4*((region.Max.X+scale-1)/scale-left))
+	row := make([][2]uint64, (region.Max.X+scale-1)/scale-left) // The first word has red and green in 32 bits each, and the second blue.
 	for y, vertical := range filters(region.Min.Y, region.Max.Y, scale) {
 		clear(row)
 		for k, weight := range vertical.weights {
-			pixels := img.Pix[img.PixOffset(left, vertical.first+k):][:len(row)]
-			for i, value := range pixels {
-				row[i] += weight * uint32(value)
+			pixels := img.Pix[img.PixOffset(left, vertical.first+k):][:4*len(row)]
+			for i := range row {
+				pixel := uint64(binary.LittleEndian.Uint32(pixels[4*i:]))
+				row[i][0] += uint64(weight) * (pixel&0xff | pixel&0xff00<<24)
+				row[i][1] += uint64(weight) * (pixel >> 16 & 0xff)
 			}
 		}
 		for x, horizontal := range columns {
 			var sums [3]int64
 			for k, weight := range horizontal.weights {
-				for c, value := range row[4*(horizontal.first+k-left):][:3] {
-					sums[c] += int64(weight) * int64(value)
-				}
+				words := &row[horizontal.first+k-left]
+				sums[0] += int64(weight) * int64(uint32(words[0]))
+				sums[1] += int64(weight) * int64(words[0]>>32)
+				sums[2] += int64(weight) * int64(words[1])
 			}
 			total := vertical.total * horizontal.total
 			for c, sum := range sums {
