@@ -117,7 +117,7 @@ func (d Delivery) DecodeFunc() (func(data []byte) (*image.RGBA, error), error) {
 	return decoder.decode, err
 }
 
-// DecodeBox is the function of DecodeFunc for a part of the upright picture, or for all of it if the box is empty.
+// DecodeBox is the function of DecodeFunc for a part of the upright image, or for all of it if the box is empty.
 func (d Delivery) DecodeBox(data []byte, box image.Rectangle) (*image.RGBA, error) {
 	decoder, err := d.decoder(LayoutFolder)
 	if err != nil {

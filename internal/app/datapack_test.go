@@ -113,7 +113,7 @@ func TestIndexOfAPackShowsEveryRow(t *testing.T) {
 	tiled(t, "photos/%d-%d.png", 0, 3, 0, 1)
 	require.NoError(t, os.WriteFile("t.csv", []byte("path,label,size\nphotos/2-0.png,,1\nphotos/1-0.png,b,2\nphotos/0-0.png,a,3\n"), 0o600))
 	says(t, "data", "pack", "t.csv", "pack")
-	pictures, err := serve.OpenPictures(&vectors.Table{Data: "pack", Paths: []string{"2-0.png", "1-0.png", "other.png"}, Reading: &vectors.Reading{Found: dataset.LayoutPack}})
+	pictures, err := serve.OpenImages(&vectors.Table{Data: "pack", Paths: []string{"2-0.png", "1-0.png", "other.png"}, Reading: &vectors.Reading{Found: dataset.LayoutPack}})
 	require.NoError(t, err)
 	defer pictures.Close()
 	for row, file := range []string{"photos/2-0.png", "photos/1-0.png"} {

@@ -42,7 +42,7 @@ func TestZipAndEncodedPackWorkLikeTheirFolder(t *testing.T) {
 		says(t, "embed", "photos-run", data, "--out", data+".npy")
 		s, err := vectors.Read(data + ".npy")
 		require.NoError(t, err)
-		pictures, err := serve.OpenPictures(&s.Table)
+		pictures, err := serve.OpenImages(&s.Table)
 		require.NoError(t, err)
 		img, err := pictures.Image(30)
 		require.NoError(t, errors.Join(err, pictures.Close()))

@@ -32,7 +32,7 @@ type pageData struct {
 }
 
 // WritePage writes the page, which is one file and works without a server. It saves the table with the user's decisions.
-func (r *Report) WritePage(path string, index *vectors.Set, pics *serve.Pictures, table *Table) error {
+func (r *Report) WritePage(path string, index *vectors.Set, pics *serve.Images, table *Table) error {
 	data := pageData{Table: string(table.CSV), Images: table.images, Labels: classNames(index.Labels), Changed: table.changed}
 	id := sha256.New()
 	place, err := filepath.Abs(path)

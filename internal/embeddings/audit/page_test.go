@@ -46,7 +46,7 @@ func writeAudit(t *testing.T, file, like string, relabel bool) string {
 	r.shorten(10)
 	table, err := r.Table(index, []byte(signs), relabel)
 	require.NoError(t, err)
-	pics, err := serve.OpenPictures(&index.Table)
+	pics, err := serve.OpenImages(&index.Table)
 	require.NoError(t, err)
 	defer pics.Close()
 	require.NoError(t, r.WritePage(file, index, pics, table))

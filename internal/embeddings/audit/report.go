@@ -33,7 +33,7 @@ type Counts struct {
 const evidence = 3
 
 // Examine counts the findings of each kind, and lists the worst. together is that of New.
-func Examine(ctx context.Context, index *vectors.Set, pics *serve.Pictures, together bool, worst, threads int) (*Report, error) {
+func Examine(ctx context.Context, index *vectors.Set, pics *serve.Images, together bool, worst, threads int) (*Report, error) {
 	a, err := New(index, together, threads)
 	if err != nil {
 		return nil, usererror.Mark(err)

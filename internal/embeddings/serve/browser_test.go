@@ -21,12 +21,12 @@ import (
 // stock replaces the index by one of so many images, PREFIX0.png and so on, in two classes. The values of each column repeat.
 func (s *shop) stock(e *encoder.Encoder, prefix string, images int, columns map[string][]string) {
 	x := make([]float32, e.Dim)
-	require.NoError(s, e.Embed(s.Context(), x, 1, func(_ context.Context, pixels []float32, _ int) error { return e.Prepare(pixels, s.picture) }))
+	require.NoError(s, e.Embed(s.Context(), x, 1, func(_ context.Context, pixels []float32, _ int) error { return e.Prepare(pixels, s.file) }))
 	table := vectors.Table{Maker: e.Maker, Root: filepath.Join(s.dir, "photos"), Splits: make([]string, images), Columns: map[string][]string{}}
 	require.NoError(s, os.MkdirAll(table.Root, 0o755))
 	for i := range images {
 		path := fmt.Sprint(prefix, i, ".png")
-		require.NoError(s, os.WriteFile(filepath.Join(table.Root, path), s.picture, 0o644))
+		require.NoError(s, os.WriteFile(filepath.Join(table.Root, path), s.file, 0o644))
 		table.Paths = append(table.Paths, path)
 		table.Labels = append(table.Labels, []string{"boot", "<b>shoe"}[i%2])
 		table.Contents = append(table.Contents, vectors.KeyOf([]byte(path)))

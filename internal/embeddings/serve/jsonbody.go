@@ -162,11 +162,11 @@ func (b *jsonBody) setInput(value []byte) error {
 		if strings.HasPrefix(text, "data:") {
 			_, text, _ = strings.Cut(text, ",")
 		}
-		picture, err := base64.StdEncoding.DecodeString(text)
+		encoded, err := base64.StdEncoding.DecodeString(text)
 		if err != nil {
 			return fmt.Errorf("input %d is not an image in base64: %w", len(b.input), err)
 		}
-		if err := b.addPicture(picture); err != nil {
+		if err := b.addImage(encoded); err != nil {
 			return err
 		}
 	}

@@ -86,12 +86,12 @@ func (m *model) checkUnchanged() error {
 }
 
 // embed calls use with the vector of each image. It may be called by several goroutines.
-func (m *model) embed(ctx context.Context, pictures [][]byte, use func(ctx context.Context, i int, x []float32) error) error {
+func (m *model) embed(ctx context.Context, images [][]byte, use func(ctx context.Context, i int, x []float32) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(m.batches) // so that the images of other requests get their turn
-	for i, picture := range pictures {
+	for i, encoded := range images {
 		g.Go(func() error {
-			x, err := m.vector(ctx, picture, pictureName(i, len(pictures)))
+			x, err := m.vector(ctx, encoded, imageName(i, len(images)))
 			if err != nil {
 				return err
 			}
@@ -101,8 +101,8 @@ func (m *model) embed(ctx context.Context, pictures [][]byte, use func(ctx conte
 	return g.Wait()
 }
 
-// pictureName says which image of a request is meant.
-func pictureName(i, all int) string {
+// imageName says which image of a request is meant.
+func imageName(i, all int) string {
 	if all == 1 {
 		return "the image"
 	}
@@ -110,7 +110,7 @@ func pictureName(i, all int) string {
 }
 
 // vector embeds an image. Decoded images are much larger than their files, so only some are in memory at a time.
-func (m *model) vector(ctx context.Context, picture []byte, name string) ([]float32, error) {
+func (m *model) vector(ctx context.Context, encoded []byte, name string) ([]float32, error) {
 	if err := m.decoded.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (m *model) vector(ctx context.Context, picture []byte, name string) ([]floa
 	pixels := m.newPixels()
 	err := func() error {
 		defer m.decoding.Release(1)
-		return m.Prepare(pixels, picture)
+		return m.Prepare(pixels, encoded)
 	}()
 	if err != nil {
 		return nil, badRequest{fmt.Errorf("%s cannot be used: %w", name, err)}

@@ -15,7 +15,7 @@ import (
 // What one request may ask for.
 const (
 	MaxBody      = 64 << 20 // bytes
-	maxPictures  = 256
+	maxImages    = 256
 	maxTop       = 1000
 	maxValues    = 10_000   // of classes and filters together
 	maxTextBytes = 64 << 10 // of a parameter's name or value
@@ -66,7 +66,7 @@ func (q *question) readBody(r *http.Request) error {
 		err = q.readPlain(r.Body)
 	}
 	if err == nil && len(q.input) == 0 {
-		return fmt.Errorf("the request has 0 images; it must have 1 to %d", maxPictures)
+		return fmt.Errorf("the request has 0 images; it must have 1 to %d", maxImages)
 	}
 	return err
 }
@@ -80,18 +80,18 @@ func (q *question) readPlain(from io.Reader) error {
 	if object := bytes.TrimSpace(body); bytes.HasPrefix(object, []byte("{")) {
 		return q.readJSON(object)
 	}
-	return q.addPicture(body)
+	return q.addImage(body)
 }
 
-func (q *question) addPicture(picture []byte) error {
-	if len(q.input) == maxPictures {
-		return fmt.Errorf("the request has more than %d images; it must have 1 to %[1]d", maxPictures)
+func (q *question) addImage(encoded []byte) error {
+	if len(q.input) == maxImages {
+		return fmt.Errorf("the request has more than %d images; it must have 1 to %[1]d", maxImages)
 	}
-	q.input = append(q.input, picture)
+	q.input = append(q.input, encoded)
 	return nil
 }
 
-// readForm takes the files of a form as pictures.
+// readForm takes the files of a form as images.
 func (q *question) readForm(form *multipart.Reader) error {
 	for {
 		part, err := form.NextPart()
@@ -106,7 +106,7 @@ func (q *question) readForm(form *multipart.Reader) error {
 			return err
 		}
 		if part.FileName() != "" {
-			err = q.addPicture(data)
+			err = q.addImage(data)
 		} else {
 			err = q.set(part.FormName(), string(data))
 		}

@@ -50,7 +50,7 @@ func ReadQuery(file string) ([]byte, error) {
 
 // WritePage writes the results with their pictures. Nothing on the page is fetched from elsewhere.
 func (r Results) WritePage(path string, index *vectors.Set) error {
-	pics, err := OpenPictures(&index.Table)
+	pics, err := OpenImages(&index.Table)
 	if err != nil {
 		return err
 	}

@@ -27,18 +27,18 @@ type Origin struct {
 // collector, which also closes the file of its pack.
 type collection struct {
 	*Index
-	pictures *Pictures
-	fields   func() []field // that the page offers
-	digest   func() []byte  // see Index.rowsDigest
+	images *Images
+	fields func() []field // that the page offers
+	digest func() []byte  // see Index.rowsDigest
 }
 
 func newCollection(set *vectors.Set, e *encoder.Encoder) (*collection, error) {
-	pictures, err := OpenPictures(&set.Table)
+	images, err := OpenImages(&set.Table)
 	if err != nil {
 		return nil, err
 	}
 	index := NewIndex(set, e.Recipe.Eval.Prediction)
-	return &collection{index, pictures, sync.OnceValue(index.pageFields), sync.OnceValue(index.rowsDigest)}, nil
+	return &collection{index, images, sync.OnceValue(index.pageFields), sync.OnceValue(index.rowsDigest)}, nil
 }
 
 // versions are those of a model and an index.
@@ -186,7 +186,7 @@ func (s *Shelf) Close() error {
 	p := s.now.Load()
 	err := p.model.close()
 	if p.index != nil {
-		err = errors.Join(err, p.index.pictures.Close())
+		err = errors.Join(err, p.index.images.Close())
 	}
 	return err
 }

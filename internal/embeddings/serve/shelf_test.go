@@ -34,11 +34,11 @@ import (
 // shop is a folder with a run and an index of one image, which tests replace under a server.
 type shop struct {
 	*testing.T
-	dir     string
-	picture []byte
-	step    int64
-	server  *Server
-	shelf   *Shelf
+	dir    string
+	file   []byte
+	step   int64
+	server *Server
+	shelf  *Shelf
 
 	precision string // that the next index records
 }
@@ -50,7 +50,7 @@ func newShop(t *testing.T) *shop {
 	}
 	var file bytes.Buffer
 	require.NoError(t, png.Encode(&file, img))
-	s := &shop{T: t, dir: t.TempDir(), picture: file.Bytes()}
+	s := &shop{T: t, dir: t.TempDir(), file: file.Bytes()}
 	s.index(s.train(), "first")
 	return s
 }
@@ -85,7 +85,7 @@ func (s *shop) train() *encoder.Encoder {
 // index replaces the index by one in which the image has a label.
 func (s *shop) index(e *encoder.Encoder, label string) {
 	x := make([]float32, e.Dim)
-	require.NoError(s, e.Embed(s.Context(), x, 1, func(_ context.Context, pixels []float32, _ int) error { return e.Prepare(pixels, s.picture) }))
+	require.NoError(s, e.Embed(s.Context(), x, 1, func(_ context.Context, pixels []float32, _ int) error { return e.Prepare(pixels, s.file) }))
 	table := vectors.Table{Maker: e.Maker, Paths: []string{"a.png"}, Labels: []string{label}, Splits: []string{""}, Contents: []vectors.Key{{1}}}
 	table.Precision = s.precision
 	p, err := vectors.Begin(filepath.Join(s.dir, "index.npy"), e.Maker, e.Dim, "f32")
@@ -120,7 +120,7 @@ func (s *shop) serve(address string, change func(*Origin)) {
 // call answers a request with the image, and reads the JSON of the response.
 func (s *shop) call(method, path string, into any) (status int) {
 	w := httptest.NewRecorder()
-	s.server.Handler().ServeHTTP(w, httptest.NewRequest(method, "http://localhost"+path, bytes.NewReader(s.picture)))
+	s.server.Handler().ServeHTTP(w, httptest.NewRequest(method, "http://localhost"+path, bytes.NewReader(s.file)))
 	assert.NoError(s, json.Unmarshal(w.Body.Bytes(), into))
 	return w.Code
 }

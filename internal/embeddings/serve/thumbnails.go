@@ -41,7 +41,7 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 		fail(w, notFound{err})
 		return
 	}
-	side := 2 * pictureSide
+	side := 2 * imageSide
 	if q.large {
 		side = screenSide
 	}
@@ -56,7 +56,7 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	file, err := s.thumbnails.get(r.Context(), tag, &s.queries, func() ([]byte, error) {
-		img, err := p.index.pictures.Image(row)
+		img, err := p.index.images.Image(row)
 		if err != nil {
 			return nil, notFound{fmt.Errorf("image %d cannot be read any more: %w", row, err)}
 		}

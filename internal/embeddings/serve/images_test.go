@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
-func TestAnEarlierIndexKeepsThePicturesOfAZipWithAmbiguousNames(t *testing.T) {
+func TestAnEarlierIndexKeepsTheImagesOfAZipWithAmbiguousNames(t *testing.T) {
 	var packed bytes.Buffer
 	w := zip.NewWriter(&packed)
 	for _, name := range []string{"\x95\\x\\1.png", "cat\\2.png"} {
@@ -27,11 +27,11 @@ func TestAnEarlierIndexKeepsThePicturesOfAZipWithAmbiguousNames(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, packed.Bytes(), 0o644))
 
 	table := &vectors.Table{Data: file, Root: file, Paths: []string{`%95\x/1.png`, "cat/2.png"}}
-	pictures, err := OpenPictures(table)
+	images, err := OpenImages(table)
 	require.NoError(t, err)
-	defer pictures.Close()
+	defer images.Close()
 	for i := range table.Paths {
-		img, err := pictures.Image(i)
+		img, err := images.Image(i)
 		require.NoError(t, err)
 		require.Equal(t, 3, img.Rect.Dx())
 	}

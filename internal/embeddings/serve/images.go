@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// Pictures shows the images of a file of vectors.
-type Pictures struct {
+// Images shows the images of a file of vectors.
+type Images struct {
 	table  *vectors.Table
 	Decode func(data []byte) (*image.RGBA, error)
 	pack   *dataset.Set // holds the images; nil: files do
@@ -30,13 +30,13 @@ type Pictures struct {
 	opening sync.Once // sets pack
 }
 
-// OpenPictures finds the images of a table, which may have been moved away since: then image fails.
-func OpenPictures(t *vectors.Table) (*Pictures, error) {
+// OpenImages finds the images of a table, which may have been moved away since: then image fails.
+func OpenImages(t *vectors.Table) (*Images, error) {
 	decode, err := dataset.Delivery{ExifRotation: dataset.RotationOn}.DecodeFunc()
 	if err != nil {
 		return nil, err
 	}
-	p := &Pictures{table: t, Decode: decode}
+	p := &Images{table: t, Decode: decode}
 	if !t.BlackGrounds { // A release up to 0.7.0 has written the paths.
 		p.files.ZipNames = earlier.GuessZipNames
 	}
@@ -44,7 +44,7 @@ func OpenPictures(t *vectors.Table) (*Pictures, error) {
 }
 
 // openPack looks for a pack when the first image is wanted, since its bucket may be slow or out of reach.
-func (p *Pictures) openPack() {
+func (p *Images) openPack() {
 	open := dataset.OpenPack
 	if r := p.table.Reading; r != nil && r.Found == dataset.LayoutPack {
 		open = dataset.Reading{}.OpenImages // with the rows that have no label
@@ -57,7 +57,7 @@ func (p *Pictures) openPack() {
 }
 
 // packed returns the split and the place of row i in the pack, or nil if the pack has another image there.
-func (p *Pictures) packed(i int) (*dataset.Split, int) {
+func (p *Images) packed(i int) (*dataset.Split, int) {
 	at := i
 	if i < len(p.order) {
 		at = p.order[i]
@@ -79,7 +79,7 @@ func (p *Pictures) packed(i int) (*dataset.Split, int) {
 }
 
 // Close closes the pack or the archives that the images are in.
-func (p *Pictures) Close() error {
+func (p *Images) Close() error {
 	p.opening.Do(func() {})
 	if p.pack != nil {
 		return p.pack.Close()
@@ -88,7 +88,7 @@ func (p *Pictures) Close() error {
 }
 
 // Image returns image i of the table, cropped to its box. Packs hold no broken images, so their order is that of the table.
-func (p *Pictures) Image(i int) (*image.RGBA, error) {
+func (p *Images) Image(i int) (*image.RGBA, error) {
 	p.opening.Do(p.openPack)
 	if p.pack != nil {
 		if split, at := p.packed(i); split != nil {
@@ -115,16 +115,16 @@ func shrink(img image.Image, side int) image.Image {
 	return small
 }
 
-// The longer sides of pictures on pages, in pixels.
+// The longer sides of images on pages, in pixels.
 const (
-	pictureSide = 192
-	screenSide  = 1600 // of one that is looked at alone
+	imageSide  = 192
+	screenSide = 1600 // of one that is looked at alone
 )
 
 // DataURL is a small copy of an image for a page that is one file; an image that cannot be shown has none.
 func DataURL(img image.Image, err error) template.URL {
 	var b bytes.Buffer
-	if err != nil || jpeg.Encode(&b, shrink(img, pictureSide), nil) != nil {
+	if err != nil || jpeg.Encode(&b, shrink(img, imageSide), nil) != nil {
 		return ""
 	}
 	return template.URL("data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(b.Bytes()))
