@@ -60,6 +60,8 @@ type Split struct {
 	QueryImages int
 	// Identical, if not nil, has for each image the first of its class with the same contents. Such images do not find each other.
 	Identical []int
+	// CamerasAlone says that the group of an image with a camera hides no match.
+	CamerasAlone bool
 
 	validation int // how many of the classes, the last ones, choose the best network
 	partless   int // how many of the images, the last ones, have no split in a table whose other rows have one
@@ -163,6 +165,11 @@ func (s *Split) Queries() (n int) {
 // Gallery returns the first of the images [first, len(s.Images)) that queries are compared with: 0
 // where every image is compared with all others, and itself left out.
 func (s *Split) Gallery() (first int) { return s.QueryImages }
+
+// HasGroupsBesideCameras reports whether an image has both.
+func (s *Split) HasGroupsBesideCameras() bool {
+	return slices.ContainsFunc(s.Images, func(im Image) bool { return im.Camera > 0 && im.Group > 0 })
+}
 
 // HasCameras reports whether it is known which camera took the images, as in re-identification.
 func (s *Split) HasCameras() bool {

@@ -48,7 +48,7 @@ func (s *Set) Pool() *Split {
 
 // Select returns a split of some images, in the given order, and of their classes. It has no queries.
 func (s *Split) Select(images []int) *Split {
-	out := &Split{Root: s.Root, origin: s.origin, decoder: s.decoder}
+	out := &Split{Root: s.Root, CamerasAlone: s.CamerasAlone, origin: s.origin, decoder: s.decoder}
 	if s.standIn != nil {
 		out.standIn = &standIns{seed: s.standIn.seed, blank: s.standIn.blank}
 	}

@@ -90,7 +90,7 @@ func (e *Embedder) Predict(ctx context.Context, queries, gallery retrieval.Rows)
 		return nil, fmt.Errorf("embed: queries and gallery need rows of %d values, and the gallery at least one row, each with a label", e.Dim())
 	}
 	classifier := evaluate.NewClassifier(gallery, e.network.Recipe.Eval.Prediction)
-	queries.IDs, queries.Episodes = nil, nil // every row of the gallery counts
+	queries.IDs, queries.Groups, queries.Episodes = nil, nil, nil // every row of the gallery counts
 	near, err := retrieval.Search(ctx, queries, gallery, 0, queries.Len(), classifier.Candidates(), retrieval.Options{})
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ func checkDims(queries, gallery Rows) error {
 	return cmp.Or(queries.checkShape("query"), gallery.checkShape("gallery"))
 }
 
-// checkSearch refuses a search of the queries [lo, hi) that would read beyond the rows, their IDs or their episodes.
+// checkSearch refuses a search of the queries [lo, hi) that would read beyond the rows, their IDs, their groups or their episodes.
 func checkSearch(queries, gallery Rows, lo, hi int) error {
 	if err := checkDims(queries, gallery); err != nil {
 		return err
@@ -38,6 +38,7 @@ func checkSearch(queries, gallery Rows, lo, hi int) error {
 		return fmt.Errorf("retrieval: the queries [%d, %d) are asked for, but there are %d", lo, hi, queries.Len())
 	}
 	return cmp.Or(checkColumn("IDs", queries.IDs, gallery.IDs, hi, gallery.Len()),
+		checkColumn("Groups", queries.Groups, gallery.Groups, hi, gallery.Len()),
 		checkColumn("Episodes", queries.Episodes, gallery.Episodes, hi, gallery.Len()))
 }
 

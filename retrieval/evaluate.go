@@ -213,7 +213,7 @@ func (r *ranker) findMatches(first, last int, rows []int32) {
 		scores := r.scorer.scoreRows(r.gallery, chunk)
 		for j, row := range chunk {
 			for q := first; q < last; q++ {
-				if !excluded(r.queries, r.gallery, r.block[q], row) {
+				if !Excluded(&r.queries, &r.gallery, r.block[q], row) {
 					m := ranks.Match{Score: scores[j*r.scorer.width+q], Row: row}
 					if r.rescore != nil {
 						m.Score = r.rescore(q, int(row), m.Score)
@@ -228,15 +228,16 @@ func (r *ranker) findMatches(first, last int, rows []int32) {
 // count notes a gallery row for query q of the block, unless it is a match or the query itself.
 func (r *ranker) count(q, row int, score float32) {
 	i := r.block[q]
-	if r.queries.Labels[i] == r.gallery.Labels[row] || excluded(r.queries, r.gallery, i, int32(row)) {
+	if r.queries.Labels[i] == r.gallery.Labels[row] || Excluded(&r.queries, &r.gallery, i, int32(row)) {
 		return
 	}
 	r.tracks[q].count(int32(row), score)
 	r.floors[q] = r.tracks[q].floor()
 }
 
-// excluded says whether a gallery row is left out for a query.
-func excluded(queries, gallery Rows, query, row int32) bool {
+// Excluded reports whether a gallery row is left out for a query. Both must be rows of their sets.
+func Excluded(queries, gallery *Rows, query, row int32) bool {
 	return queries.IDs != nil && gallery.IDs != nil && queries.IDs[query] == gallery.IDs[row] ||
+		queries.Groups != nil && gallery.Groups != nil && queries.Groups[query] == gallery.Groups[row] ||
 		queries.Episodes != nil && gallery.Episodes != nil && queries.Episodes[query] != gallery.Episodes[row]
 }

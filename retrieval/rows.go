@@ -22,6 +22,9 @@ type Rows struct {
 	// IDs names the image of each row. A gallery row is left out for queries of the same ID: images of one class
 	// from one camera have one ID in re-identification. nil means that the set shares no image with the other.
 	IDs []int64
+	// Groups holds a second ID for each row, by which rows are left out in the same way. It is for images that have both a camera and a
+	// group, and is nil otherwise.
+	Groups []int64
 	// Episodes holds the few-shot episode of each row. A gallery row is left out for queries of another. nil means that there are none.
 	Episodes []int32
 }
@@ -36,6 +39,7 @@ func (r Rows) row(i int) []float32 { return r.X[i*r.Dim : (i+1)*r.Dim] }
 func (r Rows) Select(rows []int32) Rows {
 	out := Rows{X: r.gather(nil, rows), Dim: r.Dim}
 	out.Labels, out.IDs, out.Episodes = pick(r.Labels, rows), pick(r.IDs, rows), pick(r.Episodes, rows)
+	out.Groups = pick(r.Groups, rows)
 	return out
 }
 

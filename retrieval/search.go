@@ -107,7 +107,7 @@ func searchPart(ctx context.Context, found [][]Neighbor, queries Rows, gallery s
 	}
 	gallery.sweep(ctx, newScorer(opt, queries, block), part, parts, func(row int, scores []float32) {
 		for q, floor := range floors {
-			if scores[q] > floor && !excluded(queries, gallery.Rows, block[q], int32(row)) && gallery.has(int32(row)) {
+			if scores[q] > floor && !Excluded(&queries, &gallery.Rows, block[q], int32(row)) && gallery.has(int32(row)) {
 				found[q] = insert(found[q], Neighbor{int32(row), scores[q]}, k)
 				if len(found[q]) == k {
 					floors[q] = found[q][k-1].Score

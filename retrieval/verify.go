@@ -48,7 +48,7 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 		newScorer(opt, queries, consecutive(lo, hi)).sweep(ctx, gallery.X, func(row int, scores []float32) {
 			for k, s := range scores {
 				switch q, bin := lo+k, min(max(int((s+1)*(bins/2)), 0), bins-1); {
-				case excluded(queries, gallery, int32(q), int32(row)):
+				case Excluded(&queries, &gallery, int32(q), int32(row)):
 				case queries.Labels[q] == gallery.Labels[row]:
 					own[q] = max(own[q], s)
 					same[bin]++

@@ -4,9 +4,9 @@ import "github.com/metrixml/metrix/internal/gpurank"
 
 // gallery implements gpurank.Gallery.
 type gallery struct {
-	on                  *client
-	shape               gpurank.Shape
-	values, labels, ids handle
+	on                          *client
+	shape                       gpurank.Shape
+	values, labels, ids, groups handle
 }
 
 // IsGPU implements gpurank.Device.
@@ -26,6 +26,9 @@ func (a accelerator) Hold(shape gpurank.Shape, rows gpurank.Rows) (_ gpurank.Gal
 	if err == nil {
 		g.ids, err = upload(g.on, rows.IDs)
 	}
+	if err == nil {
+		g.groups, err = upload(g.on, rows.Groups)
+	}
 	if err != nil {
 		g.Release()
 		return nil, err
@@ -35,8 +38,8 @@ func (a accelerator) Hold(shape gpurank.Shape, rows gpurank.Rows) (_ gpurank.Gal
 
 // Release implements gpurank.Gallery.
 func (g *gallery) Release() {
-	g.on.free(g.values, g.labels, g.ids)
-	g.values, g.labels, g.ids = nil, nil, nil
+	g.on.free(g.values, g.labels, g.ids, g.groups)
+	g.values, g.labels, g.ids, g.groups = nil, nil, nil, nil
 }
 
 // Count implements gpurank.Gallery.
@@ -64,10 +67,11 @@ const talliesResult, similaritiesResult = 0, 1
 func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err error) {
 	defer nameStage(&err, "ranking")
 	v := newInvocation(g.on)
-	v.arguments = []handle{g.values, g.labels, g.ids}
+	v.arguments = []handle{g.values, g.labels, g.ids, g.groups}
 	send(v, b.X)
 	send(v, b.Labels)
 	send(v, b.IDs)
+	send(v, b.Groups)
 	send(v, b.Lower)
 	send(v, b.Upper)
 	results, err := v.start(g.on.once(purpose{name: "search", more: g.shape}, func() program { return searchProgram(g.shape) }))
@@ -82,11 +86,11 @@ func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err er
 func searchProgram(s gpurank.Shape) program {
 	b := &builder{function: &function{}, precision: "HIGHEST"} // not TF32, which the bound on the rounding does not cover
 	n := s.Queries()
-	rows := func(n int) (values, labels, ids tensor) {
-		return b.reshape(b.input("f32", n*s.Dim), n, s.Dim), b.input("i32", n), b.input("i64", n)
+	rows := func(n int) (values, labels, ids, groups tensor) {
+		return b.reshape(b.input("f32", n*s.Dim), n, s.Dim), b.input("i32", n), b.input("i64", n), b.input("i64", n)
 	}
-	values, labels, ids := rows(s.Gallery)
-	queries, ownLabels, ownIDs := rows(n)
+	values, labels, ids, groups := rows(s.Gallery)
+	queries, ownLabels, ownIDs, ownGroups := rows(n)
 	cube := tensor{dims: []int{n, s.Matches, s.Gallery}}
 	ends := func() tensor { return b.spread(b.reshape(b.input("f32", n*s.Matches), n, s.Matches), cube, 0, 1) }
 	lower := ends()
@@ -96,7 +100,8 @@ func searchProgram(s gpurank.Shape) program {
 	same := func(own, others tensor) tensor {
 		return b.compare("EQ", b.spread(own, similarities, 0), b.spread(others, similarities, 1))
 	}
-	similarities = b.do("select", b.do("or", same(ownLabels, labels), same(ownIDs, ids)), b.lowest(similarities), similarities)
+	related := b.do("or", same(ownIDs, ids), same(ownGroups, groups))
+	similarities = b.do("select", b.do("or", same(ownLabels, labels), related), b.lowest(similarities), similarities)
 
 	each := b.spread(similarities, cube, 0, 2)
 	above := b.compare("GT", each, upper)

@@ -47,7 +47,7 @@ func TestADeviceRanksAsTheHost(t *testing.T) {
 var searchOfSOP = gpurank.Shape{Gallery: 60502, Dim: 512, Matches: 12}
 
 func zeroRows(n, dim int) gpurank.Rows {
-	return gpurank.Rows{X: make([]float32, n*dim), Labels: make([]int32, n), IDs: make([]int64, n)}
+	return gpurank.Rows{X: make([]float32, n*dim), Labels: make([]int32, n), IDs: make([]int64, n), Groups: make([]int64, n)}
 }
 
 func zeroBlock(s gpurank.Shape) gpurank.Block {

@@ -30,11 +30,12 @@ type Gallery interface {
 	Release()
 }
 
-// Rows are embeddings, each with a label and an ID.
+// Rows are embeddings, each with a label, an ID and a group. A query is not compared with a row that shares one of the three.
 type Rows struct {
 	X      []float32
 	Labels []int32
 	IDs    []int64
+	Groups []int64
 }
 
 // Block has Shape.Queries rows, each with Shape.Matches windows of similarities. A window includes its ends.
@@ -65,7 +66,7 @@ func (s Shape) Queries() int {
 // masked, those that it gives out, a byte for each window and row, and an allowance for partial counts and cuBLAS.
 func (s Shape) Bytes() int64 {
 	const allowance = 64 << 20
-	rows := int64(s.Gallery+s.Queries()) * int64(4*s.Dim+4+8)
+	rows := int64(s.Gallery+s.Queries()) * int64(4*s.Dim+4+8+8)
 	forEachRow := 4*(2*s.Queries()+Shown) + s.Queries()*s.Matches
 	return rows + int64(s.Gallery)*int64(forEachRow) + allowance
 }

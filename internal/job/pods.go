@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -37,6 +38,17 @@ func (j *Job) PlanForPods(ctx context.Context, pods int, cores float64, timed bo
 		plan.Time = p.Duration(ctx, Machine{Cores: max(1, int(cores))})
 	}
 	return plan, nil
+}
+
+// takeNearDuplicates spares a pod the decoding that metrix job has done, whose outcome is a line of the recipe file.
+func (p *preparation) takeNearDuplicates() {
+	const mostBytes = 1 << 20
+	info, err := os.Stat(p.File)
+	if err != nil || p.Datasets == nil || !info.Mode().IsRegular() || info.Size() > mostBytes { // A pipe can be read only once.
+		return
+	}
+	text, _ := os.ReadFile(p.File) // The resolver reports the error.
+	p.Datasets.TakeNearDuplicates(string(text))
 }
 
 // isUnread reports whether a path is that of images or of a model that a dry run plans without. No run can be planned without its recipe.

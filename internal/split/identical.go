@@ -10,8 +10,8 @@ import (
 // A drawn split keeps identical files on one side. A given one may have them anywhere, so a query with an identical training file is not
 // scored, and an identical file in the gallery is no match. A published benchmark is scored as it is.
 
-// Pictures returns what identifies the images of a split, given the sums of their files. The boxes of one file are different images.
-func Pictures(s *dataset.Split, sums []uint64) []uint64 {
+// ImageSums returns what identifies the images of a split, given the sums of their files. The boxes of one file are different images.
+func ImageSums(s *dataset.Split, sums []uint64) []uint64 {
 	sums = slices.Clone(sums)
 	for i, im := range s.Images {
 		if sums[i] != 0 && !im.Box.Empty() {
@@ -21,14 +21,14 @@ func Pictures(s *dataset.Split, sums []uint64) []uint64 {
 	return sums
 }
 
-// Identical returns dataset.Split.Identical for some images, given their Pictures.
-func Identical(images []dataset.Image, pictures []uint64) []int {
-	type picture struct {
+// Identical returns dataset.Split.Identical for some images, given their ImageSums.
+func Identical(images []dataset.Image, imageSums []uint64) []int {
+	type identity struct {
 		sum            uint64
 		class, episode int
 	}
-	pairs := Equal(len(images), func(i int) (picture, bool) {
-		return picture{pictures[i], images[i].Class, images[i].Episode}, pictures[i] != 0
+	pairs := Equal(len(images), func(i int) (identity, bool) {
+		return identity{imageSums[i], images[i].Class, images[i].Episode}, imageSums[i] != 0
 	})
 	if !slices.ContainsFunc(pairs, func(pair [2]int) bool { return images[pair[0]] != images[pair[1]] }) { // A query may be in its own gallery.
 		return nil
@@ -37,8 +37,8 @@ func Identical(images []dataset.Image, pictures []uint64) []int {
 }
 
 // IdenticalInAnyClass is Identical for images that do not find their own files, whatever labels these have.
-func IdenticalInAnyClass(pictures []uint64) []int {
-	return firstOfPairs(len(pictures), Equal(len(pictures), func(i int) (uint64, bool) { return pictures[i], pictures[i] != 0 }))
+func IdenticalInAnyClass(imageSums []uint64) []int {
+	return firstOfPairs(len(imageSums), Equal(len(imageSums), func(i int) (uint64, bool) { return imageSums[i], imageSums[i] != 0 }))
 }
 
 func firstOfPairs(images int, pairs [][2]int) []int {
@@ -53,17 +53,17 @@ func firstOfPairs(images int, pairs [][2]int) []int {
 type Exposure struct {
 	Fitted Seen // Fitted has the files that the model was fitted on, in any dataset.
 	Files  Seen // Files has those of the training split of the scored dataset.
-	Images Seen // Images has the Pictures of that split.
+	Images Seen // Images has the ImageSums of that split.
 }
 
 // Unseen returns a fold without the queries that have an identical training image, which it counts in Copied, and without the others that
-// the model was fitted on. The fold's images are places in sums and in pictures.
-func (e Exposure) Unseen(f Fold, sums, pictures []uint64) (_ Fold, fitted int) {
+// the model was fitted on. The fold's images are places in sums and in imageSums.
+func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) (_ Fold, fitted int) {
 	queries, known := f.Queries, f.Known
 	f.Queries, f.Known = nil, 0
 	for k, q := range queries {
 		switch {
-		case e.Images.Among(pictures[q:q+1]) > 0:
+		case e.Images.Among(imageSums[q:q+1]) > 0:
 			f.Copied++
 		case e.Fitted.Among(sums[q:q+1]) > e.Files.Among(sums[q:q+1]): // The dataset's own split may divide the boxes of a file.
 			fitted++
@@ -85,7 +85,7 @@ func (p Plan) withoutCopies() (*Plan, error) {
 	if !p.minds() {
 		return &p, nil
 	}
-	p.pictures = Pictures(p.Pool, p.Sums)
+	p.imageSums = ImageSums(p.Pool, p.Sums)
 	if err := p.draw(); err != nil {
 		return nil, err
 	}
@@ -97,14 +97,14 @@ func (p Plan) withoutCopies() (*Plan, error) {
 
 // unseen returns a given fold without the queries that have an identical training file.
 func (p *Plan) unseen(f Fold) Fold {
-	if p.pictures == nil {
+	if p.imageSums == nil {
 		return f
 	}
-	f, _ = Exposure{Images: SeenIn(p.pictures, f.Train)}.Unseen(f, p.Sums, p.pictures)
+	f, _ = Exposure{Images: SeenIn(p.imageSums, f.Train)}.Unseen(f, p.Sums, p.imageSums)
 	return f
 }
 
 // hasCopies reports whether identical files make the test another than the set's own.
 func (p *Plan) hasCopies() bool {
-	return p.pictures != nil && (p.Test.Copied > 0 || p.Split(p.Test).Identical != nil)
+	return p.imageSums != nil && (p.Test.Copied > 0 || p.Split(p.Test).Identical != nil)
 }

@@ -49,15 +49,25 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 	if err != nil {
 		return nil, err
 	}
-	find := o.finder(ctx, set, plan.Pool)
-	if !plan.Inherited {
-		return plan.withThumbnails(find)
+	asked := answers{}
+	plan, err = plan.grouped(o.answering(asked, plan, o.finder(ctx, set, plan.Pool)), drawn, parent)
+	if err != nil {
+		return nil, err
 	}
-	pairs, err := plan.duplicatesOfAdded(find, parent)
+	plan.answers = asked
+	return plan, nil
+}
+
+// grouped returns the plan with the near-duplicates that a finder shows. drawn is the plan before it has inherited from the parent.
+func (p *Plan) grouped(find finder, drawn *Plan, parent *Record) (*Plan, error) {
+	if !p.Inherited {
+		return p.withThumbnails(find)
+	}
+	pairs, err := p.duplicatesOfAdded(find, parent)
 	if err != nil || len(pairs) == 0 {
-		return plan, err
+		return p, err
 	}
-	return parent.Apply(drawn.WithRelated(byThumbnails, pairs), r)
+	return parent.Apply(drawn.WithRelated(byThumbnails, pairs), drawn.recipe)
 }
 
 // usesThumbnails reports whether the plan scores images whose side has just been drawn, and whose near-duplicates no features will show.

@@ -87,13 +87,14 @@ func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*P
 	if f.Reading != nil {
 		p.reading = *f.Reading
 	}
+	p.groupsBesideCameras = f.Folds != nil && f.Folds.GroupsBesideCameras
 	if f.IsCatalogue() {
 		p.takeAsCatalogue()
 	}
 	groups, roles, valid := p.loadImages(f)
 	if valid && f.Folds != nil && how.Own {
 		if f.Folds.IgnoresCopies && p.Sums != nil {
-			p.pictures = Pictures(p.Pool, p.Sums)
+			p.imageSums = ImageSums(p.Pool, p.Sums)
 		}
 		valid = p.loadFolds(f, groups)
 		if valid && (roles == nil || slices.Equal(roles, p.Roles())) {

@@ -100,7 +100,7 @@ func TestEveryKindOfPlanIsLoadedAndMigratedAsItWasDrawn(t *testing.T) {
 			plan.reading = drawn.reading // The roles do not show whether the protocol has overruled the splits.
 			requireSamePlan(t, drawn, plan, "seed %d, stored %t", seed, stored)
 			edit(t, out, asOf070)
-			drawn.pictures = nil // A run of 0.7.0 goes on counting identical files.
+			drawn.imageSums = nil // A run of 0.7.0 goes on counting identical files.
 		}
 	}
 	require.Greater(t, opened, 60)

@@ -74,8 +74,8 @@ func (p *Plan) folds() *splitfile.Folds {
 	folds := &splitfile.Folds{
 		Protocol: p.Protocol, Given: p.Given, OwnValidation: p.OwnValidation, Folded: p.Folded, Bare: p.Bare, Division: p.division,
 		IgnoresGroups: !hasGroups(p.Pool) && (hasGroups(p.set.Train) || hasGroups(p.set.Test)),
-		IgnoresCopies: p.pictures != nil,
-		Stages:        Stages(p.recipe, p), Refit: p.recipe.Data.Refit,
+		IgnoresCopies: p.imageSums != nil, GroupsBesideCameras: p.groupsBesideCameras,
+		Stages: Stages(p.recipe, p), Refit: p.recipe.Data.Refit,
 		Test: p.Test.stored(), Final: splitfile.PlacesOf(p.Final), Featured: splitfile.PlacesOf(p.Featured), Fitted: splitfile.PlacesOf(p.fitted),
 	}
 	for _, f := range p.Validation {

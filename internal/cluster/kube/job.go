@@ -152,6 +152,7 @@ func (j *Job) Settings() string {
 	same := *j
 	same.Workers = 0
 	same.Kept = false
+	same.NearDuplicates = ""   // They change no result.
 	text, _ := same.render("") // manifest reports the error
 	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }

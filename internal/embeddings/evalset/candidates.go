@@ -11,8 +11,8 @@ import (
 // candidates are the queries of a dataset, of a search in an index or of stored embeddings, before those that the model was given are left out.
 type candidates struct {
 	split.Fold
-	sums, pictures []uint64 // The queries are places in these.
-	published      bool     // published says that they are those of a benchmark.
+	sums, imageSums []uint64 // The queries are places in these.
+	published       bool     // published says that they are those of a benchmark.
 }
 
 // unseenQueries are the candidates that are scored.
@@ -26,7 +26,7 @@ func (c candidates) unseen(e split.Exposure) unseenQueries {
 	if c.sums == nil || c.published && 2*e.Fitted.Among(pick(c.sums, c.Queries)) <= len(c.Queries) {
 		return unseenQueries{Fold: c.Fold}
 	}
-	fold, fitted := e.Unseen(c.Fold, c.sums, c.pictures)
+	fold, fitted := e.Unseen(c.Fold, c.sums, c.imageSums)
 	return unseenQueries{fold, fitted}
 }
 

@@ -154,8 +154,8 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 
 // withIDs gives the queries and the gallery of a test their IDs.
 func withIDs(test *dataset.Split, queries, gallery retrieval.Rows) (_, _ retrieval.Rows) {
-	ids := evaluate.IDsOf(test)
-	queries.IDs = ids[:test.Queries()]
-	gallery.IDs = ids[test.Gallery():]
+	relations := evaluate.RelationsOf(test)
+	relations.Give(&queries, 0, test.Queries())
+	relations.Give(&gallery, test.Gallery(), len(test.Images))
 	return queries, gallery
 }

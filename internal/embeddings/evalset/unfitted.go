@@ -34,13 +34,13 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	if sums, err = images.leaveOutSeen(exposure, sums); err != nil {
 		return Images{}, err
 	}
-	pictures := split.Pictures(images.Split, sums)
+	imageSums := split.ImageSums(images.Split, sums)
 	if !images.published {
 		images.Split = new(*images.Split)
-		images.Identical = split.Identical(images.Images, pictures)
+		images.Identical = split.Identical(images.Images, imageSums)
 	}
 	images.noteLeaks(c.record, sums)
-	images.note(sentence(evaluate.CopiesIn(images.Split, pictures)))
+	images.note(sentence(evaluate.CopiesIn(images.Split, imageSums)))
 	return images, checkScorable(images.Split, images.describe())
 }
 
@@ -101,12 +101,12 @@ func hashSplit(ctx context.Context, s *dataset.Split) ([]uint64, error) {
 
 // exposureTo returns that to a training split, given its sums.
 func exposureTo(training *dataset.Split, sums []uint64) split.Exposure {
-	return split.Exposure{Files: split.Seen{}.With(sums), Images: split.Seen{}.With(split.Pictures(training, sums))}
+	return split.Exposure{Files: split.Seen{}.With(sums), Images: split.Seen{}.With(split.ImageSums(training, sums))}
 }
 
 // leaveOutSeen takes from the queries those that the model was given. They stay in the gallery. It returns the sums of the new split.
 func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64, error) {
-	all := candidates{split.Fold{Queries: places(0, c.Queries()), Known: c.Known}, sums, split.Pictures(c.Split, sums), c.published}
+	all := candidates{split.Fold{Queries: places(0, c.Queries()), Known: c.Known}, sums, split.ImageSums(c.Split, sums), c.published}
 	kept := all.unseen(exposure)
 	if err := kept.check(c.describe()); err != nil || len(kept.Queries) == c.Queries() {
 		return sums, err
@@ -162,7 +162,7 @@ func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, qu
 
 // checkScorable refuses a test on which every model scores the same, as a run does. Each dataset of a combined pack must give a score.
 func checkScorable(test *dataset.Split, name string) error {
-	ids, gallery := evaluate.IDsOf(test), places(test.Gallery(), len(test.Images))
+	relations, gallery := evaluate.RelationsOf(test), places(test.Gallery(), len(test.Images))
 	queries := map[string][]int{}
 	for q := range test.Queries() {
 		queries[test.Dataset(q)] = append(queries[test.Dataset(q)], q)
@@ -172,7 +172,7 @@ func checkScorable(test *dataset.Split, name string) error {
 		if own != "" {
 			called = "part " + own + " of the " + name
 		}
-		flaw, remedy := split.Flaw(test.Images, split.Fold{Queries: queries[own], Gallery: gallery}, called, func(q, g int) bool { return ids[q] == ids[g] })
+		flaw, remedy := split.Flaw(test.Images, split.Fold{Queries: queries[own], Gallery: gallery}, called, relations.Hides)
 		if flaw != "" {
 			return nothingToScore(flaw, remedy)
 		}

@@ -45,10 +45,14 @@ type Observation struct {
 
 // Observe returns the observation of a row, without a value.
 func Observe(queries retrieval.Rows, i int) Observation {
-	if queries.IDs == nil {
-		return Observation{Class: queries.Labels[i], Group: int64(i)}
+	o := Observation{Class: queries.Labels[i], Group: int64(i)}
+	switch {
+	case queries.Groups != nil:
+		o.Group = queries.Groups[i]
+	case queries.IDs != nil:
+		o.Group = queries.IDs[i]
 	}
-	return Observation{Class: queries.Labels[i], Group: queries.IDs[i]}
+	return o
 }
 
 // Is returns the observation with the value 1 or 0.

@@ -11,6 +11,9 @@ type Folds struct {
 	IgnoresCopies bool   `json:"ignores_identical_files,omitempty"`
 	Division      string `json:"division"`
 
+	// GroupsBesideCameras says that the group of an image hides matches even if the image has a camera.
+	GroupsBesideCameras bool `json:"groups_beside_cameras,omitempty"`
+
 	// Stages are those of the run, whose data.refit is Refit.
 	Stages []string `json:"stages"`
 	Refit  string   `json:"refit"`

@@ -194,10 +194,7 @@ func (c *Classifier) classify(ctx context.Context, dst []search, queries retriev
 		return err
 	}
 	return parallel.Each(ctx, cmp.Or(opt.Threads, runtime.GOMAXPROCS(0)), len(near), func(q int) error {
-		leftOut := func(row int32) bool {
-			sameID := queries.IDs != nil && g.IDs != nil && queries.IDs[q] == g.IDs[row]
-			return sameID || queries.Episodes != nil && g.Episodes != nil && queries.Episodes[q] != g.Episodes[row]
-		}
+		leftOut := func(row int32) bool { return retrieval.Excluded(&queries, &g, int32(q), row) }
 		dst[q].alone = !slices.ContainsFunc(c.rows[queries.Labels[q]], func(row int32) bool { return !leftOut(row) })
 		if len(near[q]) > 0 {
 			chosen := c.Choose(queries.X[q*g.Dim:][:g.Dim], near[q], leftOut)

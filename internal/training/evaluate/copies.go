@@ -8,9 +8,6 @@ import (
 	"github.com/metrixml/metrix/internal/split"
 )
 
-// IDsOf returns the IDs of RowsOf.
-func IDsOf(test *dataset.Split) []int64 { return RowsOf(test, 0).IDs }
-
 // joinIdentical gives identical files one ID, so that none finds another. With cameras, a copy counts as taken by the camera of the first
 // file. Otherwise the groups of the two become one.
 func joinIdentical(ids []int64, test *dataset.Split) {
@@ -34,9 +31,9 @@ func joinIdentical(ids []int64, test *dataset.Split) {
 }
 
 // CopiesIn counts in a clause the queries with an identical file in the gallery that no camera or group hides from them. It is empty if
-// there are none. pictures are those of split.Pictures, and 0 where they are unknown.
-func CopiesIn(test *dataset.Split, pictures []uint64) string {
-	first := split.Identical(test.Images, pictures)
+// there are none. imageSums are those of split.ImageSums, and 0 where they are unknown.
+func CopiesIn(test *dataset.Split, imageSums []uint64) string {
+	first := split.Identical(test.Images, imageSums)
 	if first == nil {
 		return ""
 	}
@@ -77,17 +74,17 @@ func NearTraining(near, queries int) string {
 
 // pairsWithin pairs each query with an image of the gallery that has its key and its class, and with which it is compared.
 func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
-	ids := IDsOf(test)
-	members := map[[2]int][]int{} // Two with different IDs are enough for any query.
-	for g := test.Gallery(); g < len(ids); g++ {
+	relations := RelationsOf(test)
+	members := map[[2]int][]int{}
+	for g := test.Gallery(); g < len(test.Images); g++ {
 		k := [2]int{key(g), test.Images[g].Class}
-		if own := members[k]; len(own) == 0 || len(own) == 1 && ids[own[0]] != ids[g] {
+		if own := members[k]; !relations.standFor(own, g) {
 			members[k] = append(own, g)
 		}
 	}
 	for q := range test.Queries() {
 		own := members[[2]int{key(q), test.Images[q].Class}]
-		if at := slices.IndexFunc(own, func(g int) bool { return ids[g] != ids[q] }); at >= 0 {
+		if at := slices.IndexFunc(own, func(g int) bool { return !relations.Hides(q, g) }); at >= 0 {
 			pairs = append(pairs, [2]int{q, own[at]})
 		}
 	}
@@ -121,7 +118,7 @@ func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 	remedy := "Remove the copies, which `metrix data verify` lists."
 	all := []caveat{
 		{code: "copies", clause: Unscored(plan.Test.Copied, len(plan.Test.Queries)), remedy: remedy},
-		{code: "copies", clause: CopiesIn(test, split.Pictures(test, sums)), remedy: remedy},
+		{code: "copies", clause: CopiesIn(test, split.ImageSums(test, sums)), remedy: remedy},
 	}
 	if set, _ := plan.Source(); plan.Given && !set.IsPublished() {
 		pairs := slices.Concat(f.near, pairsWithin(test, func(k int) int { return int(plan.Groups[images[k]]) }))

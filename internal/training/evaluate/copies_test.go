@@ -11,12 +11,12 @@ import (
 func TestACopyTakesTheCameraOrJoinsTheGroupOfItsOriginal(t *testing.T) {
 	test := &dataset.Split{Classes: []string{"a"}, QueryImages: 1, Identical: []int{0, 0, 2}}
 	test.Images = []dataset.Image{{Path: "q", Camera: 1}, {Path: "copy", Camera: 2}, {Path: "other", Camera: 2}}
-	ids := IDsOf(test)
+	ids := RelationsOf(test).IDs
 	require.Equal(t, ids[0], ids[1])
 	require.NotEqual(t, ids[0], ids[2], "the second camera's own image is still a match")
 
 	test.Images = []dataset.Image{{Path: "q", Group: 1}, {Path: "copy", Group: 2}, {Path: "other", Group: 2}}
-	ids = IDsOf(test)
+	ids = RelationsOf(test).IDs
 	require.Equal(t, []int64{ids[0], ids[0], ids[0]}, ids)
 }
 

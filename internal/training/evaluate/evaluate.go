@@ -222,46 +222,6 @@ func (e *Embedder) block(dst []float32, pixels engine.Input, rows int, forward e
 	return nil
 }
 
-// RowsOf is room for the embeddings of a split, with labels and an id for each image. Those that one camera took of one class
-// share their id, so that none of them finds another, and so do a group of related images, identical files, and a query with its copy in the gallery.
-func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
-	n := len(split.Images)
-	rows := retrieval.Rows{X: make([]float32, n*dim), Dim: dim, Labels: split.Labels(), IDs: make([]int64, n)}
-	queries, grouped := map[dataset.Image]int{}, dividesClasses(split)
-	for i, im := range split.Images {
-		first, copied := queries[im]
-		switch {
-		case im.Camera > 0:
-			rows.IDs[i] = -(int64(im.Class)<<32 | int64(im.Camera))
-		case im.Group > 0 && grouped:
-			rows.IDs[i] = int64(n + im.Group)
-		case copied:
-			rows.IDs[i] = int64(first)
-		default:
-			if rows.IDs[i] = int64(i); i < split.QueryImages {
-				queries[im] = i
-			}
-		}
-		if im.Episode > 0 {
-			rows.Episodes = append(rows.Episodes, int32(im.Episode))
-		}
-	}
-	joinIdentical(rows.IDs, split)
-	return rows
-}
-
-// dividesClasses reports whether a class has images of two groups. Otherwise the groups are of classes, and would leave no match.
-func dividesClasses(split *dataset.Split) bool {
-	first := make([]int, len(split.Classes))
-	for _, im := range split.Images {
-		if first[im.Class] != 0 && first[im.Class] != 1+im.Group {
-			return true
-		}
-		first[im.Class] = 1 + im.Group
-	}
-	return false
-}
-
 // Queries returns the rows of a split that are queries and those they are compared with. They are
 // all rows twice, and no image finds itself, unless the split tells queries from a gallery. A row of zeros, which stands for
 // a broken image, gets a class of its own: it is neither scored nor a right answer.
@@ -278,6 +238,9 @@ func Queries(split *dataset.Split, rows retrieval.Rows) (queries, gallery retrie
 // Part is the rows [lo, hi).
 func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 	part := retrieval.Rows{X: rows.X[lo*rows.Dim : hi*rows.Dim], Dim: rows.Dim, Labels: rows.Labels[lo:hi], IDs: rows.IDs[lo:hi]}
+	if rows.Groups != nil {
+		part.Groups = rows.Groups[lo:hi]
+	}
 	if len(rows.Episodes) == rows.Len() {
 		part.Episodes = rows.Episodes[lo:hi]
 	}
@@ -286,7 +249,7 @@ func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 
 // Geometry measures alignment, uniformity and utilisation, with and without mixes of the rows.
 func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe, threads int) (*retrieval.Geometry, error) {
-	train.IDs, train.Episodes = nil, nil // they number other images than those of test
+	train.IDs, train.Groups, train.Episodes = nil, nil, nil // they number other images than those of test
 	mixedTest, mixedTrain := mixEach(test, r, 1), mixEach(train, r, 0)
 	rows := 5 * test.Len() // uniformity and utilisation, without and with mixed rows, which double those of uniformity
 	compared := progress.Begin(ctx, "embeddings compared for the geometry", rows)

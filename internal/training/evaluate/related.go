@@ -39,11 +39,11 @@ type classOfImages struct {
 	limit  float32
 }
 
-// nearLimits returns the classes of a split, or nil if none has two unrelated images. embedding returns that of an image, with its ID.
-func nearLimits(split *dataset.Split, embedding func(i int32) ([]float32, int64), nearDuplicate float32) []classOfImages {
+// nearLimits returns the classes of a split, or nil if none has two unrelated images. locate returns the row of an image.
+func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int32), nearDuplicate float32) []classOfImages {
 	classes, widest := make([]classOfImages, len(split.Classes)), make([]float32, len(split.Classes))
 	for i, im := range split.Images {
-		if x, _ := embedding(int32(i)); !IsZero(x) {
+		if !IsZero(embeddingOf(locate(int32(i)))) {
 			classes[im.Class].images = append(classes[im.Class].images, int32(i))
 		}
 	}
@@ -54,11 +54,12 @@ func nearLimits(split *dataset.Split, embedding func(i int32) ([]float32, int64)
 			return naturally(path.Base(split.Images[a].Path), path.Base(split.Images[b].Path))
 		})
 		for k, i := range own {
-			x, id := embedding(i)
-			y, otherID := embedding(own[(k+len(own)/2)%len(own)])
-			if id == otherID {
+			rows, row := locate(i)
+			others, other := locate(own[(k+len(own)/2)%len(own)])
+			if retrieval.Excluded(rows, others, row, other) {
 				continue
 			}
+			x, y := embeddingOf(rows, row), embeddingOf(others, other)
 			d := float32(1)
 			for k, v := range x {
 				d -= float32(v * y[k])
@@ -80,21 +81,21 @@ func nearLimits(split *dataset.Split, embedding func(i int32) ([]float32, int64)
 	return classes
 }
 
-func embeddingOf(rows retrieval.Rows, i int32) ([]float32, int64) {
-	return rows.X[int(i)*rows.Dim:][:rows.Dim], rows.IDs[i]
+func embeddingOf(rows *retrieval.Rows, i int32) []float32 {
+	return rows.X[int(i)*rows.Dim:][:rows.Dim]
 }
 
 // FindNear pairs each query of a test with a near-duplicate in the gallery, if it has one. Unlike FindRelated, it searches only for queries.
 func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retrieval.Rows, nearDuplicate float32, threads int) (pairs [][2]int, err error) {
 	first := int32(test.Gallery())
-	embedding := func(i int32) ([]float32, int64) {
+	locate := func(i int32) (*retrieval.Rows, int32) {
 		if i < first {
-			return embeddingOf(queries, i)
+			return &queries, i
 		}
-		return embeddingOf(gallery, i-first)
+		return &gallery, i - first
 	}
 	queries.Episodes, gallery.Episodes = nil, nil
-	for _, class := range nearLimits(test, embedding, nearDuplicate) {
+	for _, class := range nearLimits(test, locate, nearDuplicate) {
 		var asked, searched []int32
 		for _, i := range class.images {
 			if int(i) < test.Queries() {
@@ -123,14 +124,14 @@ func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retriev
 // FindRelated compares the images of each class with each other. rows are those of RowsOf.
 func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, nearDuplicate float32, threads int) (r Related, err error) {
 	const neighbours, window = 8, 2
-	embedding := func(i int32) ([]float32, int64) { return embeddingOf(rows, i) }
-	for _, c := range nearLimits(split, embedding, nearDuplicate) {
+	rows.Episodes = nil
+	locate := func(i int32) (*retrieval.Rows, int32) { return &rows, i }
+	for _, c := range nearLimits(split, locate, nearDuplicate) {
 		own, limit := c.images, c.limit
 		if len(own) < 2 {
 			continue
 		}
 		class := rows.Select(own)
-		class.Episodes = nil
 		found, err := retrieval.Search(ctx, class, class, 0, len(own), neighbours, retrieval.Options{Threads: threads})
 		if err != nil {
 			return r, err

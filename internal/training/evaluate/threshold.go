@@ -99,7 +99,7 @@ func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows,
 	queries = queries.Select(chosen)
 	for _, rows := range []*retrieval.Rows{&queries, &gallery} {
 		if withoutOwnClass {
-			rows.IDs = make([]int64, rows.Len())
+			rows.IDs, rows.Groups = make([]int64, rows.Len()), nil
 			for i, label := range rows.Labels {
 				rows.IDs[i] = int64(label)
 			}

@@ -73,7 +73,7 @@ func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, 
 	want := make([]float32, len(sample)*n)
 	err := retrieval.Scan(ctx, queries, s.gallery, nil, func(row int, scores []float32) {
 		for i, score := range scores {
-			if queries.Labels[i] == s.gallery.Labels[row] || queries.IDs[i] == s.gallery.IDs[row] {
+			if queries.Labels[i] == s.gallery.Labels[row] || retrieval.Excluded(&queries, &s.gallery, int32(i), int32(row)) {
 				score = float32(math.Inf(-1))
 			}
 			want[i*n+row] = score

@@ -81,7 +81,7 @@ func (s *search) score(ctx context.Context, block []query, list func(q *query, r
 func (s *search) findMatches(ctx context.Context, block []query) error {
 	matches := func(q *query, rows []int32) []int32 {
 		for _, row := range s.classes[s.queries.Labels[q.row]] {
-			if s.gallery.IDs[row] != s.queries.IDs[q.row] {
+			if !retrieval.Excluded(&s.queries, &s.gallery, q.row, row) {
 				rows = append(rows, row)
 				q.matches++
 			}

@@ -93,10 +93,10 @@ func (r *Ranker) searchFor(queries, gallery retrieval.Rows, lo, hi int) *search 
 	return s
 }
 
-// isComplete reports whether all rows are whole, and have a label and an ID.
+// isComplete reports whether all rows are whole, and have a label and an ID, and a group if any has one.
 func isComplete(r retrieval.Rows) bool {
 	n := r.Len()
-	return n > 0 && len(r.X) == n*r.Dim && len(r.Labels) == n && len(r.IDs) == n
+	return n > 0 && len(r.X) == n*r.Dim && len(r.Labels) == n && len(r.IDs) == n && (r.Groups == nil || len(r.Groups) == n)
 }
 
 func (r *Ranker) sayOnHost(why string) { r.say("the host ranks, since " + why) }

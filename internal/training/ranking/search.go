@@ -31,6 +31,9 @@ type search struct {
 }
 
 func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
+	if queries.Groups == nil || gallery.Groups == nil { // A device has one program, and the IDs hide nothing further.
+		queries.Groups, gallery.Groups = queries.IDs, gallery.IDs
+	}
 	s := &search{queries: queries, gallery: gallery, lo: lo, classes: map[int32][]int32{}, results: make([]retrieval.Result, hi-lo)}
 	s.shape = gpurank.Shape{Gallery: gallery.Len(), Dim: gallery.Dim}
 	for row, label := range gallery.Labels {
@@ -81,7 +84,7 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 // hold uploads the gallery to all devices. After an error, some of the results are nil.
 func (s *search) hold(ctx context.Context, devices []gpurank.Device) ([]gpurank.Gallery, error) {
 	held := make([]gpurank.Gallery, len(devices))
-	rows := gpurank.Rows{X: s.gallery.X, Labels: s.gallery.Labels, IDs: s.gallery.IDs}
+	rows := gpurank.Rows{X: s.gallery.X, Labels: s.gallery.Labels, IDs: s.gallery.IDs, Groups: s.gallery.Groups}
 	return held, parallel.Each(ctx, len(devices), len(devices), func(i int) (err error) {
 		held[i], err = devices[i].Hold(s.shape, rows)
 		return err
@@ -150,7 +153,7 @@ type space struct {
 
 func newSpace(s gpurank.Shape) *space {
 	n := s.Queries()
-	rows := gpurank.Rows{X: make([]float32, n*s.Dim), Labels: make([]int32, n), IDs: make([]int64, n)}
+	rows := gpurank.Rows{X: make([]float32, n*s.Dim), Labels: make([]int32, n), IDs: make([]int64, n), Groups: make([]int64, n)}
 	block := gpurank.Block{Rows: rows, Lower: make([]float32, n*s.Matches), Upper: make([]float32, n*s.Matches)}
 	return &space{block: block, tallies: make([]gpurank.Tally, n*s.Matches)}
 }
@@ -170,6 +173,7 @@ func (s *search) fill(dst *gpurank.Block, block []query) {
 		copy(dst.X[i*dim:], s.queries.X[int(q.row)*dim:][:dim])
 		dst.Labels[i] = s.queries.Labels[q.row]
 		dst.IDs[i] = s.queries.IDs[q.row]
+		dst.Groups[i] = s.queries.Groups[q.row]
 		for j, w := range q.windows {
 			at := i*s.shape.Matches + j
 			dst.Lower[at], dst.Upper[at] = s.ends(w)

@@ -72,7 +72,7 @@ func (g gallery) each(b gpurank.Block, n int, visit func(query, row int, similar
 	dim := g.shape.Dim
 	return retrieval.Scan(context.Background(), retrieval.Rows{X: b.X[:n*dim], Dim: dim}, retrieval.Rows{X: g.rows.X, Dim: dim}, nil, func(row int, scores []float32) {
 		for i, score := range scores {
-			if b.Labels[i] == g.rows.Labels[row] || b.IDs[i] == g.rows.IDs[row] {
+			if b.Labels[i] == g.rows.Labels[row] || b.IDs[i] == g.rows.IDs[row] || b.Groups[i] == g.rows.Groups[row] {
 				score = float32(math.Inf(-1))
 			} else if g.Error != nil {
 				score += g.Error(b.IDs[i], row)

@@ -34,13 +34,19 @@ func Searches() []Search {
 		others.IDs[i] += n
 		others.Labels[i] *= 2
 	}
+	cameras := changed(func(r retrieval.Rows, i int) { r.IDs[i] = -(int64(r.Labels[i])<<32 | int64(i%3)) })
+	both := cameras
+	for i := range n {
+		both.Groups = append(both.Groups, int64(i%5))
+	}
 	return []Search{
 		whole("all rows", plain),
 		{"a worker's share", plain, plain, 131, 397},
 		{"one query", plain, plain, 7, 8},
 		{"sampled queries", plain.Select(sample), plain, 0, len(sample)},
 		{"a gallery of other images", others, plain, 0, n},
-		whole("cameras", changed(func(r retrieval.Rows, i int) { r.IDs[i] = -(int64(r.Labels[i])<<32 | int64(i%3)) })),
+		whole("cameras", cameras),
+		whole("cameras and groups", both),
 		whole("groups across classes", changed(func(r retrieval.Rows, i int) { r.IDs[i] = int64(i / 3) })),
 		whole("ties of two", changed(func(r retrieval.Rows, i int) { copy(r.X[i*dim:][:dim], plain.X[i%(n/2)*dim:]) })),
 		whole("ties of five", changed(func(r retrieval.Rows, i int) { copy(r.X[i*dim:][:dim], plain.X[i%(n/5)*dim:]) })),

@@ -1,0 +1,109 @@
+package split
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/thumbnail"
+)
+
+// metrix job draws a split to plan a run, and the pods draw it again while they hold GPUs. So the command tells them what its finder has
+// answered, in a comment of their recipe. An answer counts only for the same question about the same files, so it changes no result.
+
+// answersTitle begins that comment.
+const answersTitle = "# The near-duplicates among the images, which need not be decoded again: "
+
+// answers has the pairs of a finder by the hash of its question. Each place is stored as its difference from the one before.
+type answers map[string][]int
+
+// NearDuplicates returns the line for Opener.TakeNearDuplicates. It is empty if the draw has needed no thumbnails.
+func (p *Plan) NearDuplicates() string {
+	if len(p.answers) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(p.answers) // Strings and integers cannot fail.
+	return answersTitle + string(text) + "\n"
+}
+
+// NearDuplicatesIn returns that line of a recipe's text, or "".
+func NearDuplicatesIn(text string) string {
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, answersTitle) {
+			return line
+		}
+	}
+	return ""
+}
+
+// TakeNearDuplicates has the opener use that line of a recipe's text. Without a valid one, it decodes the images.
+func (o *Opener) TakeNearDuplicates(text string) {
+	var told answers
+	if json.Unmarshal([]byte(strings.TrimPrefix(NearDuplicatesIn(text), answersTitle)), &told) != nil {
+		return
+	}
+	o.comparing.Lock()
+	defer o.comparing.Unlock()
+	o.told = told
+}
+
+// answering returns a finder for the pool of a plan that asks another only what the opener was not told. It adds its answers to dst.
+func (o *Opener) answering(dst answers, p *Plan, find finder) finder {
+	return func(classes [][]int) (pairs [][2]int, err error) {
+		question := p.question(classes)
+		o.comparing.Lock()
+		steps, told := o.told[question]
+		o.comparing.Unlock()
+		pairs, valid := p.pairsOf(steps)
+		if !told || !valid {
+			pairs, err = find(classes)
+		}
+		dst[question] = stepsOf(pairs)
+		return pairs, err
+	}
+}
+
+// question identifies all that the pairs within some classes follow from.
+func (p *Plan) question(classes [][]int) string {
+	h := sha256.New()
+	fmt.Fprintln(h, thumbnail.Version)
+	var words []byte
+	for _, class := range classes {
+		words = binary.AppendUvarint(words[:0], uint64(len(class)))
+		for _, i := range class {
+			box := p.Pool.Images[i].Box
+			words = binary.LittleEndian.AppendUint64(words, p.Sums[i])
+			for _, n := range []int{i, box.Min.X, box.Min.Y, box.Max.X, box.Max.Y} {
+				words = binary.AppendVarint(words, int64(n))
+			}
+		}
+		h.Write(words)
+	}
+	return fmt.Sprintf("%.16x", h.Sum(nil))
+}
+
+func stepsOf(pairs [][2]int) []int {
+	steps, last := make([]int, 0, 2*len(pairs)), 0
+	for _, pair := range pairs {
+		steps = append(steps, pair[0]-last, pair[1]-pair[0])
+		last = pair[1]
+	}
+	return steps
+}
+
+// pairsOf is the inverse of stepsOf. The pairs are valid if each has two images of one class.
+func (p *Plan) pairsOf(steps []int) (pairs [][2]int, valid bool) {
+	images, last := p.Pool.Images, 0
+	for ; len(steps) >= 2; steps = steps[2:] {
+		a := last + steps[0]
+		b := a + steps[1]
+		if min(a, b) < 0 || max(a, b) >= len(images) || images[a].Class != images[b].Class {
+			return nil, false
+		}
+		pairs = append(pairs, [2]int{a, b})
+		last = b
+	}
+	return pairs, len(steps) == 0
+}

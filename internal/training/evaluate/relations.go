@@ -1,0 +1,102 @@
+package evaluate
+
+import (
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// RowsOf is room for the embeddings of a split, with the label, the Relations and the episode of each image.
+func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
+	n := len(split.Images)
+	rows := retrieval.Rows{X: make([]float32, n*dim), Dim: dim, Labels: split.Labels()}
+	RelationsOf(split).Give(&rows, 0, n)
+	for _, im := range split.Images {
+		if im.Episode > 0 {
+			rows.Episodes = append(rows.Episodes, int32(im.Episode))
+		}
+	}
+	return rows
+}
+
+// Relations say which images of a split do not find each other: those that one camera took of one class, a group of related images,
+// identical files, and a query with its copy in the gallery. The rows have only IDs and Groups.
+type Relations retrieval.Rows
+
+// RelationsOf returns those of a split.
+func RelationsOf(split *dataset.Split) *Relations {
+	grouped := dividesClasses(split)
+	r := &Relations{IDs: idsOf(split, true, grouped)}
+	if grouped && !split.CamerasAlone && split.HasGroupsBesideCameras() {
+		r.Groups = idsOf(split, false, true)
+	}
+	return r
+}
+
+// Give gives some rows the relations of the images [lo, hi).
+func (r *Relations) Give(dst *retrieval.Rows, lo, hi int) {
+	dst.IDs = r.IDs[lo:hi]
+	if r.Groups != nil {
+		dst.Groups = r.Groups[lo:hi]
+	}
+}
+
+// Hides reports whether a query does not find an image.
+func (r *Relations) Hides(query, image int) bool {
+	rows := (*retrieval.Rows)(r)
+	return retrieval.Excluded(rows, rows, int32(query), int32(image))
+}
+
+// standFor reports whether each query that finds an image also finds one of some others, for which it has reported false. Of those, at
+// most two have one ID and two have one group, so no query is hidden from five.
+func (r *Relations) standFor(others []int, image int) bool {
+	var ofID, ofGroup int
+	for _, other := range others {
+		sameID := r.IDs[other] == r.IDs[image]
+		sameGroup := r.Groups != nil && r.Groups[other] == r.Groups[image]
+		switch {
+		case sameID && (sameGroup || r.Groups == nil):
+			return true
+		case sameID:
+			ofID++
+		case sameGroup:
+			ofGroup++
+		}
+	}
+	return ofID == 2 || ofGroup == 2 || len(others) == 5
+}
+
+// idsOf returns an ID for each image. It is that of its camera or else of its group, as far as these count, or else its own.
+func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
+	n := len(split.Images)
+	ids, queries := make([]int64, n), map[dataset.Image]int{}
+	for i, im := range split.Images {
+		first, copied := queries[im]
+		switch {
+		case im.Camera > 0 && cameras:
+			ids[i] = -(int64(im.Class)<<32 | int64(im.Camera))
+		case im.Group > 0 && groups:
+			ids[i] = int64(n + im.Group)
+		case copied:
+			ids[i] = int64(first)
+		default:
+			ids[i] = int64(i)
+			if i < split.QueryImages {
+				queries[im] = i
+			}
+		}
+	}
+	joinIdentical(ids, split)
+	return ids
+}
+
+// dividesClasses reports whether a class has images of two groups. Otherwise the groups are of classes, and would leave no match.
+func dividesClasses(split *dataset.Split) bool {
+	first := make([]int, len(split.Classes))
+	for _, im := range split.Images {
+		if first[im.Class] != 0 && first[im.Class] != 1+im.Group {
+			return true
+		}
+		first[im.Class] = 1 + im.Group
+	}
+	return false
+}
