@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/csv"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -16,15 +17,35 @@ var (
 	negative = regexp.MustCompile(`^-\d+(\.\d+)?$`)
 )
 
+const months = `jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?|oct(ober)?|nov(ember)?|dec(ember)?`
+
+var (
+	// numeric has no other letters than those of an exponent, a date or a time.
+	numeric = regexp.MustCompile(`(?i)^(\PL|[\d.]e[-+]?\d|\dt\d|\d ?[ap]m|` + months + `)+$`)
+	// plainInteger is shown and saved by a spreadsheet as it was written.
+	plainInteger = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
+	constant     = regexp.MustCompile(`(?i)^\s*(true|false|#n/a)\s*$`)
+)
+
+// isConverted reports whether a spreadsheet would replace a text by a number, a date or a constant that may read otherwise.
+func isConverted(text string) bool {
+	isNumeric := strings.ContainsAny(text, "0123456789") && numeric.MatchString(text)
+	return isNumeric && !plainInteger.MatchString(text) || constant.MatchString(text)
+}
+
 // CSV writes rows as a file in which no cell is a formula. Cell reads its cells back.
-func CSV(rows [][]string) ([]byte, error) {
+//
+// In the columns with the indices names, such texts as 007, 1e-3 and 1-2 get the mark too, which Cell leaves there. Labels are no such
+// columns: they are often numbers, and scripts join them with other tables.
+func CSV(rows [][]string, names ...int) ([]byte, error) {
 	var b bytes.Buffer
 	w := csv.NewWriter(&b)
 	var cells []string
 	for _, row := range rows {
 		cells = cells[:0]
-		for _, text := range row {
-			if formula.MatchString(text) && !negative.MatchString(text) {
+		for i, text := range row {
+			isFormula := formula.MatchString(text) && !negative.MatchString(text)
+			if isFormula || slices.Contains(names, i) && isConverted(text) {
 				text = mark + text
 			}
 			cells = append(cells, text)

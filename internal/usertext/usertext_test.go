@@ -75,3 +75,16 @@ func FuzzCell(f *testing.F) {
 		require.Equal(t, strings.TrimSpace(label), Cell(row[1]))
 	})
 }
+
+func TestOnlyNamesThatASpreadsheetWouldChangeAreMarked(t *testing.T) {
+	for prefix, names := range map[string][]string{
+		mark: {"007", "0.10", "1e-3", "1E5", "1-2", "3/4", "-0.10", "-2+3", "5%", "12:30", "3 pm", "2026-01-05T10:00", "MARCH1", "1-dec", "true", "123456789012"},
+		"":   {"0", "42", "e5", "t1", "v1.2", "lr=1e-3", "may", "resnet50", "2x", "decay1", "", "商品1"},
+	} {
+		for _, name := range names {
+			text, err := CSV([][]string{{"0.10", name}}, 1)
+			require.NoError(t, err)
+			require.Equal(t, "0.10,"+prefix+name+"\n", string(text))
+		}
+	}
+}

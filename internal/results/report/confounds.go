@@ -151,7 +151,7 @@ func Confounds(rows []*Row) []string {
 	sharing := map[string][]string{} // the names of the rows with a text
 	unlike := 0
 	for _, row := range rows {
-		own := mismatchesOf(row, rows[0])
+		own := mismatchesOf(row, firstOf(rows))
 		for _, m := range own {
 			if sharing[m.String()] == nil {
 				texts = append(texts, m.String())

@@ -10,7 +10,11 @@ import (
 // csv writes the table with one plain number in a cell, and nothing where there is none. A deviation has a column of its own.
 func (t *Table) csv() ([]byte, error) {
 	rows := make([][]string, 1+len(t.Rows))
+	var names []int
 	for _, c := range t.columns(inCSV) {
+		if c.isText {
+			names = append(names, len(rows[0]))
+		}
 		title := cmp.Or(c.csv, c.title)
 		rows[0] = append(rows[0], title)
 		if c.isMean {
@@ -28,5 +32,5 @@ func (t *Table) csv() ([]byte, error) {
 			}
 		}
 	}
-	return usertext.CSV(rows)
+	return usertext.CSV(rows, names...)
 }

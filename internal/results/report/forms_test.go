@@ -163,6 +163,23 @@ func TestNamesStayTextInASpreadsheet(t *testing.T) {
 	}
 }
 
+func TestANameThatLooksLikeANumberStaysText(t *testing.T) {
+	cells := csvOf(t, Tabulate([]*Row{scoredRow(t, "007", onValidation, scores{8, 1, 5}), scoredRow(t, "1e-3", onValidation, scores{7, 2, 4})}))
+	require.Equal(t, []string{"' 007", "' 1e-3"}, columnOf(cells, "name"))
+	require.Equal(t, []string{"", "' 007"}, columnOf(cells, "delta from"))
+	require.Equal(t, []string{"", "-10.0"}, columnOf(cells, "delta R@1"))
+}
+
+func TestDifferencesPassOverAFirstRowThatHasFailed(t *testing.T) {
+	failed := scoredRow(t, "a", onValidation, scores{8, 1, 5})
+	failed.Runs[0].State, failed.Runs[0].Result = Failed, nil
+	table := Tabulate([]*Row{failed, scoredRow(t, "b", onValidation, scores{8, 1, 5}), scoredRow(t, "c", onValidation, scores{7, 2, 4})})
+	require.Equal(t, []string{"", "", "-10.0"}, columnOf(csvOf(t, table), "delta R@1"))
+	require.Equal(t, []string{"", "", "b"}, columnOf(csvOf(t, table), "delta from"))
+	require.Contains(t, table.Caption(), "from the first row that has not failed.")
+	require.NotNil(t, table.Rows[2].Difference)
+}
+
 func TestNamesStayTextInLaTeX(t *testing.T) {
 	for name, want := range map[string]string{
 		`\x{50%} a_b & $#`: `\textbackslash{}x\{50\%\} a\_b \& \$\#`,

@@ -43,12 +43,16 @@ func (t *Table) differenceCaption(in form) (all []string) {
 	if !t.anyRow(func(r *tableRow) bool { return r.shownComparison() != nil }) {
 		return nil
 	}
-	base := "the first row"
+	first := "the first row"
+	if firstOf(t.from) != t.from[0] {
+		first += " that has not failed"
+	}
+	base := first
 	if t.hasGains() {
 		base = "the baseline with the same loss and without mixup"
 	}
 	if t.hasGains() && t.anyRow(func(r *tableRow) bool { return !r.ofPaper }) {
-		base += ", or else from the first row"
+		base += ", or else from " + first
 	}
 	standardError := "paired by query and seed, and clustered by class"
 	if t.anyRow((*tableRow).isUnpaired) {

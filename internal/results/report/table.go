@@ -105,7 +105,8 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 	} else if len(evaluated) == 1 {
 		t.ScoresOf = evaluated[0]
 	}
-	for i, row := range rows {
+	first := firstOf(rows)
+	for _, row := range rows {
 		out := tabulateRow(row, scores)
 		out.Gain = m.gainOf(row)
 		scored := scoredOn(t.DeliveredScoresOf, row.Runs)
@@ -121,14 +122,14 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		if out.Delivered != nil {
 			out.Delivered.MAPAtRComparison = c.mapAtR
 		}
-		if i > 0 {
-			out.Difference = m.difference(rows[0], row, name, scores)
+		if row != first {
+			out.Difference = m.difference(first, row, name, scores)
 		}
-		if i > 0 && out.TestRecallAt1 != nil {
-			out.TestDifference = m.difference(rows[0], row, "best on test", bestOnTest)
+		if row != first && out.TestRecallAt1 != nil {
+			out.TestDifference = m.difference(first, row, "best on test", bestOnTest)
 		}
 		out.Warnings = append(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf)...)
-		out.Warnings = append(out.Warnings, mismatchWarnings(row, rows[0])...)
+		out.Warnings = append(out.Warnings, mismatchWarnings(row, first)...)
 		t.Seeds = len(row.Runs)
 		t.Rows = append(t.Rows, out)
 	}
@@ -139,7 +140,18 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 }
 
 // baseOf returns the row with which a row is compared: its baseline in the paper, or the first.
-func baseOf(row *Row, rows []*Row) *Row { return cmp.Or(row.Baseline, rows[0]) }
+func baseOf(row *Row, rows []*Row) *Row { return cmp.Or(row.Baseline, firstOf(rows)) }
+
+// firstOf returns the row that counts as the first. Rows whose runs have all failed are passed over, unless there are no others.
+func firstOf(rows []*Row) (first *Row) {
+	for _, row := range rows {
+		if slices.ContainsFunc(row.Runs, func(r *Run) bool { return r.State != Failed }) {
+			return row
+		}
+		first = cmp.Or(first, row)
+	}
+	return first
+}
 
 func tabulateRow(row *Row, scores view) tableRow {
 	out := tableRow{
