@@ -31,6 +31,8 @@ type Model struct {
 	Params, Buffers []float32
 	// Metadata is written to an ONNX file's metadata_props, and to the header of a safetensors file.
 	Metadata map[string]string
+	// Extra are tensors that a safetensors file has after those of the network. An ONNX file lacks them.
+	Extra []checkpoint.Tensor
 }
 
 // check says in a sentence why a model cannot be written.
@@ -74,7 +76,7 @@ func write(w io.Writer, format Format, m Model) error {
 	if len(m.Metadata) > 0 {
 		w = &withMetadata{w: w, metadata: m.Metadata}
 	}
-	return checkpoint.WriteTensors(w, Tensors(m.Network, m.Params, m.Buffers))
+	return checkpoint.WriteTensors(w, append(Tensors(m.Network, m.Params, m.Buffers), m.Extra...))
 }
 
 // ErrExists is returned by Export for a file that is there and must not be overwritten.

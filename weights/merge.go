@@ -1,6 +1,10 @@
 package weights
 
 import (
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -31,4 +35,17 @@ func Merge(m Model, plain *model.Network) Model {
 		}
 	}
 	return Model{Network: plain, Params: params, Buffers: m.Buffers, Metadata: m.Metadata}
+}
+
+// Adapted returns the tensors of a model that Merge drops or changes: the matrices of LoRA, and the weights that they stand beside.
+func Adapted(m Model) []checkpoint.Tensor {
+	all := Tensors(m.Network, m.Params, m.Buffers)
+	beside := map[string]bool{}
+	for _, t := range all {
+		if layer, _, isAdapter := strings.Cut(t.Name, ".lora_"); isAdapter {
+			beside[t.Name] = true
+			beside[layer+".weight"] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(t checkpoint.Tensor) bool { return !beside[t.Name] })
 }

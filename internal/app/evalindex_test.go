@@ -124,6 +124,32 @@ func TestAnExportAndItsRunShareTheirIndexes(t *testing.T) {
 	require.Contains(t, refusal(t, "search", "m.safetensors", "--index", "0.npy", "photos/c01/1.png"), "another model", "its weights were changed")
 }
 
+func TestAnExportWithLoRAHasTheBitsOfItsRun(t *testing.T) {
+	inFolder(t)
+	images, _ := patterned(t)
+	embedded := func(model string) []float32 {
+		file := filepath.Join(t.TempDir(), "x.npy")
+		says(t, "embed", model, images, "--out", file)
+		s, err := vectors.Read(file)
+		require.NoError(t, err)
+		return s.X
+	}
+	run := disturbed(t, "arch: vit4, width: 32, lora: 2, pretrained: elsewhere, head: residual", "size: 32")
+	want := embedded(run)
+	says(t, "export", run, "--out", "folder", "--format", "huggingface")
+	says(t, "export", "folder", "--out", "m.safetensors")
+	require.Equal(t, want, embedded("folder"))
+	require.Equal(t, want, embedded("m.safetensors"))
+
+	file, err := os.ReadFile("m.safetensors")
+	require.NoError(t, err)
+	file[len(file)-1]++ // The unmerged tensors come last.
+	require.NoError(t, os.WriteFile("m.safetensors", file, 0o644))
+	merged := embedded("m.safetensors")
+	require.NotEqual(t, want, merged)
+	require.InDeltaSlice(t, want, merged, 1e-5, "the merged weights count in a file that has changed")
+}
+
 func TestAnUpdateKeepsHowLabelsAreRead(t *testing.T) {
 	inFolder(t)
 	model := disturbed(t, "arch: conv4, width: 8, dim: 8", "size: 32")

@@ -117,8 +117,6 @@ func TestExportToHuggingFace(t *testing.T) {
 		_, _, _, err := execute(newExport(), run, "--format", "huggingface", "--out", folder)
 		require.NoError(t, err, c)
 		switch want, got := embedded(run, folder+"-run.npy"), embedded(folder, folder+".npy"); {
-		case strings.Contains(c[0], "lora"):
-			require.InDeltaSlice(t, want, got, 1e-5, "%s: merged weights round otherwise", c)
 		case strings.Contains(c[1], "bilinear"):
 			require.InDeltaSlice(t, want, got, 1e-2, "%s: the folder has Pillow's pixels", c)
 		default:

@@ -111,7 +111,7 @@ func TestAModelStaysTheSameModel(t *testing.T) {
 				require.Contains(t, string(file), string(description), what)
 				continue
 			}
-			require.InDeltaSlice(t, want, embedded(out), 1e-5, "%s as %s", what, format)
+			require.Equal(t, want, embedded(out), "%s as %s", what, format)
 			n, err := trained.Open(t.Context(), out, nil)
 			require.NoError(t, err)
 			require.Equal(t, new(0.25), n.Threshold(), format)

@@ -51,6 +51,7 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 			return nil, fmt.Errorf("%s has a NaN or Inf value: the training has diverged", x.Name)
 		}
 	}
+	t.originals = append(t.originals, m.Extra...)
 	folder = filepath.Clean(folder)
 	release, err := disk.Claim(folder)
 	if err != nil {

@@ -25,6 +25,10 @@ const (
 	OriginalsFile = "metrix/originals.safetensors"
 	// FlatOriginalsFile takes its place in the folders of format 1.
 	FlatOriginalsFile = "metrix.safetensors"
+
+	// UnmergedPrefix begins the names of LoRA's adapters, and of the weights from before they were merged. An exported file has these
+	// tensors beside the others, and a folder has them in OriginalsFile.
+	UnmergedPrefix = "metrix.unmerged."
 )
 
 // OriginalsFiles lists the names that the file of originals can have, relative to the folder of an export.
@@ -42,6 +46,8 @@ type Export struct {
 
 	// Arithmetic says that the model is computed with the precision and the kernels of its recipe, and so gives the bits of its run.
 	Arithmetic bool `json:"arithmetic_of_recipe,omitempty"`
+	// Unmerged says that the export has the tensors with UnmergedPrefix.
+	Unmerged bool `json:"unmerged,omitempty"`
 	// Converted are the tensors that only other programs use. In a folder, those of OriginalsFile count in their place.
 	Converted []string `json:"converted"`
 
@@ -53,6 +59,7 @@ type Export struct {
 	Diagonal []uint32 `json:"residual_diagonal,omitempty"`
 
 	recipe *recipe.Recipe
+	rank   int  // of the adapters that the export has unmerged
 	inFile bool // it comes from the metadata of the weights
 }
 
@@ -84,7 +91,10 @@ func decodeExport(text []byte, place string) (*Export, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the key %s of %s cannot be read: %w; export the run again", ExportKey, place, err)
 	}
-	e.recipe.Model.LoRA = 0 // the adapters are merged
+	if e.Unmerged {
+		e.rank = e.recipe.Model.LoRA
+	}
+	e.recipe.Model.LoRA = 0 // A run that starts from the export takes the merged weights.
 	if err := e.recipe.ValidateModel(); err != nil {
 		return nil, err
 	}
@@ -146,6 +156,9 @@ func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 	settings := begun.Settings(slices.DeleteFunc(keys, func(key string) bool { return facts.RoleOf(key) != facts.Embedding })...)
 	if n.export.Arithmetic { // Cached features take other kernels, and features may be rounded at the cut.
 		settings = append(settings, begun.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
+	}
+	if n.export.rank > 0 {
+		settings = append(settings, fmt.Sprint("model.lora=", n.export.rank))
 	}
 	if !n.export.inFile {
 		settings = append(settings, "data.store=0", "data.decoder="+dataset.DecoderGo)

@@ -43,7 +43,6 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	if err := n.Fill(network, blocks.Weights, blocks.Buffers); err != nil {
 		return nil, err
 	}
-	n.checkOrigin(blocks.Weights, blocks.Buffers)
 	if cpu, ok := engines[0].(interface {
 		Sharing(threads int) engine.Engine
 	}); ok { // so that a single image takes all cores

@@ -31,17 +31,12 @@ func (n *Network) Exported() (m weights.Model, err error) {
 	if err := n.Fill(network, m.Params, m.Buffers); err != nil {
 		return m, err
 	}
-	n.checkOrigin(m.Params, m.Buffers)
-	metadata := m.Metadata
 	if r.Model.LoRA > 0 {
-		r.Model.LoRA = 0
-		if network, err = r.NewNetwork(); err != nil {
+		if m, err = n.merged(m); err != nil {
 			return m, err
 		}
-		m = weights.Merge(m, network)
 	}
 	description, err := json.Marshal(n.Description(m))
-	m.Metadata = metadata
 	m.Metadata[pretrained.ExportKey] = string(description)
 	return m, err
 }

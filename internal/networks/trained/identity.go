@@ -4,12 +4,15 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/weights"
 )
 
 // Identity returns the hashes by which an index knows the model that made it: of its architecture and weights, and of its preprocessing.
@@ -98,23 +101,27 @@ func hashOf(parts ...any) string {
 }
 
 // seal is the hash that binds the origin of an export to its architecture and its tensors.
-func seal(model recipe.Model, params, buffers []float32) string {
+func seal(model recipe.Model, params, buffers []float32, unmerged []checkpoint.Tensor) string {
 	sum := sha256.New()
 	fmt.Fprintln(sum, model.Arch, model.Pool, model.Head)
 	sum.Write(dtype.Bytes(params))
 	sum.Write(dtype.Bytes(buffers))
+	byName := func(a, b checkpoint.Tensor) int { return strings.Compare(a.Name, b.Name) }
+	for _, t := range slices.SortedFunc(slices.Values(unmerged), byName) { // Another program may have saved them in another order.
+		sum.Write(dtype.Bytes(t.Data))
+	}
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
 // checkOrigin makes an export a model of its own if it was changed after the export, as by training in another program.
-func (n *Network) checkOrigin(params, buffers []float32) {
-	if n.origin != nil && n.origin.Seal != seal(n.Recipe.Model, params, buffers) {
+func (n *Network) checkOrigin(params, buffers []float32, unmerged []checkpoint.Tensor) {
+	if n.origin != nil && n.origin.Seal != seal(n.Recipe.Model, params, buffers, unmerged) {
 		n.origin = nil
 	}
 }
 
-// originOf is the origin of an export of the network with these tensors.
-func (n *Network) originOf(params, buffers []float32) *pretrained.Origin {
+// originOf is the origin of an export of the network with the tensors of m.
+func (n *Network) originOf(m weights.Model) *pretrained.Origin {
 	network, _ := n.Identity()
-	return &pretrained.Origin{Network: network, Seal: seal(n.Recipe.Model, params, buffers)}
+	return &pretrained.Origin{Network: network, Seal: seal(n.Recipe.Model, m.Params, m.Buffers, m.Extra)}
 }

@@ -88,13 +88,19 @@ func (n *Network) describe(ctx context.Context) (err error) {
 	return nil
 }
 
-// Fill sets the parameters and statistics of a network that Recipe.NewNetwork has made.
+// Fill sets the parameters and statistics of a network that Recipe.NewNetwork has made. It also checks the origin of an export.
 func (n *Network) Fill(network *model.Network, params, buffers []float32) error {
 	if !n.Published {
 		return loadWithHead(n.Path, n.head, network, params, buffers)
 	}
-	_, err := LoadPretrained(n.Recipe.Model, network, params, buffers)
-	return err
+	if n.Recipe.Model.LoRA > 0 {
+		return n.fillUnmerged(network, params, buffers)
+	}
+	if _, err := LoadPretrained(n.Recipe.Model, network, params, buffers); err != nil {
+		return err
+	}
+	n.checkOrigin(params, buffers, nil)
+	return nil
 }
 
 // EmbedSplit embeds a whole split.

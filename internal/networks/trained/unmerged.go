@@ -1,0 +1,72 @@
+package trained
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/weights"
+)
+
+// An export has LoRA's adapters merged into the weights, so that other programs need no code for them. That sum rounds, so the export
+// also has the tensors from before it, with which metrix computes the bits of the run.
+
+// merged returns a model of the network without LoRA. Its extra tensors are the unmerged ones.
+func (n *Network) merged(m weights.Model) (weights.Model, error) {
+	plain, err := n.withoutAdapters()
+	if err != nil {
+		return m, err
+	}
+	unmerged := weights.Adapted(m)
+	for i := range unmerged {
+		unmerged[i].Name = pretrained.UnmergedPrefix + unmerged[i].Name
+	}
+	m = weights.Merge(m, plain)
+	m.Extra = unmerged
+	return m, nil
+}
+
+func (n *Network) withoutAdapters() (*model.Network, error) {
+	r := *n.Recipe
+	r.Model.LoRA = 0
+	return r.NewNetwork()
+}
+
+// withoutUnmerged moves the unmerged tensors of an export from some tensors to s.
+func (s *Loaded) withoutUnmerged(stored []checkpoint.Tensor) (others []checkpoint.Tensor) {
+	for _, t := range stored {
+		if strings.HasPrefix(t.Name, pretrained.UnmergedPrefix) {
+			s.unmerged = append(s.unmerged, t)
+		} else {
+			others = append(others, t)
+		}
+	}
+	return others
+}
+
+// fillUnmerged is Fill for an export with adapters. If another program has changed it, the merged weights count, and the adapters are zero.
+func (n *Network) fillUnmerged(network *model.Network, params, buffers []float32) error {
+	plain, err := n.withoutAdapters()
+	if err != nil {
+		return err
+	}
+	merged := make([]float32, plain.NumParams())
+	loaded, err := Begin(n.Recipe.Model, plain, merged, buffers, "")
+	if err != nil {
+		return err
+	}
+	n.checkOrigin(merged, buffers, loaded.unmerged)
+	stored := weights.Tensors(plain, merged, buffers)
+	views := weights.Tensors(network, params, buffers)
+	if n.origin == nil {
+		clear(params)
+		return FillTensors(slices.DeleteFunc(views, func(t checkpoint.Tensor) bool { return strings.Contains(t.Name, ".lora_") }), stored)
+	}
+	for _, t := range loaded.unmerged { // Of two tensors with one name, FillTensors takes the later one.
+		t.Name = strings.TrimPrefix(t.Name, pretrained.UnmergedPrefix)
+		stored = append(stored, t)
+	}
+	return FillTensors(views, stored)
+}
