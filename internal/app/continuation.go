@@ -41,21 +41,27 @@ func commandLine(folder string, args, more []string) string {
 	return strings.Join(words, " ")
 }
 
-// continuation says how to continue the run of this command, once it has begun in the output folder at an address.
-func (o trainOptions) continuation(out string) watch.Continuation {
+// continuation says how to continue this command, with more flags.
+func (o trainOptions) continuation(more ...string) watch.Continuation {
 	if o.inPod {
 		return watch.Continuation{Advice: "Kubernetes starts the pod again, which continues from the last checkpoint."}
 	}
-	var more []string
+	c := repeatCommand(more...)
+	if o.Cluster != nil {
+		c.Advice = "Other tasks may still train the run. If all have ended, start this command as before, with your launcher or on each machine:"
+	} else if o.InJob {
+		c.Advice = "Unless the job is requeued, start this command as before, with your launcher. It continues from the last checkpoint:"
+	}
+	return c
+}
+
+// resuming returns the flags that this command lacks to resume its run, once that has begun in the output folder at an address.
+func (o trainOptions) resuming(out string) (more []string) {
 	if !slices.ContainsFunc(os.Args, func(arg string) bool { return arg == "--out" || strings.HasPrefix(arg, "--out=") }) {
 		more = []string{"--out", out}
 	}
 	if !o.Resume && !o.OnlyOwn {
 		more = append(more, "--resume")
 	}
-	c := repeatCommand(more...)
-	if o.Cluster != nil {
-		c.Advice = "Other tasks may still train the run. If all have ended, start this command as before, with your launcher or on each machine:"
-	}
-	return c
+	return more
 }

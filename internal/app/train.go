@@ -163,6 +163,7 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 	if o.Board = new(watch.Board); !o.InProcess {
 		defer openPage(o.Board, say)()
 	}
+	o.Board.ContinueWith(o.continuation())
 	for _, e := range say.notes.Warnings() {
 		o.Board.Warn(usertext.Capital(e.Sentence()))
 	}
@@ -175,7 +176,7 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Wr
 			}
 		}
 	}
-	o.Recorded = func(out string) { o.Board.ContinueWith(o.continuation(out)) }
+	o.Recorded = func(out string) { o.Board.ContinueWith(o.continuation(o.resuming(out)...)) }
 	runs, err := o.Execute(ctx, stop, j, say)
 	if len(runs) > 0 {
 		defer o.Board.Finish(rundir.ReportFile(runs[len(runs)-1].Out))
