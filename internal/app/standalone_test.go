@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -73,6 +74,49 @@ func TestAStandaloneRunEndsAsALocalOne(t *testing.T) {
 			requireConcluded(standaloneLogs(t, c, 1, flags...))
 		})
 	}
+}
+
+func TestAStandaloneRunThatEndsEarlyHasAReport(t *testing.T) {
+	w := newWorkspace(t)
+	c := startByHand(t, w, 1)
+	out := filepath.Join(w.dir, "stopped")
+	flags := []string{"--run=stopped", "--set", endless, "--min-workers=2"}
+	first, last := c.worker("w0", out, flags...), c.worker("w1", out, flags...)
+	waitForStep(t, out, 1)
+	require.NoError(t, first.Process.Signal(os.Interrupt))
+	require.Error(t, first.Wait())
+	require.NoFileExists(t, rundir.ReportFile(out), "the run goes on")
+	require.NoError(t, last.Process.Signal(os.Interrupt))
+	require.Error(t, last.Wait())
+	require.Contains(t, contentsOf(t, rundir.ReportFile(out)), "stopped after step")
+	require.FileExists(t, rundir.RecipeFile(out))
+
+	diverging := []string{"--set=train.steps=200", "--set=optimizer.name=sgd", "--set=optimizer.lr=1000", "--set=optimizer.weight_decay=0.9", "--set=schedule.name=constant"}
+
+	for name, scheme := range map[string]string{"folder": "", "bucket": "file://"} {
+		out := filepath.Join(w.dir, name)
+		require.Error(t, c.worker(name, scheme+out, append(diverging, "--run", name, "--min-workers=1")...).Wait())
+		require.Contains(t, contentsOf(t, rundir.ReportFile(out)), "The run failed")
+	}
+}
+
+func TestAFinishedRunKeepsItsResult(t *testing.T) {
+	w := newWorkspace(t)
+	out := filepath.Join(w.dir, "run")
+	flags := append([]string{"--out", out}, shortOfSteps...)
+	first := w.train(t, flags...)
+	require.Positive(t, first.TrainSeconds)
+	result := contentsOf(t, rundir.ResultFile(out))
+
+	c := startByHand(t, w, 1)
+	require.Contains(t, standaloneLogs(t, c, 1, flags...)[0], "nothing is trained")
+	require.Equal(t, result, contentsOf(t, rundir.ResultFile(out)))
+	s, err := c.client.Status(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, api.Finished, s.Runs[0].Phase)
+
+	w.train(t, append(flags, "--resume")...)
+	require.Equal(t, result, contentsOf(t, rundir.ResultFile(out)))
 }
 
 func contentsOf(t *testing.T, file string) string {

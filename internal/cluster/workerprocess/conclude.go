@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
@@ -20,7 +21,8 @@ import (
 // warnings, and give its folder the recipe, the warnings and the report.
 //
 // The worker that has written the result writes these too. The first worker that ends well completes a Job, so the others wait for the
-// report, and write it themselves if it does not come. So does a worker that finds a finished run without one.
+// report, and write it themselves if it does not come. So does a worker that finds a finished run without one. If the run stops or fails, the last
+// worker to leave writes them.
 
 const (
 	reportPatience = 10 * time.Second // after which the writer of the result is taken for lost
@@ -96,16 +98,8 @@ func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Res
 // writeFiles writes the recipe and the warnings to the last of a run's folders, and then the report, which so vouches for both.
 func (p *Process) writeFiles(ctx context.Context, stored *rundir.Mirror, folders []string, q job.Request, result *scoring.Result) error {
 	out := folders[len(folders)-1]
-	old, err := rundir.Begun(out)
-	if err != nil {
+	if err := writeRecipe(out, *q.Recipe, result.Engine); err != nil {
 		return err
-	}
-	if old == nil || len(job.DifferingKeys(q.Recipe, old)) > 0 {
-		r := *q.Recipe
-		r.Engine.Used = result.Engine
-		if err := rundir.WriteRecipe(out, &r); err != nil {
-			return err
-		}
 	}
 	p.notes.KeepIn(out)
 	page, _, err := report.WriteOwn(ctx, stored, out, folders)
@@ -113,6 +107,63 @@ func (p *Process) writeFiles(ctx context.Context, stored *rundir.Mirror, folders
 		return err
 	}
 	return stored.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, event.FileName), page)
+}
+
+// writeRecipe writes the recipe of a run that an engine has trained, unless the folder has it.
+func writeRecipe(out string, r recipe.Recipe, engine string) error {
+	old, err := rundir.Begun(out)
+	if err != nil || old != nil && len(job.DifferingKeys(&r, old)) == 0 {
+		return err
+	}
+	r.Engine.Used = engine
+	return rundir.WriteRecipe(out, &r)
+}
+
+// concludeEarly ends the last standalone worker of a run that has stopped or failed with the error ended.
+func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine string, ended error) {
+	ctx, cancel := context.WithTimeout(ctx, reportPatience)
+	defer cancel()
+	if result, err := rundir.FetchResult(ctx, p.Out); err == nil && result.Finished {
+		return
+	}
+	page, err := p.reportEarly(ctx, q, engine, ended)
+	if err != nil {
+		p.log.Warn("the report of the unfinished run cannot be written", "reason", err)
+	} else if page != "" {
+		p.log.Info("the run is not finished", "report", page)
+	}
+}
+
+// reportEarly writes the report of an unfinished run, and returns its address. That is empty for a run that stopped before its first checkpoint.
+func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string, ended error) (page string, err error) {
+	newest, err := rundir.NewestStep(ctx, p.Out)
+	isStopped := errors.Is(ended, cli.ErrInterrupted)
+	if err != nil || isStopped && newest == 0 {
+		return "", err
+	}
+	out := p.Out
+	stored, err := rundir.OpenMirror(ctx, &out)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, stored.Discard(ctx)) }()
+	files := []string{filepath.Join(out, event.FileName)}
+	if newest > 0 { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
+		if err := writeRecipe(out, *q.Recipe, engine); err != nil {
+			return "", err
+		}
+		files = append(files, rundir.RecipeFile(out))
+	}
+	p.notes.KeepIn(out)
+	if isStopped {
+		page, _, err = report.WriteOwn(ctx, stored, out, []string{out})
+	} else {
+		page, err = report.WriteFailedAs(q.Recipe, out, ended)
+	}
+	if err != nil {
+		return "", err
+	}
+	return stored.Address(page), stored.PushFiles(ctx, append(files, page)...)
 }
 
 // loggedScores are the attributes with the scores of a finished run. As in a table, they are over the queries of seen and unseen classes.

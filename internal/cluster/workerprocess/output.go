@@ -24,16 +24,29 @@ import (
 
 func (p *Process) supervised() bool { return p.inside || cli.Supervised() }
 
+// claims are those on the output folder. store is nil unless that is in an object store.
+func (p *Process) claims(store *bucket.Folder) *claim.Folder {
+	if store != nil {
+		return claim.InStore(store, "")
+	}
+	return claim.OnDisk(p.Out)
+}
+
+// isAbandoned reports whether no process has a claim on the output folder. Of workers that end together, it holds at least for the last.
+func (p *Process) isAbandoned(ctx context.Context, store *bucket.Folder) bool {
+	ctx, cancel := context.WithTimeout(ctx, reportPatience)
+	defer cancel()
+	return p.claims(store).Active(ctx) == nil && ctx.Err() == nil
+}
+
 // claim claims the output folder for the run, and leaves the address of its coordinators there. It waits only until waiting ends. The
 // returned context is ctx, until another run takes the folder.
 func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store *bucket.Folder) (_ context.Context, release func(), err error) {
 	if p.supervised() {
 		return ctx, func() {}, nil
 	}
-	folder := claim.OnDisk(p.Out)
-	if store != nil {
-		folder = claim.InStore(store, "")
-	} else {
+	folder := p.claims(store)
+	if store == nil {
 		_ = os.MkdirAll(p.Out, 0o777) // claiming it says what is wrong
 	}
 	s, err := p.status(waiting, client)

@@ -74,6 +74,7 @@ type Process struct {
 	notes       *event.Notes // that a standalone worker has told
 	refits      bool         // it trains the refit, which has no warnings of its own
 	wroteResult bool         // of the stage that it has trained
+	leftLast    bool         // no other worker had the output folder when this one stopped or failed
 }
 
 // Work takes part in the run until that is over, or a signal comes.
@@ -229,13 +230,18 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	if err := runspec.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
 		return err
 	}
+	unclaimed := ctx
 	ctx, unclaim, err := p.claim(ctx, waiting, client, cfg.Kept)
 	if waiting.Err() != nil && err != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
 		return p.refused(waiting, client, err)
 	}
-	defer unclaim()
+	isEarly := false
+	defer func() {
+		unclaim()
+		p.leftLast = isEarly && p.isAbandoned(unclaimed, cfg.Kept)
+	}()
 	asked := make(chan os.Signal, 1)
 	if !p.inside {
 		signal.Notify(asked, syscall.SIGUSR1)
@@ -254,6 +260,8 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
 	result, err := untilGPUFails(cfg.Engine, func() (*worker.Result, error) { return worker.Run(ctx, *cfg) })
+	isRefused := errors.Is(err, worker.ErrOtherRecipe) || errors.Is(err, api.ErrUnfit) || runspec.OtherHardware(err) != ""
+	isEarly = err != nil && !isRefused && !p.supervised()
 	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within a sum
 		new(nccl.Warnings).CopyTo(log)
 	}

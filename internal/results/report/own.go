@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train. stored is
@@ -117,9 +118,24 @@ func WriteFailed(ctx context.Context, out string, folders []string, failure erro
 		if err != nil && !errors.Is(err, errNoStep) {
 			return "", err
 		}
-		r.Name = Title(r.Recipe)
-		r.result = cmp.Or(r.result, new(scoring.Result))
 		runs = append(runs, r)
+	}
+	return writeFailed(out, runs, failure)
+}
+
+// WriteFailedAs is WriteFailed for a run without a twin, whose folder may lack its recipe r.
+func WriteFailedAs(r *recipe.Recipe, out string, failure error) (page string, err error) {
+	result, err := rundir.ResultSoFar(out)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	return writeFailed(out, []Ran{{Recipe: r, out: out, result: result}}, failure)
+}
+
+func writeFailed(out string, runs []Ran, failure error) (page string, err error) {
+	for i, r := range runs {
+		runs[i].Name = Title(r.Recipe)
+		runs[i].result = cmp.Or(r.result, new(scoring.Result))
 	}
 	from := source(runs)
 	if from.Result.Finished {

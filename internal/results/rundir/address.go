@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -125,4 +126,10 @@ func Complete(ctx context.Context, address string, refit *scoring.Result) (*scor
 		return nil, err
 	}
 	return r, writeAt(ctx, address, resultName, text)
+}
+
+// NewestStep returns the step of the newest checkpoint of the run at an address, or 0 if it has none.
+func NewestStep(ctx context.Context, address string) (int64, error) {
+	steps, err := stepsAt(ctx, address, checkpointsName)
+	return slices.Max(append(steps, 0)), err
 }

@@ -46,6 +46,7 @@ func describedStep(text []byte) int64 {
 
 // writeResult stores the result, unless another worker has done so since this one started. A refit may have completed that one.
 func (w *Writer) writeResult(r *scoring.Result) error {
+	w.keepTimings(r)
 	text, err := encodeResult(r)
 	if err != nil {
 		return err
@@ -55,6 +56,17 @@ func (w *Writer) writeResult(r *scoring.Result) error {
 		return string(stored) != w.earlierResult && json.Unmarshal(stored, &other) == nil &&
 			other.Steps == r.Steps && other.ParameterHash == r.ParameterHash
 	})
+}
+
+// keepTimings gives the result of a finished run that was only tested again the timings of its training.
+func (w *Writer) keepTimings(r *scoring.Result) {
+	var earlier scoring.Result
+	if json.Unmarshal([]byte(w.earlierResult), &earlier) != nil || earlier.Steps != r.Steps || earlier.ParameterHash != r.ParameterHash {
+		return
+	}
+	r.ImagesPerSecond, r.TrainSeconds = earlier.ImagesPerSecond, earlier.TrainSeconds
+	r.PhaseSeconds, r.WaitSeconds = earlier.PhaseSeconds, earlier.WaitSeconds
+	r.World, r.Generations = earlier.World, earlier.Generations
 }
 
 func encodeResult(r *scoring.Result) ([]byte, error) {
