@@ -26,9 +26,9 @@ import (
 
 	"github.com/metrixml/metrix/internal/app"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/gocloud"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Main runs the command that the arguments of this process name and returns the exit code: 0 for success, 64

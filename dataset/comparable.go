@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/rows"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // notComparable begins the notes on a copy of a benchmark that differs from the published one.

@@ -13,8 +13,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 var errNoSet = errors.New("dataset: the set is nil; open one with Open")

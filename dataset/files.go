@@ -15,8 +15,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/filehash"
 )

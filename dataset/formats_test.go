@@ -16,10 +16,10 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // awkwardLabels look like splits, numbers, formulas, paths or each other. The last ones are in GBK, Shift JIS and Latin-1.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 )
 
 // The index of a pack is written and read as a stream: its text is never in memory as a whole.

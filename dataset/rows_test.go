@@ -16,10 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/record"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // sample is an image of a random dataset, with a size for each of its lines.

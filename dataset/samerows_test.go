@@ -12,10 +12,10 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // plainRow is a row of a dataset in no format.

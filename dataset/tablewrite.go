@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Table returns the set as a table (LayoutTable) with absolute paths, without the images that a report calls missing or

@@ -7,7 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // maxNamed is how many things of a kind the text of a report names; the JSON names all.

@@ -7,10 +7,10 @@ import (
 	"sort"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
-	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/metrix"
 )
 

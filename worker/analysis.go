@@ -3,8 +3,8 @@ package worker
 import (
 	"context"
 
+	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/method"
-	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/training/analysis"
 	"github.com/metrixml/metrix/retrieval"

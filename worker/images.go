@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/dataset"
+	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
-	phase "github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/run"
 )

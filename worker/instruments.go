@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/metrixml/metrix/internal/progress/counters"
+	"github.com/metrixml/metrix/internal/message/progress/counters"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	phase "github.com/metrixml/metrix/internal/progress"
+	phase "github.com/metrixml/metrix/internal/message/progress"
 )
 
 // A stage is what a run is doing, such as training or evaluating. A phase, in this file and in package progress, is a piece of work

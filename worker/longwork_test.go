@@ -10,7 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
-	phase "github.com/metrixml/metrix/internal/progress"
+	phase "github.com/metrixml/metrix/internal/message/progress"
 )
 
 func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	phase "github.com/metrixml/metrix/internal/progress"
+	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/run"
 )
 

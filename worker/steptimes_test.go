@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	phase "github.com/metrixml/metrix/internal/progress"
+	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/step"
 )
 

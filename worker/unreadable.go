@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // A worker that cannot read its images leaves the run to those who can, and joins again when its images are back. The run

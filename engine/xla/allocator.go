@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/gpudriver"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/xlaflags"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/model"
 )
 

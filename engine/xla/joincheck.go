@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/multidevice"
 )
 

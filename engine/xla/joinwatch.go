@@ -5,11 +5,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/nccl"
-	"github.com/metrixml/metrix/internal/progress"
 )
 
 // awaited is what the check of a worker's devices waits for.

@@ -13,7 +13,7 @@ import (
 	"github.com/ebitengine/purego"
 
 	"github.com/metrixml/metrix/internal/gpudriver"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
 // NVIDIA's libraries load each other by name, and the loader looks in LD_LIBRARY_PATH before it looks beside them. But it takes a library

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/metrixml/metrix/internal/console"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )

@@ -3,9 +3,9 @@ package app
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/console"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // This file has what a printer shows of metrix compare, and of the table of a sweep.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/watch"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // repeatCommand returns the continuation that repeats this process's command, with more flags.

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/scratch"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // diagnosis is what a brief printer shows of metrix doctor: the hardware, the engines that matter here, and last the verdict.

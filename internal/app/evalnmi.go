@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/retrieval"
 )

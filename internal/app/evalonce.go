@@ -12,7 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
 // evalOutcome is what the task that has evaluated passes to the other tasks of srun.

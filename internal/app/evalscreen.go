@@ -3,10 +3,10 @@ package app
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // This file has what a brief printer shows of metrix eval. The result comes last.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/docs"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/console"
+	"github.com/metrixml/metrix/internal/message/console"
 )
 
 var namedPage = regexp.MustCompile(`docs/[a-z/-]+\.md`)

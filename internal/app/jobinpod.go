@@ -11,7 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // answerInPod does the part of metrix job that needs the volumes.

@@ -18,8 +18,8 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/coordinatorcmd"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // asProgram makes the test binary be one of the programs: tests start real processes that way.

@@ -3,11 +3,11 @@ package app
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/console"
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/job/sweep"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // This file has what a brief printer shows of a dry run.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/console"
-	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // printer writes messages and progress: to standard output, or to standard error where that is kept for

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/progress/stage"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/results/stage"
 )
 
 // bar shows one run: in the live line of a terminal, or else in a line now and then. It implements launch.Screen.

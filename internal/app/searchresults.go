@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/console"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // hitTable has a header and a row for each hit: path, similarity, class, the box if any has one, and some of the index's columns.

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/console"
-	"github.com/metrixml/metrix/internal/progress/stage"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/quorum"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/results/stage"
 )
 
 // status shows what the runs are doing, and what needs attention. The leader and each worker's figures are left to --verbose.

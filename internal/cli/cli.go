@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/console"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/scratch"
-	"github.com/metrixml/metrix/internal/usererror"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Exit codes of all binaries. deploy/k8s relies on ExitUsage: a Job must not retry it. It is that of

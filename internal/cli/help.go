@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/metrixml/metrix/internal/console"
+	"github.com/metrixml/metrix/internal/message/console"
 )
 
 // WriteHelp writes a help text: wrapped on a terminal, and as it is for a program that searches it.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/dircache"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // echo is how soon after a SIGTERM another one is the same request: timeout(1) signals its child, and then the child's group.

@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/gpudriver"
 	"github.com/metrixml/metrix/internal/gpumemory"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 

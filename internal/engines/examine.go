@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/xla"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/metrixml/metrix/engine/cuda"
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/engine/xla"
-	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // train.patience can decide whether a new run holds out validation images. A resume may change that key, but not the split.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // tell tells an event like e for each text that is not empty.

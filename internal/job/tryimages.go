@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/usererror"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // triedImages is the number of images of each split that a dry run and a new run open.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/model"

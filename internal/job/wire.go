@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"

@@ -18,8 +18,8 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/engine/host"
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/gradscale"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Device is a network interface that is up, and has an address at which other machines can reach it.

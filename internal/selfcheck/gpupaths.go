@@ -8,8 +8,8 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // copies trains with input mixup on all GPUs, which copies images between them, and compares that with one GPU. Without GPUs, two virtual

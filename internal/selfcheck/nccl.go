@@ -7,8 +7,8 @@ import (
 	"regexp"
 
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/fabric"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // nccl trains with --transport nccl on two workers. With four GPUs, each takes two, so that it has XLA's communicator beside its own.

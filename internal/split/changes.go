@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Changes say how a dataset differs from an earlier one. The zero value says that it is the same.

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
 

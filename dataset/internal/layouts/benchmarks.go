@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 )
 
 // Indexed is a layout that its files give away. The fields are those of dataset.Layout.

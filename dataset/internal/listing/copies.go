@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/scratch"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // CopyToCache returns a folder with some files of a bucket. Its name also follows from those of the others.

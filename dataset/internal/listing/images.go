@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/dircache"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Lister lists images, and remembers the files that it passes over.

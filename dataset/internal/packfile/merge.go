@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/roles"
 	"github.com/metrixml/metrix/dataset/internal/rows"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/piecewise"
 	"github.com/metrixml/metrix/internal/storage/record"

@@ -16,8 +16,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/roles"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/dataset/internal/schema"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // Notes is what one should know of a dataset. What many shards say alike is one note.

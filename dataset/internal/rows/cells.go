@@ -3,7 +3,7 @@ package rows
 import (
 	"slices"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Cells are the cells of a table's row in its other columns: all but those of the path, the label, the split and the box.

@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/dataset/internal/formats"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // A spreadsheet's last row often has totals. A line whose path has no image extension is therefore held back until another follows.

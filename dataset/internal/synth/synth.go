@@ -12,9 +12,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/synth/product"
 	"github.com/metrixml/metrix/dataset/internal/synth/script"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 

@@ -236,7 +236,7 @@ var (
 	used     = regexp.MustCompile(`\bmetrix_[a-z0-9_]+`)
 	counted  = regexp.MustCompile(`"(metrix\.[a-z0-9_.]+)"|gauge\(\d, "([a-z_]+)"`)
 	endings  = regexp.MustCompile(`(_seconds)?(_total|_sum|_count|_bucket)$`)
-	measured = []string{"coordinator/instruments.go", "worker/instruments.go", "internal/progress/counters/counters.go", "internal/embeddings/serve/instruments.go", "internal/cluster/credentials/expiry.go"}
+	measured = []string{"coordinator/instruments.go", "worker/instruments.go", "internal/message/progress/counters/counters.go", "internal/embeddings/serve/instruments.go", "internal/cluster/credentials/expiry.go"}
 )
 
 // Alerts and dashboard use metrics that there are.

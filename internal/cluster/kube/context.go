@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // kubectl reads its current context anew in every call, and the user may change that in another terminal. A command therefore reads it

@@ -10,9 +10,9 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
-	"github.com/metrixml/metrix/internal/progress"
-	runstage "github.com/metrixml/metrix/internal/progress/stage"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	runstage "github.com/metrixml/metrix/internal/results/stage"
 )
 
 // ask returns the runs that the coordinators know. Kubernetes chooses one that is ready.

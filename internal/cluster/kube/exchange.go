@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 const (

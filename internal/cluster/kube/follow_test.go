@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // fakeCluster puts a kubectl on the path that answers each look at Jobs and pods with the next of some lists, and everything else

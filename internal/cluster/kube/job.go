@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 //go:embed job.yaml.tmpl

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // PlaneChoice is the value of --control-plane. If it is empty, the cluster and the runs decide the kind of the Jobs.

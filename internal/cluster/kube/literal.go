@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // literal writes a text as the value of a container's variable or argument, in which Kubernetes expands $(NAME) and turns $$ into $.

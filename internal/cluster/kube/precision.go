@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // Of two running pods, demo-1 leads. With no time between the looks, a pod that is missing is overdue at once.

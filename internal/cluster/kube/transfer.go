@@ -6,7 +6,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/cluster/gpushare"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/crash"
-	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/nccl"
 	"github.com/metrixml/metrix/internal/results/claim"
-	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // share is the part of a run's workers that this process supervises.

@@ -8,7 +8,7 @@ import (
 
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 
-	"github.com/metrixml/metrix/internal/progress/counters"
+	"github.com/metrixml/metrix/internal/message/progress/counters"
 )
 
 // Supervisor serves the progress of a process that starts workers, at its first worker's address, whenever that worker does not run.

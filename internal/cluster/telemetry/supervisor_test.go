@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cluster/proxytest"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 )
 
 func TestASupervisorServesItsProgressWhileNoWorkerHasTheAddress(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // optionalAddress is the one that a worker can do without, or empty. A pod with its own coordinator has no probes, and nobody has asked

@@ -9,8 +9,8 @@ import (
 
 	imagedraw "golang.org/x/image/draw"
 
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/progress"
 )
 
 // Copy are two images that look the same although they are of different classes, or one is for training and

@@ -5,7 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
 // Report is what metrix audit finds. Images are numbers of rows in the file of vectors.

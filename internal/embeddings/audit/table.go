@@ -10,8 +10,8 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Table is the dataset as a table, with its rows that have no label, and its other columns. Where a label is wrong beyond doubt, there is

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // An index is not written if that looks like an accident: many images cannot be read, or many would leave the old index.

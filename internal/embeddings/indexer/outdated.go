@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/progress"
 )
 
 // A key does not show whether an image is laid over black, which an index without vectors.Table.BlackGrounds has embedded as blank.

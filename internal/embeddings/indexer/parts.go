@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/parts"
-	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // inParts is an index that is written in parts.

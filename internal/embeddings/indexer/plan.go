@@ -8,8 +8,8 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/progress"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/filehash"
 	"github.com/metrixml/metrix/internal/training/evaluate"

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
 // AwaitShelf is OpenShelf for a server that may start between the replacement of its model and that of its index. It waits until they

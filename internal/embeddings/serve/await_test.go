@@ -11,7 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
 func TestAServerWaitsUntilModelAndIndexMatch(t *testing.T) {

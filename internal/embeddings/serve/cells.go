@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Lines of a table that share an image are one row of an index. In a column in which they differ, its cell is a JSON array with the

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // An object with many rare fields is one column of JSON in an index. A query names its fields like columns, as in details.colour.

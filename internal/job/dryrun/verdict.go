@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Host is the machine on whose CPU a plan's workers run. Its zero value stands for an unknown one.

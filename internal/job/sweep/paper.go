@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/usererror"
-	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
 )

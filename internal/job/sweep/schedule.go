@@ -11,9 +11,9 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // schedule trains the runs of a queue in slots, and retires a slot whose GPUs fail. In its methods, ctx ends the work at once, and

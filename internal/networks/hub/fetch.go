@@ -18,8 +18,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/metrixml/metrix/internal/event"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 const (

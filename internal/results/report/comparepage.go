@@ -7,9 +7,9 @@ import (
 	"html/template"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 //go:embed compare.tmpl.html

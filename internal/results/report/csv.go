@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // csv writes the table with one plain number in a cell, and nothing where there is none. A deviation has a column of its own.

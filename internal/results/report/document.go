@@ -12,13 +12,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/results/watch"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 //go:embed report.tmpl.html report.css report.js

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // markdown writes the table, its notes and its verdict. If plotted is set, it also shows table.svg.

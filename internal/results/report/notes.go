@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Caption explains the columns of Cells.

@@ -13,10 +13,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // OtherTable is the table in a sweep's folder, if it has finished runs that the sweep lacks.

@@ -10,8 +10,8 @@ import (
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/watch"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // plotColours are those of runs on pages.

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usererror"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Claim claims an output folder that can store checkpoints for a run, or says who has it. out is how the user knows the folder.

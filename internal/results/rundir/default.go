@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/owner"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Default is runs/NAME, or runs/NAME-2 and so on: the first that is free. If a run is to be resumed, it is the last one before

@@ -13,8 +13,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/event"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 func (s Source) warnings() []Warning {

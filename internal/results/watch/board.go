@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/quorum"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // Board remembers a bounded part of what the runs of coordinators have published, and serves the live page of them. It is safe for

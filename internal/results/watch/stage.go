@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/progress/stage"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/results/stage"
 )
 
 // Stage is the card with which the dashboard opens: what a run is doing now.

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/scratch"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // IsGzip reports whether a name is that of a compressed tar archive. It has no random access, so a Tree decompresses it to a

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/progress"
 )
 
 // InFlight is the number of folders that are listed at a time.

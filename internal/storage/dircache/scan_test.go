@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 )
 
 const classes = 10 * InFlight

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/usererror"
 )
 
 // mark is a task's file for a step. Its size tells its meaning, so that a listing is enough:

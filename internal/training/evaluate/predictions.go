@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 	"github.com/metrixml/metrix/retrieval"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // ExactPack is the raw pack that holds the very pixels which a run decodes from its files. So it keeps the run's result.

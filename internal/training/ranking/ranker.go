@@ -19,9 +19,9 @@ import (
 	"log/slog"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/event"
 	"github.com/metrixml/metrix/internal/gpurank"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/retrieval"
 )
 

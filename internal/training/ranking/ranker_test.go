@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/gpurank"
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/training/ranking/rankingtest"
 	"github.com/metrixml/metrix/retrieval"

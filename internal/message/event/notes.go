@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/usertext"
 )
 
 // FileName is the file of an output folder that has the run's warnings and remarks.

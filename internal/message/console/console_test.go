@@ -8,7 +8,7 @@ import (
 	"github.com/rivo/uniseg"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/progress"
+	"github.com/metrixml/metrix/internal/message/progress"
 )
 
 func ofWidth(columns int) (*Console, *strings.Builder) {

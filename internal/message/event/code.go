@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/usererror"
+	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
 // Code identifies an event or an error across processes and versions.

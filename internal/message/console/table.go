@@ -6,7 +6,7 @@ import (
 
 	"github.com/rivo/uniseg"
 
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Table is Columns for cells that must stay whole. Where they do not fit, it leaves out the columns with the minor headings, in that

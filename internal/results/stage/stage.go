@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/progress"
-	"github.com/metrixml/metrix/internal/usertext"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // refitID matches the id of the second run that a fine-tuning ends with.
