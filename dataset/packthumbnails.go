@@ -10,7 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/thumbnail"
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
 // appendThumbnails ends the images of a part with their thumbnails.

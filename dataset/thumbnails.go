@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
-	"github.com/metrixml/metrix/internal/thumbnail"
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
 // The thumbnail of an image follows from its file and its box alone. No Delivery changes it, and libjpeg-turbo has no part in it.

@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/thumbnail"
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
 // jpegKinds names files of testdata/jpeg. restart is 444 saved again by Pillow, with optimised tables and a restart marker after each MCU.

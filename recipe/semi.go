@@ -1,6 +1,6 @@
 package recipe
 
-import "github.com/metrixml/metrix/semi"
+import "github.com/metrixml/metrix/internal/semi"
 
 // Semi is semi-supervised training (docs/concepts/semi.md): unlabelled images are added to each batch. They are a table's
 // rows without a label, or training images whose labels are hidden.

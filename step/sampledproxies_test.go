@@ -17,11 +17,11 @@ import (
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/semi"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
-	"github.com/metrixml/metrix/semi"
 )
 
 // sampledConfig has 40 classes, of which a step takes 9.

@@ -23,8 +23,8 @@ import (
 	"golang.org/x/image/draw"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 	"github.com/metrixml/metrix/internal/split"
-	"github.com/metrixml/metrix/internal/thumbnail"
 )
 
 const copied = 100

@@ -8,7 +8,7 @@ import (
 )
 
 // pure packages compute; they know nothing of files, networks or engines of ours.
-var pure = []string{"run", "internal/numeric/random", "metrix", "sampler", "model", "retrieval", "semi", "optim"}
+var pure = []string{"run", "internal/numeric/random", "metrix", "sampler", "model", "retrieval", "internal/semi", "optim"}
 
 // composers put a program together, or choose its engine: only they may name one.
 var composers = []string{"cmd", "app", "internal/app", "internal/engines", "bench"}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/thumbnail"
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
 // metrix job draws a split to plan a run, and the pods draw it again while they hold GPUs. So the command tells them what its finder has

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/thumbnail"
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
 // A run first draws its split without regard to near-duplicates, and then compares the thumbnails within each class that has a held-out

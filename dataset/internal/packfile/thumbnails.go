@@ -7,8 +7,8 @@ import (
 	"image"
 	"io"
 
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 	"github.com/metrixml/metrix/internal/storage/record"
-	"github.com/metrixml/metrix/internal/thumbnail"
 )
 
 // ThumbnailsFile has the thumbnails of a pack that is not in parts. A part has the same bytes after its last image, and counts them among
