@@ -7,7 +7,7 @@ import (
 	"io"
 	"io/fs"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // openCLIPNames turns the names in the vision transformer of OpenAI's CLIP and of OpenCLIP into timm's.

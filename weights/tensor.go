@@ -5,8 +5,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 const maxRank = 16

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // torchFile is a file of torch.save, after its pickle has been run.

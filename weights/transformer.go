@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 )
 

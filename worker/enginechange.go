@@ -1,6 +1,6 @@
 package worker
 
-import "github.com/metrixml/metrix/checkpoint"
+import "github.com/metrixml/metrix/internal/storage/checkpoint"
 
 // noteEngine records in a checkpoint what has computed it, if that is the engine xla: its rounding changes with its own version, the
 // GPU and the libraries.

@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
 	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/engine"
 	phase "github.com/metrixml/metrix/internal/message/progress"
@@ -17,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/step"
 )

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // writeEmbeddings stores tensors as one file and returns its path.

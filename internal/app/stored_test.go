@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // A run whose images and output are in an object store has the bits of a local one, also if it is stopped and goes on in

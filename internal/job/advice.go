@@ -7,10 +7,10 @@ import (
 	"regexp"
 	"runtime"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
 )
 

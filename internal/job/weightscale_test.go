@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 func TestTheDefaultTrunkRateComesFromTheWeightsInTheFile(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/split/splitfile"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )

@@ -8,12 +8,12 @@ import (
 	"path"
 	"time"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // job is the tasks that supervise the workers of a Cluster's runs, as their leader sees them.

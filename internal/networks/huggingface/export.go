@@ -16,10 +16,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/weights"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // The files of sentence-transformers.

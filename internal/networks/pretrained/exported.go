@@ -8,9 +8,9 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/facts"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // The tensors of the embedding layer.

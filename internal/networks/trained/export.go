@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 func TestFillNamesWhatDoesNotFit(t *testing.T) {

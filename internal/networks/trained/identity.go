@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/weights"
 )

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/message/progress"
@@ -14,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/networks/pretrained"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"

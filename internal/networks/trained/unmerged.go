@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/weights"
 )

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
 )
 

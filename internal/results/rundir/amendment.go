@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
 // The file of an Amendment, in the folder of its checkpoint, and the newest format of it that this version reads.

@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/metrixml/metrix/checkpoint"
 	"github.com/metrixml/metrix/internal/results/tfevents"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/run"
 )
