@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/diskwatch"
+	"github.com/metrixml/metrix/internal/machine/diskwatch"
 )
 
 // consensus is this node's raft instance, with its storage, its transport and the state machine that it replicates.

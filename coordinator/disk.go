@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/metrixml/metrix/internal/diskwatch"
+	"github.com/metrixml/metrix/internal/machine/diskwatch"
 )
 
 // retryTerm is the pause between attempts to write the term.

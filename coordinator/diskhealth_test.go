@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/diskwatch"
+	"github.com/metrixml/metrix/internal/machine/diskwatch"
 	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/testenv"
 )

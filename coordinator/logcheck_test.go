@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/diskwatch"
+	"github.com/metrixml/metrix/internal/machine/diskwatch"
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/metrixml/metrix/internal/diskwatch"
+	"github.com/metrixml/metrix/internal/machine/diskwatch"
 	files "github.com/metrixml/metrix/internal/storage/disk"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/fabric/gpulink"
-	"github.com/metrixml/metrix/internal/idletime"
+	"github.com/metrixml/metrix/internal/machine/idletime"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"

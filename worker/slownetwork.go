@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/fabric/gpulink"
 	"github.com/metrixml/metrix/internal/gradscale"
-	"github.com/metrixml/metrix/internal/idletime"
+	"github.com/metrixml/metrix/internal/machine/idletime"
 	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipe"

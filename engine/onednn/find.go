@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/installed"
+	"github.com/metrixml/metrix/internal/machine/installed"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )

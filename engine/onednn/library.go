@@ -5,7 +5,7 @@ import (
 
 	"github.com/ebitengine/purego"
 
-	"github.com/metrixml/metrix/internal/installed"
+	"github.com/metrixml/metrix/internal/machine/installed"
 )
 
 // library is the loaded shim.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ebitengine/purego"
 
-	"github.com/metrixml/metrix/internal/installed"
+	"github.com/metrixml/metrix/internal/machine/installed"
 )
 
 var present = sync.OnceValue(func() bool {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/gpumemory"
-	"github.com/metrixml/metrix/internal/installed"
+	"github.com/metrixml/metrix/internal/machine/installed"
 	"github.com/metrixml/metrix/internal/multidevice"
 	"github.com/metrixml/metrix/internal/storage/owner"
 )

@@ -19,10 +19,10 @@ import (
 
 	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/crash"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/gpudriver"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/machine/crash"
 	"github.com/metrixml/metrix/internal/selfcheck"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/recipe"

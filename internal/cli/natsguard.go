@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/metrixml/metrix/internal/netdevice"
+	"github.com/metrixml/metrix/internal/machine/netdevice"
 )
 
 // ErrUnencrypted is the refusal of GuardNATS.

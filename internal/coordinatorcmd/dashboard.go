@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/metrixml/metrix/internal/access"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/machine/access"
 )
 
 // dashboard says where the page of --http is, and who may see it. It has sample images, paths and labels.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/access"
+	"github.com/metrixml/metrix/internal/machine/access"
 )
 
 func emptyPage(http.ResponseWriter, *http.Request) {}

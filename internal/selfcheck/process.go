@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/metrixml/metrix/internal/crash"
+	"github.com/metrixml/metrix/internal/machine/crash"
 	"github.com/metrixml/metrix/internal/nccl"
 )
 

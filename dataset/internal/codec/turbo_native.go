@@ -7,7 +7,7 @@ import (
 
 	"github.com/ebitengine/purego"
 
-	"github.com/metrixml/metrix/internal/installed"
+	"github.com/metrixml/metrix/internal/machine/installed"
 )
 
 // turboLibraries are the names under which libturbojpeg is installed, in order of preference.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/metrixml/metrix/internal/netdevice"
+	"github.com/metrixml/metrix/internal/machine/netdevice"
 )
 
 // AddressUsage explains --address.

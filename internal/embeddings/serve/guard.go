@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/access"
+	"github.com/metrixml/metrix/internal/machine/access"
 )
 
 // normalize brings what a user has written into the form in which requests have it, or refuses it.

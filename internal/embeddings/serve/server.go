@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/metrixml/metrix/internal/access"
+	"github.com/metrixml/metrix/internal/machine/access"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 

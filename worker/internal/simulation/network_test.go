@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/cluster/simnet"
-	"github.com/metrixml/metrix/internal/diskwatch"
+	"github.com/metrixml/metrix/internal/machine/diskwatch"
 )
 
 // until is the end of a fault.
